@@ -114,6 +114,21 @@ impl Connection {
             Poll::Pending => false,
         }
     }
+
+    /// Notes a write that finds the connection closed by a client on this machine. HTTP/2 gives up after such a write,
+    /// so that no read would show it.
+    fn note_write(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        if let Poll::Ready(Err(error)) = &written
+            && matches!(
+                error.kind(),
+                ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
+            )
+            && self.address.is_none()
+        {
+            self.hangup.close();
+        }
+        written
+    }
 }
 
 /// Reads the first bytes and leaves them where they are.
@@ -156,7 +171,8 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
+        let written = Pin::new(&mut self.stream).poll_write(cx, buf);
+        self.note_write(written)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -172,10 +188,42 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         buffers: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, buffers)
+        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, buffers);
+        self.note_write(written)
     }
 
     fn is_write_vectored(&self) -> bool {
         self.stream.is_write_vectored()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::sync::Semaphore;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn closed_socket_is_noticed_by_reads_and_writes() {
+        for first in ["read", "write", "vectored write"] {
+            let (server, client) = UnixStream::pair().unwrap();
+            let mut connection = Connection {
+                stream: Either::Left(Either::Right(server)),
+                peer: Peer::LocalSocket,
+                address: None,
+                hangup: Hangup::default(),
+                _place: Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap(),
+            };
+            connection.write_all(b"a").await.unwrap();
+            assert!(!connection.hangup.is_closed(), "{first}");
+            drop(client);
+            let _ = match first {
+                "read" => connection.read(&mut [0]).await,
+                "write" => connection.write(b"b").await,
+                _ => connection.write_vectored(&[io::IoSlice::new(b"b")]).await,
+            };
+            assert!(connection.hangup.is_closed(), "{first}");
+        }
     }
 }
