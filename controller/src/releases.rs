@@ -5,6 +5,7 @@
 mod carry_out;
 mod cluster_traffic;
 pub mod collector;
+mod commands;
 mod confirmations;
 mod counter_deltas;
 mod envoy_set;
@@ -58,9 +59,9 @@ use crate::metrics::Metrics;
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EnvoyName, Store, StoreError};
-use carry_out::StepOutcome;
 use cluster_traffic::ClusterTraffic;
 use collector::{Collected, SourceStatus};
+pub use commands::CommandError;
 pub use envoy_stats::pushed_filter;
 pub use event_bus::{BusEvent, EventBus};
 use gates::{GateAnswered, GateClient, Gates};
@@ -86,23 +87,6 @@ pub struct Handle {
     /// Everything that happens.
     pub events: EventBus,
     clock: Clock,
-}
-
-/// Why a command was not carried out.
-#[derive(Debug, thiserror::Error)]
-pub enum CommandError {
-    /// There is no such release.
-    #[error("`{0}` is not a service with a `rollout` in the active policy")]
-    NoRelease(String),
-    /// The phase of the release does not allow it.
-    #[error("{0}")]
-    Refused(CommandRefusal),
-    /// A restart would lose it.
-    #[error("the command cannot be stored and is not carried out: {0}")]
-    Store(String),
-    /// The loop is not running.
-    #[error("the release loop is not running; see /readyz for the reason")]
-    Stopped,
 }
 
 /// What the loop receives.
@@ -322,39 +306,6 @@ impl Engine {
             Message::Sampled(sampled) => return Some(self.tick(sampled).await),
         }
         None
-    }
-
-    async fn command(
-        &mut self,
-        service: &str,
-        request: CommandRequest,
-    ) -> Result<(), CommandError> {
-        // The service may belong to a policy that was published a moment ago.
-        self.reconcile().await;
-        if self.fleet.member(service).is_none() {
-            info!(%service, command = ?request.command, actor = %request.actor, "command refused: the service has no release");
-            return Err(CommandError::NoRelease(service.to_owned()));
-        }
-        let forced = matches!(request.command, Command::Rollback { force: true });
-        let gives_up = forced && self.owns_writes(service);
-        let (command, actor, reason) = (
-            request.command,
-            request.actor.clone(),
-            request.reason.clone(),
-        );
-        let done = match self.step(service, Event::Command(request)).await {
-            StepOutcome::Done(None) => Ok(()),
-            StepOutcome::Done(Some(refusal)) => Err(CommandError::Refused(refusal)),
-            StepOutcome::NotStored(error) => Err(CommandError::Store(error)),
-        };
-        match &done {
-            Ok(()) => info!(%service, ?command, %actor, %reason, "command carried out"),
-            Err(error) => info!(%service, ?command, %actor, %reason, %error, "command refused"),
-        }
-        if done.is_ok() && gives_up {
-            self.give_up(service).await;
-        }
-        done
     }
 
     /// Reads from the store off the async threads.

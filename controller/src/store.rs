@@ -49,7 +49,7 @@ pub use audit::{AuditEntry, AuditOutcome, AuditQuery, AuditRecord, NewAudit};
 pub use error::StoreError;
 pub use follow::{Question, ReportAge, ReportKey, Request};
 pub use freshness::Freshness;
-pub use history::{EntryKind, HistoryEntry, HistoryQuery, NewEntry};
+pub use history::{EntryKind, HistoryEntry, HistoryQuery, NewEntry, REQUEST_KEY};
 pub use overrides::{OverrideEntry, OverridesPart};
 pub use policies::{IncludedFile, PolicyFile, PolicyPart};
 pub use postgres::behind::Owner;

@@ -10,6 +10,7 @@ use ombre_plan::share::Share;
 use ombre_release::machine::{Command, CommandRequest as ReleaseCommand, Expected, PhaseName};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use xxhash_rust::xxh64::xxh64;
 
 use super::audit::record_unstored;
 use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable};
@@ -48,6 +49,9 @@ pub struct CommandRequest {
     /// With `"approve"`: open this gate by hand.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gate: Option<String>,
+    /// Any text that the caller draws. The same command with the same id is carried out once, however often it is sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
 }
 
 /// A release after a command.
@@ -77,6 +81,7 @@ pub async fn post(
         if_phase,
         if_weight,
         gate,
+        id,
     } = body::json(body, "a command")?;
     if gate.is_some() && command != Command::Approve {
         return Err(ApiError::bad_request(
@@ -84,6 +89,7 @@ pub async fn post(
         ));
     }
     let actor = signature(&principal, actor.as_deref(), &reason)?;
+    let key = request_key(&principal, id.as_deref(), &(&name, command, &gate))?;
     let request = ReleaseCommand {
         command,
         actor,
@@ -93,11 +99,16 @@ pub async fn post(
             share: if_weight,
         },
         gate,
+        key,
     };
     let before = find(&app, &principal, &name).ok();
     let given = request.clone();
     let done = app.releases.command(name.clone(), request).await;
     app.metrics.commands(command.into(), result(&done)).inc();
+    if let Err(repeated @ CommandError::Repeated(_)) = &done {
+        let (done, release) = (repeated.to_string(), found(&app, &principal, &name)?);
+        return Ok(Json(CommandResponse { done, release }));
+    }
     if let Err(error) = done {
         // The store has the refusals of a release.
         let is_recorded = matches!(error, CommandError::Refused(_));
@@ -117,6 +128,25 @@ pub async fn post(
         false => command_sentence(&given, &release.candidate),
     };
     Ok(Json(CommandResponse { done, release }))
+}
+
+/// Equal for a request and its repetitions. Another principal or another `content` may use the same id: a pipeline gives
+/// the number of its run to all of its commands.
+pub(super) fn request_key(
+    principal: &Principal,
+    id: Option<&str>,
+    content: &impl Serialize,
+) -> Result<Option<String>, ApiError> {
+    let Some(id) = id else { return Ok(None) };
+    // An unset variable of a shell would make all commands repetitions of the first.
+    if id.trim().is_empty() {
+        return Err(ApiError::bad_request(
+            "`id` is empty: give it a text, or leave it out",
+        ));
+    }
+    let all = serde_json::to_vec(&(&principal.name, id, content));
+    let all = all.map_err(|error| ApiError::internal(&error))?;
+    Ok(Some(format!("{:016x}", xxh64(&all, 0))))
 }
 
 /// The actor in the history. Both texts are shown in terminals and logs, where a control character could forge a line.
@@ -148,7 +178,9 @@ pub(super) fn signature(
 const fn result(done: &Result<(), CommandError>) -> CommandResult {
     match done {
         Ok(()) => CommandResult::Followed,
-        Err(CommandError::NoRelease(_) | CommandError::Refused(_)) => CommandResult::Refused,
+        Err(CommandError::NoRelease(_) | CommandError::Refused(_) | CommandError::Repeated(_)) => {
+            CommandResult::Refused
+        }
         Err(CommandError::Store(_) | CommandError::Stopped) => CommandResult::Failed,
     }
 }

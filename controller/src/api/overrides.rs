@@ -18,7 +18,7 @@ use tracing::info;
 use utoipa::ToSchema;
 
 use super::audit::record_unstored;
-use super::commands::signature;
+use super::commands::{request_key, signature};
 use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable};
 use super::services::{services_of, unknown_service};
 use super::{App, body};
@@ -48,6 +48,8 @@ pub struct OverridesRequest {
     actor: Option<String>,
     /// The reason.
     reason: String,
+    /// Any text that the caller draws. The same body with an id is carried out once, however often it is sent.
+    id: Option<String>,
     /// What changes, by service. `null` ends an override, or all of a service.
     #[serde(default)]
     #[schema(schema_with = schemas::overrides_by_service)]
@@ -93,7 +95,9 @@ pub async fn patch(
     Extension(principal): Extension<Arc<Principal>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<OverridesResponse>, ApiError> {
+    let content = body.as_ref().ok().cloned();
     let OverridesRequest {
+        id,
         actor,
         reason,
         mut services,
@@ -102,6 +106,12 @@ pub async fn patch(
     } = body::json(body, "a change of overrides")?;
     add_routes(&app, &mut services, routes)?;
     let actor = signature(&principal, actor.as_deref(), &reason)?;
+    let key = request_key(&principal, id.as_deref(), &content.as_deref())?;
+    // Before the checks: what the first request has ended is not there any more.
+    let (publisher, known) = (app.publisher.clone(), key.clone());
+    if spawn_blocking(move || publisher.has_patched(known.as_deref())).await?? {
+        return get(State(app), Extension(principal)).await;
+    }
     let change = async {
         for service in services.keys() {
             principal.check_service(service)?;
@@ -114,7 +124,8 @@ pub async fn patch(
         let publisher = app.publisher.clone();
         let patch = OverridesPatch { services, blackout };
         let (by, why) = (actor.clone(), reason.clone());
-        let changed = spawn_blocking(move || publisher.patch_overrides(patch, &by, &why));
+        let changed =
+            spawn_blocking(move || publisher.patch_overrides(patch, &by, &why, key.as_deref()));
         Ok::<_, ApiError>(changed.await??)
     };
     let revision = change.await.inspect_err(|error| {

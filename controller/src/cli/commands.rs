@@ -38,6 +38,9 @@ pub struct CommandArgs {
     /// Only if the candidate has this share in percent.
     #[arg(long, value_name = "PERCENT", value_parser = share)]
     pub if_weight: Option<Share>,
+    /// Carry the command out only once, however often it is given with this id, such as the number of a pipeline's run.
+    #[arg(long)]
+    pub id: Option<String>,
     /// The gate that `approve` opens.
     #[arg(skip)]
     pub gate: Option<String>,
@@ -292,6 +295,7 @@ fn send(
         if_phase: args.if_phase.or(found.as_ref().map(|found| found.phase)),
         if_weight: args.if_weight.or(found.map(|found| found.share)),
         gate: args.gate.clone(),
+        id: args.id.clone(),
     };
     client.post(&service_path(service, "/commands")?, &body)
 }

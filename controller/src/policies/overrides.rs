@@ -7,7 +7,7 @@ use ombre_language::problem::Problem;
 use ombre_release::duration::Moment;
 use serde_json::{Value, json};
 
-use crate::store::{EntryKind, NewEntry, OverrideEntry};
+use crate::store::{EntryKind, NewEntry, OverrideEntry, REQUEST_KEY};
 use crate::timestamp::short;
 
 /// What an override of all services has in place of a name.
@@ -80,6 +80,7 @@ pub fn changes(
     before: &[OverrideEntry],
     after: &[OverrideEntry],
     (actor, reason, now): (&str, &str, Moment),
+    request_key: Option<&str>,
 ) -> BTreeMap<String, Vec<NewEntry>> {
     let set = after.iter().filter(|entry| !before.contains(entry));
     let set = set.map(|entry| (entry, entry.value.clone()));
@@ -95,7 +96,7 @@ pub fn changes(
             by: Some((actor.to_owned(), reason.to_owned())),
             detail: json!({
                 "text": format!("{} ({actor}: {reason})", sentence_of(&entry.field, &entry.name, &value)),
-                "field": entry.field, "name": entry.name, "value": value,
+                "field": entry.field, "name": entry.name, "value": value, REQUEST_KEY: request_key,
             }),
         });
     }

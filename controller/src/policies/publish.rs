@@ -26,7 +26,7 @@ use super::published::PublishedDocuments;
 use crate::clock::wall;
 use crate::metrics::{LoadResult, Metrics};
 use crate::store::access::{StoreAccess, StoreUnavailable};
-use crate::store::{OverrideEntry, PolicyFile, PublishedPolicy, Revisions, Store};
+use crate::store::{EntryKind, OverrideEntry, PolicyFile, PublishedPolicy, Revisions, Store};
 use commit::{Change, OverridesChange};
 use raise::Raises;
 pub use raise::RecoverError;
@@ -206,7 +206,19 @@ impl Publisher {
         state.is_unstored || overrides.some_end(state.decided_at, wall())
     }
 
-    /// Changes overrides, and returns the revision under which they hold.
+    /// Whether a change of overrides with this key was carried out.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn has_patched(&self, key: Option<&str>) -> Result<bool, OverridesError> {
+        let Some(key) = key else { return Ok(false) };
+        let at = self
+            .store
+            .read(|store| store.carried_out(EntryKind::Override, key))?;
+        Ok(at.is_some())
+    }
+
+    /// Changes overrides, once for each `key`, and returns the revision under which they hold.
     ///
     /// # Errors
     /// When there is no policy, when the overrides do not fit it, or when they cannot be stored. Then
@@ -216,9 +228,13 @@ impl Publisher {
         patch: OverridesPatch,
         actor: &str,
         reason: &str,
+        key: Option<&str>,
     ) -> Result<Revision, OverridesError> {
         let mut state = self.lock();
         let active = self.status().active.ok_or(OverridesError::NoPolicy)?;
+        if self.has_patched(key)? {
+            return Ok(active.decisions_revision);
+        }
         let now = wall();
         let before = &state.deciders.overrides.clone().without_ended(now);
         let after = before.clone().with(patch);
@@ -229,7 +245,7 @@ impl Publisher {
         let by = (actor, reason, now);
         let entries = overrides::entries(&after, &state.overrides, by);
         let known = overrides::entries(before, &state.overrides, by);
-        let history = overrides::changes(&known, &entries, by);
+        let history = overrides::changes(&known, &entries, by, key);
         let change = OverridesChange { entries, history };
         let before = std::mem::replace(&mut state.deciders.overrides, after);
         let decided = self.decide(&mut state, active, Some(change), false);

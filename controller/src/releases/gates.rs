@@ -199,6 +199,7 @@ impl Engine {
                     reason,
                     expected: Expected::default(),
                     gate: None,
+                    key: None,
                 })
             }
             false => Event::Gate {

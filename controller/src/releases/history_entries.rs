@@ -5,7 +5,7 @@ use ombre_release::machine::{Action, Event};
 use serde_json::json;
 
 use super::sentences::{self, MoveContext};
-use crate::store::{EntryKind, NewEntry};
+use crate::store::{EntryKind, NewEntry, REQUEST_KEY};
 
 /// One entry for a beginning, a command, an edit, and for each transition and alert.
 pub(super) fn of(proposal: &Proposal, known: &MoveContext<'_>) -> Vec<NewEntry> {
@@ -30,10 +30,9 @@ pub(super) fn of(proposal: &Proposal, known: &MoveContext<'_>) -> Vec<NewEntry> 
             Some(match refusal {
                 None => {
                     let text = sentences::given(request, &attempt.candidate);
-                    (
-                        EntryKind::Command,
-                        json!({ "text": text, "command": command }),
-                    )
+                    let detail =
+                        json!({ "text": text, "command": command, REQUEST_KEY: request.key });
+                    (EntryKind::Command, detail)
                 }
                 Some(refusal) => {
                     let text = sentences::refused(request, refusal);

@@ -84,6 +84,7 @@ impl Story {
             reason: "because".to_owned(),
             expected: Expected::default(),
             gate: None,
+            key: None,
         };
         let event = Event::Command(request);
         let proposal = self.fleet.step("shop", event, &self.circumstances());

@@ -131,6 +131,7 @@ impl Fixture {
             reason: "because".to_owned(),
             expected: Expected::default(),
             gate: None,
+            key: None,
         };
         self.engine.command(service, request).await
     }

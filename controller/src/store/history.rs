@@ -21,6 +21,9 @@ const KEPT: i64 = 1_000;
 /// services that do not exist would fill the disk, a thousand for each name.
 const KEPT_IN_ALL: i64 = 50_000;
 
+/// The field of an entry's detail that tells a repeated command or override from a new one.
+pub const REQUEST_KEY: &str = "request";
+
 /// Something that happened and is to be stored.
 #[derive(Clone, Debug)]
 pub struct NewEntry {
@@ -157,6 +160,15 @@ impl Store {
         let sql = "SELECT id, at, service, kind, actor, reason, detail FROM history
             WHERE id > ?1 ORDER BY id LIMIT 1000";
         self.read(|db| db.query(sql, &[&signed(id)], entry))
+    }
+
+    /// When the command or the override with this key was carried out, if the history has it. A key is hexadecimal.
+    pub fn carried_out(&self, kind: EntryKind, key: &str) -> Result<Option<Moment>, StoreError> {
+        // No reason can contain this: JSON escapes its quotes.
+        let pattern = format!("%\"{REQUEST_KEY}\":\"{key}\"%");
+        let sql =
+            "SELECT at FROM history WHERE kind = ?1 AND detail LIKE ?2 ORDER BY id DESC LIMIT 1";
+        self.read(|db| db.query_first(sql, &[&kind.name(), &pattern], |row| moment(row, 0)))
     }
 
     /// When and how a service's release began or moved last; `None` when the history has forgotten it.

@@ -334,3 +334,35 @@ fn one_controller_becomes_several() {
     let answer = shown(&shared);
     assert!(answer.contains("\"share\":20"), "{answer}");
 }
+
+#[test]
+fn request_with_an_id_is_carried_out_once() {
+    let database = database();
+    let dirs = [folder(), folder()];
+    let mut first = start(dirs[0].path(), &database);
+    first.ready(200);
+    first.begun();
+    let second = start(dirs[1].path(), &database);
+    second.ready(200);
+    let raise = ["set-weight", "shop", "50", "--id", "run 7"];
+    let send = r#"{"id":"run 7","reason":"test","services":{"shop":{"degraded":{"v2":"v1"}}}}"#;
+    second.command(&raise);
+    let (status, answer) = second.ask("PATCH", "/v1/overrides", send);
+    assert!(status == 200 && answer.contains("degraded"), "{answer}");
+    // A person takes both back. The pipeline has not got its answers, and asks the next leader.
+    first.command(&["override", "end", "shop", "v2"]);
+    first.command(&["set-weight", "shop", "5"]);
+    first.serving.terminate();
+    wait_for_lead(&second);
+    second.begun();
+    let again = second.ombre(&[&raise[..], &["--reason", "again"]].concat());
+    assert!(text(&again.stdout).contains("is not repeated"), "{again:?}");
+    assert!(!shown(&second).contains("\"share\":50"));
+    let (status, answer) = second.ask("PATCH", "/v1/overrides", send);
+    assert!(status == 200 && !answer.contains("degraded"), "{answer}");
+
+    second.command(&["set-weight", "shop", "60", "--id", "run 7"]);
+    assert!(shown(&second).contains("\"share\":60"), "another command");
+    let empty = second.ombre(&["pause", "shop", "--reason", "test", "--id", ""]);
+    assert!(text(&empty.stderr).contains("`id` is empty"), "{empty:?}");
+}

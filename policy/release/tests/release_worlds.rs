@@ -314,6 +314,7 @@ impl World {
             reason: "because".to_owned(),
             expected: Expected::default(),
             gate: None,
+            key: None,
         });
         let proposal = self.fleet.step("0", event, &self.circumstances());
         let is_refusal = |action: &Action| matches!(action, Action::Refuse(_));

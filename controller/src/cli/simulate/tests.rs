@@ -136,6 +136,7 @@ fn fail_back_ends_as_recorded_or_at_once() {
             reason,
             expected: Expected::default(),
             gate: None,
+            key: None,
         })
     };
     let weight = Command::SetWeight(Share::FULL);

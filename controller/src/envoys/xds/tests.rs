@@ -32,7 +32,9 @@ fn node(id: &str, cluster: &str) -> Node {
 fn degrade(publisher: &Publisher, version: &str) {
     let patch = json!({ "services": { "shop": { "degraded": { version: "v1" } } } });
     let patch = serde_json::from_value(patch).unwrap();
-    publisher.patch_overrides(patch, "ann", "because").unwrap();
+    publisher
+        .patch_overrides(patch, "ann", "because", None)
+        .unwrap();
 }
 
 /// The revisions of the documents in the filter's configuration.

@@ -32,7 +32,7 @@ fn degraded(version: &str, to: Option<&str>) -> OverridesPatch {
 }
 
 fn patch(publisher: &Publisher, patch: OverridesPatch) -> Result<Revision, OverridesError> {
-    publisher.patch_overrides(patch, "ann", "because")
+    publisher.patch_overrides(patch, "ann", "because", None)
 }
 
 fn shop(publisher: &Publisher) -> ServiceDecisions {

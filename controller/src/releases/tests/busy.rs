@@ -29,6 +29,7 @@ async fn endless_commands_do_not_hold_up_the_tick() {
                     reason: "because".to_owned(),
                     expected: Expected::default(),
                     gate: None,
+                    key: None,
                 };
                 // Half of them are refused.
                 let _ = handle.command("shop".to_owned(), request).await;

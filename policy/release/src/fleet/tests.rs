@@ -77,6 +77,7 @@ impl Run {
             reason: "because".to_owned(),
             expected: Expected::default(),
             gate: None,
+            key: None,
         };
         let event = Event::Command(request);
         let proposal = self.fleet.step("shop", event, &self.circumstances());

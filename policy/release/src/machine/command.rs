@@ -30,6 +30,9 @@ pub struct CommandRequest {
     /// The gate that [`Command::Approve`] opens, if it means one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gate: Option<String>,
+    /// Equal for a command and its repetitions, if the caller gave it an id. It is stored with what the command did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
 }
 
 /// The state for which a command was given. What is `None` may be anything.

@@ -128,6 +128,7 @@ impl Walk {
                 reason: "because".to_owned(),
                 expected: Expected::default(),
                 gate: None,
+                key: None,
             }),
         )
     }
@@ -465,6 +466,7 @@ fn pause_and_restart_hold_the_ramp_and_keep_the_guard() {
             reason: "because".to_owned(),
             expected: Expected::default(),
             gate: None,
+            key: None,
         })
     };
     for (name, hold, assessment, moves) in [
@@ -838,6 +840,7 @@ fn command_for_another_state_is_refused() {
                 share: Some(percent(share)),
             },
             gate: None,
+            key: None,
         })
     };
     let mut walk = Walk::new(false, 5);

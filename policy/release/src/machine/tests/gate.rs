@@ -49,6 +49,7 @@ impl Walk {
             reason: "because".to_owned(),
             expected: Expected::default(),
             gate: Some(name.to_owned()),
+            key: None,
         };
         self.event(secs, Event::Command(request)).refusal()
     }

@@ -222,6 +222,7 @@ impl World {
                 reason: String::new(),
                 expected: Expected::default(),
                 gate: None,
+                key: None,
             }),
             Move::Drained(applied_seq) => Event::Drained {
                 decision_id,
@@ -340,7 +341,7 @@ proptest! {
                 actor: "ann".to_owned(),
                 reason: String::new(),
                 expected: Expected::default(),
-                gate: None,
+                gate: None, key: None,
             });
             for event in [fired, rollback] {
                 prop_assert_eq!(after(&event, true), after(&event, false));
@@ -412,7 +413,7 @@ proptest! {
         }
         let policy = policy(false);
         let context = Context { policy: &policy, now: at(world.now), jitter: Jitter::new(jitter), confirmed: None, circuits: Circuits::default(), recent: served(), unseen: 0, outside: Outside::default() };
-        let request = CommandRequest { command: Command::Rollback { force: true }, actor: String::new(), reason: String::new(), expected: Expected::default(), gate: None };
+        let request = CommandRequest { command: Command::Rollback { force: true }, actor: String::new(), reason: String::new(), expected: Expected::default(), gate: None, key: None };
         let (after, _) = step(&world.walk.release, &Event::Command(request), &context);
         if let Phase::FailedBack { since, until, .. } = after.phase {
             let span = until.since(since);

@@ -1,0 +1,75 @@
+//! Carries out what people and programs command, one command after the other.
+
+use ombre_release::duration::Moment;
+use ombre_release::machine::{Command, CommandRefusal, CommandRequest, Event};
+use tracing::info;
+
+use super::Engine;
+use super::carry_out::StepOutcome;
+use crate::store::EntryKind;
+use crate::timestamp::short;
+
+/// Why a command was not carried out.
+#[derive(Debug, thiserror::Error)]
+pub enum CommandError {
+    /// There is no such release.
+    #[error("`{0}` is not a service with a `rollout` in the active policy")]
+    NoRelease(String),
+    /// The phase of the release does not allow it.
+    #[error("{0}")]
+    Refused(CommandRefusal),
+    /// The caller has sent it before with the same id.
+    #[error("this command was carried out at {}, and is not repeated", short(*.0))]
+    Repeated(Moment),
+    /// A restart would lose it.
+    #[error("the command cannot be stored and is not carried out: {0}")]
+    Store(String),
+    /// The loop is not running.
+    #[error("the release loop is not running; see /readyz for the reason")]
+    Stopped,
+}
+
+impl Engine {
+    /// Carries out a command, unless that was done before.
+    pub(super) async fn command(
+        &mut self,
+        service: &str,
+        request: CommandRequest,
+    ) -> Result<(), CommandError> {
+        // The service may belong to a policy that was published a moment ago.
+        self.reconcile().await;
+        if self.fleet.member(service).is_none() {
+            info!(%service, command = ?request.command, actor = %request.actor, "command refused: the service has no release");
+            return Err(CommandError::NoRelease(service.to_owned()));
+        }
+        if let Some(key) = request.key.clone() {
+            let earlier = self.read_store(move |store| store.carried_out(EntryKind::Command, &key));
+            if let Some(at) = earlier
+                .await
+                .map_err(|error| CommandError::Store(error.0))?
+            {
+                return Err(CommandError::Repeated(at));
+            }
+        }
+        let forced = matches!(request.command, Command::Rollback { force: true });
+        let gives_up = forced && self.owns_writes(service);
+        let (command, actor, reason) = (
+            request.command,
+            request.actor.clone(),
+            request.reason.clone(),
+        );
+        let done = match self.step(service, Event::Command(request)).await {
+            StepOutcome::Done(None) => Ok(()),
+            StepOutcome::Done(Some(refusal)) => Err(CommandError::Refused(refusal)),
+            StepOutcome::NotStored(error) => Err(CommandError::Store(error)),
+        };
+        match &done {
+            Ok(()) => info!(%service, ?command, %actor, %reason, "command carried out"),
+            Err(error) => info!(%service, ?command, %actor, %reason, %error, "command refused"),
+        }
+        if done.is_ok() && gives_up {
+            self.give_up(service).await;
+        }
+        done
+    }
+}
