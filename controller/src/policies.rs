@@ -11,6 +11,7 @@ pub mod overrides;
 mod own_files;
 pub mod preview;
 mod propose;
+pub mod provisional;
 pub mod publish;
 pub mod published;
 pub mod selection;

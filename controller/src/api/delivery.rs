@@ -98,7 +98,11 @@ fn accept(
     names: Option<&CertificateNames>,
     headers: &HeaderMap,
 ) -> Result<(Poll, Option<PendingPoll>), ApiError> {
-    if app.store.freshness() == Freshness::Nothing {
+    // The sealed copy is better than no policy, and may be older than any other.
+    let gets_copy = after == 0
+        && kind == Kind::Policy.name()
+        && app.publisher.documents().revision(Kind::Policy).is_some();
+    if app.store.freshness() == Freshness::Nothing && !gets_copy {
         return Err(ApiError::unavailable("this controller is starting"));
     }
     let kind = [Kind::Policy, Kind::Decisions]

@@ -57,6 +57,10 @@ impl Authorizer for GrpcAccess {
         Box::pin(self.store.is_up_to_date())
     }
 
+    fn is_in_doubt(&self) -> bool {
+        self.store.freshness() != Freshness::Certain
+    }
+
     fn keep(&self, opened: Instant) -> Result<(), Status> {
         match self.store.dismisses(opened) {
             true => Err(Status::unavailable("another controller may know more")),

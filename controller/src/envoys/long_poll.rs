@@ -1,6 +1,7 @@
 //! The long poll: waits until there is a newer document than the Envoy has, or until its time is over.
 
 use std::hash::{BuildHasher, RandomState};
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,8 +11,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::error;
 
+use crate::policies::provisional::{self, FirstPolicy};
 use crate::policies::publish::Publisher;
 use crate::policies::published::{PublishedDocument, Readable};
+use crate::store::Freshness;
 
 /// How long a poll waits. The filter itself gives up after 45 s.
 pub const PATIENCE: Duration = Duration::from_secs(30);
@@ -37,6 +40,10 @@ pub async fn wait(
     mut stop: watch::Receiver<bool>,
 ) -> Option<PublishedDocument> {
     let newer = async {
+        // Boxed, because every pending poll would have its size.
+        if let Break(document) = Box::pin(first_policy(publisher, poll)).await {
+            return document;
+        }
         match (poll.readable, poll.kind) {
             (Readable::All, kind) => newer(publisher, kind, poll.after).await,
             (Readable::Decisions, Kind::Decisions) => {
@@ -54,6 +61,25 @@ pub async fn wait(
     tokio::select! {
         newer = timeout(spread(patience), newer) => newer.ok().flatten(),
         _ = stop.wait_for(|stop| *stop) => None,
+    }
+}
+
+/// With several controllers, an Envoy that starts may write only when the leader can know it, and when this controller has
+/// what the leader decided before. Until then it has the provisional policy.
+async fn first_policy(publisher: &Publisher, poll: Poll) -> ControlFlow<Option<PublishedDocument>> {
+    let store = publisher.store();
+    let is_first = poll.kind == Kind::Policy
+        && poll.readable == Readable::All
+        && poll.after <= provisional::REVISION;
+    if !is_first || store.leads() && store.freshness() == Freshness::Certain {
+        return Continue(());
+    }
+    match publisher.first_policy() {
+        FirstPolicy::Published => Continue(()),
+        FirstPolicy::Provisional(policy) if policy.revision > poll.after => Break(Some(policy)),
+        _ if store.registers_envoys().await => Continue(()),
+        // The next poll may find another controller.
+        _ => Break(None),
     }
 }
 

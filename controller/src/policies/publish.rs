@@ -22,6 +22,7 @@ use tokio::sync::watch;
 use super::compiled::{Compiled, Deciders};
 use super::earlier_plan::EarlierPlan;
 use super::overrides;
+use super::provisional::{FirstPolicy, ProvisionalPolicy};
 use super::published::PublishedDocuments;
 use crate::clock::wall;
 use crate::metrics::{LoadResult, Metrics};
@@ -36,6 +37,7 @@ pub use status::{ActivePolicy, PublisherStatus, RejectedFile};
 pub struct Publisher {
     store: Arc<StoreAccess>,
     documents: Arc<PublishedDocuments>,
+    provisional: ProvisionalPolicy,
     metrics: Arc<Metrics>,
     state: Mutex<State>,
     status: RwLock<PublisherStatus>,
@@ -87,6 +89,7 @@ impl Publisher {
     /// A publisher that has published nothing.
     pub fn new(store: Arc<StoreAccess>, metrics: Arc<Metrics>) -> Self {
         Self {
+            provisional: ProvisionalPolicy::new(store.dir()),
             store,
             documents: Arc::default(),
             metrics,
@@ -99,6 +102,11 @@ impl Publisher {
     /// The documents for the filters.
     pub const fn documents(&self) -> &Arc<PublishedDocuments> {
         &self.documents
+    }
+
+    /// What an Envoy without a policy gets while another controller may know more.
+    pub fn first_policy(&self) -> FirstPolicy {
+        self.provisional.first(&self.documents)
     }
 
     /// What is active now.
@@ -118,7 +126,7 @@ impl Publisher {
     }
 
     /// Where everything is kept.
-    pub(super) const fn store(&self) -> &Arc<StoreAccess> {
+    pub(crate) const fn store(&self) -> &Arc<StoreAccess> {
         &self.store
     }
 

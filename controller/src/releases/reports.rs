@@ -87,7 +87,12 @@ impl Reports {
                     // What fails is noted by the release loop, which needs the same database.
                     let _ = match reports.store.leads() {
                         true => reports.hear(&mut known),
-                        false => reports.tell(&mut known),
+                        false => {
+                            let begun = Instant::now().into_std();
+                            reports
+                                .tell(&mut known)
+                                .map(|()| reports.store.note_reported(begun))
+                        }
                     };
                     known
                 });

@@ -38,6 +38,8 @@ pub struct StoreAccess {
     published: AtomicU64,
     /// When this controller read last what another one has decided.
     followed: watch::Sender<Option<Instant>>,
+    /// When this controller last told the leader which Envoys it serves.
+    reported: watch::Sender<Option<Instant>>,
     /// Wakes when another controller has taken over.
     replaced: Notify,
     /// Wakes when Envoys should ask another controller.
@@ -73,6 +75,7 @@ impl StoreAccess {
             no_space: RwLock::default(),
             published: AtomicU64::new(0),
             followed: watch::Sender::default(),
+            reported: watch::Sender::default(),
             replaced: Notify::new(),
             dismissed: Notify::new(),
             metrics,
@@ -149,13 +152,20 @@ impl StoreAccess {
 
     /// Returns when this controller knows what was decided before this call, or after a while.
     pub async fn is_up_to_date(&self) {
-        let called = Instant::now();
-        if self.leads() {
-            return;
+        if !self.leads() {
+            happens_again(&self.followed).await;
         }
-        let mut followed = self.followed.subscribe();
-        let follows = followed.wait_for(|begun| begun.is_some_and(|begun| begun > called));
-        let _ = timeout(HEARTBEAT, follows).await;
+    }
+
+    /// Notes that the database has all Envoys that this controller served at this time.
+    pub fn note_reported(&self, begun: Instant) {
+        self.reported.send_replace(Some(begun));
+    }
+
+    /// Waits until the database has the Envoys that are here now, and this controller has read what was decided until
+    /// then. `false` when that takes too long.
+    pub async fn registers_envoys(&self) -> bool {
+        happens_again(&self.reported).await && happens_again(&self.followed).await
     }
 
     /// Whether an Envoy that came at this time should ask again, because another controller may lead.
@@ -340,6 +350,14 @@ impl StoreAccess {
         }
         *known = text;
     }
+}
+
+/// Whether something that is done four times a second begins after this call, and ends in time.
+async fn happens_again(begun: &watch::Sender<Option<Instant>>) -> bool {
+    let (called, mut begun) = (Some(Instant::now()), begun.subscribe());
+    timeout(HEARTBEAT, begun.wait_for(|begun| *begun > called))
+        .await
+        .is_ok()
 }
 
 /// Makes this controller the one that writes, and reads everything that a start needs. One that cannot read it lets another

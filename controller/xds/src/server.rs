@@ -38,6 +38,11 @@ pub trait Catalog: Send + Sync + 'static {
         None
     }
 
+    /// The filter for an Envoy that starts while the server is in doubt. `None` if that of the snapshot will do.
+    fn provisional_filter(&self) -> Option<Arc<Snapshot>> {
+        None
+    }
+
     /// The filter for an Envoy that refuses that of its snapshot, because its `ombre.wasm` is of another release. `None`
     /// if there is none.
     fn substitute_filter(&self) -> Option<Arc<Snapshot>> {
@@ -60,6 +65,12 @@ pub trait Authorizer: Send + Sync + 'static {
     /// had it, and takes whatever it gets.
     fn is_up_to_date(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async {})
+    }
+
+    /// Whether another server may have a newer catalog. Envoy would take an older one, and so a client that comes with
+    /// resources gets none meanwhile.
+    fn is_in_doubt(&self) -> bool {
+        false
     }
 
     /// Whether a client that has access keeps a stream that was opened at this time.

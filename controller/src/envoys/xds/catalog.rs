@@ -15,6 +15,7 @@ use tracing::warn;
 
 use crate::clock::wall;
 use crate::policies::compiled::{Compiled, Deciders};
+use crate::policies::provisional::{self, SyncedServices};
 use crate::policies::publish::{ActivePolicy, Publisher};
 use crate::policies::published::{EarlierDocuments, SealedPair};
 
@@ -37,6 +38,8 @@ struct Offer {
     earlier: Option<EarlierDocuments>,
     /// Made when the first Envoy needs it.
     substitute: OnceLock<Arc<Snapshot>>,
+    /// Made when the first Envoy needs it.
+    provisional: OnceLock<Option<Arc<Snapshot>>>,
 }
 
 impl Offer {
@@ -60,6 +63,7 @@ impl Offer {
             interim: Mutex::default(),
             earlier,
             substitute: OnceLock::new(),
+            provisional: OnceLock::new(),
         };
         if let Some(before) = before {
             // A service that is new changes nothing for the Envoys that wait with an earlier policy.
@@ -148,6 +152,26 @@ impl Catalog for Offer {
             _ => return None,
         };
         Some(Arc::clone(made.entry(policy).or_insert(Arc::new(filter))))
+    }
+
+    fn provisional_filter(&self) -> Option<Arc<Snapshot>> {
+        let filter = self.provisional.get_or_init(|| {
+            let ActivePolicy {
+                compiled, decided, ..
+            } = &self.now;
+            let table = SyncedServices::of(&compiled.policy).refuse_writes(decided.table.clone());
+            let revisions = Revisions {
+                policy: provisional::REVISION,
+                decisions: provisional::REVISION,
+            };
+            let wasm = self.extension.wasm.clone();
+            (table != decided.table).then(|| {
+                Arc::new(resources::filter(&extension(
+                    wasm, compiled, &table, revisions,
+                )))
+            })
+        });
+        filter.clone()
     }
 
     fn substitute_filter(&self) -> Option<Arc<Snapshot>> {

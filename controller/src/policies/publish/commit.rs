@@ -87,6 +87,9 @@ impl Publisher {
             .map(|change| change.entries)
             .unwrap_or_else(|| std::mem::take(&mut state.overrides));
         self.write_copies(&pair);
+        if is_policy && self.store.is_shared() {
+            self.provisional.follow(active.revision, policy);
+        }
         if let Some(earlier) = earlier {
             self.documents.set_earlier(earlier.documents().clone());
             state.earlier = Some(earlier);

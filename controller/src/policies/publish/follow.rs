@@ -70,6 +70,7 @@ impl Publisher {
                 return false;
             }
         };
+        self.provisional.follow(revisions.0, &compiled.policy);
         let mut decided = compiled.decide(&state.deciders, wall());
         // Overrides may have ended since.
         if let Some(table) = table(documents) {

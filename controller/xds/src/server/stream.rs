@@ -32,6 +32,15 @@ static REFUSED: LogLimit = LogLimit::new();
 pub(super) type Responses<W> =
     Pin<Box<dyn Stream<Item = Result<<W as Encoding>::Outgoing, Status>> + Send>>;
 
+/// What a client gets that came while another server may have known more.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum InDoubt {
+    /// Nothing: what it has may be newer.
+    Nothing,
+    /// Everything, with the provisional filter: it has just started.
+    Provisional,
+}
+
 /// A stream whose client is known.
 struct StreamTask<W: Encoding> {
     shared: Arc<Shared>,
@@ -51,6 +60,7 @@ struct StreamTask<W: Encoding> {
     is_new: bool,
     /// Whether the Envoy has refused the filter of the newest catalog and its substitute.
     refuses_both: bool,
+    in_doubt: Option<InDoubt>,
     bucket: TokenBucket,
     inbound: Streaming<W::Incoming>,
     outbound: mpsc::Sender<Result<W::Outgoing, Status>>,
@@ -149,6 +159,10 @@ async fn serve<W: Encoding>(
     let slot = slot.map_err(|full| Status::resource_exhausted(full.to_string()))?;
     info!(node = %id, flavor = ?W::FLAVOR, "xds stream opened");
     observer.opened();
+    let in_doubt = match W::has_resources(&first) {
+        true => InDoubt::Nothing,
+        false => InDoubt::Provisional,
+    };
     let task = StreamTask::<W> {
         shared: Arc::clone(shared),
         only,
@@ -161,6 +175,7 @@ async fn serve<W: Encoding>(
         catalog: None,
         is_new: false,
         refuses_both: false,
+        in_doubt: shared.server.authorizer.is_in_doubt().then_some(in_doubt),
         bucket: TokenBucket::new(
             limits.request_burst,
             limits.requests_per_second,
@@ -208,7 +223,12 @@ impl<W: Encoding> StreamTask<W> {
                     self.authorize(opened)?;
                     self.take_catalog(&feed.borrow_and_update().clone());
                 }
-                _ = check.tick() => self.authorize(opened)?,
+                _ = check.tick() => {
+                    self.authorize(opened)?;
+                    if self.in_doubt.is_some() {
+                        self.take_catalog(&feed.borrow_and_update().clone());
+                    }
+                }
                 _ = stop.wait_for(|stop| *stop) => return Err(shutting_down()),
                 () = self.outbound.closed() => return Ok(()),
             }
@@ -226,8 +246,17 @@ impl<W: Encoding> StreamTask<W> {
         let Some(catalog) = catalog else {
             return;
         };
+        if !self.shared.server.authorizer.is_in_doubt() && self.in_doubt.take().is_some() {
+            self.session.set_substitute_filter(None);
+        }
+        if self.in_doubt == Some(InDoubt::Nothing) {
+            return;
+        }
         self.session.set_target(catalog.snapshot(&self.node));
-        if self.session.has_substitute_filter() {
+        if self.in_doubt == Some(InDoubt::Provisional) {
+            self.session
+                .set_substitute_filter(catalog.provisional_filter());
+        } else if self.session.has_substitute_filter() {
             let newer = catalog.substitute_filter();
             self.session.set_substitute_filter(newer);
         }
