@@ -35,12 +35,14 @@ use std::time::{Duration, Instant};
 
 use axum::extract::DefaultBodyLimit;
 use axum::{Extension, Router, middleware};
+use ombre_listen::Tls;
 use tokio::sync::watch;
 use tower_http::validate_request::ValidateRequestHeaderLayer;
 
 use crate::access::Access;
 use crate::audit::Audit;
 use crate::envoys::Envoys;
+use crate::envoys::config_watch::ConfigWatch;
 use crate::metrics::Metrics;
 use crate::policies::publish::Publisher;
 use crate::releases::Handle;
@@ -56,6 +58,10 @@ pub struct App {
     pub publisher: Arc<Publisher>,
     /// The Envoys that are served.
     pub envoys: Arc<Envoys>,
+    /// What they are configured with.
+    pub configurations: ConfigWatch,
+    /// The certificates of all addresses.
+    pub certificates: Arc<[Tls]>,
     /// The release loop.
     pub releases: Handle,
     /// The store.

@@ -9,7 +9,6 @@ pub mod backup;
 pub mod bootstrap;
 pub mod commands;
 pub mod completions;
-mod config_dump;
 pub mod controller_client;
 pub mod credentials;
 pub mod doctor;

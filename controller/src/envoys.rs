@@ -2,6 +2,8 @@
 //! streams. The table is bounded, because everybody who can reach the API can send such headers.
 
 pub mod cluster_check;
+pub(crate) mod config_dump;
+pub mod config_watch;
 mod counts;
 mod elsewhere;
 mod envoy_id;

@@ -1,9 +1,11 @@
 //! `ombre doctor` names what is missing in the configuration of a real Envoy, and what a release needs beside it.
 
 use std::fs;
+use std::process::Command;
 
 use anyhow::{Result, ensure};
 use ombre_tests::binaries;
+use ombre_tests::clock::Clock;
 use ombre_tests::envoy::Example;
 use ombre_tests::poll::eventually;
 use ombre_tests::release::LONG;
@@ -98,6 +100,105 @@ async fn doctor_names_every_missing_place() -> Result<()> {
             stack.controller.kill()?;
             let found = doctor(stack, &[])?;
             ensure!(found.contains("mend: the controller:"), "{found}");
+            Ok(())
+        })
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_names_clocks_and_the_own_certificate() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    TestCa::new()?.issue_expired(dir.path(), "old", "controller")?;
+    let [cert, key] =
+        ["old.pem", "old.key"].map(|name| dir.path().join(name).display().to_string());
+    let setup = Setup::new(POLICY)
+        .example(Example::Minimal)
+        .arguments(&["--delivery-listen", "127.0.0.1:0"])
+        .arguments(&["--delivery-tls-cert", &cert, "--delivery-tls-key", &key]);
+    setup
+        .run(async |stack| {
+            let clock = Clock::new()?;
+            clock.set(600)?;
+            let admin = format!("http://{}", stack.envoy.admin());
+            let mut doctor = stack.controller.cli(&["doctor", "--envoy-admin", &admin])?;
+            let found = String::from_utf8(doctor.envs(clock.environment()).output()?.stdout)?;
+            for expected in [
+                "old.pem` has ended",
+                "the clock of the controller",
+                "its clock and",
+            ] {
+                ensure!(found.contains(expected), "no {expected:?}: {found}");
+            }
+            Ok(())
+        })
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn status_names_an_envoy_that_does_not_fit_the_policy() -> Result<()> {
+    let names = async |stack: &Stack, expected: bool| {
+        eventually(LONG, "the status follows Envoy", async || {
+            let found = String::from_utf8(stack.controller.cli(&["status"])?.output()?.stdout)?;
+            for text in ["default cluster `gone`", "`demo_v2` speaks HTTP/2"] {
+                ensure!(found.contains(text) == expected, "{text:?}: {found}");
+            }
+            Ok(())
+        })
+        .await
+    };
+    let setup = Setup::new(POLICY).example(Example::Minimal);
+    setup
+        .run(async |stack| {
+            let cluster = "    - name: demo_v2\n";
+            let good = stack.envoy.config()?.replace(
+                cluster,
+                &format!("{cluster}      http2_protocol_options: {{}}\n"),
+            );
+            let bad = without(
+                &good,
+                "# Counts failed",
+                "- name: envoy.filters.http.router",
+            )?;
+            stack
+                .envoy
+                .restart_with(&bad.replace("value: my_service", "value: gone"))?;
+            names(stack, true).await?;
+            stack.envoy.restart_with(&good)?;
+            names(stack, false).await
+        })
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn init_writes_a_policy_that_fits_the_envoy() -> Result<()> {
+    let setup = Setup::new(POLICY).example(Example::Minimal);
+    setup
+        .run(async |stack| {
+            let plain = stack
+                .envoy
+                .config()?
+                .replace("cluster_header: x-ombre-cluster", "cluster: my_service");
+            stack.envoy.restart_with(&plain)?;
+            stack.envoy.ready().await?;
+            let (dir, admin) = (tempfile::tempdir()?, stack.envoy.admin().to_string());
+            for (arguments, code) in [
+                (&["init"][..], 0),
+                (&["validate", "policy.yaml"], 0),
+                (&["init"], 1),
+            ] {
+                let mut ombre = Command::new(binaries::ombre()?);
+                let output = ombre
+                    .current_dir(&dir)
+                    .args(arguments)
+                    .args(["--envoy-admin", &admin])
+                    .output()?;
+                ensure!(
+                    output.status.code() == Some(code),
+                    "{arguments:?}: {output:?}"
+                );
+            }
+            let policy = fs::read_to_string(dir.path().join("policy.yaml"))?;
+            ensure!(policy.contains("cluster: my_service"), "{policy}");
             Ok(())
         })
         .await

@@ -4,7 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rustls::RootCertStore;
 use rustls::ServerConfig;
@@ -19,6 +19,8 @@ use tokio::time::sleep;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tracing::{error, info};
+use x509_cert::Certificate;
+use x509_cert::der::Decode;
 
 use crate::certificate::CertificateNames;
 
@@ -58,7 +60,25 @@ impl ClientCertificates {
 
 /// The certificates that new connections are accepted with.
 #[derive(Clone, Debug)]
-pub struct Tls(Arc<RwLock<Arc<ServerConfig>>>);
+pub struct Tls(Arc<RwLock<Loaded>>);
+
+/// When a server's certificate ends.
+#[derive(Clone, Debug)]
+pub struct CertificateEnd {
+    /// Its file.
+    pub path: PathBuf,
+    /// Since when it is valid.
+    pub since: SystemTime,
+    /// From then on clients refuse it.
+    pub at: SystemTime,
+}
+
+/// What was made of the files.
+#[derive(Debug)]
+struct Loaded {
+    config: Arc<ServerConfig>,
+    end: Option<CertificateEnd>,
+}
 
 /// Why certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -116,6 +136,15 @@ impl Tls {
         Ok(tls)
     }
 
+    /// The end of the certificate that is in use.
+    pub fn end(&self) -> Option<CertificateEnd> {
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .end
+            .clone()
+    }
+
     /// Runs the server's side of the handshake. It has no time limit: the caller sets one.
     ///
     /// # Errors
@@ -125,7 +154,7 @@ impl Tls {
         &self,
         stream: TcpStream,
     ) -> io::Result<(Box<TlsStream<TcpStream>>, Option<CertificateNames>)> {
-        let config = Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner));
+        let config = Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner).config);
         let stream = TlsAcceptor::from(config).accept(stream).await?;
         let (_, session) = stream.get_ref();
         let certificate = session.peer_certificates().and_then(<[_]>::first);
@@ -185,12 +214,16 @@ impl FileContents {
         })
     }
 
-    fn config(
-        &self,
-        files: &TlsFiles,
-        alpn: &'static [&'static str],
-    ) -> Result<Arc<ServerConfig>, TlsError> {
+    fn config(&self, files: &TlsFiles, alpn: &'static [&'static str]) -> Result<Loaded, TlsError> {
         let chain = certificates(&self.cert, &files.cert)?;
+        let own = chain
+            .first()
+            .and_then(|der| Certificate::from_der(der).ok());
+        let end = own.map(|own| CertificateEnd {
+            path: files.cert.clone(),
+            since: own.tbs_certificate.validity.not_before.to_system_time(),
+            at: own.tbs_certificate.validity.not_after.to_system_time(),
+        });
         let key = PrivateKeyDer::from_pem_slice(&self.key)
             .map_err(|_| TlsError::Content(files.key.clone(), "has no private key"))?;
         let provider = Arc::new(ring::default_provider());
@@ -203,7 +236,8 @@ impl FileContents {
             .with_single_cert(chain, key)
             .map_err(pair)?;
         config.alpn_protocols = alpn.iter().map(|&name| name.into()).collect();
-        Ok(Arc::new(config))
+        let config = Arc::new(config);
+        Ok(Loaded { config, end })
     }
 }
 

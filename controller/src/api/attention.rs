@@ -2,6 +2,7 @@
 //! its readers.
 
 mod envoys;
+mod installation;
 mod traffic;
 
 use serde::Serialize;
@@ -48,6 +49,10 @@ pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec
     found.extend(envoys::all(envoys));
     found.extend(sources(&snapshot));
     found.extend(skipped(&status, &snapshot, principal));
+    // These name files and clusters of any service.
+    if principal.services.are_all() {
+        found.extend(installation::all(app, &status));
+    }
     found.extend(warnings(&status, principal));
     found
 }

@@ -42,6 +42,8 @@ impl Fixture {
             publisher: Arc::new(Publisher::new(Arc::clone(&store), Arc::clone(&metrics))),
             store,
             envoys: Arc::default(),
+            configurations: Default::default(),
+            certificates: Arc::default(),
             releases: Handle::none(),
             access: Arc::default(),
             audit: Default::default(),

@@ -1,14 +1,14 @@
 //! `ombre doctor`: checks an installation from end to end, and says what to mend. The controller answers for itself and its
 //! Envoys, and each Envoy shows its configuration, statistics and certificates at its admin address.
 
-pub(super) mod configuration;
+mod clock;
+mod configuration;
 mod envoy;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
-use ombre_release::duration::Millis;
 use reqwest::Url;
 use serde::Serialize;
 use serde_json::Value;
@@ -16,18 +16,15 @@ use serde_json::Value;
 use super::controller_client::{ControllerArgs, ControllerClient};
 use super::exit::Ended;
 use super::output::OutputFormat;
-use super::table::{field, items, moment};
+use super::table::{field, items};
 use super::values::address;
-use crate::clock::wall;
 use crate::http_clients::Clients;
+use crate::http_clients::address::shown;
 use crate::policies::automation::NOTHING;
-use crate::timestamp::span;
 use configuration::Known;
 
 /// How long an Envoy has to answer.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
-/// Clocks that differ by more move overrides and evidence.
-const CLOCK: Millis = Millis::from_secs(5);
 
 /// `ombre doctor`.
 #[derive(Clone, Debug, clap::Args)]
@@ -73,15 +70,20 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
         .build()?;
     for admin in &args.envoy_admins {
         let found = runtime.block_on(envoy::check(&client, admin, &known));
-        match found.is_empty() {
-            true => checkup
+        let admin = shown(admin);
+        if found.is_empty() {
+            checkup
                 .fine
-                .push(format!("the Envoy at {admin} has all that ombre needs")),
-            false => checkup.mend.extend(
-                found
-                    .into_iter()
-                    .map(|text| format!("the Envoy at {admin}: {text}")),
-            ),
+                .push(format!("the Envoy at {admin} has all that ombre needs"));
+        }
+        for text in found
+            .iter()
+            .map(|text| format!("the Envoy at {admin}: {text}"))
+        {
+            // The controller may have said it.
+            if !checkup.mend.contains(&text) {
+                checkup.mend.push(text);
+            }
         }
     }
     let ended = match checkup.mend.is_empty() {
@@ -125,7 +127,7 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
     if serving.count() == 0 {
         checkup.mend.push("no Envoy is connected to the controller: each needs the poller and the cluster `ombre_controller`, places [2] and [7] in envoy/minimal.yaml".to_owned());
     }
-    checkup.mend.extend(clock(&status));
+    checkup.mend.extend(clock::of_controller(&status));
     if checkup.mend.len() == before {
         let version = field(&status, "/version");
         checkup.fine.push(format!(
@@ -141,19 +143,4 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
         is_unguarded: releases.all(|release| field(release, "/by_itself") == NOTHING),
         read: read.map(|envoy| field(envoy, "/name")).collect(),
     }
-}
-
-/// The controller's clock against the one here.
-fn clock(status: &Value) -> Option<String> {
-    let started = moment(status.get("started_at"))?;
-    let uptime = status.get("uptime_seconds").and_then(Value::as_u64)?;
-    let theirs = started.after(Millis::from_secs(uptime));
-    let (ahead, behind) = (theirs.since(wall()), wall().since(theirs));
-    let apart = ahead.max(behind);
-    (apart > CLOCK).then(|| {
-        format!(
-            "the clock of the controller and the one here are {} apart: set them by NTP",
-            span(apart)
-        )
-    })
 }

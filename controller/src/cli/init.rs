@@ -12,10 +12,10 @@ use anyhow::Context;
 use reqwest::Url;
 use serde_json::json;
 
-use super::config_dump;
 use super::controller_client::TrustArgs;
 use super::output::OutputFormat;
 use super::values::address;
+use crate::envoys::config_dump;
 use crate::http_clients::Clients;
 use guess::Guess;
 

@@ -23,6 +23,7 @@ use crate::audit::Audit;
 use crate::clock::Clock;
 use crate::envoys::Envoys;
 use crate::envoys::cluster_check::ClusterCheck;
+use crate::envoys::config_watch::ConfigWatch;
 use crate::envoys::grpc_access::GrpcAccess;
 use crate::envoys::long_poll;
 use crate::envoys::xds::Xds;
@@ -110,6 +111,15 @@ async fn serve(args: ServeArgs) -> anyhow::Result<()> {
         tokio::spawn(webhook.run(handle.events.subscribe(), stopped.clone()));
     }
     let exports = AuditExport::all(&args.store, &clients, secret, &metrics)?;
+    let configurations = ConfigWatch::start(&clients, &args.envoy_admins)?;
+    let listeners = xds
+        .iter()
+        .flat_map(Xds::listeners)
+        .chain(&delivery)
+        .chain([&api_listener]);
+    let certificates = listeners
+        .filter_map(|listener| listener.tls.clone())
+        .collect();
     let cluster_check = ClusterCheck::new(&clients, args.envoy_admins)?;
     let address = api_listener.address()?;
     let is_open = releases.open()?;
@@ -135,6 +145,8 @@ async fn serve(args: ServeArgs) -> anyhow::Result<()> {
         store,
         publisher: Arc::clone(&publisher),
         envoys,
+        configurations,
+        certificates,
         releases: handle,
         audit: audit.clone(),
         metrics: Arc::clone(&metrics),

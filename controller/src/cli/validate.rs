@@ -9,14 +9,13 @@ use ombre_language::problem::{Problem, Problems};
 use reqwest::{Client, Url};
 use serde::Serialize;
 
-use super::config_dump;
 use super::controller_client::TrustArgs;
-use super::doctor::configuration;
 use super::guardrail_args::GuardrailArgs;
 use super::output::OutputFormat;
 use super::values::address;
 use crate::access::raw;
 use crate::envoys::cluster_check::ClusterCheck;
+use crate::envoys::config_dump;
 use crate::http_clients::Clients;
 use crate::http_clients::address::shown;
 use crate::policies::automation::by_itself;
@@ -156,7 +155,9 @@ async fn default_clusters(
     let mut found = Vec::new();
     for admin in &args.envoy_admins {
         let dump = config_dump::read(client, admin).await.unwrap_or_default();
-        let texts = configuration::default_clusters(&dump, &serving).into_iter();
+        let texts = config_dump::ConfigSummary::of(&dump)
+            .unknown_defaults(&serving)
+            .into_iter();
         found.extend(
             texts.map(|text| {
                 Problem::of_file(&file, format!("the Envoy at {}: {text}", shown(admin)))

@@ -63,6 +63,11 @@ impl Xds {
         self.listeners.push(listener);
     }
 
+    /// Where it listens.
+    pub fn listeners(&self) -> &[BoundListener] {
+        &self.listeners
+    }
+
     /// The registry of connected Envoys.
     pub fn registry(&self) -> Arc<Registry> {
         Arc::clone(&self.registry)

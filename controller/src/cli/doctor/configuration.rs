@@ -2,11 +2,9 @@
 
 use serde_json::Value;
 
-use crate::cli::config_dump::visit;
-use crate::cli::table::{field, items};
+use crate::cli::table::items;
+use crate::envoys::config_dump::{CLUSTER_HEADER, ConfigSummary, any, counts_grpc, managers};
 
-/// Where the filter writes the cluster of a request.
-const CLUSTER_HEADER: &str = "x-ombre-cluster";
 const CONTROLLER: &str = "ombre_controller";
 
 /// What the controller says, as far as it matters for Envoys.
@@ -78,16 +76,8 @@ pub(super) fn check(dump: &Value, known: &Known) -> Vec<String> {
         8,
         "its statistics are not pushed: without them, or `ombre serve --envoy-admin`, no release is judged",
     );
-    found.extend(default_clusters(dump, &known.serving));
+    found.extend(ConfigSummary::of(dump).unknown_defaults(&known.serving));
     found
-}
-
-/// The default clusters that serve no version of the policy.
-pub(in crate::cli) fn default_clusters(dump: &Value, serving: &[String]) -> Vec<String> {
-    let managers = managers(dump).into_iter();
-    managers
-        .filter_map(|manager| guard(manager, serving))
-        .collect()
 }
 
 /// What a listener with the filter lacks.
@@ -122,67 +112,13 @@ fn check_manager(manager: &Value, dump: &Value, need: &mut impl FnMut(bool, u8, 
         6,
         "no route has `cluster_header: x-ombre-cluster`: the filter decides, and Envoy does not follow",
     );
-    let counts_grpc = has_type(manager, "grpc_stats.v3.FilterConfig");
     need(
-        counts_grpc,
+        counts_grpc(manager),
         5,
         "the filter `envoy.filters.http.grpc_stats` is missing behind ombre: failed gRPC calls count as good ones",
     );
 }
 
-/// The default cluster that serves no version: requests go there when Envoy starts without the controller.
-fn guard(manager: &Value, serving: &[String]) -> Option<String> {
-    let cluster = default_cluster(manager)?;
-    let is_known = serving.is_empty() || serving.contains(&cluster);
-    (!is_known).then(|| {
-        format!(
-            "its default cluster `{cluster}` serves no version of the policy, and gets all requests when Envoy starts without the controller: name that of the stable version (place [4] in envoy/minimal.yaml)"
-        )
-    })
-}
-
-fn default_cluster(manager: &Value) -> Option<String> {
-    let mut found = None;
-    visit(
-        manager.get("early_header_mutation_extensions")?,
-        &mut |value| {
-            if value.get("key").and_then(Value::as_str) == Some(CLUSTER_HEADER) {
-                found = Some(field(value, "/value"));
-            }
-        },
-    );
-    found
-}
-
 fn is_worker(value: &Value) -> bool {
     value.get("root_id").and_then(Value::as_str) == Some("worker")
-}
-
-/// All parts of listeners that handle HTTP.
-fn managers(dump: &Value) -> Vec<&Value> {
-    let mut found = Vec::new();
-    visit(dump, &mut |value| {
-        if is_of_type(value, "HttpConnectionManager") {
-            found.push(value);
-        }
-    });
-    found
-}
-
-fn has_type(value: &Value, name: &str) -> bool {
-    any(Some(value), &|value| is_of_type(value, name))
-}
-
-fn is_of_type(value: &Value, name: &str) -> bool {
-    let kind = value.get("@type").and_then(Value::as_str);
-    kind.is_some_and(|kind| kind.ends_with(name))
-}
-
-/// Whether some object in it is meant.
-fn any(value: Option<&Value>, is_meant: &dyn Fn(&Value) -> bool) -> bool {
-    let mut found = false;
-    if let Some(value) = value {
-        visit(value, &mut |value| found |= is_meant(value));
-    }
-    found
 }

@@ -3,9 +3,10 @@
 use reqwest::{Client, Url};
 use serde_json::Value;
 
+use super::clock;
 use super::configuration::{self, Known};
-use crate::cli::config_dump;
 use crate::cli::table::{field, items};
+use crate::envoys::config_dump;
 use crate::http_clients::body::get;
 
 /// The statistics of thousands of clusters have some MiB.
@@ -36,6 +37,7 @@ pub(super) async fn check(client: &Client, admin: &Url, known: &Known) -> Vec<St
         let certificates = serde_json::from_slice(&certificates).unwrap_or_default();
         found.extend(ending(&certificates));
     }
+    found.extend(clock::of_envoy(client, admin).await);
     found
 }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::cli::config_dump::visit;
 use crate::cli::table::items;
+use crate::envoys::config_dump::visit;
 
 /// A route to one cluster or several.
 #[derive(Debug)]

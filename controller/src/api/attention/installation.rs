@@ -1,0 +1,75 @@
+//! What does no harm yet: a certificate that ends soon, and the configuration of an Envoy that does not fit the policy.
+
+use std::time::{Duration, SystemTime};
+
+use ombre_listen::{CertificateEnd, Tls};
+
+use super::Attention;
+use crate::api::App;
+use crate::policies::publish::PublisherStatus;
+use crate::timestamp::short_time;
+
+/// A certificate is named this long before its end, at most.
+const NOTICE: Duration = Duration::from_secs(14 * 86_400);
+
+pub(super) fn all(app: &App, status: &PublisherStatus) -> Vec<Attention> {
+    let ends = app.certificates.iter().filter_map(Tls::end);
+    let mut found: Vec<Attention> = ends
+        .filter_map(|end| certificate(&end, SystemTime::now()))
+        .collect();
+    // Several addresses may have one certificate.
+    found.dedup();
+    let serving = status
+        .active
+        .iter()
+        .flat_map(|active| active.compiled.policy.serving());
+    let serving: Vec<String> = serving.map(|(.., cluster)| cluster.to_owned()).collect();
+    for (admin, text) in app.configurations.problems(&serving) {
+        found.push(Attention::new(
+            &admin,
+            format!("the Envoy at {admin}: {text}"),
+        ));
+    }
+    found
+}
+
+fn certificate(end: &CertificateEnd, now: SystemTime) -> Option<Attention> {
+    // A program renews a certificate of a few hours, long before the last sixth of its life.
+    let life = end.at.duration_since(end.since).unwrap_or_default();
+    let verb = match end.at.duration_since(now) {
+        Ok(left) if left > NOTICE.min(life / 6) => return None,
+        Ok(_) => "ends",
+        Err(_) => "has ended",
+    };
+    let (path, at) = (end.path.display().to_string(), short_time(end.at));
+    Some(Attention::new(
+        &path,
+        format!(
+            "the controller's certificate `{path}` {verb} at {at}: renew it; it needs no restart"
+        ),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn certificate_is_named_when_its_renewal_is_late() {
+        let hour = |hours: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(hours * 3600);
+        for (name, life, now, expected) in [
+            ("a month is left of a year", 8760, 8000, false),
+            ("a week is left of a year", 8760, 8600, true),
+            ("half is left of a day", 24, 12, false),
+            ("an hour is left of a day", 24, 23, true),
+            ("ended", 24, 25, true),
+        ] {
+            let end = CertificateEnd {
+                path: "a.pem".into(),
+                since: hour(0),
+                at: hour(life),
+            };
+            assert_eq!(certificate(&end, hour(now)).is_some(), expected, "{name}");
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Compares the clocks of the controller and of Envoys with the one here.
+
+use std::time::SystemTime;
+
+use ombre_release::duration::{Millis, Moment};
+use reqwest::header::DATE;
+use reqwest::{Client, Url};
+use serde_json::Value;
+
+use crate::cli::table::moment;
+use crate::clock::wall;
+use crate::timestamp::span;
+
+/// Clocks that differ by more move the ends of overrides.
+const TOLERANCE: Millis = Millis::from_secs(5);
+
+/// What to mend, by the controller's status.
+pub(super) fn of_controller(status: &Value) -> Option<String> {
+    let started = moment(status.get("started_at"))?;
+    let uptime = status.get("uptime_seconds").and_then(Value::as_u64)?;
+    compare(
+        "the clock of the controller",
+        started.after(Millis::from_secs(uptime)),
+    )
+}
+
+/// What to mend, by the date of an answer of this Envoy.
+pub(super) async fn of_envoy(client: &Client, admin: &Url) -> Option<String> {
+    let answer = client.get(admin.join("/ready").ok()?).send().await.ok()?;
+    let date = httpdate::parse_http_date(answer.headers().get(DATE)?.to_str().ok()?).ok()?;
+    let seconds = date.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs();
+    compare("its clock", Moment::from_unix_millis(seconds * 1000))
+}
+
+fn compare(name: &str, theirs: Moment) -> Option<String> {
+    let apart = theirs.since(wall()).max(wall().since(theirs));
+    (apart > TOLERANCE).then(|| {
+        format!(
+            "{name} and the one here are {} apart: set them by NTP",
+            span(apart)
+        )
+    })
+}

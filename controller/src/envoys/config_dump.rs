@@ -1,0 +1,144 @@
+//! What an Envoy shows of its configuration at `/config_dump` of its admin address.
+
+use std::collections::BTreeSet;
+
+use anyhow::Context;
+use reqwest::{Client, Url};
+use serde_json::Value;
+
+use crate::http_clients::body::get;
+
+/// The configuration of thousands of clusters has some MiB.
+const SIZE_LIMIT: usize = 256 << 20;
+/// Where the filter writes the cluster of a request.
+pub(crate) const CLUSTER_HEADER: &str = "x-ombre-cluster";
+
+/// The parts of a configuration that have to fit the policy.
+#[derive(Debug, Default)]
+pub(crate) struct ConfigSummary {
+    /// Requests go there when Envoy starts without the controller.
+    defaults: BTreeSet<String>,
+    /// The clusters that may serve gRPC behind a listener that does not count its statuses.
+    uncounted: BTreeSet<String>,
+}
+
+impl ConfigSummary {
+    pub(crate) fn of(dump: &Value) -> Self {
+        let mut own = managers(dump);
+        own.retain(|manager| default_cluster(manager).is_some());
+        let defaults = own.iter().filter_map(|manager| default_cluster(manager));
+        Self {
+            defaults: defaults.map(str::to_owned).collect(),
+            uncounted: match own.into_iter().all(counts_grpc) {
+                true => BTreeSet::new(),
+                false => http2_clusters(dump),
+            },
+        }
+    }
+
+    /// A sentence for each default cluster that is none of those which serve versions.
+    pub(crate) fn unknown_defaults(&self, serving: &[String]) -> Vec<String> {
+        let unknown = self
+            .defaults
+            .iter()
+            .filter(|cluster| !serving.is_empty() && !serving.contains(cluster));
+        let sentence = |cluster| {
+            format!(
+                "its default cluster `{cluster}` serves no version of the policy, and gets all requests when Envoy starts without the controller: name that of the stable version (place [4] in envoy/minimal.yaml)"
+            )
+        };
+        unknown.map(sentence).collect()
+    }
+
+    /// A sentence if failed gRPC calls of one of these clusters would count as good ones.
+    pub(crate) fn uncounted_grpc(&self, serving: &[String]) -> Option<String> {
+        let cluster = serving
+            .iter()
+            .find(|cluster| self.uncounted.contains(*cluster))?;
+        Some(format!(
+            "`{cluster}` speaks HTTP/2, and its failed gRPC calls count as good ones: add the filter `envoy.filters.http.grpc_stats` behind ombre (place [5] in envoy/minimal.yaml)"
+        ))
+    }
+}
+
+/// Asks the Envoy with this admin address.
+pub(crate) async fn read(client: &Client, admin: &Url) -> anyhow::Result<Value> {
+    let mut url = admin.clone();
+    url.set_path("/config_dump");
+    let dump = get(client, url, SIZE_LIMIT).await;
+    let dump = dump.context("it does not answer as an Envoy's admin address does")?;
+    serde_json::from_slice(&dump).context("its answer is not the configuration of an Envoy")
+}
+
+/// Looks at every object in a configuration.
+pub(crate) fn visit<'v>(value: &'v Value, look: &mut dyn FnMut(&'v Value)) {
+    match value {
+        Value::Array(items) => items.iter().for_each(|item| visit(item, look)),
+        Value::Object(fields) => {
+            look(value);
+            fields.values().for_each(|inner| visit(inner, look));
+        }
+        _ => {}
+    }
+}
+
+/// All parts of listeners that handle HTTP.
+pub(crate) fn managers(dump: &Value) -> Vec<&Value> {
+    let mut found = Vec::new();
+    visit(dump, &mut |value| {
+        if is_of_type(value, "HttpConnectionManager") {
+            found.push(value);
+        }
+    });
+    found
+}
+
+/// Whether it counts the statuses of gRPC calls.
+pub(crate) fn counts_grpc(manager: &Value) -> bool {
+    any(Some(manager), &|value| {
+        is_of_type(value, "grpc_stats.v3.FilterConfig")
+    })
+}
+
+fn is_of_type(value: &Value, name: &str) -> bool {
+    let kind = value.get("@type").and_then(Value::as_str);
+    kind.is_some_and(|kind| kind.ends_with(name))
+}
+
+/// Whether some object in it is meant.
+pub(crate) fn any(value: Option<&Value>, is_meant: &dyn Fn(&Value) -> bool) -> bool {
+    let mut found = false;
+    if let Some(value) = value {
+        visit(value, &mut |value| found |= is_meant(value));
+    }
+    found
+}
+
+fn default_cluster(manager: &Value) -> Option<&str> {
+    let mut found = None;
+    visit(
+        manager.get("early_header_mutation_extensions")?,
+        &mut |value| {
+            if value.get("key").and_then(Value::as_str) == Some(CLUSTER_HEADER) {
+                found = value.get("value").and_then(Value::as_str);
+            }
+        },
+    );
+    found
+}
+
+/// The clusters that Envoy reaches by HTTP/2, which gRPC needs.
+fn http2_clusters(dump: &Value) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    visit(dump, &mut |value| {
+        if let Some(name) = value.get("name").and_then(Value::as_str)
+            && is_of_type(value, ".Cluster")
+            && any(Some(value), &|inner| {
+                inner.get("http2_protocol_options").is_some()
+            })
+        {
+            found.insert(name.to_owned());
+        }
+    });
+    found
+}

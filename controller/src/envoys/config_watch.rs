@@ -1,0 +1,85 @@
+//! Follows the configuration of the Envoys whose admin addresses are known, so that the status can say where it does not fit
+//! the policy. A dump keeps Envoy's main thread busy, and so it is read after a restart of that Envoy, and rarely otherwise.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use reqwest::{Client, Url};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::config_dump::{self, ConfigSummary};
+use crate::http_clients::Clients;
+use crate::http_clients::address::shown;
+use crate::http_clients::body::get;
+
+/// The time between two looks at an Envoy's uptime, and how long it has to answer.
+const PAUSE: Duration = Duration::from_secs(5);
+/// Another control plane may change listeners without a restart.
+const REFRESH: Duration = Duration::from_secs(600);
+/// Envoy says its uptime in whole seconds. One that started about when it was read is read again.
+const ROUNDING: Duration = Duration::from_secs(1);
+/// `/server_info` lists all extensions.
+const SIZE_LIMIT: usize = 4 << 20;
+
+/// What was read last, by admin address.
+#[derive(Clone, Debug, Default)]
+pub struct ConfigWatch(Arc<Mutex<BTreeMap<String, ConfigSummary>>>);
+
+impl ConfigWatch {
+    /// Follows these Envoys as long as the runtime lives.
+    ///
+    /// # Errors
+    /// When the HTTP client cannot be built.
+    pub fn start(clients: &Clients, admins: &[Url]) -> reqwest::Result<Self> {
+        let (watch, client) = (Self::default(), clients.direct(PAUSE)?);
+        for admin in admins {
+            tokio::spawn(watch.clone().follow(client.clone(), admin.clone()));
+        }
+        Ok(watch)
+    }
+
+    /// Admin addresses, each with something to mend there. `serving` are the clusters of the policy's versions.
+    pub fn problems(&self, serving: &[String]) -> Vec<(String, String)> {
+        let summaries = self.summaries();
+        let problems = summaries.iter().flat_map(|(admin, summary)| {
+            let texts = summary.unknown_defaults(serving).into_iter();
+            texts
+                .chain(summary.uncounted_grpc(serving))
+                .map(|text| (admin.clone(), text))
+        });
+        problems.collect()
+    }
+
+    async fn follow(self, client: Client, admin: Url) {
+        let mut read_at: Option<Instant> = None;
+        loop {
+            sleep(PAUSE).await;
+            let age = read_at.map(|at| at.elapsed());
+            // The release loop reports an Envoy that does not answer.
+            let Some(uptime) = uptime(&client, &admin).await else {
+                continue;
+            };
+            if age.is_some_and(|age| age < REFRESH.min(uptime.saturating_sub(ROUNDING))) {
+                continue;
+            }
+            read_at = Some(Instant::now());
+            let dump = config_dump::read(&client, &admin).await.unwrap_or_default();
+            let summary = ConfigSummary::of(&dump);
+            self.summaries().insert(shown(&admin), summary);
+        }
+    }
+
+    fn summaries(&self) -> MutexGuard<'_, BTreeMap<String, ConfigSummary>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn uptime(client: &Client, admin: &Url) -> Option<Duration> {
+    let info = get(client, admin.join("/server_info").ok()?, SIZE_LIMIT)
+        .await
+        .ok()?;
+    let info: Value = serde_json::from_slice(&info).ok()?;
+    humantime::parse_duration(info.get("uptime_current_epoch")?.as_str()?).ok()
+}
