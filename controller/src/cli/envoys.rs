@@ -14,7 +14,7 @@ pub struct EnvoysArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
-    /// Show revisions, workers and filters too.
+    /// Show workers, filters and the numbers of what each runs too.
     #[arg(long, short)]
     pub verbose: bool,
 }

@@ -25,14 +25,14 @@ use crate::store::Store;
 /// `ombre explain`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ExplainArgs {
-    /// Use this policy file, without decisions. Repeat it for several files.
+    /// Use this policy file, without releases and overrides. Repeat it for several files.
     #[arg(long = "policy", value_name = "FILE")]
     pub policies: Vec<PathBuf>,
     /// The state directory of a controller. With `--policy`, users are in the groups that the controller's next load of
     /// the files gives them; without it, in those of a first load. A running controller has its admin token there.
     #[arg(long, value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
-    /// Use the policy and the decisions of this running controller: <http://127.0.0.1:8600> unless given. Ignored when there is a `--policy`, because the
+    /// Use the policy, shares and overrides of this running controller: <http://127.0.0.1:8600> unless given. Ignored when there is a `--policy`, because the
     /// environment variable may be set for other commands.
     #[arg(long, value_name = "URL", env = "OMBRE_CONTROLLER", value_parser = address)]
     pub controller: Option<Url>,

@@ -12,8 +12,8 @@ pub struct RecoverArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
-    /// The largest revision that an Envoy has, as `ombre status` says. Revisions never fall again.
-    #[arg(long, value_name = "REVISION")]
+    /// The number that `ombre status` names for the Envoy that is furthest ahead. It cannot be lowered again.
+    #[arg(long, value_name = "NUMBER")]
     pub above: u64,
 }
 

@@ -1,5 +1,8 @@
 //! Every command line in the pages that answer questions, run beside a controller.
 
+use clap::CommandFactory;
+use ombre_controller::cli::Cli;
+
 use super::*;
 
 const PAGES: [&str; 6] = [
@@ -78,4 +81,81 @@ fn every_command_in_the_pages_works() {
         }
     }
     assert!(count > 30, "only {count} commands");
+}
+
+/// The help of a command, and of all below it.
+fn helps(command: &mut clap::Command) -> String {
+    let own = command.render_long_help().to_string();
+    command
+        .get_subcommands_mut()
+        .map(helps)
+        .chain([own])
+        .collect()
+}
+
+#[test]
+fn help_has_no_words_of_the_code() {
+    let help = helps(&mut Cli::command()).to_lowercase();
+    let internal = [
+        "decisions",
+        "documents",
+        "epoch",
+        "lease",
+        "revision",
+        "revisions",
+        "sealed",
+        "slot",
+        "slots",
+        "snapshot",
+        "tick",
+        "verdict",
+    ];
+    let mut lines: Vec<&str> = help.lines().collect();
+    lines.retain(|line| {
+        line.split(|c: char| !c.is_alphabetic())
+            .any(|word| internal.contains(&word))
+    });
+    assert!(lines.is_empty(), "{lines:#?}");
+}
+
+#[test]
+fn status_has_yaml_and_colors_as_asked() {
+    let dir = dir_with(&[("policy.yaml", POLICY)]);
+    let mut serving = Serving::start(dir.path());
+    serving.until("policy published");
+    let status = |format: &str, variables: &[&str]| {
+        let mut command = ombre(dir.path());
+        command.args([
+            "status",
+            "--state-dir",
+            "state",
+            "--controller",
+            &serving.address,
+            "-o",
+            format,
+        ]);
+        text(
+            &command
+                .envs(variables.iter().map(|name| (name, "1")))
+                .output()
+                .unwrap()
+                .stdout,
+        )
+    };
+    let yaml = status("yaml", &[]);
+    assert!(yaml.contains("name: checkout"), "{yaml}");
+    let yaml: serde_json::Value = serde_saphyr::from_str(&yaml).unwrap();
+    let json: serde_json::Value = serde_json::from_str(&status("json", &[])).unwrap();
+    assert_eq!(yaml["policy"], json["policy"]);
+    for (variables, has_colors) in [
+        (&[][..], false),
+        (&["CLICOLOR_FORCE"], true),
+        (&["CLICOLOR_FORCE", "NO_COLOR"], false),
+    ] {
+        assert_eq!(
+            status("text", variables).contains('\x1b'),
+            has_colors,
+            "{variables:?}"
+        );
+    }
 }

@@ -13,7 +13,7 @@ const GROUPS: &str = "/etc/group";
 /// The Unix sockets for Envoys on this machine.
 #[derive(Clone, Debug, clap::Args)]
 pub struct LocalSocketArgs {
-    /// Deliver policy and decisions to Envoys on this machine over this Unix socket, which needs no token and serves
+    /// Deliver policy, shares and overrides to Envoys on this machine over this Unix socket, which needs no token and serves
     /// nothing else. With --xds-wasm, `xds.sock` beside it serves xDS. The folder is for these sockets alone. It is
     /// created if it is not there.
     #[arg(
