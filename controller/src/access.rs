@@ -7,17 +7,20 @@ pub mod permission;
 pub mod principal;
 pub mod raw;
 pub mod rules;
+mod shared;
 pub mod token;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ombre_listen::{CertificateNames, Peer};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tracing::{error, info};
 
 use crate::audit::Audit;
+use crate::store::access::StoreAccess;
 use file::AccessFile;
+use shared::SharedAccess;
 
 pub use permission::{Permission, Role};
 pub use principal::{Principal, ServicePatterns};
@@ -33,6 +36,7 @@ pub const ADMIN_SOCKET: &str = "admin-socket";
 pub struct Access {
     /// `None`: there are no valid rules, and only the sockets of this machine have access.
     rules: watch::Sender<Option<Arc<AccessRules>>>,
+    problem: watch::Sender<Option<String>>,
 }
 
 /// Why a client is no principal. The messages say what to do, and never contain the token.
@@ -61,33 +65,57 @@ impl Access {
     /// Access by a file, which is followed until `stop` becomes true, or else by the token in the state directory.
     pub fn open(
         file: Option<PathBuf>,
-        state_dir: &Path,
+        store: &Arc<StoreAccess>,
         audit: &Audit,
         stop: watch::Receiver<bool>,
     ) -> Arc<Self> {
         let access = Arc::new(Self::default());
-        let Some(path) = file else {
-            let path = state_dir.join(admin_token::FILE);
-            match admin_token::open(state_dir) {
-                Ok(hash) => {
-                    info!(file = %path.display(), "without --access the admin token has access");
-                    access.replace(AccessRules::of_admin_token(hash));
-                }
-                Err(error) => {
-                    error!(file = %path.display(), %error, "no admin token: only the sockets of this machine have access");
-                }
+        let (shared, texts) = store.is_shared().then(mpsc::unbounded_channel).unzip();
+        match file.clone() {
+            Some(path) => {
+                let file = AccessFile::open(path, Arc::clone(&access), audit.clone(), shared);
+                tokio::spawn(file.run(stop.clone()));
             }
-            return access;
-        };
-        let file = AccessFile::open(path, Arc::clone(&access), audit.clone());
-        tokio::spawn(file.run(stop));
+            None => access.admit_admin_token(store.dir()),
+        }
+        if let Some(texts) = texts {
+            SharedAccess::start(
+                Arc::clone(store),
+                Arc::clone(&access),
+                audit.clone(),
+                file,
+                texts,
+                stop,
+            );
+        }
         access
+    }
+
+    fn admit_admin_token(&self, state_dir: &Path) {
+        let path = state_dir.join(admin_token::FILE);
+        match admin_token::open(state_dir) {
+            Ok(hash) => {
+                info!(file = %path.display(), "without --access the admin token has access");
+                self.replace(AccessRules::of_admin_token(hash));
+            }
+            Err(error) => {
+                error!(file = %path.display(), %error, "no admin token: only the sockets of this machine have access");
+            }
+        }
+    }
+
+    /// Why the access file of this machine is not the one in force, if that is so.
+    pub fn problem(&self) -> Option<String> {
+        self.problem.borrow().clone()
     }
 
     /// Access by these rules.
     pub fn new(rules: AccessRules) -> Self {
         let rules = watch::Sender::new(Some(Arc::new(rules)));
-        Self { rules }
+        Self {
+            rules,
+            ..Self::default()
+        }
     }
 
     /// From now on these rules hold.

@@ -3,6 +3,7 @@
 //! call it off the async threads. When a call returns, its change is durable.
 
 pub mod access;
+mod access_files;
 mod audit;
 mod backup;
 mod columns;
@@ -45,6 +46,7 @@ use postgres::leader::News;
 use sql::{Db, SqlResult, Transaction};
 use sqlite::{Space, Sqlite};
 
+pub use access_files::AccessVersion;
 pub use audit::{AuditEntry, AuditOutcome, AuditQuery, AuditRecord, NewAudit};
 pub use error::StoreError;
 pub use follow::{Question, ReportAge, ReportKey, Request};

@@ -15,6 +15,8 @@ mod leader;
 mod limits;
 #[path = "program/pipeline.rs"]
 mod pipeline;
+#[path = "program/shared_access.rs"]
+mod shared_access;
 #[path = "program/sockets.rs"]
 mod sockets;
 #[path = "program/state.rs"]

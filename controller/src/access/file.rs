@@ -4,8 +4,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ombre_language::problem::Problem;
+use ombre_language::load::SourceFile;
+use ombre_language::problem::{Problem, Problems};
 use serde_json::json;
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{error, info};
@@ -23,17 +25,25 @@ pub struct AccessFile {
     path: PathBuf,
     access: Arc<Access>,
     audit: Audit,
+    /// Takes valid texts, where several controllers have to agree on one.
+    shared: Option<UnboundedSender<String>>,
     /// What was read last.
     seen: Option<Result<String, Problem>>,
 }
 
 impl AccessFile {
     /// Reads the file for the first time.
-    pub fn open(path: PathBuf, access: Arc<Access>, audit: Audit) -> Self {
+    pub fn open(
+        path: PathBuf,
+        access: Arc<Access>,
+        audit: Audit,
+        shared: Option<UnboundedSender<String>>,
+    ) -> Self {
         let mut file = Self {
             path,
             access,
             audit,
+            shared,
             seen: None,
         };
         file.reload();
@@ -57,6 +67,23 @@ impl AccessFile {
         }
     }
 
+    fn take(&self, text: String) -> Result<(), Problems> {
+        let name = self.path.display().to_string();
+        let rules = raw::parse(SourceFile {
+            name,
+            text: text.clone(),
+        })?;
+        match &self.shared {
+            // Fails when the controller stops.
+            Some(shared) => drop(shared.send(text)),
+            None => {
+                info!(file = %self.path.display(), principals = rules.members.len(), "access file active");
+                self.access.replace(rules);
+            }
+        }
+        Ok(())
+    }
+
     /// Replaces the rules if the file has changed and is valid.
     fn reload(&mut self) {
         let newest = Reader::default().newest(std::slice::from_ref(&self.path));
@@ -64,13 +91,13 @@ impl AccessFile {
         if newest == self.seen {
             return;
         }
-        self.seen = newest;
-        let (outcome, problems) = match raw::load(&self.path) {
-            Ok(rules) => {
-                info!(file = %self.path.display(), principals = rules.members.len(), "access file active");
-                self.access.replace(rules);
-                (AuditOutcome::Done, None)
-            }
+        self.seen.clone_from(&newest);
+        let Some(text) = newest else { return };
+        let (outcome, problems) = match text
+            .map_err(Problems::from)
+            .and_then(|text| self.take(text))
+        {
+            Ok(()) => (AuditOutcome::Done, None),
             Err(problems) if self.access.has_rules() => {
                 error!(%problems, "access file refused: the last good one holds");
                 (AuditOutcome::Refused, Some(problems.to_string()))

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ombre_language::Field;
-use ombre_language::load::load_other;
+use ombre_language::load::{SourceFile, load_other};
 use ombre_language::problem::{Problem, Problems};
 use serde::Deserialize;
 
@@ -71,6 +71,14 @@ pub fn load(path: &Path) -> Result<AccessRules, Problems> {
         let problem = Problem::of_file(path.display().to_string(), "cannot be read");
         return Err(problem.into());
     };
+    parse(source)
+}
+
+/// The same for a file that was read.
+///
+/// # Errors
+/// As [`load`].
+pub fn parse(source: SourceFile) -> Result<AccessRules, Problems> {
     load_other(source, check).map_err(|problems| without_tokens(&problems))
 }
 

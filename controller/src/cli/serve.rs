@@ -139,9 +139,8 @@ async fn serve(args: ServeArgs) -> anyhow::Result<()> {
     for export in exports {
         tokio::spawn(export.run(Arc::clone(&store), stopped.clone()));
     }
-    let state_dir = &args.state.state_dir;
     let app = App {
-        access: Access::open(args.access, state_dir, &audit, stopped.clone()),
+        access: Access::open(args.access, &store, &audit, stopped.clone()),
         store,
         publisher: Arc::clone(&publisher),
         envoys,

@@ -212,6 +212,8 @@ const STEPS: &[&str] = &[
         PRIMARY KEY (path, hash)
     ) STRICT;
 ",
+    // Only PostgreSQL has the versions of the access file.
+    "",
 ];
 
 /// Brings the tables up to date. What an earlier release kept in files is taken over from `dir`.

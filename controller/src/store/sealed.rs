@@ -16,7 +16,11 @@ const ENDING: &str = "sealed";
 
 /// Replaces the copy of a document, whole or not at all.
 pub fn write(dir: &Path, kind: Kind, bytes: &[u8]) -> io::Result<()> {
-    let path = path(dir, kind);
+    replace(&path(dir, kind), bytes)
+}
+
+/// Replaces a private file, whole or not at all.
+pub(super) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let next = path.with_extension("next");
     match fs::remove_file(&next) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -25,7 +29,7 @@ pub fn write(dir: &Path, kind: Kind, bytes: &[u8]) -> io::Result<()> {
     let mut file = create_private(&next)?;
     file.write_all(bytes)?;
     file.sync_data()?;
-    fs::rename(&next, &path)
+    fs::rename(&next, path)
 }
 
 /// The copies, if both are undamaged and belong together. Says which one is not.

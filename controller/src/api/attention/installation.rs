@@ -1,4 +1,4 @@
-//! What does no harm yet: a certificate that ends soon, and the configuration of an Envoy that does not fit the policy.
+//! What does no harm yet: a certificate that ends soon, an old access file, an Envoy that does not fit the policy.
 
 use std::time::{Duration, SystemTime};
 
@@ -19,6 +19,11 @@ pub(super) fn all(app: &App, status: &PublisherStatus) -> Vec<Attention> {
         .collect();
     // Several addresses may have one certificate.
     found.dedup();
+    found.extend(
+        app.access
+            .problem()
+            .map(|text| Attention { about: None, text }),
+    );
     let serving = status
         .active
         .iter()

@@ -45,6 +45,18 @@ const STEPS: &[(i64, &str)] = &[
     );
 ",
     ),
+    (
+        9,
+        "
+    -- The versions of the access file. The one with the largest `since` is in force; one with 0 never was. No backup has
+    -- them, so that no restore brings a token back.
+    CREATE TABLE access_files (
+        hash TEXT PRIMARY KEY,
+        since BIGINT NOT NULL,
+        text TEXT NOT NULL
+    );
+",
+    ),
 ];
 
 /// The tables with which PostgreSQL came.

@@ -55,7 +55,7 @@ fn both_databases_have_the_same_columns() {
             || CASE is_nullable WHEN 'NO' THEN '' ELSE ' or null' END AS TEXT)
         FROM information_schema.columns
         WHERE table_schema = 'public'
-            AND table_name NOT IN ('leader', 'reports', 'requests', 'schema_version')";
+            AND table_name NOT IN ('access_files', 'leader', 'reports', 'requests', 'schema_version')";
     let sqlite = columns(&Place::sqlite().open(), sqlite);
     assert!(
         sqlite.contains("sync_log.ahead bigint or null"),
