@@ -13,7 +13,6 @@ use rustix::process::geteuid;
 use tempfile::TempDir;
 
 use crate::binaries;
-use crate::link::Link;
 use crate::ports::Port;
 use crate::process::{Group, Process};
 use crate::test_ca::TestCa;
@@ -39,9 +38,21 @@ impl Postgres {
     /// # Errors
     /// When it is not installed or does not start.
     pub fn start() -> Result<Self> {
+        Self::listening(&[])
+    }
+
+    /// The same at these addresses too, with the usual port. Only a test with a network of its own may name some.
+    ///
+    /// # Errors
+    /// As [`Postgres::start`].
+    pub fn listening(hosts: &[&str]) -> Result<Self> {
         let dir = folder()?;
         init(dir.path(), &["--auth", "trust"])?;
-        Self::run(dir, vec!["listen_addresses=".to_owned()], None)
+        Self::run(
+            dir,
+            vec![format!("listen_addresses={}", hosts.join(","))],
+            None,
+        )
     }
 
     /// Starts one that listens on the loopback, with a certificate of this authority, for clients with this password.
@@ -86,23 +97,11 @@ impl Postgres {
     pub fn url(&self) -> String {
         match &self.port {
             Some(port) => format!("postgres://ombre@{}/postgres", port.address()),
-            None => Self::url_over(self.dir.path()),
+            None => {
+                let host = self.dir.path().display().to_string().replace('/', "%2F");
+                format!("postgres://ombre@{host}/postgres")
+            }
         }
-    }
-
-    /// A way to it that can be cut. Its socket lies in this folder.
-    ///
-    /// # Errors
-    /// When the socket cannot be made.
-    pub fn link(&self, dir: &Path) -> Result<Link> {
-        const SOCKET: &str = ".s.PGSQL.5432";
-        Link::start(dir.join(SOCKET), self.dir.path().join(SOCKET))
-    }
-
-    /// Its address over such a way.
-    pub fn url_over(dir: &Path) -> String {
-        let host = dir.display().to_string().replace('/', "%2F");
-        format!("postgres://ombre@{host}/postgres")
     }
 
     /// The number of its transactions until now.

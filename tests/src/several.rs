@@ -1,13 +1,16 @@
 //! Several controllers with one PostgreSQL, and what Envoy has to know of them.
 
+use std::fs;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
 use crate::binaries;
-use crate::controller::Controller;
+use crate::controller::{Controller, Settings};
 use crate::envoy::Envoy;
 use crate::postgres::Postgres;
+use crate::process::Group;
+use crate::stack::Stack;
 
 /// What an operator copies into Envoy's configuration.
 const DOCS: &str = include_str!("../../docs/several-controllers.md");
@@ -17,12 +20,42 @@ const DOCS: &str = include_str!("../../docs/several-controllers.md");
 /// # Errors
 /// When it does not start.
 pub fn database() -> Result<Postgres> {
-    let database = Postgres::start()?;
+    migrated(Postgres::start()?)
+}
+
+/// This server with the tables of ombre.
+///
+/// # Errors
+/// When they cannot be made.
+pub fn migrated(database: Postgres) -> Result<Postgres> {
     let migrated = Command::new(binaries::ombre()?)
         .args(["migrate", "--store", &database.url()])
         .output()?;
     ensure!(migrated.status.success(), "{migrated:?}");
     Ok(database)
+}
+
+/// Starts another controller with the policy file of a stack, in a folder with this name.
+///
+/// # Errors
+/// When it does not start.
+pub async fn another_controller(
+    stack: &Stack,
+    name: &str,
+    arguments: &[impl AsRef<str>],
+) -> Result<Controller> {
+    let dir = stack.dir().join(name);
+    fs::create_dir(&dir)?;
+    let mut controller = Controller::start(Settings {
+        policy: stack.policy_path().to_owned(),
+        dir,
+        envoy_admin: String::new(),
+        arguments: arguments.iter().map(|it| it.as_ref().to_owned()).collect(),
+        environment: Vec::new(),
+        group: Group::Shared,
+    })?;
+    controller.healthy().await?;
+    Ok(controller)
 }
 
 /// Where Envoy finds a controller.
@@ -43,12 +76,24 @@ pub async fn add_to_envoy<'c>(
     one: &Controller,
     others: impl Iterator<Item = &'c Controller>,
 ) -> Result<()> {
+    envoy.restart_with(&add_to_config(&envoy.config()?, one, others)?)?;
+    envoy.ready().await
+}
+
+/// The configuration for [`add_to_envoy`].
+///
+/// # Errors
+/// When it does not name the controller.
+pub fn add_to_config<'c>(
+    config: &str,
+    one: &Controller,
+    others: impl Iterator<Item = &'c Controller>,
+) -> Result<String> {
     let checks = DOCS.split_once("      health_checks:");
     let (checks, _) = checks
         .and_then(|(_, rest)| rest.split_once("\n```"))
         .context("the documentation has no health check")?;
     let one = endpoint(one);
-    let config = envoy.config()?;
     ensure!(config.contains(&one), "there is no {one} in {config}");
     let name = "    - name: ombre_controller\n";
     ensure!(
@@ -59,8 +104,7 @@ pub async fn add_to_envoy<'c>(
     let config = config
         .replace(&one, &all)
         .replace(name, &format!("{name}      health_checks:{checks}\n"));
-    envoy.restart_with(&config)?;
-    envoy.ready().await
+    Ok(config)
 }
 
 /// Whether a controller decides. The others follow.

@@ -1,36 +1,17 @@
 //! Two controllers with one PostgreSQL: each serves Envoys, and one of them decides.
 
-use std::fs;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use ombre_tests::client::{Ask, ask};
-use ombre_tests::controller::{Controller, Settings};
+use ombre_tests::controller::Controller;
 use ombre_tests::load::Load;
 use ombre_tests::poll::eventually;
-use ombre_tests::postgres::Postgres;
-use ombre_tests::process::Group;
 use ombre_tests::release::{CONNECTIONS, LONG, PACE, SHOP, phase, synced_policy, text, users};
-use ombre_tests::several::{add_to_envoy, database, endpoint, leads};
+use ombre_tests::several::{add_to_envoy, another_controller, database, endpoint, leads};
 use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::{Faults, Upstream};
 use serde_json::{Value, json};
-
-/// Starts another controller with the same store.
-async fn another_controller(stack: &Stack, database: &Postgres) -> Result<Controller> {
-    let dir = stack.dir().join("second");
-    fs::create_dir(&dir)?;
-    let mut second = Controller::start(Settings {
-        policy: stack.policy_path().to_owned(),
-        dir,
-        envoy_admin: String::new(),
-        arguments: vec!["--store".to_owned(), database.url()],
-        environment: Vec::new(),
-        group: Group::Shared,
-    })?;
-    second.healthy().await?;
-    Ok(second)
-}
 
 /// Gives all users this share of v2, and waits until Envoy does that.
 async fn move_all(stack: &Stack, controller: &Controller, share: u32) -> Result<()> {
@@ -56,7 +37,7 @@ async fn envoy_follows_the_next_leader() -> Result<()> {
     let setup = Setup::new(&policy).arguments(&["--store", &url]);
     setup
         .run(async |stack| {
-            let second = another_controller(stack, &database).await?;
+            let second = another_controller(stack, "second", &["--store", &database.url()]).await?;
             add_to_envoy(
                 &mut stack.envoy,
                 &stack.controller,
@@ -117,7 +98,7 @@ async fn envoys_of_another_controller_count() -> Result<()> {
         .arguments(&["--store", &database.url()]);
     setup
         .run(async |stack| {
-            let second = another_controller(stack, &database).await?;
+            let second = another_controller(stack, "second", &["--store", &database.url()]).await?;
             let (one, two) = (endpoint(&stack.controller), endpoint(&second));
             let envoy = stack.another_envoy("envoy-2", &[(&one, &two)]).await?;
             for controller in [&stack.controller, &second] {

@@ -5,7 +5,6 @@ mod descriptors;
 mod filter_crash;
 mod hot_restart;
 mod long;
-mod network;
 mod partition;
 mod two_controllers;
 mod writer;

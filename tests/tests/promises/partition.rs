@@ -7,17 +7,18 @@ use anyhow::{Result, ensure};
 use ombre_tests::access;
 use ombre_tests::feed::Feed;
 use ombre_tests::load::Load;
+use ombre_tests::network;
 use ombre_tests::ports::Port;
 use ombre_tests::release::{CONNECTIONS, PACE, users};
 use ombre_tests::stack::Setup;
 
-use crate::{network, shop};
+use crate::shop;
 
 const CUT: Duration = Duration::from_secs(8);
 
 #[tokio::test]
 async fn cut_off_envoy_keeps_its_policy_and_catches_up() -> Result<()> {
-    if !network::is_own("partition::cut_off_envoy_keeps_its_policy_and_catches_up")? {
+    if !network::is_own()? {
         return Ok(());
     }
     // As an Envoy on another machine, which shows a token: local ones use a Unix socket.
@@ -34,7 +35,7 @@ async fn cut_off_envoy_keeps_its_policy_and_catches_up() -> Result<()> {
     setup
         .run(async |stack| {
             let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-            network::cut(&[xds.number(), stack.envoy.admin().port()])?;
+            network::cut(&[xds.address(), stack.envoy.admin()])?;
             stack.save_policy(&shop("v2", ""))?;
             tokio::time::sleep(CUT).await;
             ensure!(stack.v2.counts().total == 0, "the edit came through");

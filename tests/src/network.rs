@@ -1,6 +1,7 @@
 //! A network for one test: a namespace with nothing but a loopback, in which packets can be dropped without
 //! a word to either side, as between machines.
 
+use std::net::SocketAddr;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -8,12 +9,20 @@ use anyhow::{Context, Result, ensure};
 /// Set in the process that runs in a network of its own.
 const INSIDE: &str = "OMBRE_OWN_NETWORK";
 
-/// Whether this process has a network of its own. Else it runs `test` again in one, which is then done.
-pub(crate) fn is_own(test: &str) -> Result<bool> {
+/// Whether this process has a network of its own. Else it runs the current test again in one, which is then done.
+///
+/// # Errors
+/// When a program is missing or fails.
+pub fn is_own() -> Result<bool> {
     if std::env::var_os(INSIDE).is_some() {
         run("ip", &["link", "set", "lo", "up"])?;
         return Ok(true);
     }
+    let thread = std::thread::current();
+    let test = thread
+        .name()
+        .filter(|name| *name != "main")
+        .context("this thread has not the name of a test")?;
     let mut again = Command::new("unshare");
     if !rustix::process::geteuid().is_root() {
         again.arg("--map-root-user");
@@ -26,28 +35,30 @@ pub(crate) fn is_own(test: &str) -> Result<bool> {
     Ok(false)
 }
 
-/// Drops every packet from and to these TCP ports.
-pub(crate) fn cut(ports: &[u16]) -> Result<()> {
-    run("nft", &["add table inet cut"])?;
-    run(
-        "nft",
-        &["add chain inet cut tcp_ports { type filter hook input priority 0; }"],
-    )?;
-    for port in ports {
-        for side in ["dport", "sport"] {
-            run(
-                "nft",
-                &[&format!(
-                    "add rule inet cut tcp_ports tcp {side} {port} drop"
-                )],
-            )?;
+/// Drops every packet from and to these TCP addresses.
+///
+/// # Errors
+/// When a program is missing or fails.
+pub fn cut(addresses: &[SocketAddr]) -> Result<()> {
+    let mut script =
+        "add table inet cut; add chain inet cut addresses { type filter hook input priority 0; };"
+            .to_owned();
+    for address in addresses {
+        let (ip, port) = (address.ip(), address.port());
+        for side in ['d', 's'] {
+            script += &format!(
+                "add rule inet cut addresses ip {side}addr {ip} tcp {side}port {port} drop;"
+            );
         }
     }
-    Ok(())
+    run("nft", &[&script])
 }
 
 /// Lets all packets through again.
-pub(crate) fn mend() -> Result<()> {
+///
+/// # Errors
+/// When a program is missing or fails.
+pub fn mend() -> Result<()> {
     run("nft", &["delete table inet cut"])
 }
 
