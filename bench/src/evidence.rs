@@ -4,8 +4,11 @@
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use ombre_tests::controller::Controller;
 use ombre_tests::poll::eventually;
+use ombre_tests::postgres::Postgres;
+use ombre_tests::several::{another_controller, database};
 use ombre_tests::simulated::{SimulatedEnvoy, Simulation};
 use ombre_tests::stack::{Setup, Stack};
 use serde_json::{Value, json};
@@ -13,8 +16,15 @@ use tokio::time::sleep;
 
 use crate::{cpu, memory, report};
 
-/// Envoys, and services with two clusters each.
-const SIZES: [(usize, usize); 4] = [(5, 1), (100, 1), (100, 50), (100, 500)];
+/// Controllers, Envoys, and services with two clusters each. Of several controllers, those that follow get the Envoys that
+/// are not real.
+const SIZES: [(usize, usize, usize); 5] = [
+    (1, 5, 1),
+    (1, 100, 1),
+    (1, 100, 50),
+    (1, 100, 500),
+    (3, 100, 50),
+];
 /// Envoys that are real.
 const REAL: usize = 5;
 const FLUSH: Duration = Duration::from_secs(1);
@@ -22,24 +32,44 @@ const FLUSH: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 struct Measured {
+    controllers: usize,
     envoys: usize,
     clusters: usize,
     /// The controller's share of a core.
     cpu: f64,
     /// Its memory in bytes, before the Envoys came and with them.
     memory: [f64; 2],
+    /// The mean time of a tick in seconds, and how many took longer than one.
+    ticks: [f64; 2],
+    /// The rows by which controllers report to the leader, and their bytes.
+    reports: [f64; 2],
 }
 
 /// Measures each size for this time.
 pub(crate) async fn measure(time: Duration) -> Result<()> {
     let mut all = Vec::new();
-    for (envoys, services) in SIZES {
-        let setup = Setup::new(&policy(services)).admin(String::new());
-        all.push(
-            setup
-                .run(async |stack| measure_one(stack, envoys, services, time).await)
-                .await?,
-        );
+    for (controllers, envoys, services) in SIZES {
+        let database = (controllers > 1).then(database).transpose()?;
+        let store = database.as_ref().map(|it| format!("--store={}", it.url()));
+        let setup = Setup::new(&policy(services))
+            .admin(String::new())
+            .arguments(store.as_deref().as_slice());
+        let measured = setup.run(async |stack| {
+            let mut followers = Vec::new();
+            for number in 1..controllers {
+                followers
+                    .push(another_controller(stack, &number.to_string(), store.as_slice()).await?);
+            }
+            measure_one(
+                stack,
+                &followers,
+                database.as_ref(),
+                (envoys, services),
+                time,
+            )
+            .await
+        });
+        all.push(measured.await?);
     }
     let text = markdown(&all);
     print!("{text}");
@@ -62,8 +92,9 @@ fn policy(services: usize) -> String {
 
 async fn measure_one(
     stack: &mut Stack,
-    envoys: usize,
-    services: usize,
+    followers: &[Controller],
+    database: Option<&Postgres>,
+    (envoys, services): (usize, usize),
     time: Duration,
 ) -> Result<Measured> {
     let pid = stack.controller.process().id();
@@ -77,10 +108,11 @@ async fn measure_one(
         clusters: clusters.map(|name| (name, 10, 0)).collect(),
         flush: Some(FLUSH),
     };
-    let socket = stack.controller.local_socket();
+    let mut turns = followers.iter().cycle();
     let mut simulated = Vec::new();
     for number in REAL..envoys {
         let name = format!("simulated-{number}");
+        let socket = turns.next().unwrap_or(&stack.controller).local_socket();
         simulated.push(SimulatedEnvoy::start(&socket, &name, &simulation));
         // Real ones do not start at the same moment either.
         sleep(FLUSH / 100).await;
@@ -99,7 +131,15 @@ async fn measure_one(
     for envoy in &mut simulated {
         envoy.check().await?;
     }
+    let reports = |what: &str| {
+        database.map_or(Ok(0.0), |it| {
+            it.number(&format!("SELECT {what} FROM reports"))
+        })
+    };
     Ok(Measured {
+        controllers: followers.len() + 1,
+        ticks: ticks(&stack.controller).await?,
+        reports: [reports("COUNT(*)")?, reports("SUM(length(body))")?],
         envoys,
         clusters: 2 * services,
         cpu,
@@ -107,19 +147,36 @@ async fn measure_one(
     })
 }
 
+async fn ticks(controller: &Controller) -> Result<[f64; 2]> {
+    let (_, page) = controller.text("/metrics").await?;
+    let value = |name: &str| {
+        let mut lines = page
+            .lines()
+            .filter_map(|line| line.strip_prefix("ombre_tick_seconds_"));
+        let found = lines.find_map(|line| line.strip_prefix(name)?.trim().parse::<f64>().ok());
+        found.with_context(|| format!("the ticks have no {name}"))
+    };
+    let count = value("count")?;
+    Ok([value("sum")? / count, count - value("bucket{le=\"1.0\"}")?])
+}
+
 fn markdown(all: &[Measured]) -> String {
-    let mut text = "| Envoys | clusters of each | controller's CPU, % of a core | for one Envoy and flush, µs | memory, MB | for one Envoy, KB |\n| --- | --- | --- | --- | --- | --- |\n".to_owned();
+    let mut text = "| controllers | Envoys | clusters of each | controller's CPU, % of a core | for one Envoy and flush, µs | memory, MB | for one Envoy, KB | mean tick, ms | ticks above 1 s | rows of reports | their KB |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n".to_owned();
     for it in all {
         let [before, with] = it.memory;
+        let ([tick, late], [rows, bytes]) = (it.ticks, it.reports);
         writeln!(
             text,
-            "| {} | {} | {:.1} | {:.0} | {:.1} | {:.0} |",
+            "| {} | {} | {} | {:.1} | {:.0} | {:.1} | {:.0} | {:.1} | {late} | {rows} | {:.0} |",
+            it.controllers,
             it.envoys,
             it.clusters,
             it.cpu * 100.0,
             it.cpu * 1e6 / it.envoys as f64,
             with / 1e6,
             (with - before) / 1e3 / it.envoys as f64,
+            tick * 1e3,
+            bytes / 1e3,
         )
         .ok();
     }
@@ -128,6 +185,6 @@ fn markdown(all: &[Measured]) -> String {
 
 impl Measured {
     fn json(&self) -> Value {
-        json!({ "envoys": self.envoys, "clusters": self.clusters, "cpu": self.cpu, "memory": self.memory })
+        json!({ "controllers": self.controllers, "ticks": self.ticks, "reports": self.reports, "envoys": self.envoys, "clusters": self.clusters, "cpu": self.cpu, "memory": self.memory })
     }
 }

@@ -21,6 +21,8 @@ pub struct Metrics {
     pub registry: Registry,
     /// The time to read, check and compile the policy files.
     pub policy_load_seconds: Histogram,
+    /// The time to judge all releases by new statistics, and to store and publish what follows.
+    pub tick_seconds: Histogram,
     /// The revision of the active policy.
     pub policy_revision: Gauge<u64, AtomicU64>,
     /// The revision of the decisions that hold.
@@ -116,9 +118,13 @@ impl Default for Metrics {
             Unit::Seconds,
             policy_load_seconds.clone(),
         );
+        let tick_seconds = Histogram::new(exponential_buckets(0.001, 10.0, 5));
+        let help = "Time to judge all releases by new statistics, and to store what follows";
+        registry.register_with_unit("tick", help, Unit::Seconds, tick_seconds.clone());
         let all = &mut registry;
         let metrics = Self {
             policy_load_seconds,
+            tick_seconds,
             policy_revision: register(
                 all,
                 "policy_revision",

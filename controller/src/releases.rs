@@ -303,7 +303,14 @@ impl Engine {
             Message::Cluster(accepted) => self.cluster_accepted(&accepted).await,
             Message::Gate(answered) => self.gate_answered(answered).await,
             Message::Applied(applied) => self.applied(applied).await,
-            Message::Sampled(sampled) => return Some(self.tick(sampled).await),
+            Message::Sampled(sampled) => {
+                let begun = Instant::now();
+                let pause = self.tick(sampled).await;
+                self.metrics
+                    .tick_seconds
+                    .observe(begun.elapsed().as_secs_f64());
+                return Some(pause);
+            }
         }
         None
     }

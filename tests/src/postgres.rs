@@ -109,9 +109,17 @@ impl Postgres {
     /// # Errors
     /// When it does not answer.
     pub fn transactions(&self) -> Result<f64> {
+        self.number(
+            "SELECT xact_commit + xact_rollback FROM pg_stat_database WHERE datname = 'postgres'",
+        )
+    }
+
+    /// What a query answers.
+    ///
+    /// # Errors
+    /// When that is no number.
+    pub fn number(&self, sql: &str) -> Result<f64> {
         let psql = binaries::postgres()?.with_file_name("psql");
-        let sql =
-            "SELECT xact_commit + xact_rollback FROM pg_stat_database WHERE datname = 'postgres'";
         let output = Command::new(psql)
             .args(["-At", "-c", sql, &self.url()])
             .output()
