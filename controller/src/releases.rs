@@ -45,12 +45,12 @@ use std::time::Duration;
 
 use ombre_release::duration::Moment;
 use ombre_release::fleet::Fleet;
-use ombre_release::machine::{Command, CommandRefusal, CommandRequest, Event};
+use ombre_release::machine::CommandRequest;
 use reqwest::Client;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until};
-use tracing::{error, info};
+use tracing::error;
 
 use crate::clock::Clock;
 use crate::envoys::Envoys;

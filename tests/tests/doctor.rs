@@ -94,8 +94,13 @@ async fn doctor_names_every_missing_place() -> Result<()> {
                 let config = without(&config, from, to)?.replace("*ombre_vm", &vm);
                 stack.envoy.restart_with(&config)?;
                 stack.envoy.ready().await?;
-                let found = doctor(stack, &[])?;
-                ensure!(found.contains(expected), "{from:?}: {found}");
+                // For a moment the controller has the statistics of the process before.
+                eventually(LONG, "it is named", async || {
+                    let found = doctor(stack, &[])?;
+                    ensure!(found.contains(expected), "{from:?}: {found}");
+                    Ok(())
+                })
+                .await?;
             }
             stack.controller.kill()?;
             let found = doctor(stack, &[])?;
@@ -198,7 +203,7 @@ async fn init_writes_a_policy_that_fits_the_envoy() -> Result<()> {
                 );
             }
             let policy = fs::read_to_string(dir.path().join("policy.yaml"))?;
-            ensure!(policy.contains("cluster: my_service"), "{policy}");
+            ensure!(policy.contains("- name: my_service"), "{policy}");
             Ok(())
         })
         .await

@@ -31,7 +31,7 @@ pub enum Role {
     Admin,
     /// Writes the sync log of its services.
     Writer,
-    /// Is an Envoy: gets the policy and the decisions.
+    /// Is an Envoy: gets the policy, shares and overrides.
     Envoy,
 }
 

@@ -25,7 +25,7 @@ pub(crate) async fn with_sync_log(
     let log = Upstream::start("log", ([127, 0, 0, 1], 0).into()).await?;
     // So that the drain lasts long enough to be hit.
     log.set_faults(Faults {
-        delay: Duration::from_millis(100),
+        delay_ms: 100,
         ..Faults::default()
     });
     let policy = synced_policy(log.address(), "timeout: 20s, settle: 100ms");

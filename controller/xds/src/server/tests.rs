@@ -74,11 +74,18 @@ impl Observer for RecordedEvents {
 
 /// Lets every client in until it is revoked.
 #[derive(Default)]
-struct RevocableAccess(AtomicBool);
+struct RevocableAccess {
+    is_revoked: AtomicBool,
+    is_in_doubt: AtomicBool,
+}
 
 impl Authorizer for RevocableAccess {
+    fn is_in_doubt(&self) -> bool {
+        self.is_in_doubt.load(Ordering::Relaxed)
+    }
+
     fn authorize(&self, _: &Peer, _: Option<&[u8]>) -> Result<(), Status> {
-        match self.0.load(Ordering::Relaxed) {
+        match self.is_revoked.load(Ordering::Relaxed) {
             true => Err(Status::unauthenticated("revoked")),
             false => Ok(()),
         }
@@ -796,7 +803,7 @@ async fn client_without_access_gets_no_newer_configuration() {
     let mut stream = server.sotw().await;
     stream.send(first_request(Type::Cluster, &[])).await;
     stream.receive().await;
-    server.access.0.store(true, Ordering::Relaxed);
+    server.access.is_revoked.store(true, Ordering::Relaxed);
     server.publish(snapshot(2, &["a", "b"]));
     assert_eq!(stream.end_status().await.code(), Code::Unauthenticated);
 }
@@ -812,7 +819,7 @@ async fn client_without_access_leaves_soon() {
     let mut stream = server.sotw().await;
     stream.send(first_request(Type::Cluster, &[])).await;
     stream.receive().await;
-    server.access.0.store(true, Ordering::Relaxed);
+    server.access.is_revoked.store(true, Ordering::Relaxed);
     assert_eq!(stream.end_status().await.code(), Code::Unauthenticated);
 }
 
@@ -931,4 +938,22 @@ async fn closed_connection_counts_as_left_and_lost_one_not() {
             server.wait_for("not left", |node| !node.left).await;
         }
     }
+}
+
+#[tokio::test]
+async fn server_in_doubt_replaces_nothing_that_a_client_has() {
+    let limits = Limits {
+        authorized: Duration::from_millis(20),
+        ..Limits::default()
+    };
+    let server = TestServer::start(limits, None).await;
+    server.publish(snapshot(5, &["a"]));
+    server.access.is_in_doubt.store(true, Ordering::Relaxed);
+    let mut stream = server.sotw().await;
+    let mut first = first_request(Type::Cluster, &[]);
+    first.version_info = "of another server".to_owned();
+    stream.send(first).await;
+    stream.expect_nothing().await;
+    server.access.is_in_doubt.store(false, Ordering::Relaxed);
+    assert_eq!(values(&stream.receive().await), ["a"]);
 }
