@@ -149,6 +149,7 @@ impl Envoys {
             after,
             readable: self.documents.readable(format),
             decisions: None,
+            is_applying: false,
         };
         let Some(id) = EnvoyId::of(headers) else {
             if !self.nameless.swap(true, Ordering::Relaxed) {
@@ -182,6 +183,8 @@ impl Envoys {
             envoy.applied_since = now;
         }
         envoy.applied = applied;
+        poll.is_applying =
+            kind == Kind::Decisions && applied.decisions.is_some_and(|it| it < after);
         envoy.confirmed |= applied.decisions > Some(Revision::default());
         envoy.workers = header("x-ombre-workers").and_then(|text| text.parse().ok());
         envoy.rejected = header("x-ombre-rejected").and_then(|text| text.parse().ok());

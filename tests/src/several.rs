@@ -103,8 +103,16 @@ pub fn add_to_config<'c>(
     let all = others.fold(one.clone(), |all, other| all + ", " + &endpoint(other));
     let config = config
         .replace(&one, &all)
+        .replace(keepalive(config)?, keepalive(DOCS)?)
         .replace(name, &format!("{name}      health_checks:{checks}\n"));
     Ok(config)
+}
+
+/// The values of the first `connection_keepalive` in a text.
+fn keepalive(text: &str) -> Result<&str> {
+    let rest = text.split_once("connection_keepalive: {");
+    let values = rest.and_then(|(_, rest)| rest.split('}').next());
+    values.context("there is no keepalive")
 }
 
 /// Whether a controller decides. The others follow.

@@ -18,6 +18,9 @@ use crate::store::Freshness;
 
 /// How long a poll waits. The filter itself gives up after 45 s.
 pub const PATIENCE: Duration = Duration::from_secs(30);
+/// The same for a filter that is applying decisions, where there are several controllers. It reports the result once, to any
+/// of them, and that one may end before the leader knows it. The next poll says it again.
+const APPLYING: Duration = Duration::from_secs(2);
 
 /// What a filter asks for.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +33,8 @@ pub struct Poll {
     pub readable: Readable,
     /// The decisions that it has received. `None` when that is not known.
     pub decisions: Option<Revision>,
+    /// Whether it has decisions that not all of its workers run yet.
+    pub is_applying: bool,
 }
 
 /// A document that is newer than the one that the filter has. `None` when none appears in time or the controller stops.
@@ -39,6 +44,10 @@ pub async fn wait(
     patience: Duration,
     mut stop: watch::Receiver<bool>,
 ) -> Option<PublishedDocument> {
+    let patience = match poll.is_applying && publisher.is_shared() {
+        true => patience.min(APPLYING),
+        false => patience,
+    };
     let newer = async {
         // Boxed, because every pending poll would have its size.
         if let Break(document) = Box::pin(first_policy(publisher, poll)).await {
