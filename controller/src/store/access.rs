@@ -288,7 +288,8 @@ impl StoreAccess {
     ) -> Result<T, StoreUnavailable> {
         let written = work(self.opened()?);
         let error = written.as_ref().err();
-        if error.is_none_or(StoreError::is_outage) {
+        // A controller that follows may write the audit log, and still has to ask the leader for everything else.
+        if error.map_or_else(|| self.leads(), StoreError::is_outage) {
             self.note(error);
         }
         written.map_err(|error| StoreUnavailable(error.to_string()))

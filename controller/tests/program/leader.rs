@@ -158,6 +158,21 @@ fn every_controller_answers_and_one_decides() {
     assert_eq!(status, 404, "{answer}");
     let (status, answer) = second.ask("POST", "/v1/services/shop/commands", "{}");
     assert_eq!(status, 400, "{answer}");
+
+    // It writes a refusal into the audit log by itself, and follows all the same.
+    let mut stranger = ombre(dirs[1].path());
+    stranger
+        .env("OMBRE_TOKEN", "wrong")
+        .args(["pause", "shop", "--reason", "test"]);
+    stranger
+        .args(["--controller", &second.serving.address])
+        .output()
+        .unwrap();
+    wait_for(&first, "/v1/audit", "refused");
+    let (mut second, mut log) = (second.serving, String::new());
+    second.terminate();
+    second.log.read_to_string(&mut log).unwrap();
+    assert!(!log.contains("the store can be written"), "{log}");
 }
 
 #[test]
