@@ -51,12 +51,12 @@ impl SharedAccess {
     ) {
         let shared = Self {
             in_force: AccessVersion::read_copy(store.dir()),
+            proposed: AccessVersion::read_proposed(store.dir()),
             store,
             access,
             audit,
             path,
             texts,
-            proposed: None,
             pending: VecDeque::new(),
             applied: None,
         };
@@ -90,6 +90,9 @@ impl SharedAccess {
         while let Some(text) = self.pending.front() {
             self.store
                 .read(|store| store.propose_access(text, self.proposed.as_deref(), wall()))?;
+            if let Err(error) = AccessVersion::write_proposed(self.store.dir(), text) {
+                warn!(%error, "after a restart an edit of the access file may be refused");
+            }
             self.read()?;
             self.proposed = self.pending.pop_front();
             // Each edit that changes nothing is reported.
@@ -146,7 +149,7 @@ impl SharedAccess {
         let differs = self.proposed.is_some() && self.proposed.as_ref() != in_force;
         let problem = self.path.as_ref().filter(|_| differs).map(|path| {
             let copy = AccessVersion::copy_path(self.store.dir());
-            format!("the access file `{}` has missed an edit on another machine, and changes nothing: copy `{}` over it, and edit it then", path.display(), copy.display())
+            format!("the access file `{}` has missed an edit on another machine, and changes nothing: copy `{}` over it, wait five seconds, and edit it then", path.display(), copy.display())
         });
         if self.access.problem.send_replace(problem.clone()) != problem
             && let Some(problem) = problem

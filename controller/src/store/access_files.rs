@@ -12,6 +12,7 @@ use super::{Store, StoreError};
 
 const COPY: &str = "access-in-force.yaml";
 const COPY_SINCE: &str = "access-in-force.since";
+const PROPOSED: &str = "access-proposed.yaml";
 /// The hash of the first parameter.
 const HASH: &str = "encode(sha256(convert_to(?1, 'UTF8')), 'hex')";
 
@@ -43,6 +44,16 @@ impl AccessVersion {
         })
     }
 
+    /// What the access file of this machine had when the database saw it last.
+    pub fn read_proposed(dir: &Path) -> Option<String> {
+        fs::read_to_string(dir.join(PROPOSED)).ok()
+    }
+
+    /// Keeps that for the next start.
+    pub fn write_proposed(dir: &Path, text: &str) -> io::Result<()> {
+        replace(&dir.join(PROPOSED), text.as_bytes())
+    }
+
     /// Replaces the copy. The time comes last: an old text with a new time would never be replaced.
     pub fn write_copy(&self, dir: &Path) -> io::Result<()> {
         replace(&dir.join(COPY), self.text.as_bytes())?;
@@ -70,8 +81,8 @@ impl Store {
         }
     }
 
-    /// Puts a text into force if it was made from the version in force. `base` is what the file had before. After a start
-    /// that is unknown, and a text that the database has never seen counts as new.
+    /// Puts a text into force if it was made from the version in force. `base` is what the file had before. On a new
+    /// machine that is unknown, and a text that the database has never seen counts as new.
     pub fn propose_access(
         &self,
         text: &str,
@@ -83,6 +94,7 @@ impl Store {
             let is_new = change.query_first(&sql, &[&text], |_| Ok(()))?.is_none();
             let since = match in_force(change)? {
                 None => now,
+                Some(active) if active.text == text => return Ok(()),
                 Some(active) if base.map_or(is_new, |base| base == active.text) => {
                     now.max(Moment::from_unix_millis(active.since.unix_millis() + 1))
                 }

@@ -69,11 +69,13 @@ fn file_that_missed_an_edit_brings_no_token_back() {
     second.until("has missed an edit");
     assert_eq!(admitted(&second), ["ann"]);
     drop(second);
+    admit(there, &["bob", "eve"]);
     let second = start(there, &database);
-    assert_eq!(admitted(&second), ["ann"], "after a restart");
+    assert_eq!(admitted(&second), ["ann"], "edited before a restart");
 
-    // A file that is new at a start is an edit: that is how containers get one.
+    // A file that is new on a new machine is an edit: that is how containers get one.
     drop(second);
+    fs::remove_dir_all(there.join("state")).unwrap();
     admit(there, &["bob"]);
     let _second = start(there, &database);
     wait_for(&first, &["bob"]);
@@ -91,6 +93,9 @@ fn database_brings_no_token_back() {
     database.crash().unwrap();
     admit(here, &["ann"]);
     wait_for(&first, &["ann"]);
+    drop(first);
+    let first = start(here, &database);
+    assert_eq!(admitted(&first), ["ann"], "after a restart");
     database.restart().unwrap();
     let second = start(there, &database);
     wait_for(&second, &["ann"]);
