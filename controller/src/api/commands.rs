@@ -130,8 +130,7 @@ pub async fn post(
     Ok(Json(CommandResponse { done, release }))
 }
 
-/// Equal for a request and its repetitions. Another principal or another `content` may use the same id: a pipeline gives
-/// the number of its run to all of its commands.
+/// Equal for a request and its repetitions. Another principal or another `content` may use the same id.
 pub(super) fn request_key(
     principal: &Principal,
     id: Option<&str>,

@@ -13,6 +13,7 @@ use ombre_language::problem::Problem;
 use ombre_language::similar::similar;
 use ombre_plan::document::Revision;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use tokio::task::spawn_blocking;
 use tracing::info;
 use utoipa::ToSchema;
@@ -95,7 +96,10 @@ pub async fn patch(
     Extension(principal): Extension<Arc<Principal>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<OverridesResponse>, ApiError> {
-    let content = body.as_ref().ok().cloned();
+    // A repetition may have its fields in another order.
+    let mut content: Value =
+        serde_json::from_slice(body.as_deref().unwrap_or_default()).unwrap_or_default();
+    content.sort_all_objects();
     let OverridesRequest {
         id,
         actor,
@@ -106,7 +110,7 @@ pub async fn patch(
     } = body::json(body, "a change of overrides")?;
     add_routes(&app, &mut services, routes)?;
     let actor = signature(&principal, actor.as_deref(), &reason)?;
-    let key = request_key(&principal, id.as_deref(), &content.as_deref())?;
+    let key = request_key(&principal, id.as_deref(), &content)?;
     // Before the checks: what the first request has ended is not there any more.
     let (publisher, known) = (app.publisher.clone(), key.clone());
     if spawn_blocking(move || publisher.has_patched(known.as_deref())).await?? {

@@ -38,7 +38,8 @@ pub struct CommandArgs {
     /// Only if the candidate has this share in percent.
     #[arg(long, value_name = "PERCENT", value_parser = share)]
     pub if_weight: Option<Share>,
-    /// Carry the command out only once, however often it is given with this id, such as the number of a pipeline's run.
+    /// Carry the command out only once, however often it is given with this id. Each step of a pipeline needs its own:
+    /// `$RUN-promote-2`.
     #[arg(long)]
     pub id: Option<String>,
     /// The gate that `approve` opens.
