@@ -128,6 +128,7 @@ async fn set_clock_hides_no_envoy(feed: Feed) -> Result<()> {
 
             clock.set(3600)?;
             command(stack, json!("resume")).await?;
+            settles(&stack.controller, OTHER).await?;
             other.process().terminate(LONG).await?;
             eventually(LONG, "the Envoy has left", async || {
                 let status = envoy_status(&stack.controller, OTHER).await?;

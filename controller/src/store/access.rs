@@ -142,10 +142,10 @@ impl StoreAccess {
 
     /// Lets `publish` publish what the leader has stored since the last call. Whether that was something. Blocks.
     pub fn follow(&self, publish: impl FnOnce(Stored) -> bool) -> Result<bool, StoreUnavailable> {
-        let begun = Instant::now();
+        let begun = self.opened()?.looked_at();
         let done = self.read(|store| store.follow(publish))?;
         if self.freshness() == Freshness::Certain {
-            self.followed.send_replace(Some(begun));
+            self.followed.send_replace(begun);
         }
         Ok(done)
     }

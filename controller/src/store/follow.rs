@@ -2,6 +2,7 @@
 //! ask it what their clients ask.
 
 use std::sync::PoisonError;
+use std::time::Instant;
 
 use strum::IntoStaticStr;
 
@@ -60,6 +61,14 @@ impl Store {
     /// The name of this controller among those with the same database.
     pub fn controller_name() -> String {
         own_name()
+    }
+
+    /// When this controller last asked whether there are changes. [`Store::follow`] finds those before that.
+    pub(super) fn looked_at(&self) -> Option<Instant> {
+        match &self.database {
+            Database::Sqlite(_) => None,
+            Database::Postgres(database) => database.news().map(|(asked, _)| asked),
+        }
     }
 
     /// Reads what the leader has stored, if that is more than at the last call, and lets `publish` publish it. This

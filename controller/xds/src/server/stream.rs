@@ -267,6 +267,10 @@ impl<W: Encoding> StreamTask<W> {
     /// The Envoy refused a filter. Its `ombre.wasm` may be of another release, or may have been replaced since it took the
     /// substitute.
     fn change_filter(&mut self) {
+        // Every other filter would let the writes in that the provisional one refuses.
+        if self.in_doubt.is_some() {
+            return;
+        }
         if self.session.has_substitute_filter() {
             self.refuses_both = true;
             self.session.set_substitute_filter(None);
@@ -327,6 +331,10 @@ impl<W: Encoding> StreamTask<W> {
             self.session.remember(past);
         }
         if kind == Type::Extension && !self.session.status(kind).subscribed {
+            // It has no clusters from here, and so it looked as if it had just started.
+            if self.in_doubt == Some(InDoubt::Provisional) && W::has_resources(&request) {
+                return Err(Status::unavailable("another controller may know more"));
+            }
             self.slot.subscribes_filter(W::has_resources(&request));
         }
         let event = self.session.request(W::decode(kind, request));
