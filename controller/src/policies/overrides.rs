@@ -195,12 +195,12 @@ mod tests {
         assert_eq!(of(&with_blackout), closed);
         let holding = |now| blackout(&with_blackout, at(now)).map(|entry| entry.reason.as_str());
         assert_eq!((holding(8), holding(9)), (Some("holidays"), None));
-        let set = changes(&after, &with_blackout, ("bob", "holidays", at(2)));
+        let set = changes(&after, &with_blackout, ("bob", "holidays", at(2)), None);
         assert_eq!(
             set[FLEET][0].detail["text"],
             "no release goes forward until 1970-01-01T00:00:00Z (bob: holidays)"
         );
-        let ended = changes(&after, &ann, ("eve", "done", at(3)));
+        let ended = changes(&after, &ann, ("eve", "done", at(3)), None);
         assert_eq!(ended["shop"].len(), 1);
         let detail = &ended["shop"][0].detail;
         assert_eq!(detail["text"], "the route admin is on again (eve: done)");
@@ -222,7 +222,7 @@ mod tests {
                 "the route admin is off, and its requests get 404 (bob at 1970-01-01T00:00:00Z: maintenance)",
             ]
         );
-        let set = changes(&ann, &after, ("bob", "maintenance", at(2)));
+        let set = changes(&ann, &after, ("bob", "maintenance", at(2)), None);
         assert_eq!(set["shop"][0].detail["value"], true);
     }
 }

@@ -16,7 +16,7 @@ use axum::http::HeaderMap;
 use ombre_plan::document::{Kind, Revision};
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
-use ombre_release::machine::{Command, Expected, PhaseName, Release};
+use ombre_release::machine::{Command, CommandRefusal, Event, Expected, PhaseName, Release};
 use serde_json::{Value, json};
 
 use crate::clock::hand::Hand;

@@ -55,7 +55,9 @@ async fn envoy_has_left_when_it_closes_its_last_poll() {
     let off = json!({ "services": { "shop": { "disabled_routes": { "shop": true } } } });
     let off = serde_json::from_value(off).unwrap();
     let publisher = &fixture.app.publisher;
-    publisher.patch_overrides(off, "ann", "because").unwrap();
+    publisher
+        .patch_overrides(off, "ann", "because", None)
+        .unwrap();
     let mut answer = [0; 12];
     decisions.read_exact(&mut answer).await.unwrap();
     assert_eq!(&answer, b"HTTP/1.1 200");

@@ -445,6 +445,8 @@ impl Round {
             let (stop, stopped) = watch::channel(false);
             let snapshot = handle.snapshot.clone();
             let app = router(App {
+                configurations: Default::default(),
+                certificates: Arc::default(),
                 store: Arc::clone(&store),
                 publisher,
                 envoys,
