@@ -312,7 +312,8 @@ fn everything_is_there_once_after_a_kill_at_any_step() {
             );
         }
         if ended.success() {
-            assert_eq!(step, 12, "each step was one kill");
+            let steps = crate::store::schema::known() + 4;
+            assert_eq!(step as i64, steps, "each step was one kill");
             break;
         }
         assert_eq!(ended.signal(), Some(9));
