@@ -104,12 +104,18 @@ fn page(text: &str) -> Page {
     page
 }
 
-#[tokio::test]
-async fn metrics_and_docs_agree() -> Result<()> {
+/// The address of a store in which every guardrail has a value.
+async fn guardrail_store() -> Result<String> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let store = format!("http://{}", listener.local_addr()?);
     let router = Router::new().route("/api/v1/query", post(|| async { ONE }));
     tokio::spawn(async move { axum::serve(listener, router).await });
+    Ok(store)
+}
+
+#[tokio::test]
+async fn metrics_and_docs_agree() -> Result<()> {
+    let store = guardrail_store().await?;
     let setup = Setup::new(POLICY).arguments(&[
         "--webhook",
         "http://127.0.0.1:1/hook",
@@ -270,4 +276,67 @@ async fn candidate_with_errors_raises_alert() -> Result<()> {
         Ok(())
     };
     Setup::new(POLICY).run(prometheus).await
+}
+
+/// The queries of all panels of the Grafana dashboards, with their variables filled in.
+fn panel_queries() -> Result<Vec<String>> {
+    let mut queries = Vec::new();
+    for file in fs::read_dir(binaries::workspace().join("docs/grafana"))? {
+        let dashboard = fs::read_to_string(file?.path())?
+            .replace("$service", "shop")
+            .replace("$cluster", "(demo_v1|demo_v2)")
+            .replace("$__rate_interval", "1m");
+        let dashboard: Value = serde_json::from_str(&dashboard)?;
+        let list = |of: &Value, name: &'static str| {
+            of.get(name)
+                .and_then(Value::as_array)
+                .cloned()
+                .context(name)
+        };
+        for panel in list(&dashboard, "panels")? {
+            let targets = list(&panel, "targets")?;
+            queries.extend(targets.iter().map(|it| text(it, "/expr").to_owned()));
+        }
+    }
+    Ok(queries)
+}
+
+#[tokio::test]
+async fn every_grafana_panel_has_data() -> Result<()> {
+    let queries = panel_queries()?;
+    ensure!(queries.len() > 20, "{queries:?}");
+    let setup = Setup::new(POLICY).arguments(&["--guardrail-promql", &guardrail_store().await?]);
+    setup
+        .run(async |stack| {
+            let port = Port::free()?;
+            let url = format!("{}/api/v1/query", Prometheus::url(&port));
+            let (envoys, controller) = ([stack.envoy.admin()], stack.controller.address());
+            let mut prometheus = Prometheus::with_alerts(port, &envoys, controller, stack.dir())?;
+            prometheus.ready().await?;
+            // Some errors, and a release that keeps its share.
+            command(stack, json!({ "unguard": "1h" })).await?;
+            command(stack, json!({ "set_weight": 50 })).await?;
+            let load = loaded(stack).await?;
+            stack.v2.set_faults(Faults {
+                fail: 0.05,
+                ..Faults::default()
+            });
+            // What follows `or` only fills in zeros, and would hide a mistake before it.
+            let first_parts = queries
+                .iter()
+                .filter_map(|it| Some(it.split_once(" or ")?.0));
+            for query in queries.iter().map(String::as_str).chain(first_parts) {
+                eventually(LONG, query, async || {
+                    let request = http::client()?.get(&url).query(&[("query", query)]);
+                    let answer: Value = request.send().await?.json().await?;
+                    let value = text(&answer, "/data/result/0/value/1").parse();
+                    ensure!(value.is_ok_and(f64::is_finite), "{answer}");
+                    Ok(())
+                })
+                .await?;
+            }
+            load.stop().await?;
+            Ok(())
+        })
+        .await
 }
