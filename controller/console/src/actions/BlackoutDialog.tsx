@@ -1,0 +1,37 @@
+// Begins or ends a blackout of all releases.
+
+import { useState } from "preact/hooks";
+import { send } from "../api/client";
+import type { Schema } from "../api/types";
+import { dateTime } from "../format";
+import { Choice } from "../parts/Layout";
+import { ReasonDialog } from "./ReasonDialog";
+
+const HOURS = { "1 hour": 1, "4 hours": 4, "12 hours": 12, "1 day": 24, "3 days": 72 };
+
+export function BlackoutDialog(props: { blackout?: Schema["OverrideEntry"]; ramping: number; close: () => void }) {
+  const [seen] = useState(props.blackout);
+  const [opened] = useState(Date.now);
+  const [hours, setHours] = useState(1);
+  const until = opened + hours * 3_600_000;
+  const verb = seen ? "End blackout" : "Begin blackout";
+  const reasons = seen ? ["The incident is over"] : ["An incident is under way", "Peak traffic"];
+  const act = async (reason: string) => {
+    const body = { reason, blackout: seen ? null : { until }, if_blackout_since: seen?.since ?? 0 };
+    await send<"patch_overrides">("PATCH", "overrides", body);
+    return seen ? "The blackout has ended." : "The blackout has begun.";
+  };
+  return (
+    <ReasonDialog title={verb} close={props.close} {...{ verb, reasons, act }}>
+      {!seen && <Choice label="Length" options={HOURS} value={hours} choose={setHours} />}
+      <div id="preview" class="preview" aria-live="polite">
+        <p>
+          {seen
+            ? `Releases go forward again, as far as their policies say. ${seen.actor} stopped them: ${seen.reason}.`
+            : `No release takes a step until ${dateTime(until, "local")} local time (${dateTime(until, "utc")} UTC). Automatic fail-backs go on.`}
+        </p>
+        <p class="muted">Releases on their ramp now: {props.ramping}</p>
+      </div>
+    </ReasonDialog>
+  );
+}

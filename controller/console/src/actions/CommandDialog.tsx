@@ -1,0 +1,136 @@
+// A command to a release: what it would do, and that it holds only for the release as the person saw it.
+
+import { useEffect, useState } from "preact/hooks";
+import { type ApiError, get, send } from "../api/client";
+import type { Resource } from "../api/resource";
+import { type Release, type Schema, detailOf } from "../api/types";
+import { share } from "../format";
+import { Bar, Phase } from "../parts/Badge";
+import { Sentence } from "../parts/Text";
+import { COMMANDS, type CommandName, isHeld } from "./commands";
+import { ReasonDialog } from "./ReasonDialog";
+
+/** A command, and the release that was on the screen when the person chose it. */
+export interface Intent {
+  name: CommandName;
+  release: Release;
+}
+
+export function CommandDialog({ name, release, close }: Intent & { close: () => void }) {
+  const [seen, setSeen] = useState(release);
+  const [weight, setWeight] = useState(String(release.share));
+  const { verb, effect, reasons } = COMMANDS[name];
+  const path = `services/${seen.service}`;
+  const command =
+    name === "rollback"
+      ? { rollback: { force: false } }
+      : name === "set_weight"
+        ? { set_weight: Number(weight) }
+        : name;
+  const after = usePreview(seen, command);
+
+  const refuseIfChanged = async () => {
+    // A rollback must not depend on a read.
+    const now = await get<"service">(path).catch(() => seen);
+    if (essence(now) === essence(seen)) return;
+    setSeen(now);
+    throw new Error(
+      `${await whoWasFaster(now)}. Your command was not carried out. Confirm again if you still want it.`,
+    );
+  };
+  const act = async (reason: string) => {
+    // The controller checks phase and share together with the command. Build and holds can only be checked before it.
+    await refuseIfChanged();
+    const body = { command, reason, if_phase: seen.phase, if_weight: seen.share };
+    const answer = await send<"command">("POST", `${path}/commands`, body).catch(async (error: ApiError) => {
+      if (error.status === 409) await refuseIfChanged();
+      throw error;
+    });
+    return `${seen.service}: ${answer.done}`;
+  };
+
+  return (
+    <ReasonDialog title={`${verb}: ${seen.service}`} isDrastic={name === "rollback"} {...{ verb, reasons, act, close }}>
+      {name === "set_weight" && (
+        <label>
+          Share of {seen.candidate}, in percent
+          <input
+            type="number"
+            min={0}
+            max={100}
+            step={0.001}
+            required
+            autofocus
+            value={weight}
+            onInput={(event) => setWeight(event.currentTarget.value)}
+          />
+        </label>
+      )}
+      <div id="preview" class="preview" aria-live="polite">
+        <p>{effect}</p>
+        <Standing label="Now" release={seen} />
+        {after.data && <Standing label="After" release={after.data} />}
+        {after.data && (
+          <p class="muted">
+            Then: <Sentence text={after.data.next} />
+          </p>
+        )}
+        {after.error && (
+          <p class="notice warn">
+            Not possible now: <Sentence text={after.error.message} />
+          </p>
+        )}
+      </div>
+    </ReasonDialog>
+  );
+}
+
+function Standing({ label, release }: { label: string; release: Release }) {
+  return (
+    <p class="standing">
+      <b>{label}</b>{" "}
+      <span>
+        <Phase phase={release.phase} />
+      </span>{" "}
+      <Bar percent={release.share} />{" "}
+      <span>
+        {release.candidate} has {share(release.share)}
+      </span>
+    </p>
+  );
+}
+
+function usePreview(seen: Release, command: Schema["Command"]) {
+  const [preview, setPreview] = useState<Resource<Release>>({});
+  useEffect(() => {
+    let isWanted = true;
+    setPreview({});
+    send<"preview_command">("POST", `services/${seen.service}/commands/preview`, { command }).then(
+      (data) => isWanted && setPreview({ data }),
+      (error) => isWanted && setPreview({ error }),
+    );
+    return () => void (isWanted = false);
+  }, [seen, JSON.stringify(command)]);
+  return preview;
+}
+
+/** What a decision about a release rests on. The text of a pause says whose it is. */
+function essence(release: Release) {
+  const { candidate, build_id, phase, share, holds } = release;
+  const pause = holds.find((hold) => hold.by === "paused");
+  return [
+    candidate,
+    build_id,
+    phase,
+    share,
+    pause?.text,
+    isHeld(release, "approval"),
+    isHeld(release, "locked"),
+  ].join();
+}
+
+async function whoWasFaster({ service }: Release) {
+  const history = await get<"history">(`history?service=${service}&limit=10`).catch(() => undefined);
+  const last = history?.entries.find((entry) => ["command", "transition", "begun"].includes(entry.kind));
+  return last ? `${last.actor ?? "ombre"} was faster: ${detailOf(last).text}` : "The release has changed";
+}

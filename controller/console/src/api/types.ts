@@ -1,0 +1,25 @@
+// The types of the API. `write-types` makes schema.d.ts from the OpenAPI document.
+
+import type { components, operations } from "./schema";
+
+export type Schema = components["schemas"];
+export type Operation = keyof operations;
+
+type Json<T> = { content: { "application/json": T } };
+export type Answer<O extends Operation> = operations[O]["responses"] extends { 200: Json<infer T> } ? T : never;
+export type Body<O extends Operation> = operations[O] extends { requestBody: Json<infer T> } ? T : object;
+
+export type Release = Schema["ReleaseSummary"];
+export type Session = Schema["SessionView"];
+
+/** The fields of a history entry's `detail`, which the document leaves open. */
+export interface Detail {
+  text?: string;
+  command?: Schema["Command"];
+  transition?: { to: Schema["PhaseName"]; from_share: number; to_share: number };
+  judgement?: Schema["Judgement"] | null;
+  guardrails?: Schema["GuardrailStatus"][] | null;
+  change?: Schema["ServiceChange"];
+}
+
+export const detailOf = (entry: Schema["HistoryEntry"]) => entry.detail as Detail;

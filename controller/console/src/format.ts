@@ -1,0 +1,30 @@
+// Numbers and times as people read them.
+
+const digits = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const large = new Intl.NumberFormat("en", { maximumSignificantDigits: 3, notation: "compact" });
+
+export const number = (value: number) => (Math.abs(value) < 10_000 ? digits : large).format(value);
+/** A share has up to three decimals, and 99.999% is not 100%. */
+export const share = (percent: number) => `${Number(percent.toFixed(3))}%`;
+export const fraction = (value: number) => `${number(value * 100)}%`;
+export const latency = (millis: number) => (millis < 1000 ? `${number(millis)} ms` : `${number(millis / 1000)} s`);
+export const words = (name: string) => name.replaceAll("_", " ");
+
+export function age(millis: number) {
+  const seconds = Math.max(0, Math.floor(millis / 1000));
+  if (seconds < 60) return `${seconds} s`;
+  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
+  return seconds < 172_800 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} days`;
+}
+
+/** `2026-12-24 22:19:36`. */
+export function dateTime(at: number, zone: "local" | "utc") {
+  const offset = zone === "utc" ? 0 : new Date(at).getTimezoneOffset() * 60_000;
+  return new Date(at - offset).toISOString().slice(0, 19).replace("T", " ");
+}
+
+/** The time, with its date unless that is today. */
+export function time(at: number, zone: "local" | "utc") {
+  const today = dateTime(Date.now(), zone).slice(0, 11);
+  return dateTime(at, zone).replace(today, "") + (zone === "utc" ? " UTC" : "");
+}

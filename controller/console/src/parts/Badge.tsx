@@ -1,0 +1,43 @@
+// States at a glance. Each tone has a shape and a word too, so that nothing depends on color.
+
+import type { ComponentChildren } from "preact";
+import type { Release, Schema } from "../api/types";
+import { words } from "../format";
+
+export type Tone = "bad" | "warn" | "moving" | "good" | "plain";
+
+export const PHASE_TONES: Record<Schema["PhaseName"], Tone> = {
+  aborted: "bad",
+  failed_back: "bad",
+  returning: "bad",
+  freezing: "bad",
+  draining: "bad",
+  preparing: "bad",
+  lowering: "bad",
+  probing: "bad",
+  suspect: "warn",
+  verifying: "moving",
+  ramping: "moving",
+  stable: "good",
+};
+
+export function Badge({ tone, children }: { tone: Tone; children: ComponentChildren }) {
+  return <span class={`badge ${tone}`}>{children}</span>;
+}
+
+export function Phase({ phase }: Pick<Release, "phase">) {
+  return <Badge tone={PHASE_TONES[phase]}>{words(phase)}</Badge>;
+}
+
+export function Hold({ hold }: { hold: Schema["HoldView"] }) {
+  return <Badge tone={hold.needs_person ? "warn" : "plain"}>{hold.by}</Badge>;
+}
+
+/** A bar for a number that stands beside it as text. */
+export function Bar({ percent, tone }: { percent: number; tone?: Tone }) {
+  return (
+    <span class={`bar ${tone ?? ""}`}>
+      <span style={{ width: `${Math.min(percent, 100)}%` }} />
+    </span>
+  );
+}

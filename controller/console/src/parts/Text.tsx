@@ -1,0 +1,44 @@
+// Sentences of the controller, and times.
+
+import { useEffect, useState } from "preact/hooks";
+import { age, dateTime, time } from "../format";
+import { zone } from "../preferences";
+import { Signal, useSignal } from "../signal";
+
+const now = new Signal(Date.now());
+setInterval(() => (now.value = Date.now()), 1000);
+
+/** A sentence in which backticks mark code. */
+export function Sentence({ text = "" }: { text?: string }) {
+  return <>{text.split("`").map((part, index) => (index % 2 ? <code>{part}</code> : part))}</>;
+}
+
+export function Problem({ text }: { text?: string }) {
+  return text ? (
+    <p class="notice bad" role="alert">
+      <Sentence text={text} />
+    </p>
+  ) : null;
+}
+
+const bothZones = (at: number) => `${dateTime(at, "local")} local time\n${dateTime(at, "utc")} UTC`;
+
+export function Time({ at }: { at: number | string }) {
+  const date = new Date(at);
+  return (
+    <time dateTime={date.toISOString()} title={bothZones(+date)}>
+      {time(+date, useSignal(zone))}
+    </time>
+  );
+}
+
+/** The time that has passed. It is drawn again only when its text changes. */
+export function Age({ since }: { since: number }) {
+  const [, show] = useState("");
+  useEffect(() => now.subscribe((now) => show(age(now - since))), [since]);
+  return (
+    <time dateTime={new Date(since).toISOString()} title={bothZones(since)}>
+      {age(Date.now() - since)}
+    </time>
+  );
+}

@@ -1,0 +1,92 @@
+// Which version serves a request, and why, step by step.
+
+import { useState } from "preact/hooks";
+import { send } from "../api/client";
+import type { Schema } from "../api/types";
+import { Card, Heading, Table } from "../parts/Layout";
+import { Problem, Sentence } from "../parts/Text";
+import { parseQuestion } from "./question";
+
+type Result = { asked: string; explanation: Schema["Explanation"] };
+
+async function explain(text: string): Promise<Result> {
+  const question = parseQuestion(text);
+  return "trace" in question
+    ? { asked: "as the filter traced it", ...(await send<"explain_trace">("POST", "explain/trace", question)) }
+    : { asked: `${question.method} ${question.url}`, ...(await send<"explain">("POST", "explain", question)) };
+}
+
+export function Explain() {
+  const [text, setText] = useState("");
+  const [result, setResult] = useState<Result | Error>();
+  const submit = (event: Event) => {
+    event.preventDefault();
+    explain(text).then(setResult, setResult);
+  };
+  return (
+    <>
+      <Heading title="Explain">
+        <span class="muted">Which version serves a request, and why. Nothing is sent to the service.</span>
+      </Heading>
+      <form class="card stack" onSubmit={submit}>
+        <label>
+          A request, a curl line, or the value of x-ombre-trace
+          <textarea
+            rows={4}
+            required
+            spellcheck={false}
+            placeholder={"GET http://shop.example.com/shop/cart\nx-user-id: carol"}
+            onInput={(event) => setText(event.currentTarget.value)}
+            onKeyDown={(event) => event.key === "Enter" && (event.ctrlKey || event.metaKey) && submit(event)}
+          />
+        </label>
+        <div class="buttons">
+          <button class="primary">Explain</button>
+          <small class="keys">
+            <kbd>Ctrl</kbd>
+            <kbd>Enter</kbd>
+          </small>
+        </div>
+      </form>
+      <div aria-live="polite">
+        {result instanceof Error ? <Problem text={result.message} /> : result && <Decision {...result} />}
+      </div>
+    </>
+  );
+}
+
+function Decision({ asked, explanation: { summary, steps, headers, decision } }: Result) {
+  return (
+    <div class="charts">
+      <Card title="Decision" aside={<small>{asked}</small>}>
+        <p class={`notice ${decision === "refuse" ? "bad" : "moving"}`}>
+          <b>
+            <Sentence text={summary} />
+          </b>
+        </p>
+        <ol class="steps">
+          {steps.map(({ name, found }) => (
+            <li>
+              <b>{name}</b>{" "}
+              <span>
+                <Sentence text={found} />
+              </span>
+            </li>
+          ))}
+        </ol>
+      </Card>
+      {headers.length > 0 && (
+        <Card title="Headers that ombre sets">
+          <Table label="Headers" columns={["Name", "Value"]}>
+            {headers.map(([name, value]) => (
+              <tr>
+                <th scope="row">{String(name)}</th>
+                <td class="wide">{value === null ? "removed" : <code>{String(value)}</code>}</td>
+              </tr>
+            ))}
+          </Table>
+        </Card>
+      )}
+    </div>
+  );
+}

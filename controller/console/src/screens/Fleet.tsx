@@ -1,0 +1,166 @@
+// All releases: first what needs a person, then what fails, what moves, and what rests.
+
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { BlackoutDialog } from "../actions/BlackoutDialog";
+import { CommandDialog, type Intent } from "../actions/CommandDialog";
+import { useResource } from "../api/resource";
+import type { Release, Schema, Session } from "../api/types";
+import { words } from "../format";
+import { Badge, PHASE_TONES, type Tone } from "../parts/Badge";
+import { useKeys } from "../parts/keys";
+import { Card, Empty, Heading, PAGE, Pending } from "../parts/Layout";
+import { Sentence, Time } from "../parts/Text";
+import { FleetRow } from "./FleetRow";
+
+const GROUPS: [Tone, string][] = [
+  ["bad", "Failing or failed back"],
+  ["warn", "Suspect"],
+  ["moving", "On the ramp"],
+  ["good", "Stable"],
+];
+const PHASES = Object.keys(PHASE_TONES);
+const MOST_NEEDS = 5;
+
+const rank = (release: Release) =>
+  PHASES.indexOf(release.phase) - (release.needs_person.length > 0 ? PHASES.length : 0);
+const searchable = ({ service, phase, holds }: Release) =>
+  [service, words(phase), ...holds.map((hold) => hold.by)].join(" ").toLowerCase();
+
+export function Fleet({ session }: { session: Session }) {
+  const fleet = useResource<"fleet">("fleet", { every: 3000 });
+  const overrides = useResource<"overrides">("overrides", { events: "*" });
+  const [group, setGroup] = useState<Tone>();
+  const [search, setSearch] = useState("");
+  const [asksBlackout, setAsksBlackout] = useState(false);
+  const searchField = useRef<HTMLInputElement>(null);
+  useKeys({ "/": () => searchField.current?.focus() });
+
+  const releases = useMemo(() => fleet.data?.releases.toSorted((a, b) => rank(a) - rank(b)) ?? [], [fleet.data]);
+  const inGroup = (tone?: Tone) => releases.filter((it) => !tone || PHASE_TONES[it.phase] === tone);
+  const found = inGroup(group).filter((it) => searchable(it).includes(search.trim().toLowerCase()));
+  const needs = fleet.data?.needs_person ?? [];
+  const blackout = overrides.data?.overrides.find((it) => it.field === "blackout");
+
+  return (
+    <>
+      <Heading title="Fleet" tab={needs.length > 0 ? `(${needs.length}) Fleet` : "Fleet"}>
+        {fleet.data?.has_begun && !fleet.error && needs.length === 0 && (
+          <Badge tone="good">nothing needs a person</Badge>
+        )}
+        <div class="buttons end">
+          <input
+            ref={searchField}
+            type="search"
+            aria-label="Filter releases"
+            placeholder="Filter by name, phase or hold"
+            onInput={(event) => setSearch(event.currentTarget.value)}
+            onKeyUp={(event) => event.key === "Enter" && links()[0]?.focus()}
+          />
+          {session.may_operate && session.all_services && (
+            <button onClick={() => setAsksBlackout(true)}>{blackout ? "End blackout" : "Blackout"}</button>
+          )}
+        </div>
+      </Heading>
+      <Pending of={fleet} />
+      {blackout && (
+        <p class="notice moving">
+          <b>Blackout.</b> No release takes a step until <Time at={(blackout.value as Schema["TimedOverride"]).until} />
+          . {blackout.actor}: {blackout.reason}
+        </p>
+      )}
+      {needs.length > 0 && <Needs needs={needs} releases={releases} />}
+      {fleet.data && (
+        <>
+          <div class="tiles" role="group" aria-label="Phases">
+            {GROUPS.map(([tone, label]) => (
+              <button aria-pressed={group === tone} onClick={() => setGroup(group === tone ? undefined : tone)}>
+                <b>{inGroup(tone).length}</b> <Badge tone={inGroup(tone).length > 0 ? tone : "plain"}>{label}</Badge>
+              </button>
+            ))}
+          </div>
+          <Releases releases={found} mayOperate={session.may_operate} />
+        </>
+      )}
+      {asksBlackout && (
+        <BlackoutDialog blackout={blackout} ramping={inGroup("moving").length} close={() => setAsksBlackout(false)} />
+      )}
+    </>
+  );
+}
+
+function Needs({ needs, releases }: { needs: Schema["Attention"][]; releases: Release[] }) {
+  const [most, setMost] = useState(MOST_NEEDS);
+  return (
+    <section class="notice warn needs" aria-label="Needs a person">
+      <h2>Needs a person</h2>
+      <ul>
+        {needs.slice(0, most).map(({ about, text }) => {
+          const isRelease = text.startsWith(`${about}:`) && releases.some((it) => it.service === about);
+          return (
+            <li>
+              {isRelease && <a href={`#/release/${about}`}>{about}</a>}
+              <Sentence text={text.slice(isRelease ? about?.length : 0)} />
+            </li>
+          );
+        })}
+      </ul>
+      {needs.length > most && (
+        <button class="small" onClick={() => setMost(Infinity)}>
+          {needs.length - most} more
+        </button>
+      )}
+    </section>
+  );
+}
+
+const links = () => [...document.querySelectorAll<HTMLElement>(".release .name a")];
+const focusedService = () => document.activeElement?.closest<HTMLElement>(".release")?.dataset.service;
+
+function Releases({ releases, mayOperate }: { releases: Release[]; mayOperate: boolean }) {
+  const [pages, setPages] = useState(1);
+  const [intent, setIntent] = useState<Intent>();
+  const focused = () => releases.findIndex((it) => it.service === focusedService());
+  useKeys({
+    j: () => links()[focused() + 1]?.focus(),
+    k: () => links()[Math.max(focused() - 1, 0)]?.focus(),
+    r: () => {
+      const release = releases[focused()];
+      if (release && mayOperate) setIntent({ name: "rollback", release });
+    },
+  });
+  // A row that moves to another place would lose the focus.
+  const focus = focusedService() ? (document.activeElement as HTMLElement) : undefined;
+  useLayoutEffect(() => {
+    if (document.activeElement === document.body) focus?.focus({ preventScroll: true });
+  });
+
+  const keys = (
+    <small class="keys">
+      <kbd>/</kbd> filter <kbd>j</kbd>
+      <kbd>k</kbd> select{" "}
+      {mayOperate && (
+        <>
+          <kbd>r</kbd> roll back
+        </>
+      )}
+    </small>
+  );
+  return (
+    <Card title="Releases" aside={keys}>
+      <ul class="releases">
+        {releases.slice(0, pages * PAGE).map((release) => (
+          <FleetRow key={release.service} release={release} intend={mayOperate ? setIntent : undefined} />
+        ))}
+      </ul>
+      {releases.length === 0 && (
+        <Empty>
+          No release here. A service has one when its policy has a <code>rollout</code>.
+        </Empty>
+      )}
+      {releases.length > pages * PAGE && (
+        <button onClick={() => setPages(pages + 1)}>Show more of {releases.length}</button>
+      )}
+      {intent && <CommandDialog {...intent} close={() => setIntent(undefined)} />}
+    </Card>
+  );
+}

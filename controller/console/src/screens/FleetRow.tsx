@@ -1,0 +1,65 @@
+// One release in the fleet.
+
+import { Component } from "preact";
+import type { Intent } from "../actions/CommandDialog";
+import type { Release } from "../api/types";
+import { share } from "../format";
+import { Bar, Hold, Phase } from "../parts/Badge";
+import { Age, Sentence } from "../parts/Text";
+
+interface Props {
+  release: Release;
+  /** Absent for a person who may not act. */
+  intend?: (intent: Intent) => void;
+}
+
+export class FleetRow extends Component<Props> {
+  /** Each answer has all releases, and few of them differ from the answer before. */
+  shouldComponentUpdate(next: Props) {
+    const { release, intend } = this.props;
+    return (
+      next.intend !== intend || (next.release !== release && JSON.stringify(next.release) !== JSON.stringify(release))
+    );
+  }
+
+  render({ release, intend }: Props) {
+    const { service, stable, candidate } = release;
+    return (
+      <li class="release" data-service={service}>
+        <div class="name">
+          <a href={`#/release/${service}`}>{service}</a>
+          <small>
+            {stable} → {candidate}
+          </small>
+        </div>
+        <div>
+          <Phase phase={release.phase} />
+          <small>
+            for <Age since={release.since} />
+          </small>
+        </div>
+        <div class="share">
+          <Bar percent={release.share} />
+          <b>{share(release.share)}</b>
+        </div>
+        <div class="next">
+          {release.holds.map((hold) => (
+            <span title={hold.text}>
+              <Hold hold={hold} />{" "}
+            </span>
+          ))}
+          <Sentence text={release.next} />
+        </div>
+        {intend && release.share > 0 && (
+          <button
+            class="small"
+            aria-label={`Roll back ${service}`}
+            onClick={() => intend({ name: "rollback", release })}
+          >
+            Roll back
+          </button>
+        )}
+      </li>
+    );
+  }
+}
