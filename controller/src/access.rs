@@ -3,10 +3,13 @@
 
 pub mod admin_token;
 pub mod file;
+pub mod identity;
+pub mod oidc;
 pub mod permission;
 pub mod principal;
 pub mod raw;
 pub mod rules;
+pub mod sessions;
 mod shared;
 pub mod token;
 
@@ -20,6 +23,8 @@ use tracing::{error, info};
 use crate::audit::Audit;
 use crate::store::access::StoreAccess;
 use file::AccessFile;
+use identity::Identity;
+use oidc::OidcSettings;
 use shared::SharedAccess;
 
 pub use permission::{Permission, Role};
@@ -54,6 +59,9 @@ pub enum AccessError {
     /// No principal has a name of the certificate.
     #[error("no principal of the access file has a name of this client certificate: {0}")]
     UnknownCertificate(CertificateNames),
+    /// A user of the OIDC provider has no role.
+    #[error("`{0}` is in no group that has a role in the access file")]
+    NoGroup(String),
     /// There are no rules.
     #[error(
         "the controller has no valid access file, see its log: only `--admin-socket` on its machine has access"
@@ -164,6 +172,31 @@ impl Access {
         principal.ok_or_else(|| AccessError::UnknownCertificate(CertificateNames::clone(names)))
     }
 
+    /// The principal that an identity is now.
+    ///
+    /// # Errors
+    /// When the rules do not have its token or one of its groups.
+    pub fn principal_of(&self, identity: &Identity) -> Result<Arc<Principal>, AccessError> {
+        let rules = self.rules().ok_or(AccessError::NoRules)?;
+        match identity {
+            Identity::Token(hash) => rules
+                .with_hash(hash)
+                .cloned()
+                .ok_or(AccessError::UnknownToken),
+            Identity::User(user) => {
+                let principal = rules.oidc.as_ref().and_then(|oidc| oidc.principal(user));
+                principal
+                    .map(Arc::new)
+                    .ok_or_else(|| AccessError::NoGroup(user.name.clone()))
+            }
+        }
+    }
+
+    /// The OIDC provider, if the rules have one.
+    pub fn oidc(&self) -> Option<Arc<OidcSettings>> {
+        self.rules()?.oidc.clone()
+    }
+
     /// Whether there has been a valid access file or an admin token.
     pub fn has_rules(&self) -> bool {
         self.rules().is_some()
@@ -179,7 +212,7 @@ fn built_in(name: String, role: Role) -> Arc<Principal> {
 }
 
 /// The token in `Bearer <token>`. The scheme may be in any case.
-fn bearer(authorization: &[u8]) -> Option<&[u8]> {
+pub fn bearer(authorization: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = authorization.split_at_checked("bearer ".len())?;
     let token = token.trim_ascii();
     (scheme.eq_ignore_ascii_case(b"bearer ") && !token.is_empty()).then_some(token)

@@ -4,7 +4,9 @@ mod attention;
 pub mod audit;
 pub mod body;
 mod browser;
+mod command_preview;
 pub mod commands;
+mod console;
 pub mod decisions;
 pub mod delivery;
 mod envoy_views;
@@ -13,6 +15,7 @@ pub mod events;
 pub mod explain;
 mod explain_past;
 pub mod explain_request;
+mod fleet;
 mod guard;
 pub mod health;
 pub mod history;
@@ -22,11 +25,16 @@ pub mod openapi;
 pub mod overrides;
 pub mod policy;
 pub mod preview;
+mod proof;
 pub mod recover;
 pub mod relay;
 pub mod routes;
 mod scoped;
+mod series;
 pub mod services;
+mod session;
+mod session_secret;
+mod session_start;
 pub mod status;
 pub mod sync_log;
 
@@ -49,6 +57,7 @@ use crate::releases::Handle;
 use crate::store::access::StoreAccess;
 use errors::ApiError;
 use guard::Guard;
+pub use proof::SignIn;
 use routes::Routes;
 
 /// What the handlers share.
@@ -68,6 +77,8 @@ pub struct App {
     pub store: Arc<StoreAccess>,
     /// Who may do what.
     pub access: Arc<Access>,
+    /// What people sign in with.
+    pub sign_in: Arc<SignIn>,
     /// Records refusals, and what people do beside commands and overrides.
     pub audit: Audit,
     /// The metrics.
@@ -84,7 +95,11 @@ pub struct App {
 
 /// The whole API.
 pub fn router(app: App) -> Router {
-    with_layers(routes::all(), app)
+    let lookup = (Arc::clone(&app.sign_in), Arc::clone(&app.access));
+    with_layers(routes::all(), app).layer((
+        middleware::map_response(console::forbid_caching),
+        middleware::map_request_with_state(lookup, proof::add_lookup),
+    ))
 }
 
 /// What Envoys on other machines may use: delivery, and whether the controller is alive.
@@ -97,11 +112,13 @@ fn with_layers(routes: Routes, app: App) -> Router {
     let relay = middleware::from_fn_with_state(app.clone(), relay::pass);
     let all = routes.router.merge(routes.of_leader.layer(relay));
     let (router, document) = all.split_for_parts();
+    let console_url = app.sign_in.console_url.as_ref();
     let guard = Guard {
         access: Arc::clone(&app.access),
         audit: app.audit.clone(),
         permissions: Arc::new(routes.permissions),
         local_only: app.loopback,
+        console_origin: console_url.map(|url| url.origin().ascii_serialization().into()),
     };
     router
         .fallback(async || ApiError::no_route())

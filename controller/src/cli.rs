@@ -9,6 +9,7 @@ pub mod backup;
 pub mod bootstrap;
 pub mod commands;
 pub mod completions;
+pub mod console;
 pub mod controller_client;
 pub mod credentials;
 pub mod doctor;
@@ -198,6 +199,8 @@ pub enum Subcommand {
     Migrate(migrate::MigrateArgs),
     /// Say what holds after the PostgreSQL database went back in time, by a backup or a replica that lacked the last changes.
     AcceptStore(accept_store::AcceptStoreArgs),
+    /// Print a link that opens the console in a browser, signed in as you. It works once, within 15 minutes.
+    Console(controller_client::ControllerArgs),
     /// Bring back Envoys that are ahead of the controller and ignore what it publishes.
     Recover(recover::RecoverArgs),
     /// Print the bootstrap configuration of an Envoy that gets everything else by xDS.
@@ -249,6 +252,7 @@ impl Cli {
             Subcommand::Restore(args) => backup::restore(&args, output),
             Subcommand::Migrate(args) => migrate::run(&args, output),
             Subcommand::AcceptStore(args) => accept_store::run(&args, output),
+            Subcommand::Console(args) => console::run(&args, output),
             Subcommand::Recover(args) => recover::run(&args, output),
             Subcommand::Bootstrap(args) => bootstrap::run(&args, output),
             Subcommand::Completions(args) => completions::run(&args, output),

@@ -18,6 +18,7 @@ pub mod gates;
 pub mod guardrails;
 mod history_entries;
 mod next_step;
+mod preview;
 mod promql;
 pub mod pushed;
 mod reconcile;
@@ -29,6 +30,7 @@ mod sampler;
 mod samples;
 mod scrape;
 mod sentences;
+pub mod series;
 mod snapshot;
 mod start;
 mod surroundings;
@@ -73,6 +75,7 @@ use runtime::Runtime;
 use sampler::Sampler;
 use samples::ClusterSamples;
 pub use sentences::{GuardrailView, HoldView, TriggerView, given as command_sentence};
+use series::SeriesRecorder;
 pub use snapshot::{BreakerView, HOLDS, ReleaseSnapshot, Running, ServiceView};
 use sync_log_applier::Applied;
 
@@ -86,6 +89,8 @@ pub struct Handle {
     snapshot: watch::Receiver<Arc<ReleaseSnapshot>>,
     /// Everything that happens.
     pub events: EventBus,
+    /// The evidence over time.
+    pub series: Arc<SeriesRecorder>,
     clock: Clock,
 }
 
@@ -96,6 +101,12 @@ pub(crate) enum Message {
         service: String,
         request: CommandRequest,
         reply: oneshot::Sender<Result<(), CommandError>>,
+    },
+    /// A command that is only tried.
+    Preview {
+        service: String,
+        request: CommandRequest,
+        reply: oneshot::Sender<Result<ServiceView, CommandError>>,
     },
     /// The counters of all Envoys.
     Sampled(Collected),
@@ -131,6 +142,7 @@ pub struct Engine {
     outbox: mpsc::Sender<Message>,
     snapshot: watch::Sender<Arc<ReleaseSnapshot>>,
     events: EventBus,
+    series: Arc<SeriesRecorder>,
     next_check: Instant,
     /// Whether a release was stored whose decision may not be published yet.
     is_unpublished: bool,
@@ -181,6 +193,7 @@ impl Handle {
             messages,
             snapshot,
             events: EventBus::with_capacity(1),
+            series: Arc::default(),
             clock: Clock::start(),
         }
     }
@@ -300,6 +313,11 @@ impl Engine {
                 // The client may have disconnected; the command holds anyway.
                 let _ = reply.send(result);
             }
+            Message::Preview {
+                service,
+                request,
+                reply,
+            } => drop(reply.send(self.preview(&service, request))),
             Message::Cluster(accepted) => self.cluster_accepted(&accepted).await,
             Message::Gate(answered) => self.gate_answered(answered).await,
             Message::Applied(applied) => self.applied(applied).await,

@@ -38,7 +38,7 @@ pub enum Role {
 /// What a route needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Permission {
-    /// Nothing. Only for `/healthz`.
+    /// Nothing. Only for `/healthz`, the console's files and the sign-in.
     Open,
     /// Nothing, unless the access file closes `/metrics`.
     Metrics,

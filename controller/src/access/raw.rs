@@ -9,6 +9,7 @@ use ombre_language::load::{SourceFile, load_other};
 use ombre_language::problem::{Problem, Problems};
 use serde::Deserialize;
 
+use super::oidc::{OidcSettings, secure_url};
 use super::permission::Role;
 use super::principal::{Principal, ServicePatterns};
 use super::rules::{ADMIN_TOKEN, AccessRules, CertificateName, Member};
@@ -27,6 +28,7 @@ struct RawAccess {
     #[serde(default = "PublicRoute::usual")]
     public: Vec<PublicRoute>,
     principals: Vec<RawPrincipal>,
+    oidc: Option<OidcSettings>,
 }
 
 /// What is open without proof.
@@ -97,6 +99,27 @@ fn check(root: &Field<'_>, raw: RawAccess) -> AccessRules {
         members: members
             .map(|(at, raw)| member(&at, raw, &mut known))
             .collect(),
+        oidc: raw
+            .oidc
+            .inspect(|oidc| check_oidc(&root.key("oidc"), oidc))
+            .map(Arc::new),
+    }
+}
+
+fn check_oidc(at: &Field<'_>, oidc: &OidcSettings) {
+    if secure_url(&oidc.issuer).is_none() {
+        at.key("issuer")
+            .error("is not an `https://` address: write it as the provider does");
+    }
+    if !oidc.scopes.iter().any(|scope| scope == "openid") {
+        at.key("scopes").error("lacks `openid`: add it");
+    }
+    for (at, group) in at.key("groups").items(&oidc.groups) {
+        if !OidcSettings::ROLES.contains(&group.role) {
+            at.key("role")
+                .error("is no role for a group: use `viewer`, `operator` or `admin`");
+        }
+        patterns(&at.key("services"), &group.services);
     }
 }
 
@@ -155,18 +178,20 @@ fn check_name(at: &Field<'_>, name: &str) {
 }
 
 fn services(at: &Field<'_>, raw: &RawPrincipal) -> ServicePatterns {
-    let patterns = match (&raw.services, raw.role) {
-        (None, Role::Envoy) => return ServicePatterns::all(),
+    match (&raw.services, raw.role) {
+        (None, Role::Envoy) => ServicePatterns::all(),
         (Some(_), Role::Envoy) => {
             at.error("has no meaning for an Envoy, which gets the whole policy: remove it");
-            return ServicePatterns::all();
+            ServicePatterns::all()
         }
-        (Some(patterns), _) if !patterns.is_empty() => patterns,
-        _ => {
-            at.error("is missing: list the services, like `[\"shop-*\"]`, or `[\"*\"]` for all");
-            return ServicePatterns::new(Vec::new());
-        }
-    };
+        (services, _) => patterns(at, services.as_deref().unwrap_or_default()),
+    }
+}
+
+fn patterns(at: &Field<'_>, patterns: &[String]) -> ServicePatterns {
+    if patterns.is_empty() {
+        at.error("is missing: list the services, like `[\"shop-*\"]`, or `[\"*\"]` for all");
+    }
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.*".contains(&byte);
     for (at, pattern) in at.items(patterns) {
         if pattern.is_empty() || !pattern.bytes().all(is_plain) {
@@ -175,7 +200,7 @@ fn services(at: &Field<'_>, raw: &RawPrincipal) -> ServicePatterns {
             ));
         }
     }
-    ServicePatterns::new(patterns.clone())
+    ServicePatterns::new(patterns.to_vec())
 }
 
 fn certificate(at: &Field<'_>, raw: &RawCertificate) -> Option<CertificateName> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ombre_listen::CertificateNames;
 
+use super::oidc::OidcSettings;
 use super::permission::{Permission, Role};
 use super::principal::Principal;
 use super::token::TokenHash;
@@ -20,6 +21,8 @@ pub struct AccessRules {
     pub open_readiness: bool,
     /// All principals, in the order of the file.
     pub members: Vec<Member>,
+    /// The OIDC provider, and the roles of its groups.
+    pub oidc: Option<Arc<OidcSettings>>,
 }
 
 /// A principal and its proofs, each of which is enough.
@@ -54,6 +57,7 @@ impl AccessRules {
                 tokens: vec![hash],
                 certificate: None,
             }],
+            oidc: None,
         }
     }
 
@@ -67,15 +71,19 @@ impl AccessRules {
         }
     }
 
-    /// The principal with this token. All are compared, so that the time does not show which one matches.
+    /// The principal with this token.
     pub fn with_token(&self, token: &[u8]) -> Option<&Arc<Principal>> {
-        let hash = TokenHash::of(token);
+        self.with_hash(&TokenHash::of(token))
+    }
+
+    /// The principal whose token has this hash. All are compared, so that the time does not show which one matches.
+    pub fn with_hash(&self, hash: &TokenHash) -> Option<&Arc<Principal>> {
         let tokens = self.members.iter().flat_map(|member| {
             let tokens = member.tokens.iter();
             tokens.map(|known| (known, &member.principal))
         });
         tokens.fold(None, |found, (known, principal)| {
-            if known.is(&hash) {
+            if known.is(hash) {
                 Some(principal)
             } else {
                 found

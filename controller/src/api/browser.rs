@@ -8,9 +8,13 @@ use super::errors::ApiError;
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// Checks the headers of a request that may change something.
-pub(super) fn check(headers: &HeaderMap) -> Result<(), ApiError> {
+pub(super) fn check(headers: &HeaderMap, console_origin: Option<&str>) -> Result<(), ApiError> {
     let host = headers.get(header::HOST).map(HeaderValue::as_bytes);
     let is_own = |origin: &HeaderValue| {
+        // A proxy may send another `Host` than the browser did.
+        if console_origin.is_some_and(|console| origin == console) {
+            return true;
+        }
         let origin = origin.as_bytes();
         let origin = origin
             .strip_prefix(b"http://")
@@ -97,6 +101,16 @@ mod tests {
                 &[JSON, ("origin", "http://localhost:86001")],
                 forbidden,
             ),
+            (
+                "console behind a proxy",
+                &[JSON, ("origin", "https://ops.example")],
+                None,
+            ),
+            (
+                "its host without TLS",
+                &[JSON, ("origin", "http://ops.example")],
+                forbidden,
+            ),
             ("no origin", &[JSON, ("origin", "null")], forbidden),
             (
                 "own and foreign origin",
@@ -123,7 +137,9 @@ mod tests {
             for (name, value) in sent {
                 headers.append(*name, HeaderValue::from_static(value));
             }
-            let refused = check(&headers).err().map(|error| error.status());
+            let refused = check(&headers, Some("https://ops.example"))
+                .err()
+                .map(|error| error.status());
             assert_eq!(refused, expected, "{name}");
         }
     }

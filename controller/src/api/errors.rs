@@ -8,13 +8,15 @@ use serde::Serialize;
 use tokio::task::JoinError;
 use utoipa::{IntoResponses, ToSchema};
 
+use crate::access::AccessError;
+use crate::access::oidc::OidcError;
 use crate::policies::publish::{OverridesError, RecoverError};
 use crate::releases::CommandError;
 use crate::schemas;
 use crate::store::access::StoreUnavailable;
 
 /// An answer that is an error.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Error)]
 pub struct ApiError {
     #[serde(skip)]
@@ -97,6 +99,28 @@ impl ApiError {
 impl From<JoinError> for ApiError {
     fn from(error: JoinError) -> Self {
         Self::internal(&error)
+    }
+}
+
+impl From<getrandom::Error> for ApiError {
+    fn from(error: getrandom::Error) -> Self {
+        Self::internal(&error)
+    }
+}
+
+impl From<AccessError> for ApiError {
+    fn from(error: AccessError) -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, error.to_string())
+    }
+}
+
+impl From<OidcError> for ApiError {
+    fn from(error: OidcError) -> Self {
+        let status = match error {
+            OidcError::Invalid(_) | OidcError::Code => StatusCode::UNAUTHORIZED,
+            OidcError::Provider(_) | OidcError::Secret(_) => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self::new(status, error.to_string())
     }
 }
 

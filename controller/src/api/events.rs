@@ -2,26 +2,33 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
-use axum::http::{HeaderMap, HeaderValue, header};
+use axum::http::HeaderMap;
+use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
-use futures_util::stream::{Stream, unfold};
+use futures_util::stream::unfold;
 use ombre_listen::Peer;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
 use utoipa::IntoParams;
 
 use super::App;
 use super::errors::{ApiError, Invalid};
+use super::proof::{self, Lookup, SignIn};
 use crate::access::rules::AccessRules;
 use crate::access::{Access, Principal};
 use crate::releases::BusEvent;
+
+/// The time between two checks whether the session or the JWT of a stream has ended.
+const RECHECK: Duration = Duration::from_secs(5);
 
 /// The query of `GET /v1/events`.
 #[derive(Deserialize, IntoParams)]
@@ -41,9 +48,10 @@ pub async fn stream(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     peer: Option<Extension<Peer>>,
+    lookup: Option<Extension<Lookup>>,
     headers: HeaderMap,
     query: Result<Query<EventsQuery>, QueryRejection>,
-) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, ApiError> {
+) -> Result<impl IntoResponse, ApiError> {
     let Query(query) = query.map_err(|error| ApiError::bad_request(error.body_text()))?;
     if query.recording {
         principal.check_all_services()?;
@@ -59,7 +67,9 @@ pub async fn stream(
         rules: app.access.subscribe(),
         access: app.access,
         peer: peer.map_or(Peer::ANONYMOUS, |Extension(peer)| peer),
-        authorization: headers.get(header::AUTHORIZATION).cloned(),
+        headers,
+        sign_in: app.sign_in,
+        recheck: lookup.map(|_| Instant::now() + RECHECK),
         principal,
         stop: app.stop,
     };
@@ -68,9 +78,14 @@ pub async fn stream(
             Some(first) => sse(&first),
             None => subscription.next().await?,
         };
-        Some((Ok(event), (None, subscription)))
+        Some((Ok::<_, Infallible>(event), (None, subscription)))
     });
-    Ok(Sse::new(events).keep_alive(KeepAlive::default()))
+    // Without it nginx holds events back until its buffer is full.
+    let unbuffered = [("x-accel-buffering", "no")];
+    Ok((
+        unbuffered,
+        Sse::new(events).keep_alive(KeepAlive::default()),
+    ))
 }
 
 /// One client of the stream.
@@ -80,7 +95,10 @@ struct Subscription {
     principal: Arc<Principal>,
     /// What proves who it is, for a change of the rules.
     peer: Peer,
-    authorization: Option<HeaderValue>,
+    headers: HeaderMap,
+    sign_in: Arc<SignIn>,
+    /// When a proof that ends by itself is checked next.
+    recheck: Option<Instant>,
     access: Arc<Access>,
     rules: watch::Receiver<Option<Arc<AccessRules>>>,
     stop: watch::Receiver<bool>,
@@ -91,15 +109,16 @@ impl Subscription {
     async fn next(&mut self) -> Option<Event> {
         loop {
             let received = tokio::select! {
-                // Events come first, so that none is lost behind the recording when the controller stops.
                 biased;
+                Some(()) = async { sleep_until(self.recheck?).await; Some(()) } => None,
+                // Events come before the recording, so that none is lost behind it when the controller stops.
                 received = self.events.recv() => Some(received),
                 Some(received) = async { Some(self.recording.as_mut()?.recv().await) } => Some(received),
                 Ok(()) = self.rules.changed() => None,
                 _ = self.stop.wait_for(|stop| *stop) => return None,
             };
             let Some(received) = received else {
-                if self.has_access() {
+                if self.has_access().await {
                     continue;
                 }
                 return None;
@@ -116,9 +135,10 @@ impl Subscription {
     }
 
     /// Whether the same proof still gives the same principal.
-    fn has_access(&self) -> bool {
-        let authorization = self.authorization.as_ref().map(HeaderValue::as_bytes);
-        let found = self.access.identify(&self.peer, authorization);
+    async fn has_access(&mut self) -> bool {
+        let lookup = Box::pin(self.sign_in.look_up(&self.access, &self.headers)).await;
+        self.recheck = lookup.as_ref().map(|_| Instant::now() + RECHECK);
+        let found = proof::identify(&self.access, &self.peer, &self.headers, lookup.as_ref());
         found.is_ok_and(|found| found == self.principal)
     }
 

@@ -6,11 +6,11 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::{Extension, Json};
-use ombre_language::explain::{Explanation, Question, explain_visitor};
+use ombre_language::explain::{Explanation, Question, explain_visitor, read_trace};
 use ombre_plan::active::{ActivePlan, ApplyError};
 use ombre_plan::document::{Kind, Revision, seal};
 use ombre_release::duration::Moment;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
 
@@ -29,6 +29,26 @@ pub struct ExplainResponse {
     text: String,
     #[schema(value_type = schemas::Explanation)]
     explanation: Explanation,
+}
+
+/// The decision about a request that went through Envoy.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct TraceRequest {
+    /// The value of the response header `x-ombre-trace`.
+    trace: String,
+}
+
+/// `POST /v1/explain/trace`. The answer has only what the trace has, so any service may be in it.
+#[utoipa::path(post, path = "/v1/explain/trace", operation_id = "explain_trace", tag = "policy",
+    request_body = TraceRequest,
+    responses((status = 200, description = "which version served it, and why", body = ExplainResponse), Invalid, TooLarge))]
+pub async fn trace(body: Result<Bytes, BytesRejection>) -> Result<Json<ExplainResponse>, ApiError> {
+    let TraceRequest { trace } = body::json(body, "a trace")?;
+    let explanation =
+        read_trace(&trace).map_err(|error| ApiError::bad_request(error.to_string()))?;
+    let text = explanation.to_string();
+    Ok(Json(ExplainResponse { text, explanation }))
 }
 
 /// `POST /v1/explain`.

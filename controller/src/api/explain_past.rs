@@ -32,6 +32,7 @@ impl Past {
     ) -> Result<Self, StoreError> {
         let (mut before, mut edited) = (Vec::new(), None);
         let mut query = HistoryQuery {
+            kind: None,
             service: Some(service.to_owned()),
             before: None,
             limit: PAGE,

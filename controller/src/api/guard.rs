@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{ConnectInfo, MatchedPath};
-use axum::http::{Request, StatusCode, header};
+use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse, Response};
 use ombre_language::policy::is_name;
 use ombre_listen::Peer;
@@ -14,6 +14,7 @@ use serde_json::json;
 use tower_http::validate_request::ValidateRequest;
 
 use super::errors::ApiError;
+use super::proof::{self, Lookup};
 use super::routes::{Needs, Permissions, Scope};
 use super::{browser, host};
 use crate::access::{Access, Principal};
@@ -31,6 +32,8 @@ pub(super) struct Guard {
     pub(super) permissions: Arc<Permissions>,
     /// Whether only this machine is served.
     pub(super) local_only: bool,
+    /// The origin of the console behind a proxy.
+    pub(super) console_origin: Option<Arc<str>>,
 }
 
 /// A refusal, and what the audit log has of it.
@@ -44,7 +47,8 @@ impl<B> ValidateRequest<B> for Guard {
 
     fn validate(&mut self, request: &mut Request<B>) -> Result<(), Response> {
         if self.local_only {
-            host::check(request.headers()).map_err(IntoResponse::into_response)?;
+            host::check(request.headers(), self.console_origin.as_deref())
+                .map_err(IntoResponse::into_response)?;
         }
         // Without a path there is no route, and the router answers with 404.
         let Some(route) = request.extensions().get::<MatchedPath>().cloned() else {
@@ -89,7 +93,7 @@ impl Guard {
         service: Option<&str>,
     ) -> Result<Option<Arc<Principal>>, Refusal> {
         if !request.method().is_safe() {
-            browser::check(request.headers())?;
+            browser::check(request.headers(), self.console_origin.as_deref())?;
         }
         if self.access.is_open_for(needs.permission) {
             return Ok(None);
@@ -112,11 +116,9 @@ impl Guard {
 
     fn identify<B>(&self, request: &Request<B>) -> Result<Arc<Principal>, ApiError> {
         let peer = request.extensions().get::<Peer>();
-        let authorization = request.headers().get(header::AUTHORIZATION);
-        let authorization = authorization.map(|value| value.as_bytes());
         let peer = peer.unwrap_or(&Peer::ANONYMOUS);
-        let principal = self.access.identify(peer, authorization);
-        principal.map_err(|error| ApiError::new(StatusCode::UNAUTHORIZED, error.to_string()))
+        let lookup = request.extensions().get::<Lookup>();
+        proof::identify(&self.access, peer, request.headers(), lookup)
     }
 }
 

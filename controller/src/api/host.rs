@@ -9,13 +9,14 @@ use super::errors::ApiError;
 
 /// Refuses requests for host names that somebody else could own. Only for an address that serves this machine alone:
 /// one for other machines has host names that are not known here.
-pub(super) fn check(headers: &HeaderMap) -> Result<(), ApiError> {
+pub(super) fn check(headers: &HeaderMap, console_origin: Option<&str>) -> Result<(), ApiError> {
     let host = headers.get(header::HOST);
     let host = host.map_or("localhost", |host| host.to_str().unwrap_or("."));
-    if is_local(host) {
+    let console = console_origin.and_then(|origin| origin.split_once("://"));
+    if is_local(host) || console.is_some_and(|(_, own)| own.eq_ignore_ascii_case(host)) {
         return Ok(());
     }
-    let detail = "this address serves only its own machine; use `localhost`, an IP address or a name without a dot";
+    let detail = "this address serves only its own machine; use `localhost`, an IP address or a name without a dot, or name a proxy with --console-url";
     Err(ApiError::new(StatusCode::MISDIRECTED_REQUEST, detail))
 }
 

@@ -63,6 +63,8 @@ pub struct OverridesRequest {
     #[serde(default, deserialize_with = "decisions::given")]
     #[schema(value_type = Option<Object>)]
     blackout: Option<Option<TimedOverride>>,
+    /// With `blackout`: the `since` of the blackout that must hold now, or 0 for none. Otherwise the answer is 409.
+    if_blackout_since: Option<u64>,
 }
 
 /// `GET /v1/overrides`.
@@ -107,6 +109,7 @@ pub async fn patch(
         mut services,
         routes,
         blackout,
+        if_blackout_since,
     } = body::json(body, "a change of overrides")?;
     add_routes(&app, &mut services, routes)?;
     let actor = signature(&principal, actor.as_deref(), &reason)?;
@@ -123,7 +126,7 @@ pub async fn patch(
         check_ends(&app, &principal, &services)?;
         if let Some(blackout) = blackout {
             principal.check_all_services()?;
-            check_blackout(&app, blackout)?;
+            check_blackout(&app, blackout, if_blackout_since)?;
         }
         let publisher = app.publisher.clone();
         let patch = OverridesPatch { services, blackout };
@@ -139,11 +142,23 @@ pub async fn patch(
     get(State(app), Extension(principal)).await
 }
 
-/// Refuses to end a blackout that is not there.
-fn check_blackout(app: &App, blackout: Option<TimedOverride>) -> Result<(), ApiError> {
+/// Refuses to end a blackout that is not there, and to change another one than the expected.
+fn check_blackout(
+    app: &App,
+    blackout: Option<TimedOverride>,
+    expected: Option<u64>,
+) -> Result<(), ApiError> {
     let active = app.publisher.status().active;
     let active = active.ok_or_else(ApiError::no_policy)?;
     let holds = overrides::blackout(&active.overrides, wall()).is_some();
+    let current = active
+        .overrides
+        .iter()
+        .find(|it| holds && it.service == overrides::FLEET);
+    if expected.is_some_and(|since| since != current.map_or(0, |it| it.since.unix_millis())) {
+        let detail = "the blackout has changed meanwhile; look at it again";
+        return Err(ApiError::new(StatusCode::CONFLICT, detail));
+    }
     match blackout.is_some() || holds {
         true => Ok(()),
         false => {

@@ -7,8 +7,9 @@ use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
 use super::{
-    App, audit, commands, decisions, delivery, events, explain, health, history, openapi,
-    overrides, policy, preview, recover, services, status, sync_log,
+    App, audit, command_preview, commands, console, decisions, delivery, events, explain, fleet,
+    health, history, openapi, overrides, policy, preview, recover, series, services, session,
+    session_start, status, sync_log,
 };
 use crate::access::Permission::{
     self, Administer, Deliver, Metrics, Open, Operate, Read, ReadSyncLog, Readiness, WriteSyncLog,
@@ -52,13 +53,23 @@ pub(super) fn all() -> Routes {
         .add_to_leader(Read, Any, routes!(services::list))
         .add_to_leader(Read, All, routes!(services::clusters))
         .add_to_leader(Read, Path, routes!(services::one))
+        .add_to_leader(Read, Any, routes!(fleet::get))
+        .add_to_leader(Read, Path, routes!(series::get))
         .add_to_leader(Operate, Path, routes!(commands::post))
+        .add_to_leader(Operate, Path, routes!(command_preview::post))
         .add_to_leader(ReadSyncLog, Path, routes!(sync_log::get))
         .add_to_leader(WriteSyncLog, Path, routes!(sync_log::post))
         .add_to_leader(Read, Any, routes!(history::get))
         .add_to_leader(Administer, All, routes!(audit::get))
         .add(Read, Any, routes!(events::stream))
         .add_to_leader(Read, Any, routes!(explain::explain))
+        .add(Read, Any, routes!(explain::trace))
+        .add(Open, Any, routes!(console::page))
+        .add(Open, Any, routes!(console::file))
+        .add(Open, Any, routes!(session::sign_in))
+        .add(Read, Any, routes!(session::get, session::sign_out))
+        .add(Read, Any, routes!(session_start::link))
+        .add(Open, Any, routes!(session_start::provider))
         .add(Open, Any, routes!(health::alive))
         .add(Readiness, Any, routes!(health::ready))
         .add(Metrics, All, routes!(health::metrics))

@@ -21,7 +21,9 @@ mod audit;
 mod delivery_port;
 mod other_releases;
 mod pending_polls;
+mod previews;
 mod releases;
+mod sessions;
 
 pub(super) const SOON: Duration = Duration::from_secs(20);
 
@@ -39,6 +41,7 @@ impl Fixture {
         store.open().unwrap();
         let (stop, stopped) = watch::channel(false);
         let app = App {
+            sign_in: Arc::new(SignIn::usual(&store)),
             publisher: Arc::new(Publisher::new(Arc::clone(&store), Arc::clone(&metrics))),
             store,
             envoys: Arc::default(),

@@ -2,6 +2,7 @@
 
 mod args;
 mod audit_export;
+mod console_args;
 mod http_servers;
 mod listener_args;
 mod local_socket_args;
@@ -139,7 +140,9 @@ async fn serve(args: ServeArgs) -> anyhow::Result<()> {
     for export in exports {
         tokio::spawn(export.run(Arc::clone(&store), stopped.clone()));
     }
+    tokio::spawn(Arc::clone(&handle.series).write(Arc::clone(&store)));
     let app = App {
+        sign_in: Arc::new(args.console.sign_in(&store, &clients)?),
         access: Access::open(args.access, &store, &audit, stopped.clone()),
         store,
         publisher: Arc::clone(&publisher),

@@ -30,10 +30,7 @@ impl Engine {
         let Some(proposal) = self.fleet.step(service, event.clone(), &circumstances) else {
             return StepOutcome::Done(None);
         };
-        let refusal = proposal.actions.iter().find_map(|action| match action {
-            Action::Refuse(refusal) => Some(*refusal),
-            _ => None,
-        });
+        let refusal = refusal_of(&proposal);
         if self.carry_out(vec![proposal]).await == 0 {
             let error = self.store.error().unwrap_or_default();
             return StepOutcome::NotStored(error);
@@ -259,6 +256,14 @@ impl Engine {
             }
         }
     }
+}
+
+/// Why the command of this proposal is refused, if it is.
+pub(super) fn refusal_of(proposal: &Proposal) -> Option<CommandRefusal> {
+    proposal.actions.iter().find_map(|action| match action {
+        Action::Refuse(refusal) => Some(*refusal),
+        _ => None,
+    })
 }
 
 fn is_phase(phase: &Phase, name: PhaseName) -> bool {

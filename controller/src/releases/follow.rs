@@ -20,6 +20,7 @@ impl Engine {
         }
         let Some(last) = following.last else {
             let newest = HistoryQuery {
+                kind: None,
                 service: None,
                 before: None,
                 limit: 1,

@@ -175,7 +175,7 @@ impl Engine {
         }));
     }
 
-    fn view(
+    pub(super) fn view(
         &self,
         service: &str,
         member: &Member,

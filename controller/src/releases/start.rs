@@ -40,6 +40,7 @@ impl Engine {
             messages: outbox.clone(),
             snapshot: watched,
             events: events.clone(),
+            series: Arc::default(),
             clock: parts.clock.clone(),
         };
         let sampler = Sampler::start(
@@ -69,6 +70,7 @@ impl Engine {
             outbox,
             snapshot,
             events,
+            series: Arc::clone(&handle.series),
             next_check: Instant::now(),
             is_unpublished: false,
             serving: BTreeSet::new(),

@@ -23,7 +23,7 @@ pub(crate) const BEGUN: Moment = Moment::from_unix_millis(1_767_225_600_000);
 
 /// One release of `shop`, without a store and Envoys.
 pub(crate) struct Story {
-    fleet: Fleet,
+    pub(super) fleet: Fleet,
     now: Moment,
     last: LastMove,
     /// What keeps all releases from going forward.

@@ -178,6 +178,7 @@ impl Fixture {
     /// Kinds and actors, oldest first.
     fn history(&self) -> Vec<(String, Option<String>)> {
         let query = HistoryQuery {
+            kind: None,
             service: None,
             before: None,
             limit: 99,

@@ -47,6 +47,7 @@ impl Engine {
         }
         self.carry_out(ticked.proposals).await;
         if !is_early {
+            self.series.add(&self.fleet, &samples, now);
             // Whatever of the policy could not be followed yet.
             self.reconcile().await;
             self.follow_envoys(&envoys).await;

@@ -95,6 +95,8 @@ pub enum EntryKind {
 pub struct HistoryQuery {
     /// Only entries of this service.
     pub service: Option<String>,
+    /// Only entries of this kind, such as `transition`.
+    pub kind: Option<String>,
     /// Only entries with a smaller id.
     pub before: Option<u64>,
     /// The largest number of entries: 100 by default, 1000 at most.
@@ -149,10 +151,11 @@ impl Store {
     /// What happened, newest first.
     pub fn history(&self, query: &HistoryQuery) -> Result<Vec<HistoryEntry>, StoreError> {
         let sql = "SELECT id, at, service, kind, actor, reason, detail FROM history
-            WHERE (?1 IS NULL OR service = ?1) AND id < ?2 ORDER BY id DESC LIMIT ?3";
+            WHERE (?1 IS NULL OR service = ?1) AND (?4 IS NULL OR kind = ?4) AND id < ?2 ORDER BY id DESC LIMIT ?3";
         let before = query.before.map_or(i64::MAX, signed);
         let limit = i64::from(query.limit);
-        self.read(|db| db.query(sql, &[&query.service, &before, &limit], entry))
+        let kind = query.kind.as_deref().map(text);
+        self.read(|db| db.query(sql, &[&query.service, &before, &limit, &kind], entry))
     }
 
     /// The oldest entries after this one, and those of at most 1,000.

@@ -149,9 +149,10 @@ fn replace(db: &mut Connection, backup: &Path) -> SqlResult<()> {
         .prepare(tables)?
         .query_map([], |row| row.get(0))?
         .collect::<rusqlite::Result<Vec<String>>>()?;
-    // Triggers count the rows of a sync log, and keep the audit log.
+    // Triggers count the rows of a sync log, and keep the audit log. A session that has ended must not come back.
     let is_copied = |table: &&String| {
-        !table.starts_with("audit") && *table != "sync_size" && *table != "serving_envoys"
+        !table.starts_with("audit")
+            && !["sync_size", "serving_envoys", "sessions", "series"].contains(&table.as_str())
     };
     for table in tables.iter().filter(is_copied) {
         // What Envoys have is known better here, unless nothing is known.

@@ -214,6 +214,23 @@ const STEPS: &[&str] = &[
 ",
     // Only PostgreSQL has the versions of the access file.
     "",
+    // For the console.
+    "
+    CREATE TABLE sessions (
+        hash TEXT PRIMARY KEY,
+        kind TEXT NOT NULL,
+        principal TEXT NOT NULL,
+        identity TEXT NOT NULL,
+        expires INTEGER NOT NULL
+    ) STRICT;
+    CREATE TABLE series (
+        id INTEGER PRIMARY KEY,
+        service TEXT NOT NULL,
+        at INTEGER NOT NULL,
+        point BLOB NOT NULL
+    ) STRICT;
+    CREATE UNIQUE INDEX series_of_service ON series (service, at);
+",
 ];
 
 /// Brings the tables up to date. What an earlier release kept in files is taken over from `dir`.

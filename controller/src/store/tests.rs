@@ -1,5 +1,6 @@
 mod audit;
 mod backup;
+mod console;
 mod published;
 mod sync_log;
 
@@ -142,6 +143,7 @@ fn releases(store: &Store) -> Vec<StoredRelease> {
 /// The history of a service, oldest first.
 fn ids(store: &Store, service: &str) -> Vec<u64> {
     let query = HistoryQuery {
+        kind: None,
         service: Some(service.to_owned()),
         before: None,
         limit: 99_999,
@@ -166,6 +168,7 @@ fn releases_and_history_survive_a_restart(place: &Place) {
     let store = place.reopen(store);
     assert_eq!(releases(&store), [record(2)]);
     let query = |service: &str, before| HistoryQuery {
+        kind: None,
         service: Some(service.to_owned()),
         before,
         limit: 2,

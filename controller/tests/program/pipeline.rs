@@ -16,7 +16,7 @@ const EXPERIMENT: &str =
     "    experiment: { experiment: look, groups: [{ name: dark, weight: 100 }] }\n";
 
 /// Each command in an order in which it has something to answer, and its exit code.
-const COMMANDS: [(&str, &[&str], i32); 42] = [
+const COMMANDS: [(&str, &[&str], i32); 43] = [
     ("validate", &["policy.yaml"], 0),
     ("plan", &["policy.yaml"], 0),
     ("plan", &["next.yaml"], 2),
@@ -64,6 +64,7 @@ const COMMANDS: [(&str, &[&str], i32); 42] = [
     ("unlock", &["shop"], 1),
     ("history", &[], 0),
     ("audit", &[], 0),
+    ("console", &[], 0),
     (
         "simulate",
         &["--policy", "policy.yaml", "--recording", "recording"],

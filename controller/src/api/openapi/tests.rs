@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 use crate::api::tests::{Fixture, SOON, read_json, refuse};
 
 const OPERATIONS: &[&str] = &[
+    "DELETE /v1/session",
+    "GET /",
+    "GET /console/{file}",
     "GET /healthz",
     "GET /metrics",
     "GET /readyz",
@@ -16,21 +19,29 @@ const OPERATIONS: &[&str] = &[
     "GET /v1/decisions",
     "GET /v1/envoys",
     "GET /v1/events",
+    "GET /v1/fleet",
     "GET /v1/history",
     "GET /v1/openapi.json",
     "GET /v1/overrides",
     "GET /v1/policy",
     "GET /v1/services",
     "GET /v1/services/{service}",
+    "GET /v1/services/{service}/series",
     "GET /v1/services/{service}/sync-log",
+    "GET /v1/session",
+    "GET /v1/session/provider",
     "GET /v1/status",
     "PATCH /v1/overrides",
     "POST /v1/delivery/{kind}",
     "POST /v1/explain",
+    "POST /v1/explain/trace",
     "POST /v1/policy/preview",
     "POST /v1/recover",
     "POST /v1/services/{service}/commands",
+    "POST /v1/services/{service}/commands/preview",
     "POST /v1/services/{service}/sync-log",
+    "POST /v1/session",
+    "POST /v1/session/link",
 ];
 
 async fn document(fixture: &Fixture) -> Value {
@@ -285,6 +296,12 @@ async fn answers_match_the_document() {
             none(),
         ),
         ("GET /v1/clusters", "/v1/clusters", none()),
+        ("GET /v1/fleet", "/v1/fleet", none()),
+        (
+            "GET /v1/services/{service}/series",
+            "/v1/services/shop/series",
+            none(),
+        ),
         ("GET /v1/services", "/v1/services", none()),
         ("GET /v1/services/{service}", "/v1/services/shop", none()),
         ("GET /v1/services/{service}", "/v1/services/none", none()),

@@ -14,7 +14,7 @@ use crate::api::routes::{self, Routes};
 const NO_PROOF: &str = "no proof";
 
 /// A principal of these services with the token `ombre_<name>`.
-fn member(name: &str, role: Role, services: &[&str]) -> Member {
+pub(super) fn member(name: &str, role: Role, services: &[&str]) -> Member {
     let services = services.iter().map(|&pattern| pattern.to_owned());
     let principal = Principal {
         name: name.to_owned(),
@@ -29,18 +29,25 @@ fn member(name: &str, role: Role, services: &[&str]) -> Member {
 }
 
 impl Fixture {
-    fn with_members(mut self, members: Vec<Member>) -> Self {
+    pub(super) fn with_members(mut self, members: Vec<Member>) -> Self {
         self.app.loopback = false;
         self.app.access = Arc::new(Access::new(AccessRules {
             open_metrics: true,
             open_readiness: true,
             members,
+            oidc: None,
         }));
         self
     }
 
     /// Asks over TCP, with the token of this principal unless it is [`NO_PROOF`].
-    async fn ask(&self, name: &str, method: &str, path: &str, body: &Value) -> Response<Body> {
+    pub(super) async fn ask(
+        &self,
+        name: &str,
+        method: &str,
+        path: &str,
+        body: &Value,
+    ) -> Response<Body> {
         let mut request = Request::builder().method(method).uri(path);
         if name != NO_PROOF {
             request = request.header(header::AUTHORIZATION, format!("Bearer ombre_{name}"));
@@ -109,8 +116,17 @@ async fn every_route_is_open_to_the_documented_roles() {
                     _ => allowed.push((*name).to_owned()),
                 }
             }
-            let closed = operation["responses"]["401"].is_object();
-            assert_eq!(closed, path != "/healthz", "{method} {path}");
+            let can_be_closed = ["/metrics", "/readyz"].contains(&path.as_str());
+            let is_open = allowed[0] == NO_PROOF && !can_be_closed;
+            assert_eq!(
+                operation["security"] == json!([]),
+                is_open,
+                "{method} {path}"
+            );
+            assert!(
+                is_open || operation["responses"]["401"].is_object(),
+                "{method} {path}"
+            );
             found.insert(format!("{method} {path}"), allowed);
         }
     }
@@ -161,6 +177,7 @@ async fn principal_sees_and_moves_only_its_services() {
         ("GET", "/v1/services/shop", &none, ok, forbidden),
         ("GET", "/v1/services/shop/sync-log", &none, ok, forbidden),
         ("POST", "/v1/services/shop/commands", &pause, ok, forbidden),
+        ("GET", "/v1/services/shop/series", &none, ok, forbidden),
         ("PATCH", "/v1/overrides", &disabled, ok, forbidden),
         ("POST", "/v1/explain", &explained, ok, forbidden),
         ("GET", "/v1/history?service=shop", &none, ok, forbidden),
@@ -189,6 +206,7 @@ async fn principal_sees_and_moves_only_its_services() {
     }
     for (path, list) in [
         ("/v1/services", "/services"),
+        ("/v1/fleet", "/releases"),
         ("/v1/history", "/entries"),
         ("/v1/overrides", "/overrides"),
         ("/v1/decisions", "/decisions/services"),

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use reqwest::Url;
 
+use super::console_args::ConsoleArgs;
 use super::listener_args::{ApiListenerArgs, DeliveryListenerArgs, XdsListenerArgs};
 use super::local_socket_args::LocalSocketArgs;
 use super::store_args::StoreArgs;
@@ -42,6 +43,9 @@ pub struct ServeArgs {
     /// The listener of the API.
     #[command(flatten)]
     pub api: ApiListenerArgs,
+    /// The console.
+    #[command(flatten)]
+    pub console: ConsoleArgs,
     /// Delivery to Envoys on other machines.
     #[command(flatten)]
     pub delivery: DeliveryListenerArgs,

@@ -132,6 +132,7 @@ fn last_good_policy_is_active_again_after_a_restart_without_its_file() {
     assert_eq!(again, documents);
     assert_eq!(publisher.status().active.unwrap().overrides[0].actor, "ann");
     let query = HistoryQuery {
+        kind: None,
         service: Some("shop".to_owned()),
         before: None,
         limit: 9,

@@ -10,12 +10,14 @@ use utoipa::ToSchema;
 use super::evidence::fraction;
 
 /// A trigger and what it sees.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct TriggerView {
     /// Its name.
     pub trigger: &'static str,
     /// What it sees now, and when it would fire.
     pub text: String,
+    /// What it sees as a fraction of its limit: it fires when this stays at 1 or above. `null` when it cannot fire now.
+    pub level: Option<f64>,
 }
 
 /// Each trigger that is on, with its newest numbers.
@@ -31,7 +33,7 @@ pub(in crate::releases) fn triggers(
             "{} of the newest requests failed, fires from {limit} on, {ticks} times in a row",
             ratio(newest)
         );
-        (Trigger::Outage, text)
+        (Trigger::Outage, text, newest.map(|it| it / outage.errors))
     });
     let sustained = judgement
         .breach
@@ -48,7 +50,8 @@ pub(in crate::releases) fn triggers(
                 votes.of,
                 votes.need
             );
-            (Trigger::Sustained, text)
+            let levels = [errors, slow].map(|it| Some(it.ratio? / it.limit));
+            (Trigger::Sustained, text, levels.into_iter().flatten().reduce(f64::max))
         });
     let drift = settings
         .drift
@@ -65,19 +68,22 @@ pub(in crate::releases) fn triggers(
                 drift.answers,
                 fraction(drift.stable)
             );
-            (Trigger::Drift, text)
+            let fires = !matches!(drift.answers, AnswerKind::Above(_));
+            let level = (drift.candidate - drift.stable).max(0.0) / settings.difference;
+            (Trigger::Drift, text, fires.then_some(level))
         });
     let score = judgement.score.map(|score| {
         let text = format!(
             "{:.2}, fires above {}, twice in a row",
             score.score, score.threshold
         );
-        (Trigger::Score, text)
+        (Trigger::Score, text, Some(score.score / score.threshold))
     });
     let all = [outage, sustained, drift, score].into_iter().flatten();
-    let views = all.map(|(trigger, text)| TriggerView {
+    let views = all.map(|(trigger, text, level)| TriggerView {
         trigger: trigger.into(),
         text,
+        level,
     });
     views.collect()
 }

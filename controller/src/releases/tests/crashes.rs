@@ -447,6 +447,7 @@ impl Round {
             let app = router(App {
                 configurations: Default::default(),
                 certificates: Arc::default(),
+                sign_in: Arc::new(crate::api::SignIn::usual(&store)),
                 store: Arc::clone(&store),
                 publisher,
                 envoys,
@@ -498,6 +499,7 @@ impl Round {
         let store = Store::open(self.dir.path()).unwrap();
         assert_eq!(store.backlog("shop").unwrap().waiting, 0, "{round}");
         let query = HistoryQuery {
+            kind: None,
             service: Some("shop".to_owned()),
             before: None,
             limit: 99,

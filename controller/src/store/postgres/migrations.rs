@@ -57,6 +57,25 @@ const STEPS: &[(i64, &str)] = &[
     );
 ",
     ),
+    (
+        10,
+        "
+    CREATE TABLE sessions (
+        hash TEXT PRIMARY KEY,
+        kind TEXT NOT NULL,
+        principal TEXT NOT NULL,
+        identity TEXT NOT NULL,
+        expires BIGINT NOT NULL
+    );
+    CREATE TABLE series (
+        id BIGINT PRIMARY KEY,
+        service TEXT NOT NULL,
+        at BIGINT NOT NULL,
+        point BYTEA NOT NULL
+    );
+    CREATE UNIQUE INDEX series_of_service ON series (service, at);
+",
+    ),
 ];
 
 /// The tables with which PostgreSQL came.

@@ -9,12 +9,14 @@ use crate::store::revisions::{self, Revisions};
 use crate::store::sql::{Db, Parameter, SqlResult, Transaction};
 
 /// Triggers count these rows, or they belong to one database.
-const LEFT_OUT: [&str; 5] = [
+const LEFT_OUT: [&str; 7] = [
     "audit_size",
     "sync_size",
     "audit_exported",
     "audit_retention",
     "serving_envoys",
+    "sessions",
+    "series",
 ];
 
 /// A table that both databases have.

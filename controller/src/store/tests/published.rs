@@ -197,6 +197,7 @@ const WRITES: [(&str, Write); 8] = [
 pub(super) fn contents(store: &Store) -> String {
     let stored = store.load().unwrap();
     let query = HistoryQuery {
+        kind: None,
         service: None,
         before: None,
         limit: 99_999,

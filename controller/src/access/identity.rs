@@ -1,0 +1,36 @@
+//! What a session or a JWT proves. It has no role: each request gets that from the access file as it is then.
+
+use ombre_release::duration::Moment;
+use serde::{Deserialize, Serialize};
+
+use super::token::TokenHash;
+
+/// Who has signed in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Identity {
+    /// The holder of this token.
+    Token(TokenHash),
+    /// A user of an OIDC provider.
+    User(OidcUser),
+}
+
+/// A user as the provider describes it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OidcUser {
+    /// The provider.
+    pub issuer: String,
+    /// The name for the history.
+    pub name: String,
+    /// Its groups.
+    pub groups: Vec<String>,
+}
+
+/// An identity, for a limited time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Proven {
+    /// Who it is.
+    pub identity: Identity,
+    /// When the session or the JWT ends.
+    pub expires: Moment,
+}

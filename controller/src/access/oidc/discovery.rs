@@ -1,0 +1,134 @@
+//! The endpoints and keys of the provider, fetched when they are needed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use reqwest::{Client, RequestBuilder, Url};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::error::ProviderError;
+use super::jwt::Jwk;
+use super::settings::secure_url;
+use crate::http_clients::body;
+
+/// A key that the provider has withdrawn is refused after this time.
+const FRESH: Duration = Duration::from_secs(600);
+/// The least time between two fetches: anybody can send a JWT with an unknown key.
+const PAUSE: Duration = Duration::from_secs(10);
+const LARGEST_ANSWER: usize = 1 << 20;
+
+type Fetched = Result<Arc<Provider>, Arc<ProviderError>>;
+
+/// What the provider publishes.
+pub(super) struct Provider {
+    pub(super) authorization: Url,
+    pub(super) token: Url,
+    pub(super) keys: Vec<Jwk>,
+}
+
+/// Fetches and remembers it.
+pub(super) struct Discovery {
+    client: Client,
+    fetching: Mutex<()>,
+    last: watch::Sender<Option<LastFetch>>,
+}
+
+#[derive(Clone)]
+struct LastFetch {
+    issuer: String,
+    at: Instant,
+    result: Fetched,
+}
+
+#[derive(Deserialize)]
+struct Configuration {
+    issuer: String,
+    authorization_endpoint: String,
+    token_endpoint: String,
+    jwks_uri: String,
+}
+
+#[derive(Deserialize)]
+struct KeySet {
+    keys: Vec<Jwk>,
+}
+
+impl Discovery {
+    pub(super) fn new(client: Client) -> Self {
+        Self {
+            client,
+            fetching: Mutex::default(),
+            last: watch::Sender::default(),
+        }
+    }
+
+    /// The provider, fetched again if it lacks this key. While it does not answer, its last keys hold.
+    pub(super) async fn provider(&self, issuer: &str, key: Option<&str>) -> Fetched {
+        let last = || {
+            self.last
+                .borrow()
+                .clone()
+                .filter(|last| last.issuer == issuer)
+        };
+        let current = || last().filter(|last| last.is_current(key));
+        if let Some(current) = current() {
+            return current.result;
+        }
+        let _fetching = self.fetching.lock().await;
+        if let Some(current) = current() {
+            return current.result;
+        }
+        let result = self.discover(issuer).await.map(Arc::new).or_else(|error| {
+            warn!(issuer, %error, "the OIDC provider cannot be used");
+            last()
+                .and_then(|last| last.result.ok())
+                .ok_or_else(|| Arc::new(error))
+        });
+        self.last.send_replace(Some(LastFetch {
+            issuer: issuer.to_owned(),
+            at: Instant::now(),
+            result: result.clone(),
+        }));
+        result
+    }
+
+    async fn discover(&self, issuer: &str) -> Result<Provider, ProviderError> {
+        let url = format!(
+            "{}/.well-known/openid-configuration",
+            issuer.trim_end_matches('/')
+        );
+        let found: Configuration = fetch(self.client.get(url)).await?;
+        if found.issuer != issuer {
+            return Err(ProviderError::OtherIssuer(found.issuer));
+        }
+        let secure = |text: &str| secure_url(text).ok_or(ProviderError::Insecure);
+        let KeySet { keys } = fetch(self.client.get(secure(&found.jwks_uri)?)).await?;
+        Ok(Provider {
+            authorization: secure(&found.authorization_endpoint)?,
+            token: secure(&found.token_endpoint)?,
+            keys,
+        })
+    }
+}
+
+impl LastFetch {
+    fn is_current(&self, key: Option<&str>) -> bool {
+        let has_key = self
+            .result
+            .as_ref()
+            .is_ok_and(|provider| provider.keys.iter().any(|it| it.is_named(key)));
+        self.at.elapsed() < if has_key { FRESH } else { PAUSE }
+    }
+}
+
+/// The JSON that the provider answers.
+pub(super) async fn fetch<T: DeserializeOwned>(
+    request: RequestBuilder,
+) -> Result<T, ProviderError> {
+    let answer = body::body(body::send(request).await?, LARGEST_ANSWER).await?;
+    serde_json::from_slice(&answer).map_err(|_| ProviderError::Malformed)
+}

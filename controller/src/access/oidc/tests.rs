@@ -1,0 +1,140 @@
+//! Forged and foreign JWTs. The browser tests sign in at a real provider, which signs with RS256.
+
+use ombre_release::duration::Moment;
+use ring::rand::SystemRandom;
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::access::identity::{Identity, OidcUser};
+
+const ISSUER: &str = "https://id.example";
+
+fn settings() -> OidcSettings {
+    let settings = json!({ "issuer": ISSUER, "client_id": "ombre", "groups": [
+        { "group": "staff", "role": "viewer", "services": ["*"] },
+        { "group": "shop", "role": "operator", "services": ["shop"] },
+        { "group": "pay", "role": "operator", "services": ["pay"] },
+    ] });
+    serde_json::from_value(settings).unwrap()
+}
+
+fn key() -> EcdsaKeyPair {
+    let random = SystemRandom::new();
+    let document = EcdsaKeyPair::generate_pkcs8(&ES256, &random).unwrap();
+    EcdsaKeyPair::from_pkcs8(&ES256, document.as_ref(), &random).unwrap()
+}
+
+fn encode(bytes: impl AsRef<[u8]>) -> String {
+    BASE64_URL_SAFE_NO_PAD.encode(bytes)
+}
+
+/// A good JWT with these claims changed.
+fn sign(key: &EcdsaKeyPair, header: &Value, changed: &Value) -> String {
+    let mut claims = json!({ "iss": ISSUER, "aud": "ombre", "sub": "7", "email": "ann@example", "exp": 1001, "nonce": "n" });
+    claims
+        .as_object_mut()
+        .unwrap()
+        .extend(changed.as_object().unwrap().clone());
+    let signed = [header, &claims]
+        .map(|part| encode(part.to_string()))
+        .join(".");
+    let signature = key.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
+    format!("{signed}.{}", encode(signature))
+}
+
+/// The user's name, or why there is none.
+fn check(key: &EcdsaKeyPair, token: &str) -> String {
+    let (x, y) = key.public_key().as_ref()[1..].split_at(32);
+    let key = json!({ "kid": "k", "kty": "EC", "crv": "P-256", "x": encode(x), "y": encode(y) });
+    let keys = [serde_json::from_value(key).unwrap()];
+    let expected = Expectation {
+        settings: &settings(),
+        audience: "ombre",
+        nonce: Some("n"),
+        now: Moment::from_unix_millis(1_000_000),
+    };
+    match Jwt::parse(token).and_then(|jwt| jwt.verify(&keys, &expected)) {
+        Ok(Proven {
+            identity: Identity::User(user),
+            ..
+        }) => user.name,
+        Err(OidcError::Invalid(problem)) => problem.to_owned(),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn claims_must_be_as_expected() {
+    let (key, header) = (key(), json!({ "alg": "ES256", "kid": "k" }));
+    for (changed, expected) in [
+        (json!({}), "ann@example"),
+        (json!({ "aud": ["other", "ombre"] }), "ann@example"),
+        (json!({ "nbf": 1060 }), "ann@example"),
+        (json!({ "email_verified": false }), "7"),
+        (json!({ "email": "ann for bob" }), "7"),
+        (json!({ "email": null, "sub": "a\nb" }), "it names no user"),
+        (json!({ "iss": "https://evil" }), "it has another issuer"),
+        (json!({ "aud": "other" }), "it has another audience"),
+        (json!({ "aud": null }), "it has another audience"),
+        (json!({ "azp": "other" }), "it belongs to another sign-in"),
+        (json!({ "nonce": null }), "it belongs to another sign-in"),
+        (json!({ "nbf": 1061 }), "its time has not come"),
+        (json!({ "exp": 1000 }), "it has expired"),
+        (json!({ "exp": null }), "it has expired"),
+    ] {
+        assert_eq!(
+            check(&key, &sign(&key, &header, &changed)),
+            expected,
+            "{changed}"
+        );
+    }
+}
+
+#[test]
+fn only_a_key_of_the_provider_signs() {
+    let (own, other) = (key(), key());
+    for (name, signer, header, expected) in [
+        ("no key id", &own, json!({ "alg": "ES256" }), "ann@"),
+        ("other key", &other, json!({ "alg": "ES256" }), "no key"),
+        (
+            "other id",
+            &own,
+            json!({ "alg": "ES256", "kid": "x" }),
+            "no key",
+        ),
+        ("no algorithm", &own, json!({ "alg": "none" }), "no key"),
+        ("shared secret", &own, json!({ "alg": "HS256" }), "no key"),
+        (
+            "extension",
+            &own,
+            json!({ "alg": "ES256", "crit": ["b64"] }),
+            "it needs",
+        ),
+    ] {
+        let found = check(&own, &sign(signer, &header, &json!({})));
+        assert!(found.starts_with(expected), "{name}: {found}");
+    }
+    assert_eq!(check(&own, "a.b.c.d"), "it cannot be read");
+}
+
+#[test]
+fn weaker_group_adds_no_services_to_a_role() {
+    for (issuer, groups, expected) in [
+        (ISSUER, "staff", Some("viewer `*`")),
+        (ISSUER, "staff shop", Some("operator `shop`")),
+        (ISSUER, "shop pay", Some("operator `shop`, `pay`")),
+        (ISSUER, "guests", None),
+        ("https://earlier.example", "staff", None),
+    ] {
+        let user = OidcUser {
+            issuer: issuer.to_owned(),
+            name: "ann".to_owned(),
+            groups: groups.split(' ').map(str::to_owned).collect(),
+        };
+        let found = settings()
+            .principal(&user)
+            .map(|it| format!("{} {}", it.role, it.services));
+        assert_eq!(found.as_deref(), expected, "{issuer} {groups}");
+    }
+}

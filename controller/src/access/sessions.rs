@@ -1,0 +1,112 @@
+//! Sessions and sign-in links in the store. Clients without any proof cause these lookups, so only one at a time competes
+//! with the release loop for the database.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::task::spawn_blocking;
+
+use super::identity::Proven;
+use super::token::TokenHash;
+use crate::clock::wall;
+use crate::store::access::{StoreAccess, StoreUnavailable};
+use crate::store::{SessionKind, Store, StoreError, StoredSession};
+
+/// A sign-out at another controller holds here after this time.
+const CACHED: Duration = Duration::from_secs(2);
+
+/// All sessions.
+pub struct Sessions {
+    store: Arc<StoreAccess>,
+    turn: Arc<tokio::sync::Mutex<()>>,
+    /// Sessions that the store had, and when it was asked.
+    cache: Mutex<BTreeMap<TokenHash, (Proven, Instant)>>,
+}
+
+impl Sessions {
+    /// The sessions in this store.
+    pub fn new(store: Arc<StoreAccess>) -> Self {
+        Self {
+            store,
+            turn: Arc::default(),
+            cache: Mutex::default(),
+        }
+    }
+
+    /// Stores a session or a link of this principal.
+    pub async fn begin(
+        &self,
+        kind: SessionKind,
+        hash: TokenHash,
+        principal: &str,
+        proven: &Proven,
+    ) -> Result<(), StoreUnavailable> {
+        let session = StoredSession {
+            principal: principal.to_owned(),
+            identity: serde_json::json!(proven.identity).to_string(),
+            expires: proven.expires,
+        };
+        self.ask(move |store| store.save_session(kind, &hash.to_string(), &session, wall()))
+            .await
+    }
+
+    /// What the session of a browser proves, unless it has ended. While the database is away, sessions that this controller
+    /// knows go on: the console is where people learn of that.
+    pub async fn find(&self, hash: TokenHash) -> Result<Option<Proven>, StoreUnavailable> {
+        let cached = self.cache().get(&hash).cloned();
+        let cached = cached.filter(|(proven, _)| proven.expires > wall());
+        if let Some((proven, asked)) = &cached
+            && asked.elapsed() < CACHED
+        {
+            return Ok(Some(proven.clone()));
+        }
+        let stored = self.ask(move |store| store.session(SessionKind::Browser, &hash.to_string()));
+        let found = match stored.await {
+            Ok(stored) => stored.and_then(valid),
+            Err(error) => Some(cached.ok_or(error)?.0),
+        };
+        let (mut cache, now) = (self.cache(), wall());
+        cache.retain(|known, (proven, _)| *known != hash && proven.expires > now);
+        cache.extend(found.clone().map(|proven| (hash, (proven, Instant::now()))));
+        Ok(found)
+    }
+
+    /// Ends a session or a link, and returns what it proved.
+    pub async fn end(
+        &self,
+        kind: SessionKind,
+        hash: TokenHash,
+    ) -> Result<Option<Proven>, StoreUnavailable> {
+        let taken = self
+            .ask(move |store| store.take_session(kind, &hash.to_string()))
+            .await;
+        self.cache().remove(&hash);
+        Ok(taken?.and_then(valid))
+    }
+
+    async fn ask<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreUnavailable> {
+        let turn = Arc::clone(&self.turn).lock_owned().await;
+        let store = Arc::clone(&self.store);
+        let done = spawn_blocking(move || {
+            // The thread keeps the turn, also when the client disconnects.
+            let _turn = turn;
+            // Not `write`: what becomes of a session does not say whether releases can be stored.
+            store.read(work)
+        });
+        done.await
+            .map_err(|error| StoreUnavailable(error.to_string()))?
+    }
+
+    fn cache(&self) -> MutexGuard<'_, BTreeMap<TokenHash, (Proven, Instant)>> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn valid(stored: StoredSession) -> Option<Proven> {
+    let (identity, expires) = (serde_json::from_str(&stored.identity).ok()?, stored.expires);
+    (expires > wall()).then_some(Proven { identity, expires })
+}

@@ -1,0 +1,50 @@
+//! `POST /v1/services/{service}/commands/preview`: what a command would do. The release computes it as it would for the
+//! command itself, and nothing is stored.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::rejection::BytesRejection;
+use axum::extract::{Path, State};
+use axum::{Extension, Json};
+use ombre_release::machine::{Command, CommandRequest, Expected};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable};
+use super::fleet::ReleaseSummary;
+use super::{App, body};
+use crate::access::Principal;
+use crate::schemas;
+
+/// A command that is not given yet.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct CommandPreviewRequest {
+    #[schema(value_type = schemas::Command)]
+    command: Command,
+}
+
+/// `POST /v1/services/{service}/commands/preview`.
+#[utoipa::path(post, path = "/v1/services/{service}/commands/preview", operation_id = "preview_command", tag = "releases",
+    params(("service" = String, Path, description = "the service")),
+    request_body = CommandPreviewRequest,
+    responses((status = 200, description = "the release as it would be", body = ReleaseSummary), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
+pub(super) async fn post(
+    State(app): State<App>,
+    Path(name): Path<String>,
+    Extension(principal): Extension<Arc<Principal>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<ReleaseSummary>, ApiError> {
+    let CommandPreviewRequest { command } = body::json(body, "a command")?;
+    let request = CommandRequest {
+        command,
+        actor: principal.name.clone(),
+        reason: "your reason".to_owned(),
+        expected: Expected::default(),
+        gate: None,
+        key: None,
+    };
+    let after = app.releases.preview(name, request).await?;
+    Ok(Json(ReleaseSummary::from(&after)))
+}

@@ -1,0 +1,78 @@
+//! `GET /v1/fleet`: all releases at a glance. It has no evidence, so that an open console can ask for it after every event.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::{Extension, Json};
+use ombre_release::machine::PhaseName;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::App;
+use super::attention::{self, Attention};
+use super::envoy_views::EnvoyView;
+use crate::access::Principal;
+use crate::releases::{HoldView, ServiceView};
+use crate::schemas;
+
+/// All releases, and what needs a person.
+#[derive(Serialize, ToSchema)]
+pub(super) struct FleetView {
+    /// Whether the release loop has begun. Before that there are no releases.
+    has_begun: bool,
+    /// The most urgent first.
+    needs_person: Vec<Attention>,
+    releases: Vec<ReleaseSummary>,
+}
+
+/// Some fields of `ServiceView`.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ReleaseSummary {
+    service: String,
+    candidate: String,
+    build_id: Option<String>,
+    stable: String,
+    #[schema(value_type = schemas::PhaseName)]
+    phase: PhaseName,
+    share: f64,
+    since: u64,
+    next: String,
+    holds: Vec<HoldView>,
+    needs_person: Vec<String>,
+}
+
+/// `GET /v1/fleet`.
+#[utoipa::path(get, path = "/v1/fleet", operation_id = "fleet", tag = "releases",
+    responses((status = 200, description = "the releases of the principal's services", body = FleetView)))]
+pub(super) async fn get(
+    State(app): State<App>,
+    Extension(principal): Extension<Arc<Principal>>,
+) -> Json<FleetView> {
+    let snapshot = app.releases.snapshot();
+    let own = snapshot
+        .services
+        .iter()
+        .filter(|it| principal.services.contain(&it.service));
+    Json(FleetView {
+        has_begun: snapshot.has_begun,
+        needs_person: attention::all(&app, &principal, &EnvoyView::all(&app, &principal)),
+        releases: own.map(ReleaseSummary::from).collect(),
+    })
+}
+
+impl From<&ServiceView> for ReleaseSummary {
+    fn from(view: &ServiceView) -> Self {
+        Self {
+            service: view.service.clone(),
+            candidate: view.candidate.clone(),
+            build_id: view.build_id.clone(),
+            stable: view.stable.clone(),
+            phase: view.phase,
+            share: view.share.as_percent(),
+            since: view.since.unix_millis(),
+            next: view.next.clone(),
+            holds: view.holds.clone(),
+            needs_person: view.needs_person.clone(),
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! The options of the console.
+
+use std::sync::Arc;
+
+use ombre_release::duration::Millis;
+use reqwest::Url;
+
+use crate::access::oidc::OidcClient;
+use crate::access::sessions::Sessions;
+use crate::api::SignIn;
+use crate::cli::values::{address, duration};
+use crate::http_clients::Clients;
+use crate::store::access::StoreAccess;
+
+/// How people reach the console.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ConsoleArgs {
+    /// The console's address behind a proxy, such as <https://ops.example.com/ombre/>. The API accepts its host name, and
+    /// changes from pages of its origin.
+    #[arg(long, value_name = "URL", env = "OMBRE_CONSOLE_URL", value_parser = address)]
+    console_url: Option<Url>,
+    /// How long a person stays signed in to the console.
+    #[arg(long, value_name = "TIME", default_value = "12h", env = "OMBRE_SESSION_LIFETIME", value_parser = duration)]
+    session_lifetime: Millis,
+}
+
+impl ConsoleArgs {
+    /// What people sign in with.
+    pub(super) fn sign_in(
+        self,
+        store: &Arc<StoreAccess>,
+        clients: &Clients,
+    ) -> reqwest::Result<SignIn> {
+        Ok(SignIn {
+            sessions: Sessions::new(Arc::clone(store)),
+            oidc: OidcClient::new(clients)?,
+            lifetime: self.session_lifetime,
+            console_url: self.console_url,
+        })
+    }
+}
