@@ -2,7 +2,9 @@
 //! under a policy to be edited. Stops everything it started, and nothing else.
 
 mod lines;
+mod policy_file;
 mod several;
+mod tour;
 mod xds;
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -25,7 +27,9 @@ use crate::upstream::Upstream;
 use crate::{binaries, client};
 
 use lines::LINES;
+use policy_file::{place, prepare};
 use several::Several;
+use tour::Tour;
 use xds::Xds;
 
 /// The port for traffic if it is free.
@@ -34,7 +38,8 @@ const PREFERRED_PORT: u16 = 8080;
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Users of the background traffic: enough that a percentage of them is seen as one.
 const USERS: u64 = 200;
-const CONNECTIONS: u32 = 4;
+/// So many that a slow version leaves traffic for the other one.
+const CONNECTIONS: u32 = 50;
 
 /// Starts two versions of a demo service behind Envoy with ombre, and shows how a policy moves
 /// traffic between them while you edit it.
@@ -44,7 +49,7 @@ pub struct Args {
     #[arg(long, default_value_os_t = binaries::workspace().join(".demo"))]
     dir: PathBuf,
     /// Requests per second that the demo itself sends for different users; 0 for none
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(0..=1000))]
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(0..=1000))]
     rate: u32,
     /// End after this many seconds
     #[arg(long, value_name = "N")]
@@ -72,6 +77,7 @@ struct Demo {
     policy: PathBuf,
     xds: Option<Xds>,
     several: Option<Several>,
+    tour: Tour,
 }
 
 /// What one second is the difference of.
@@ -170,6 +176,7 @@ impl Demo {
         };
         let envoy = Envoy::start(settings, listeners, dir)?;
         Ok(Self {
+            tour: Tour::start(controller.address()).await?,
             envoy,
             controller,
             v1,
@@ -182,7 +189,7 @@ impl Demo {
 
     async fn show(&mut self, rate: u32, seconds: Option<u64>, check: bool) -> Result<()> {
         self.ready().await?;
-        self.print();
+        self.print(&self.sign_in_link().await?);
         if check {
             for line in &LINES {
                 line.check(self.envoy.address())?;
@@ -215,11 +222,30 @@ impl Demo {
         decided.with_context(|| self.logs())
     }
 
-    fn print(&self) {
+    /// The address of the console, which signs in once.
+    async fn sign_in_link(&self) -> Result<String> {
+        eventually(SOON, "the controller gives a sign-in link", async || {
+            let printed = self.controller.cli(&["console"])?.output()?;
+            ensure!(
+                printed.status.success(),
+                "{}",
+                String::from_utf8_lossy(&printed.stderr)
+            );
+            Ok(String::from_utf8(printed.stdout)?.trim().to_owned())
+        })
+        .await
+    }
+
+    fn print(&self, console: &str) {
+        println!("Open the console: {console}\n");
+        println!("demo page   http://{}", self.tour.address);
         let address = self.envoy.address();
         println!("traffic     http://{address}");
         println!("Envoy       http://{}", self.envoy.admin());
         println!("controller  http://{}", self.controller.address());
+        for address in self.several.iter().flat_map(Several::addresses) {
+            println!("controller  http://{address}");
+        }
         for upstream in [&self.v1, &self.v2] {
             let (version, address) = (upstream.version(), upstream.address());
             println!("version {version}  http://{address}");
@@ -240,12 +266,9 @@ impl Demo {
             );
         }
         println!(
-            "\nMake v2 fail (with `degrade: {{}}` added under `rollout` in the policy, it is taken out \
-             within a minute):\n  curl -d '{{\"fail\": 0.05, \"delay_ms\": 900, \"hang\": 0.1}}' \
-             -H 'content-type: application/json' http://{}/control\n\nLet the commands of the documentation work with this demo, and see how the release stands:\n  \
+            "\nThe demo page releases v2 step by step, and makes it fail.\n\nLet the commands of the documentation work with this demo, and see how the release stands:\n  \
              export PATH={}:$PATH OMBRE_CONTROLLER=http://{} OMBRE_STATE_DIR={}\n  \
              ombre status shop\n\nCtrl-C ends the demo.\n",
-            self.v2.address(),
             binaries::ombre().map_or_else(
                 |_| "target/debug".to_owned(),
                 |ombre| ombre.with_file_name("").display().to_string()
@@ -255,9 +278,15 @@ impl Demo {
         );
     }
 
-    fn traffic(&self, rate: u32) -> Result<Load> {
+    fn traffic(&self, rate: u32) -> Result<Vec<Load>> {
         let pace = Duration::from_secs(1) * CONNECTIONS / rate;
-        Load::start(self.envoy.address(), CONNECTIONS as usize, pace, shots())
+        let loads = (0..CONNECTIONS as usize).map(|number| {
+            // Spread over all users, so that each second shows the share.
+            let mut shots = shots();
+            shots.rotate_left(number * USERS as usize / CONNECTIONS as usize);
+            Load::start(self.envoy.address(), 1, pace, shots)
+        });
+        loads.collect()
     }
 
     /// Prints one line per second, and watches over the children.
@@ -269,6 +298,8 @@ impl Demo {
         let mut refused = Vec::new();
         while seconds.is_none_or(|limit| start.elapsed().as_secs() < limit) {
             ticks.tick().await;
+            self.tour
+                .follow(&self.policy, &self.v2, &mut self.controller)?;
             match &mut self.several {
                 Some(several) => several.look(&mut self.controller).await?,
                 None => self.controller.process().check()?,
@@ -354,38 +385,4 @@ fn shots() -> Vec<Shot> {
         )
     });
     shots.collect()
-}
-
-/// `file:line:column: path: message`, as far as the place is known.
-fn place(problem: &Value) -> String {
-    let part = |name| match problem.get(name) {
-        Some(Value::String(text)) if !text.is_empty() => Some(text.clone()),
-        Some(Value::Number(number)) => Some(number.to_string()),
-        _ => None,
-    };
-    let place = ["file", "line", "column"].into_iter().filter_map(part);
-    let place = place.collect::<Vec<_>>().join(":");
-    let parts = [Some(place), part("path"), part("message")];
-    parts.into_iter().flatten().collect::<Vec<_>>().join(": ")
-}
-
-/// The directory with a fresh copy of the policy; an edited one of an earlier run is kept beside.
-fn prepare(dir: &Path) -> Result<PathBuf> {
-    let state = dir.join("state");
-    let policy = dir.join("policy.yaml");
-    std::fs::create_dir_all(&state)
-        .and_then(|()| std::fs::remove_dir_all(&state))
-        .with_context(|| format!("`{}` cannot be written", dir.display()))?;
-    for log in ["ombre.log", "envoy.log"] {
-        // There is none the first time.
-        std::fs::remove_file(dir.join(log)).ok();
-    }
-    let example = binaries::workspace().join("envoy/demo-policy.yaml");
-    let text = std::fs::read(&example)
-        .with_context(|| format!("`{}` cannot be read", example.display()))?;
-    if std::fs::read(&policy).is_ok_and(|edited| edited != text) {
-        std::fs::rename(&policy, dir.join("policy.previous.yaml"))?;
-    }
-    std::fs::write(&policy, text)?;
-    Ok(policy)
 }

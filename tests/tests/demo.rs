@@ -71,7 +71,7 @@ fn sigterm_stops_the_demo_and_its_processes() -> Result<()> {
             break;
         }
     }
-    ensure!(addresses.len() == 5, "{addresses:?}");
+    ensure!(addresses.len() == 6, "{addresses:?}");
     let policy = dir.path().join("policy.yaml");
     let good = std::fs::read_to_string(&policy)?;
     for (text, expected) in [

@@ -1,5 +1,6 @@
 //! The demo with several controllers and two Envoys: `make run HA=3`. Whichever is killed, the traffic goes on.
 
+use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::Result;
@@ -40,6 +41,11 @@ impl Several {
     /// The arguments of each controller.
     pub(super) fn arguments(&self) -> Vec<String> {
         vec!["--store".to_owned(), self.database.url()]
+    }
+
+    /// The addresses of the other controllers.
+    pub(super) fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        self.others.iter().map(Controller::address)
     }
 
     /// Starts the other controllers, each with a folder of its own.

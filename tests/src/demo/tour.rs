@@ -1,0 +1,97 @@
+//! The demo's own page: buttons that start a release and break its candidate, and what to watch in the console.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, Result};
+use axum::http::StatusCode;
+use axum::response::Html;
+use axum::routing::get;
+use axum::{Json, Router};
+use serde::Deserialize;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+
+use crate::controller::Controller;
+use crate::upstream::{Faults, Upstream};
+
+const PAGE: &str = include_str!("tour.html");
+const POLICY: &str = include_str!("../../../envoy/demo-policy.yaml");
+const RELEASE: &str = include_str!("../../../envoy/demo-tour.yaml");
+/// The build of v2 in the demo's policy.
+const BUILD: &str = "bld-b71c004";
+
+/// The running page.
+pub(super) struct Tour {
+    pub(super) address: SocketAddr,
+    pressed: mpsc::Receiver<Button>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Button {
+    Release,
+    Slow,
+    Failing,
+    Dead,
+    Healthy,
+    Restart,
+}
+
+impl Tour {
+    /// Serves the page, which links to the console at this address.
+    pub(super) async fn start(console: SocketAddr) -> Result<Self> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let address = listener.local_addr()?;
+        let (sender, pressed) = mpsc::channel(16);
+        let press = async move |Json(button): Json<Button>| match sender.send(button).await {
+            Ok(()) => StatusCode::NO_CONTENT,
+            Err(_) => StatusCode::GONE,
+        };
+        let page = Html(PAGE.replace("CONSOLE", &console.to_string()));
+        let router = Router::new().route("/", get(page).post(press));
+        tokio::spawn(axum::serve(listener, router).into_future());
+        Ok(Self { address, pressed })
+    }
+
+    /// Does what the buttons have asked for since the last call.
+    pub(super) fn follow(
+        &mut self,
+        policy: &Path,
+        v2: &Upstream,
+        controller: &mut Controller,
+    ) -> Result<()> {
+        let faults = |fail, delay_ms| {
+            v2.set_faults(Faults {
+                fail,
+                delay_ms,
+                ..Faults::default()
+            })
+        };
+        while let Ok(button) = self.pressed.try_recv() {
+            match button {
+                Button::Release => std::fs::write(policy, new_release()?)?,
+                Button::Slow => faults(0.0, 600),
+                Button::Failing => faults(0.3, 0),
+                Button::Dead => faults(1.0, 0),
+                Button::Healthy => faults(0.0, 0),
+                Button::Restart => controller.restart()?,
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The demo's policy with an automatic ramp, and with another build of v2, which begins a new release.
+fn new_release() -> Result<String> {
+    let (service, _) = POLICY
+        .split_once("    rollout:")
+        .context("the demo's policy has no `rollout`")?;
+    let build = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+    let release: String = RELEASE
+        .lines()
+        .map(|line| format!("    {line}\n"))
+        .collect();
+    Ok(service.replace(BUILD, &format!("bld-{build:x}")) + &release)
+}
