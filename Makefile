@@ -2,7 +2,7 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help run test test-all test-envoys soak check bench bench-quick build release wasm envoy clean
+.PHONY: help run test test-all test-envoys soak check bench bench-quick build release console wasm envoy clean
 
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -40,6 +40,9 @@ build: wasm ## build the filter and the programs for production
 
 release: ## make what people download, in target/dist: program, filter, checksums, SBOM
 	@.ci/release
+
+console: ## build the console after an edit of it or of the API: controller/console/dist, which is committed
+	@.ci/console build
 
 wasm: ## build the filter alone: target/ombre.wasm
 	@.ci/tools

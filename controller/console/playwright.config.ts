@@ -1,0 +1,24 @@
+import { defineConfig } from "@playwright/test";
+
+export default defineConfig({
+  testDir: "tests",
+  outputDir: "../../target/console-tests",
+  reporter: "list",
+  workers: 1,
+  expect: { timeout: 40_000 },
+  use: {
+    viewport: { width: 1360, height: 800 },
+    timezoneId: "Europe/Berlin",
+    screenshot: "only-on-failure",
+    actionTimeout: 40_000,
+    launchOptions: {
+      executablePath: process.env.CHROMIUM_PATH,
+      args: ["--disable-gpu", "--disable-quic", "--no-proxy-server", "--host-resolver-rules=MAP *.test 127.0.0.1"],
+    },
+  },
+  // As the profiles in .config/nextest.toml.
+  projects: [
+    { name: "default", testIgnore: "long/**", retries: 1, timeout: 180_000 },
+    { name: "all", timeout: 900_000 },
+  ],
+});

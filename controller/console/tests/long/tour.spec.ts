@@ -1,0 +1,142 @@
+// The tour of the demo's page, and then every screen with what it has left behind.
+
+import { expect } from "@playwright/test";
+import { test } from "../demo";
+import { act, button, confirm, expectAccessible, inspect, open, region, signIn, status } from "../person";
+
+const RAMP = { timeout: 180_000 };
+
+test("a ramp, a fault, the fail-back, the recovery, and every screen", async ({ demo, page, context }) => {
+  await demo.start();
+  const tour = await context.newPage();
+  await tour.goto(demo.address("demo page"));
+  await expectAccessible(tour);
+  await page.goto(demo.address());
+  await expect(page.getByLabel("Token")).toBeVisible();
+  await inspect(page, "sign-in");
+  await signIn(page, demo.address(), "alice");
+  await open(page, "shop");
+
+  await test.step("the tour", async () => {
+    const begun = Date.now();
+    await button(tour, "Release a new build of v2").click();
+    for (const share of [10, 25, 50]) await expect(region(page, "Now")).toContainText(`${share}% on v2`, RAMP);
+    await button(tour, "Make v2 fail 30%").click();
+    await expect(region(page, "Triggers")).toContainText("over its limit");
+    const seen = await page.waitForFunction(
+      () => document.querySelector("[aria-label=Phase]")?.textContent === "failed back" && Date.now(),
+      null,
+      { ...RAMP, polling: 20 },
+    );
+    const delay = Number(await seen.jsonValue()) - (await demo.api("services/shop")).since;
+    expect(delay).toBeLessThan(2000);
+    await button(tour, "Repair v2").click();
+    await expect(region(page, "Now")).toContainText("50% on v2", RAMP);
+    await expect(page.getByText("Needs a person")).toBeVisible();
+    console.log(`fail-back on the screen after ${delay} ms; the tour took ${Date.now() - begun} ms`);
+    await inspect(page, "release");
+  });
+
+  await test.step("fleet, and the approval", async () => {
+    await demo.addServices(["accounts", "checkout", "payments", "reviews", "search"]);
+    await demo.command("payments", { rollback: { force: false } }, "refunds are booked twice");
+    await demo.command("accounts", { set_weight: 100 });
+    await demo.command("checkout", { set_weight: 25 });
+    await demo.command("search", "pause", "the index is being rebuilt");
+    await open(page, "Fleet");
+    await expect(region(page, "Releases").getByRole("link")).toHaveText([
+      "shop",
+      "payments",
+      "accounts",
+      "checkout",
+      "reviews",
+      "search",
+    ]);
+    await inspect(page, "fleet");
+    await page.getByLabel("Filter releases").fill("paused");
+    await expect(region(page, "Releases").getByRole("link")).toHaveText(["payments", "search"]);
+    await region(page, "Needs a person").getByRole("link", { name: "shop" }).click();
+    await button(page, "Roll back").click();
+    await expect(page.getByRole("dialog")).toContainText("After");
+    await inspect(page, "command");
+    await page.keyboard.press("Escape");
+    await act(page, "Approve", "After");
+    await expect(region(page, "Now")).toContainText("100% on v2");
+    await button(page, "Set weight").click();
+    await page.getByLabel("Share of v2").fill("12.5");
+    await expect(page.getByRole("dialog")).toContainText("v2 has 12.5%");
+    await confirm(page);
+    await expect(region(page, "Now")).toContainText("12.5% on v2");
+    await expect(status(page, "Outcome")).toBeEmpty();
+  });
+
+  await test.step("history", async () => {
+    await open(page, "All entries");
+    await button(page, "Transitions").click();
+    await expect(page.getByRole("listitem").filter({ hasText: /^[\d: -]+command/ })).toHaveCount(0);
+    const failBack = page.getByRole("listitem").filter({ hasText: "v2 failed back" });
+    await failBack.getByText("Evidence", { exact: true }).click();
+    await expect(failBack.getByRole("row", { name: "Errors" })).toContainText(/\([23]\d.*%\)0 \(0%\)5%/);
+    await inspect(page, "history");
+    const time = failBack.locator("time");
+    const at = new Date((await time.getAttribute("datetime"))!);
+    await expect(time).toContainText(at.toLocaleTimeString("en-GB", { timeZone: "Europe/Berlin" }));
+    await page.getByLabel("Times").selectOption("UTC");
+    await expect(time).toContainText(`${at.toISOString().slice(11, 19)} UTC`);
+  });
+
+  await test.step("policy", async () => {
+    await open(page, "Policy");
+    demo.editPolicy((text) => text.replace("weight: 10,", "weight: 40,"));
+    await expect(region(page, "Pending edits")).toContainText("the policy gives v2 40%");
+    await expect(region(page, "Files in force")).toContainText("weight: 40");
+    const edit = page.getByRole("listitem").filter({ hasText: "10 -> 40" });
+    await edit.getByText("Changed fields").click();
+    await expect(edit.getByRole("insertion")).toHaveText("40");
+    demo.editPolicy((text) => text.replace("default: v1", "default: v7"));
+    await expect(page.getByRole("region", { name: "Refused" })).toContainText(/policy.yaml:17:\d+.*v7.*v1/);
+    await inspect(page, "policy");
+    demo.editPolicy((text) => `${text.replace("default: v7", "default: v1")}debug: { token: sesame-sesame }\n`);
+    await expect(region(page, "Files in force")).toContainText("contains a secret");
+  });
+
+  await test.step("explain", async () => {
+    await open(page, "Explain");
+    const explain = async (text: string) => {
+      await page.getByRole("textbox").fill(text);
+      await button(page, "Explain").click();
+    };
+    await explain("curl -si -H 'x-user-id: carol' localhost:8080/shop/cart");
+    await expect(region(page, "Decision")).toContainText(/goes to v.*carol.*slot/);
+    await inspect(page, "explain");
+    await explain("GET /shop/cart\nx-envoy-traffic-color: canary-v2");
+    await expect(region(page, "Decision")).toContainText(/goes to v2.*canary-v2/);
+    const traced = await fetch(`${demo.address("traffic")}/shop/cart`, {
+      headers: { "x-debug-token": "sesame-sesame", "x-user-id": "dave" },
+    });
+    await explain(traced.headers.get("x-ombre-trace")!);
+    await expect(region(page, "Decision")).toContainText(/traced.*dave/);
+  });
+
+  await test.step("Envoys and audit", async () => {
+    await open(page, "Envoys");
+    await expect(page.getByRole("row", { name: "serving" })).toContainText("what was decided last");
+    await inspect(page, "envoys");
+    await open(page, "Audit");
+    await expect(page.getByRole("row", { name: "alice approve shop done" })).toBeVisible();
+    await expect(page.getByRole("row", { name: "alice sign in" })).toBeVisible();
+    await inspect(page, "audit");
+  });
+
+  await test.step("charts and session outlive the controller", async () => {
+    await page.goto(`${demo.address()}/#/release/shop`);
+    const stale = page.waitForFunction(() => document.body.innerText.includes("Stale since"), null, { polling: 20 });
+    await button(tour, "Kill and restart the controller").click();
+    await stale;
+    await expect(status(page, "Connection")).toHaveText("live");
+    await button(page, "7 days").click();
+    await expect(page.getByRole("img", { name: "Errors" })).toHaveAccessibleName(/v2: [\d.]+% to [1-9]/);
+    await act(page, "Follow policy", "v2 has 40%");
+    await expect(region(page, "Now")).toContainText("40% on v2");
+  });
+});

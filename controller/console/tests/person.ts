@@ -1,0 +1,71 @@
+// What a person does and sees in the console.
+
+import { type Page, expect } from "@playwright/test";
+import axe from "axe-core";
+import { writeFileSync } from "node:fs";
+import { type Person, tokenOf } from "./demo";
+
+export const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
+export const region = (page: Page, name: string) => page.getByRole("region", { name, exact: true });
+export const status = (page: Page, name: "Phase" | "Connection" | "Outcome") => page.getByRole("status", { name });
+export const open = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).first().click();
+
+export async function signIn(page: Page, url: string, name: Person) {
+  await page.goto(url);
+  await page.getByLabel("Token").fill(tokenOf(name));
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("banner")).toContainText(name);
+}
+
+/** Gives the open dialog a reason, and sends it. */
+export async function confirm(page: Page, reason = "as planned") {
+  await page.getByLabel("Reason").fill(reason);
+  await page.keyboard.press("Enter");
+}
+
+export async function act(page: Page, verb: string, preview: string | RegExp) {
+  await button(page, verb).click();
+  await expect(page.getByRole("dialog")).toContainText(preview);
+  await confirm(page);
+  await expect(page.locator("dialog")).toHaveCount(0);
+}
+
+export async function expectAccessible(page: Page) {
+  if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
+  const violations = await page.evaluate<axe.Result[]>("axe.run({ preload: false }).then((it) => it.violations)");
+  expect
+    .soft(violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html} ${node.failureSummary}`)))
+    .toEqual([]);
+}
+
+/** Checks a screen in both themes and on a phone. With OMBRE_BLESS=1 it writes the pictures in docs/console/. */
+export async function inspect(page: Page, name: string) {
+  const usual = page.viewportSize()!;
+  await expect(page.getByText("Loading…")).toHaveCount(0);
+  await page.mouse.move(0, 0);
+  for (const look of ["light", "dark", "phone"] as const) {
+    await page.emulateMedia({ colorScheme: look === "dark" ? look : "light" });
+    await expect(page.locator("html.dark")).toHaveCount(look === "dark" ? 1 : 0);
+    if (look === "phone") await page.setViewportSize({ width: 375, height: 740 });
+    await expectAccessible(page);
+    expect
+      .soft(await page.evaluate(() => document.documentElement.scrollWidth - innerWidth), `${name} is too wide`)
+      .toBeLessThanOrEqual(0);
+    if (process.env.OMBRE_BLESS && (look !== "phone" || ["fleet", "release"].includes(name)))
+      await picture(page, `${name}-${look}`);
+  }
+  await page.setViewportSize(usual);
+}
+
+async function picture(page: Page, name: string) {
+  const { width, height } = page.viewportSize()!;
+  const whole = await page.evaluate(() => document.body.scrollHeight);
+  await page.setViewportSize({
+    width,
+    height: Math.max(600, Math.min(whole, name.startsWith("release") ? 1200 : height)),
+  });
+  const browser = await page.context().newCDPSession(page);
+  const { data } = await browser.send("Page.captureScreenshot", { format: "webp", quality: 70 });
+  writeFileSync(`../../docs/console/${name}.webp`, data, "base64");
+  await page.setViewportSize({ width, height });
+}
