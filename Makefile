@@ -41,7 +41,7 @@ build: wasm ## build the filter and the programs for production
 release: ## make what people download, in target/dist: program, filter, checksums, SBOM
 	@.ci/release
 
-console: ## build the console after an edit of it or of the API: controller/console/dist, which is committed
+console: ## build the console after an edit of it: controller/console/dist, which is committed
 	@.ci/console build
 
 wasm: ## build the filter alone: target/ombre.wasm

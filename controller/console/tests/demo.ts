@@ -1,7 +1,7 @@
 // The demo of `make run` for one test: the real controller, Envoy and both versions, with an access file.
 
 import { test as base, expect } from "@playwright/test";
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -51,6 +51,18 @@ export class Demo {
     return this.addresses(name)[0]!;
   }
 
+  /** Stops the demo's processes of this name for the time of `work`. */
+  async freeze(name: "envoy" | "ombre", work: () => Promise<void>) {
+    const found = execFileSync("pgrep", ["-P", String(this.children[0]!.pid), name], { encoding: "utf8" });
+    const send = (signal: string) =>
+      found
+        .trim()
+        .split("\n")
+        .forEach((pid) => process.kill(Number(pid), signal));
+    send("SIGSTOP");
+    await work().finally(() => send("SIGCONT"));
+  }
+
   write(name: string, text: string) {
     const path = join(this.dir, name);
     writeFileSync(`${path}.new`, text);
@@ -68,8 +80,8 @@ export class Demo {
     this.write("access.yaml", JSON.stringify({ apiVersion: "ombre/v1", principals, ...more }));
   }
 
-  editPolicy(edit: (text: string) => string) {
-    this.write("policy.yaml", edit(readFileSync(join(this.dir, "policy.yaml"), "utf8")));
+  editPolicy(edit: (text: string) => string, file = "policy.yaml") {
+    this.write(file, edit(readFileSync(join(this.dir, file), "utf8")));
   }
 
   /** Adds releases that share the clusters of `shop`. */

@@ -62,7 +62,7 @@ async function picture(page: Page, name: string) {
   const whole = await page.evaluate(() => document.body.scrollHeight);
   await page.setViewportSize({
     width,
-    height: Math.max(600, Math.min(whole, name.startsWith("release") ? 1200 : height)),
+    height: Math.max(600, Math.min(whole, name.startsWith("release") ? 1150 : height)),
   });
   const browser = await page.context().newCDPSession(page);
   const { data } = await browser.send("Page.captureScreenshot", { format: "webp", quality: 70 });

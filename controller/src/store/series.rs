@@ -35,7 +35,8 @@ impl Store {
             for batch in rows.chunks(BATCH) {
                 add(change, batch)?;
             }
-            let sql = "DELETE FROM series WHERE id < (SELECT MIN(id) FROM series) + ?1
+            // With both ends of the range, PostgreSQL takes the index.
+            let sql = "DELETE FROM series WHERE id BETWEEN (SELECT MIN(id) FROM series) AND (SELECT MIN(id) FROM series) + ?1
                 AND (at < ?2 OR id <= (SELECT MAX(id) FROM series) - ?3)";
             let most = FORGOTTEN + signed(rows.len() as u64);
             change

@@ -42,6 +42,8 @@ export async function resume() {
 }
 
 async function loadSession() {
+  // Without a session only a client certificate can be a proof, and the audit log has every refusal.
+  if (!localStorage.getItem(SESSION_KEY) && location.protocol === "http:") throw new ApiError(401, "not signed in");
   signInState.value = { is: "in", session: await get<"session">("session") };
 }
 

@@ -119,9 +119,11 @@ function annotate(chart: uPlot, { limits = [], marks = [] }: Plot, color: (name:
   for (const { label, at } of marks) {
     const x = chart.valToPos(at, "x", true);
     rule("muted", `M${x} ${bbox.top}v${bbox.height}`);
-    if (x > free) continue;
-    ctx.fillText(label, x + 4 * pixel, bbox.top - 3 * pixel);
-    free = x - ctx.measureText(label).width - 8 * pixel;
+    const { width } = ctx.measureText(label);
+    const right = Math.min(Math.max(x + width / 2, bbox.left + width), ctx.canvas.width);
+    if (right > free) continue;
+    ctx.fillText(label, right, bbox.top - 3 * pixel);
+    free = right - width - 8 * pixel;
   }
   ctx.restore();
 }

@@ -3,6 +3,7 @@
 import type { ComponentChildren } from "preact";
 import type { Release, Schema } from "../api/types";
 import { words } from "../format";
+import { Age } from "./Text";
 
 export type Tone = "bad" | "warn" | "moving" | "good" | "plain";
 
@@ -30,7 +31,17 @@ export function Phase({ phase }: Pick<Release, "phase">) {
 }
 
 export function Hold({ hold }: { hold: Schema["HoldView"] }) {
-  return <Badge tone={hold.needs_person ? "warn" : "plain"}>{hold.by}</Badge>;
+  return (
+    <Badge tone={hold.needs_person ? "warn" : "plain"}>
+      {hold.by}
+      {hold.since && (
+        <>
+          {" "}
+          · <Age since={hold.since} />
+        </>
+      )}
+    </Badge>
+  );
 }
 
 /** A bar for a number that stands beside it as text. */

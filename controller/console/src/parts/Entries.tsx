@@ -44,6 +44,7 @@ export function Entries({ entries, named }: { entries: Schema["HistoryEntry"][];
 function Evidence({ judgement, guardrails }: { judgement: Schema["Judgement"] } & Pick<Detail, "guardrails">) {
   const { candidate, stable, breach, drift, score, span, route } = judgement;
   const part = (count: number, of: number) => (of > 0 ? `${count} (${fraction(count / of)})` : undefined);
+  const seconds = span.replace(/^\d{4,}ms$/, (millis) => `${Math.round(parseInt(millis) / 1000)}s`);
   const rows = [
     ["Requests", candidate.requests, stable.requests],
     [
@@ -65,7 +66,7 @@ function Evidence({ judgement, guardrails }: { judgement: Schema["Judgement"] } 
   return (
     <details>
       <summary>Evidence</summary>
-      <Table label="Evidence" columns={[`In ${span}${route ? ` on ${route}` : ""}`, "Candidate", "Stable", "Limit"]}>
+      <Table label="Evidence" columns={[`In ${seconds}${route ? ` on ${route}` : ""}`, "Candidate", "Stable", "Limit"]}>
         {rows.map(
           (row) =>
             row && (

@@ -10,7 +10,15 @@ setInterval(() => (now.value = Date.now()), 1000);
 
 /** A sentence in which backticks mark code. */
 export function Sentence({ text = "" }: { text?: string }) {
-  return <>{text.split("`").map((part, index) => (index % 2 ? <code>{part}</code> : part))}</>;
+  return <>{text.split("`").map((part, index) => (index % 2 ? <Code text={part} /> : part))}</>;
+}
+
+/** A command line for which the console has a button is shown as its verb. */
+function Code({ text }: { text: string }) {
+  const verb = /^ombre (approve|promote|resume|rollback|unlock|follow-policy) (?!.*--(gate|force)).*WHY$/.exec(
+    text,
+  )?.[1];
+  return verb ? <code title={text}>{verb}</code> : <code>{text}</code>;
 }
 
 export function Problem({ text }: { text?: string }) {

@@ -46,10 +46,10 @@ export function Audit() {
   );
 }
 
-function describe(detail: Record<string, unknown>) {
-  if (typeof detail.text === "string") return detail.text;
+function describe(detail: unknown): string {
+  if (typeof detail !== "object" || detail === null) return String(detail).replace(/^(sha256:.{12}).*/, "$1…");
+  if ("text" in detail) return String(detail.text);
+  if (Array.isArray(detail)) return detail.map(describe).join(", ");
   const fields = Object.entries(detail).filter(([, value]) => value !== null);
-  return fields
-    .map(([name, value]) => `${name} ${typeof value === "string" ? value : JSON.stringify(value)}`)
-    .join(", ");
+  return fields.map(([name, value]) => `${name} ${describe(value)}`).join(", ");
 }

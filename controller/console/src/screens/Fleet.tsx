@@ -38,7 +38,9 @@ export function Fleet({ session }: { session: Session }) {
   const releases = useMemo(() => fleet.data?.releases.toSorted((a, b) => rank(a) - rank(b)) ?? [], [fleet.data]);
   const inGroup = (tone?: Tone) => releases.filter((it) => !tone || PHASE_TONES[it.phase] === tone);
   const found = inGroup(group).filter((it) => searchable(it).includes(search.trim().toLowerCase()));
-  const needs = fleet.data?.needs_person ?? [];
+  // Warnings may stand for weeks, and would teach people to overlook the rest.
+  const attention = fleet.data?.needs_person ?? [];
+  const needs = attention.filter((it) => !it.text.startsWith("warning: "));
   const blackout = overrides.data?.overrides.find((it) => it.field === "blackout");
 
   return (
@@ -47,6 +49,7 @@ export function Fleet({ session }: { session: Session }) {
         {fleet.data?.has_begun && !fleet.error && needs.length === 0 && (
           <Badge tone="good">nothing needs a person</Badge>
         )}
+        {attention.length > needs.length && <a href="#/policy">Policy warnings: {attention.length - needs.length}</a>}
         <div class="buttons end">
           <input
             ref={searchField}

@@ -4,7 +4,7 @@ import { Component } from "preact";
 import type { Intent } from "../actions/CommandDialog";
 import type { Release } from "../api/types";
 import { share } from "../format";
-import { Bar, Hold, Phase } from "../parts/Badge";
+import { Bar, Hold, PHASE_TONES, Phase } from "../parts/Badge";
 import { Age, Sentence } from "../parts/Text";
 
 interface Props {
@@ -49,6 +49,11 @@ export class FleetRow extends Component<Props> {
             </span>
           ))}
           <Sentence text={release.next} />
+          {["bad", "warn"].includes(PHASE_TONES[release.phase]) && (
+            <small>
+              <Sentence text={release.why} />
+            </small>
+          )}
         </div>
         {intend && release.share > 0 && (
           <button

@@ -42,7 +42,10 @@ export function Policy({ session }: { session: Session }) {
       ))}
       {!!policy?.warnings.length && (
         <Card title="Warnings">
-          <Problems problems={policy.warnings} />
+          <details>
+            <summary>Show all {policy.warnings.length}</summary>
+            <Problems problems={policy.warnings} />
+          </details>
         </Card>
       )}
       {!!pending?.length && (

@@ -52,6 +52,8 @@ test("a ramp, a fault, the fail-back, the recovery, and every screen", async ({ 
       "reviews",
       "search",
     ]);
+    await expect(region(page, "Releases")).toContainText(/paused · \d+ s.*refunds are booked twice/);
+    await expect(page).toHaveTitle("(1) Fleet · ombre");
     await inspect(page, "fleet");
     await page.getByLabel("Filter releases").fill("paused");
     await expect(region(page, "Releases").getByRole("link")).toHaveText(["payments", "search"]);

@@ -138,3 +138,20 @@ fn weaker_group_adds_no_services_to_a_role() {
         assert_eq!(found.as_deref(), expected, "{issuer} {groups}");
     }
 }
+
+#[tokio::test]
+async fn unknown_keys_cause_one_fetch() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let issuer = format!("http://{}", listener.local_addr().unwrap());
+    let answer = json!({ "issuer": issuer, "authorization_endpoint": issuer, "token_endpoint": issuer, "jwks_uri": issuer, "keys": [] });
+    let router = axum::Router::new().fallback(axum::Json(answer));
+    tokio::spawn(axum::serve(listener, router).into_future());
+    let discovery = Discovery::new(Clients::new(None).unwrap().direct(TIME_LIMIT * 10).unwrap());
+    let (first, second) = tokio::join!(
+        discovery.provider(&issuer, Some("a")),
+        discovery.provider(&issuer, Some("b"))
+    );
+    assert!(std::sync::Arc::ptr_eq(&first.unwrap(), &second.unwrap()));
+    let other = discovery.provider(&format!("{issuer}/other"), None).await;
+    assert!(other.is_err_and(|error| error.to_string().starts_with("it calls itself")));
+}

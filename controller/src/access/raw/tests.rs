@@ -139,3 +139,23 @@ fn documented_file_is_valid() {
     let (yaml, _) = yaml.split_once("```").unwrap();
     assert_eq!(load_text(yaml).unwrap().members.len(), 5);
 }
+
+#[test]
+fn documented_oidc_is_valid_and_mistakes_are_not() {
+    let page = include_str!("../../../../docs/security.md");
+    let block = page
+        .split("```")
+        .find_map(|it| it.strip_prefix("yaml\noidc:"))
+        .unwrap();
+    let good = format!("apiVersion: ombre/v1\nprincipals: []\noidc:{block}");
+    assert!(load_text(&good).unwrap().oidc.is_some());
+    for (right, wrong, expected) in [
+        ("https:", "http:", "oidc.issuer: is not an `https://`"),
+        ("openid, ", "", "oidc.scopes: lacks `openid`"),
+        ("viewer", "envoy", "oidc.groups[0].role: is no role"),
+        ("\"*\"", "", "oidc.groups[0].services: is missing"),
+    ] {
+        let found = load_text(&good.replace(right, wrong)).unwrap_err();
+        assert!(found.contains(expected), "{found}");
+    }
+}

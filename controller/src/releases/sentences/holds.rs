@@ -4,7 +4,7 @@ use ombre_release::calendar::Closed;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member};
 use ombre_release::guardrail::GuardrailHold;
-use ombre_release::machine::Alert;
+use ombre_release::machine::{Alert, Release};
 use ombre_release::triggers::Trigger;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -24,6 +24,9 @@ pub struct HoldView {
     pub text: String,
     /// Whether it lasts until a person does something.
     pub needs_person: bool,
+    /// Since when, in Unix milliseconds. `null` when the release does not keep that.
+    #[schema(value_type = Option<u64>)]
+    pub since: Option<Moment>,
 }
 
 /// Each hold in `held_by` with what ends it.
@@ -39,9 +42,25 @@ pub(in crate::releases) fn holds(
             by,
             text,
             needs_person,
+            since: since(by, &member.release),
         }
     });
     holds.collect()
+}
+
+fn since(by: &str, release: &Release) -> Option<Moment> {
+    match by {
+        "locked" => release.locked,
+        "paused" => release.paused.as_ref().map(|it| it.since),
+        "shared fault" => release.shared_fault,
+        "unknown evidence" => release.unknown,
+        "approval" => release.approval.ready,
+        "gate" => release.approval.asks_gates,
+        "too few Envoys" => release.unconfirmed.as_ref().map(|it| it.since),
+        "pending edit" => release.pending_edit.map(|it| it.since),
+        "stable version failed" => release.stable_failed.as_ref().map(|it| it.since),
+        _ => None,
+    }
 }
 
 fn hold(by: &str, service: &str, member: &Member, around: &Surroundings<'_>) -> (String, bool) {

@@ -6,6 +6,7 @@ use SessionKind::{Browser, Link};
 on_both_databases!(
     link_is_taken_once_and_is_no_session,
     sessions_are_bounded_for_each_principal,
+    restore_brings_no_session_back,
     series_are_kept_for_seven_days,
     series_are_bounded_over_all_services,
 );
@@ -64,6 +65,22 @@ fn sessions_are_bounded_for_each_principal(place: &Place) {
             "{hash}"
         );
     }
+}
+
+fn restore_brings_no_session_back(place: &Place) {
+    let earlier = Place::sqlite();
+    earlier
+        .open()
+        .save_session(Browser, "a", &session("ann", 5), minute(0))
+        .unwrap();
+    let backup = earlier.dir.path().join("backup");
+    Store::backup(earlier.dir.path(), &backup).unwrap();
+    let store = place.open();
+    match place.address() {
+        Some(server) => Store::restore_postgres(&server, &backup).unwrap(),
+        None => Store::restore(place.dir.path(), &backup).unwrap(),
+    }
+    assert_eq!(store.session(Browser, "a").unwrap(), None);
 }
 
 fn series_are_kept_for_seven_days(place: &Place) {
