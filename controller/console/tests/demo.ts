@@ -85,7 +85,7 @@ export class Demo {
   }
 
   /** Adds releases that share the clusters of `shop`. */
-  async addServices(names: string[]) {
+  async addServices(names: string[], more = (_number: number) => ({})) {
     const versions = [
       { name: "v1", cluster: "demo_v1" },
       { name: "v2", cluster: "demo_v2" },
@@ -98,7 +98,10 @@ export class Demo {
       unit: ["mint"],
       rollout: { candidate: "v2", weight: 5 },
     });
-    this.editPolicy((text) => text + names.map((name) => `  - ${JSON.stringify(service(name))}\n`).join(""));
+    this.editPolicy(
+      (text) =>
+        text + names.map((name, number) => `  - ${JSON.stringify({ ...service(name), ...more(number) })}\n`).join(""),
+    );
     await expect
       .poll(async () => (await this.api("fleet")).releases.length, { timeout: 120_000 })
       .toBe(names.length + 1);

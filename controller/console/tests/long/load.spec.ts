@@ -1,19 +1,46 @@
 // The fleet with 500 releases and 50 events a second, for five minutes, measured in the browser.
 
 import { expect } from "@playwright/test";
-import { setTimeout as pace } from "node:timers/promises";
-import { test } from "../demo";
+import { type Demo, test, tokenOf } from "../demo";
 import { button, region, signIn, status } from "../person";
 
 const SERVICES = Array.from({ length: 499 }, (_, number) => `service-${number}`);
-/** Each makes two events: the command and its transition. */
-const COMMANDS_A_SECOND = 26;
 const MINUTES = 5;
 const KEYS = ["j", "j", "k", "/", "4", "Backspace", "Enter"];
 
+/** An automatic ramp with a step every 5 to 9 s. Each step is an event. */
+function ramp(number: number) {
+  const steps = Array.from({ length: 90 }, (_, step) => step + 5);
+  return {
+    allow: ["trailing_slash"],
+    rollout: { candidate: "v2", weight: 5, steps, hold: `${5 + (number % 5)}s` },
+    degrade: {
+      sustained: { errors: 0.3, slow: 0.3 },
+      drift: { enabled: false },
+      evidence: { judge: "1s", short: "3s", window: "4s", enough: 20 },
+      guards: { min_requests: 20 },
+    },
+  };
+}
+
+/** Counts on a second stream what the page gets. */
+async function countEvents(demo: Demo) {
+  const stream = await fetch(`${demo.address()}/v1/events`, {
+    headers: { authorization: `Bearer ${tokenOf("vera")}` },
+  });
+  let count = 0;
+  const counter = new WritableStream({ write: (text: string) => void (count += text.match(/^event:/gm)?.length ?? 0) });
+  // The stream breaks when the demo ends.
+  stream
+    .body!.pipeThrough(new TextDecoderStream())
+    .pipeTo(counter)
+    .catch(() => {});
+  return () => count;
+}
+
 test("500 services and 50 events a second stay smooth", async ({ demo, page, context }) => {
   await demo.start();
-  await demo.addServices(SERVICES);
+  await demo.addServices(SERVICES, ramp);
   await signIn(page, demo.address(), "bob");
   await expect(button(page, "Show more of 500")).toBeVisible();
   const keys = await page.evaluateHandle(() => {
@@ -26,17 +53,8 @@ test("500 services and 50 events a second stay smooth", async ({ demo, page, con
     return keys;
   });
   const browser = await context.newCDPSession(page);
-  const newestEvent = async () => (await demo.api("history?limit=1")).entries[0].id;
-  const [first, begun] = [await newestEvent(), Date.now()];
-
-  let sent = 0;
-  const commanders = Array.from({ length: 4 }, async () => {
-    while (Date.now() < begun + MINUTES * 60_000) {
-      const number = sent++;
-      await pace(Math.max(0, begun + (number * 1000) / COMMANDS_A_SECOND - Date.now()));
-      await demo.command(SERVICES[(number * 37) % SERVICES.length]!, { set_weight: 6 + (number % 90) });
-    }
-  });
+  const events = await countEvents(demo);
+  const begun = Date.now();
   const kilobytes: number[] = [];
   for (let minute = 1; minute <= MINUTES; minute++) {
     while (Date.now() < begun + minute * 60_000) {
@@ -45,9 +63,8 @@ test("500 services and 50 events a second stay smooth", async ({ demo, page, con
     await browser.send("HeapProfiler.collectGarbage");
     kilobytes.push(Math.round((await browser.send("Runtime.getHeapUsage")).usedSize / 1024));
   }
-  await Promise.all(commanders);
 
-  const rate = ((await newestEvent()) - first) / (MINUTES * 60);
+  const rate = (events() * 1000) / (Date.now() - begun);
   const { delay, painted } = await keys.jsonValue();
   const quantiles = (all: number[]) =>
     [0.5, 0.99, 1].map((it) => Math.round(all.toSorted((a, b) => a - b)[Math.ceil(it * all.length) - 1]!));
@@ -58,7 +75,7 @@ test("500 services and 50 events a second stay smooth", async ({ demo, page, con
   expect(rate).toBeGreaterThanOrEqual(50);
   expect(quantiles(delay)[1]).toBeLessThan(100);
   expect(kilobytes.at(-1)! - kilobytes[0]!).toBeLessThan(1024);
-  await demo.command("service-0", { set_weight: 1.234 });
-  await expect(region(page, "Releases")).toContainText("1.234%");
+  await demo.command("service-498", { rollback: { force: false } });
+  await expect(region(page, "Releases")).toContainText("bob asked for it");
   await expect(status(page, "Connection")).toHaveText("live");
 });
