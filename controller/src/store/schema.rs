@@ -230,6 +230,8 @@ const STEPS: &[&str] = &[
         point BLOB NOT NULL
     ) STRICT;
     CREATE UNIQUE INDEX series_of_service ON series (service, at);
+    -- Without it each new entry reads those of its kind of all services, to find what its own service can forget.
+    CREATE INDEX history_of_service_and_kind ON history (service, kind, id);
 ",
 ];
 

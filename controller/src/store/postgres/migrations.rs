@@ -74,6 +74,8 @@ const STEPS: &[(i64, &str)] = &[
         point BYTEA NOT NULL
     );
     CREATE UNIQUE INDEX series_of_service ON series (service, at);
+    -- Without it each new entry reads those of its kind of all services, to find what its own service can forget.
+    CREATE INDEX history_of_service_and_kind ON history (service, kind, id);
 ",
     ),
 ];
