@@ -34,6 +34,7 @@ fn directory(name: &str) -> tempfile::TempDir {
 
 fn history(store: &Store) -> Vec<HistoryEntry> {
     let query = HistoryQuery {
+        kind: None,
         service: None,
         before: None,
         limit: 999,
