@@ -1,10 +1,11 @@
 //! The plugin configuration of both roles: JSON, or for a worker over xDS its documents. Unknown fields
 //! are errors, because a misspelt one would otherwise be ignored.
 
-use std::fmt;
+use std::{env, fmt};
 
 use ombre_plan::active::ApplyError;
 use ombre_plan::document::DocumentError;
+use ombre_plan::switches::Switches;
 use serde::Deserialize;
 
 /// A worker's configuration: where its documents come from.
@@ -17,7 +18,7 @@ pub enum WorkerConfig<'a> {
 }
 
 /// The first bytes of the documents. No JSON begins with them.
-const DOCUMENTS: &[u8] = b"OMB";
+pub const DOCUMENTS: &[u8] = b"OMB";
 
 /// The poller's configuration: `{"cluster": "ombre_controller"}`, and `token` for a controller that asks for one.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -94,6 +95,17 @@ impl PollerConfig {
     pub fn parse(bytes: &[u8]) -> Result<Self, ConfigError> {
         serde_json::from_slice(bytes).map_err(ConfigError::Poller)
     }
+}
+
+/// The switches of this Envoy: its environment variables, over the default version that the build's own
+/// `ROUTE_VERSION` compiled in. Logs every value that it ignores.
+pub fn switches() -> Switches {
+    let environment = |name: &str| env::var(name).ok();
+    let (switches, warnings) = Switches::resolve(option_env!("ROUTE_VERSION"), environment);
+    for warning in warnings {
+        log::warn!("{warning}");
+    }
+    switches
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! What the filter needs of Envoy, as small traits. `host/wasm.rs` implements them with Envoy,
-//! `host/fake.rs` for tests.
+//! `host/fake.rs` for tests, and `module/src/abi.rs` those that the dynamic module needs.
 
 use std::time::Duration;
 
@@ -42,25 +42,28 @@ pub trait Queues {
     fn drain(&self, queue: u32);
 }
 
-/// The clock, and the one timer that each root has.
-pub trait Timer {
+/// The wall clock.
+pub trait Clock {
     /// Unix microseconds.
     fn now_us(&self) -> u64;
     /// Unix milliseconds.
     fn now_ms(&self) -> u64 {
         self.now_us() / 1000
     }
+}
+
+/// The one timer that each root has.
+pub trait Timer: Clock {
     /// Ticks every `period`; zero stops the timer.
     fn tick_every(&self, period: Duration);
 }
 
 /// HTTP calls to the controller.
 pub trait HttpCalls {
-    /// Sends a POST. The response comes as a callback with the returned token. `None`: it was not sent.
-    fn post(
+    /// Sends a request. `headers` has the pseudo-headers too. The response comes as a callback with the returned token. `None`: it was not sent.
+    fn send(
         &self,
         cluster: &str,
-        path: &str,
         headers: &[(&str, &str)],
         body: &str,
         timeout: Duration,
@@ -95,18 +98,25 @@ pub trait Counters {
 }
 
 /// The host's random number generator.
-pub trait Entropy {
+pub trait Entropy: Clock {
     /// Sixteen unpredictable bytes.
-    fn entropy(&self) -> [u8; 16];
+    fn entropy(&self) -> [u8; 16] {
+        let mut bytes = [0; 16];
+        if getrandom::fill(&mut bytes).is_err() {
+            // The host may refuse random numbers. The time still differs between most requests.
+            bytes = u128::from(self.now_us()).to_le_bytes();
+        }
+        bytes
+    }
 }
 
 /// All of these traits.
 pub trait EnvoyHost:
-    SharedMemory + Queues + Timer + HttpCalls + HttpStream + Counters + Entropy
+    SharedMemory + Queues + Timer + HttpCalls + HttpStream + Counters + Entropy + Clone
 {
 }
 
-impl<T: SharedMemory + Queues + Timer + HttpCalls + HttpStream + Counters + Entropy> EnvoyHost
-    for T
+impl<T: SharedMemory + Queues + Timer + HttpCalls + HttpStream + Counters + Entropy + Clone>
+    EnvoyHost for T
 {
 }

@@ -2,13 +2,17 @@
 //! the result. One module has two roles, chosen by `root_id`: `poller`, one per Envoy, fetches
 //! documents from the controller; every other root is a worker, which runs them on its requests.
 //! Only `root` and `host/wasm` need Envoy. Everything else compiles and is tested natively.
+//!
+//! The dynamic module (`module/`) uses [`config`], [`documents`], [`metrics`], [`poller`] and [`stream`] too.
 
 pub mod config;
+pub mod documents;
 pub mod host;
 pub mod metrics;
 pub mod poller;
 pub mod shared_documents;
-pub mod shared_turns;
+mod shared_turns;
+pub mod shared_workers;
 pub mod stream;
 pub mod worker;
 pub mod worker_registry;

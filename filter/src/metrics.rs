@@ -29,6 +29,13 @@ pub struct FilterMetrics {
     apply_durations: [Option<u32>; 2],
 }
 
+/// Writes metrics.
+#[derive(Debug)]
+pub struct Meter<'a, H> {
+    ids: &'a FilterMetrics,
+    host: &'a H,
+}
+
 impl FilterEvent {
     const ALL: [Self; 5] = [
         Self::PolicyApplied,
@@ -62,26 +69,33 @@ impl FilterMetrics {
         }
     }
 
+    /// These metrics in the host that defined them.
+    pub const fn on<'a, H>(&'a self, host: &'a H) -> Meter<'a, H> {
+        Meter { ids: self, host }
+    }
+}
+
+impl<H: Counters> Meter<'_, H> {
     /// Counts an event.
-    pub fn event(&self, host: &impl Counters, event: FilterEvent) {
-        increment(host, &self.events, event as usize);
+    pub fn event(&self, event: FilterEvent) {
+        increment(self.host, &self.ids.events, event as usize);
     }
 
-    /// Records how long a worker applied a document. Its requests waited for that.
-    pub fn apply_duration(&self, host: &impl Counters, kind: Kind, microseconds: u64) {
-        let [policy, decisions] = self.apply_durations;
+    /// Records how long a document took to apply. In wasm the requests of the worker waited for that.
+    pub fn apply_duration(&self, kind: Kind, microseconds: u64) {
+        let [policy, decisions] = self.ids.apply_durations;
         let id = match kind {
             Kind::Policy => policy,
             Kind::Decisions => decisions,
         };
         if let Some(id) = id {
-            host.record(id, microseconds);
+            self.host.record(id, microseconds);
         }
     }
 
     /// Counts what a verdict asks to count.
-    pub fn count(&self, host: &impl Counters, count: Count) {
-        increment(host, &self.counts, count as usize);
+    pub fn count(&self, count: Count) {
+        increment(self.host, &self.ids.counts, count as usize);
     }
 }
 
@@ -101,13 +115,13 @@ mod tests {
         let fake = FakeHost::default();
         let metrics = FilterMetrics::define(&fake);
         for event in FilterEvent::ALL {
-            metrics.event(&fake, event);
+            metrics.on(&fake).event(event);
         }
         for count in Count::ALL {
-            metrics.count(&fake, count);
+            metrics.on(&fake).count(count);
         }
         for kind in [Kind::Policy, Kind::Decisions] {
-            metrics.apply_duration(&fake, kind, 7);
+            metrics.on(&fake).apply_duration(kind, 7);
         }
         for (name, value) in fake.counters.borrow().iter() {
             assert_eq!(*value, 1, "{name}");

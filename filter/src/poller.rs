@@ -1,5 +1,5 @@
 //! Fetches documents from the controller with two long polls, one per kind. There is one poller per Envoy.
-//! It checks each document, writes it to shared memory and wakes every worker. Nothing restarts a poller
+//! It checks each document, and delivers it to the workers. Nothing restarts a poller
 //! that panicked, so it must survive every response of the controller, and none at all.
 
 use std::time::Duration;
@@ -8,29 +8,27 @@ use ombre_plan::document::{FORMAT, Kind, Revision, open};
 use ombre_plan::switches::Switches;
 
 use crate::config::{PollerConfig, Token};
-use crate::host::EnvoyHost;
+use crate::documents::LatestRevisions;
+use crate::host::{Counters, Entropy, HttpCalls, Timer};
 use crate::metrics::{FilterEvent, FilterMetrics};
-use crate::shared_documents::{self, LatestRevisions};
-use crate::worker_registry;
 
 mod poll;
 mod workers;
 
 use poll::Poll;
-use workers::WorkerSet;
+pub use workers::{Workers, WorkersReport};
 
 const FIRST_TICK: Duration = Duration::from_millis(1);
 const TICK_MS: u64 = 1000;
 /// The time between two looks at the workers after a new document: writes may be refused until the controller
 /// knows that they run it.
 const LOOK_MS: u64 = 20;
-const INSTANCE: &str = "ombre/instance";
 /// The controller answers 304 after 30 s. After this time it is gone.
 const TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The poller and its host.
 #[derive(Debug)]
-pub struct Poller<H> {
+pub struct Poller<H, W> {
     host: H,
     config: PollerConfig,
     /// Envoy's node id. Several Envoys may have the same one.
@@ -43,11 +41,13 @@ pub struct Poller<H> {
     instance: String,
     metrics: FilterMetrics,
     polls: [Poll; 2],
-    workers: WorkerSet,
+    workers: W,
+    /// The workers at the last look.
+    report: WorkersReport,
     rejected: u64,
-    /// The summary of the workers that the controller has.
-    reported: String,
-    /// The call that reports a new summary while both polls wait: its token, and when it was sent.
+    /// The report that the controller has.
+    reported: Option<WorkersReport>,
+    /// The call that reports a change while both polls wait: its token, and when it was sent.
     report_call: Option<(u32, u64)>,
     refreshed_ms: u64,
     /// When the last document came. Zero when the controller knows that the workers run it.
@@ -55,14 +55,13 @@ pub struct Poller<H> {
     period: Duration,
 }
 
-impl<H: EnvoyHost> Poller<H> {
-    /// A poller that continues from the documents in shared memory. The controller gets `node`, Envoy's node
+impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
+    /// A poller that continues from the documents that the workers have. The controller gets `node`, Envoy's node
     /// id, and the active switches.
-    pub fn new(host: H, config: PollerConfig, node: &str, switches: &Switches) -> Self {
-        worker_registry::prepare(&host);
-        let latest = LatestRevisions::read(&host);
+    pub fn new(host: H, workers: W, config: PollerConfig, node: &str, switches: &Switches) -> Self {
+        let latest = workers.delivered(&host);
         let metrics = FilterMetrics::define(&host);
-        let instance = instance(&host);
+        let instance = workers.instance(&host, u128::from_le_bytes(host.entropy()) as u64);
         // Envoy first runs a new configuration in a throw-away VM and cancels its calls. That VM never
         // ticks, so the first poll waits for the first tick.
         host.tick_every(FIRST_TICK);
@@ -74,12 +73,13 @@ impl<H: EnvoyHost> Poller<H> {
             authorization,
             node: header_text(node),
             switches: header_text(&switches.describe()),
-            instance,
+            instance: format!("{instance:016x}"),
             metrics,
             polls: [Kind::Policy, Kind::Decisions].map(|kind| Poll::new(kind, latest.of(kind))),
-            workers: WorkerSet::default(),
+            workers,
+            report: WorkersReport::default(),
             rejected: 0,
-            reported: String::new(),
+            reported: None,
             report_call: None,
             refreshed_ms: 0,
             received_ms: 0,
@@ -87,12 +87,22 @@ impl<H: EnvoyHost> Poller<H> {
         }
     }
 
+    /// Its host.
+    pub const fn host(&self) -> &H {
+        &self.host
+    }
+
+    /// The time between two ticks that it asked for last.
+    pub const fn period(&self) -> Duration {
+        self.period
+    }
+
     /// Sends the polls that are due, refreshes the workers, and reports changes of them.
     pub fn on_tick(&mut self) {
         let now = self.host.now_ms();
         if now.abs_diff(self.refreshed_ms) >= self.longest_wait(now) {
             self.refreshed_ms = now;
-            self.workers.refresh(&self.host, now);
+            self.report = self.workers.report(&self.host);
         }
         self.send_due(now);
         self.report_changes(now);
@@ -106,12 +116,12 @@ impl<H: EnvoyHost> Poller<H> {
         if self.report_call.is_some_and(is_report) {
             self.report_call = None;
             if status != b"200" {
-                self.reported.clear();
+                self.reported = None;
             }
         } else if let Some(poll) = self.polls.iter().find(|poll| poll.waits_for(token)) {
             let kind = poll.kind;
             let result = match status {
-                b"200" => self.receive(kind, &body()),
+                b"200" => self.receive(kind, body()),
                 b"304" => PollResult::NotModified,
                 _ => PollResult::Failed,
             };
@@ -129,14 +139,15 @@ impl<H: EnvoyHost> Poller<H> {
         }
     }
 
-    fn receive(&mut self, kind: Kind, sealed: &[u8]) -> PollResult {
+    fn receive(&mut self, kind: Kind, sealed: Vec<u8>) -> PollResult {
         let poll = self.poll(kind);
-        match open(sealed) {
+        match open(&sealed) {
             Ok(document) if document.kind == kind && document.revision > poll.after => {
-                poll.after = document.revision;
+                let revision = document.revision;
+                poll.after = revision;
                 self.received_ms = self.host.now_ms();
-                shared_documents::write(&self.host, kind, document.revision, sealed);
-                self.workers.wake(&self.host);
+                self.workers
+                    .deliver(&self.host, &self.metrics, kind, revision, sealed);
                 return PollResult::Received;
             }
             Ok(document) => poll.warn_rejected(format_args!(
@@ -148,7 +159,8 @@ impl<H: EnvoyHost> Poller<H> {
         }
         self.rejected += 1;
         self.metrics
-            .event(&self.host, FilterEvent::DocumentRejected);
+            .on(&self.host)
+            .event(FilterEvent::DocumentRejected);
         PollResult::Failed
     }
 
@@ -157,7 +169,7 @@ impl<H: EnvoyHost> Poller<H> {
             PollResult::Received => self.poll(kind).repeat(now),
             PollResult::NotModified => self.poll(kind).repeat_after_wait(now),
             PollResult::Failed => {
-                self.metrics.event(&self.host, FilterEvent::PollFailed);
+                self.metrics.on(&self.host).event(FilterEvent::PollFailed);
                 let entropy = self.host.entropy();
                 if self.poll(kind).back_off(now, entropy) {
                     log::warn!(
@@ -187,17 +199,22 @@ impl<H: EnvoyHost> Poller<H> {
     fn send(&mut self, kind: Kind, after: Revision) -> Option<u32> {
         let path = format!("/v1/delivery/{}", kind.name());
         let body = format!("{{\"after\":{after}}}");
-        let workers = self.workers.count().to_string();
-        let applied = self.workers.applied();
+        let workers = self.report.count.to_string();
+        let LatestRevisions { policy, decisions } = self.report.applied;
+        let applied = format!("{policy}/{decisions}");
         let rejected = self
             .rejected
-            .saturating_add(self.workers.rejected())
+            .saturating_add(self.report.rejected)
             .to_string();
-        self.reported = self.workers_summary();
+        self.reported = Some(self.report);
         let format = FORMAT.to_string();
         let mut headers = vec![
+            (":method", "POST"),
+            (":path", &path),
+            (":authority", &self.config.cluster),
             ("content-type", "application/json"),
             ("x-ombre-format", &*format),
+            ("x-ombre-filter", W::FILTER.name()),
             ("x-ombre-node", self.node.as_str()),
             ("x-ombre-instance", &self.instance),
             ("x-ombre-workers", &workers),
@@ -209,7 +226,7 @@ impl<H: EnvoyHost> Poller<H> {
             headers.push(("authorization", authorization));
         }
         self.host
-            .post(&self.config.cluster, &path, &headers, &body, TIMEOUT)
+            .send(&self.config.cluster, &headers, &body, TIMEOUT)
     }
 
     /// Every poll carries the state of the workers, but the next poll may be 30 s away. When that state
@@ -218,10 +235,10 @@ impl<H: EnvoyHost> Poller<H> {
     fn report_changes(&mut self, now: u64) {
         let is_lost = |(_, since): (u32, u64)| now.abs_diff(since) > poll::LOST_MS;
         let is_reporting = self.report_call.is_some_and(|call| !is_lost(call));
-        let has_decisions = LatestRevisions::read(&self.host).decisions > Revision::default();
+        let has_decisions = self.workers.delivered(&self.host).decisions > Revision::default();
         if is_reporting
             || !has_decisions
-            || self.reported == self.workers_summary()
+            || self.reported == Some(self.report)
             || !self.polls.iter().all(Poll::is_waiting)
         {
             return;
@@ -230,15 +247,6 @@ impl<H: EnvoyHost> Poller<H> {
         self.report_call = self
             .send(Kind::Decisions, Revision::default())
             .map(|token| (token, now));
-    }
-
-    fn workers_summary(&self) -> String {
-        format!(
-            "{} {} {}",
-            self.workers.count(),
-            self.workers.applied(),
-            self.workers.rejected()
-        )
     }
 
     /// The longest time until the next look at the workers.
@@ -270,21 +278,6 @@ enum PollResult {
     Received,
     NotModified,
     Failed,
-}
-
-/// The random number of this Envoy process. Its first poller draws it; shared memory keeps it for pollers
-/// of later configurations.
-fn instance(host: &impl EnvoyHost) -> String {
-    let known = host
-        .read(INSTANCE)
-        .0
-        .and_then(|known| known.try_into().ok());
-    let number = u64::from_le_bytes(known.unwrap_or_else(|| {
-        let [drawn @ .., _, _, _, _, _, _, _, _] = host.entropy();
-        host.write(INSTANCE, &drawn, None);
-        drawn
-    }));
-    format!("{number:016x}")
 }
 
 /// Replaces what a header value must not contain: a node id may contain anything.

@@ -1,17 +1,16 @@
 //! The SDK's root contexts: reads the role from `plugin_root_id`, and forwards each callback to it.
 
 use std::cell::{Cell, RefCell};
-use std::env;
 
-use ombre_plan::switches::Switches;
 use proxy_wasm::hostcalls;
 use proxy_wasm::traits::{Context, RootContext};
 use proxy_wasm::types::{BufferType, MapType};
 
-use crate::config::{ConfigError, PollerConfig, WorkerConfig};
+use crate::config::{ConfigError, PollerConfig, WorkerConfig, switches};
 use crate::host::wasm::WasmHost;
 use crate::poller::Poller;
-use crate::stream::{self, Flow};
+use crate::shared_workers::WorkerSet;
+use crate::stream::{Edited, Flow};
 use crate::worker::Worker;
 
 const POLLER: &[u8] = b"poller";
@@ -34,7 +33,7 @@ pub(crate) struct Root {
 enum Role {
     Unconfigured,
     Worker,
-    Poller(Box<Poller<WasmHost>>),
+    Poller(Box<Poller<WasmHost, WorkerSet>>),
 }
 
 impl Root {
@@ -57,7 +56,13 @@ impl Role {
             HAS_POLLER.set(true);
             let node = property(&["xds", "node", "id"]);
             let node = String::from_utf8_lossy(&node);
-            let poller = Poller::new(WasmHost, config, &node, &switches);
+            let poller = Poller::new(
+                WasmHost,
+                WorkerSet::new(&WasmHost),
+                config,
+                &node,
+                &switches,
+            );
             return Ok(Self::Poller(Box::new(poller)));
         }
         let config = WorkerConfig::parse(&configuration)?;
@@ -80,7 +85,7 @@ fn with_worker<T>(call: impl FnOnce(&mut Worker<WasmHost>) -> T) -> Option<T> {
 
 /// Decides the current request. Without a worker it passes.
 pub(crate) fn on_request_headers() -> Flow {
-    with_worker(stream::on_request_headers).unwrap_or(Flow::Continue)
+    with_worker(Worker::on_request_headers).unwrap_or(Flow::Continue(Edited::Nothing))
 }
 
 impl Context for Root {
@@ -124,17 +129,6 @@ fn status(headers: usize) -> Vec<u8> {
     }
     let status = hostcalls::get_map_value_bytes(MapType::HttpCallResponseHeaders, ":status");
     status.ok().flatten().unwrap_or_default()
-}
-
-/// The switches of this Envoy: `vm_config.environment_variables`, over the default version that the build's own
-/// `ROUTE_VERSION` compiled in. Logs every value that it ignores.
-fn switches() -> Switches {
-    let environment = |name: &str| env::var(name).ok();
-    let (switches, warnings) = Switches::resolve(option_env!("ROUTE_VERSION"), environment);
-    for warning in warnings {
-        log::warn!("{warning}");
-    }
-    switches
 }
 
 fn property(path: &[&str]) -> Vec<u8> {

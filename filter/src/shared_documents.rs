@@ -3,51 +3,29 @@
 
 use ombre_plan::document::{Kind, Revision};
 
+use crate::documents::{Inbox, LatestRevisions};
 use crate::host::SharedMemory;
 
 const LATEST: &str = "ombre/latest";
 
-/// The revisions of the documents in shared memory; zero where there is none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LatestRevisions {
-    /// Of the policy.
-    pub policy: Revision,
-    /// Of the decisions.
-    pub decisions: Revision,
-}
-
-impl LatestRevisions {
-    /// Reads the revisions.
-    pub fn read(memory: &impl SharedMemory) -> Self {
-        let (value, _) = memory.read(LATEST);
+impl<M: SharedMemory> Inbox for M {
+    fn latest(&self) -> LatestRevisions {
+        let (value, _) = self.read(LATEST);
         let mut numbers = decode_numbers(value.as_deref().unwrap_or_default());
-        Self {
+        LatestRevisions {
             policy: Revision::new(numbers.next().unwrap_or_default()),
             decisions: Revision::new(numbers.next().unwrap_or_default()),
         }
     }
 
-    /// The revision of one kind.
-    pub fn of(&self, kind: Kind) -> Revision {
-        match kind {
-            Kind::Policy => self.policy,
-            Kind::Decisions => self.decisions,
-        }
+    fn sealed(&self, kind: Kind) -> Option<Vec<u8>> {
+        self.read(key(kind)).0
     }
-}
-
-/// Reads the sealed document of this kind, if there is one.
-pub fn read(memory: &impl SharedMemory, kind: Kind) -> Option<Vec<u8>> {
-    memory.read(key(kind)).0
 }
 
 /// Writes a sealed document, then its revision.
 pub fn write(memory: &impl SharedMemory, kind: Kind, revision: Revision, sealed: &[u8]) {
-    let mut latest = LatestRevisions::read(memory);
-    match kind {
-        Kind::Policy => latest.policy = revision,
-        Kind::Decisions => latest.decisions = revision,
-    }
+    let latest = memory.latest().with(kind, revision);
     memory.write(key(kind), sealed, None);
     let revisions = encode_numbers(&[latest.policy.get(), latest.decisions.get()]);
     memory.write(LATEST, &revisions, None);
@@ -82,19 +60,19 @@ mod tests {
     #[test]
     fn written_document_is_read_with_its_revision() {
         let fake = FakeHost::default();
-        assert_eq!(LatestRevisions::read(&fake), LatestRevisions::default());
+        assert_eq!(fake.latest(), LatestRevisions::default());
         write(&fake, Kind::Policy, Revision::new(5), b"p");
         write(&fake, Kind::Decisions, Revision::new(6), b"d");
-        let latest = LatestRevisions::read(&fake);
+        let latest = fake.latest();
         assert_eq!(latest.of(Kind::Policy), Revision::new(5));
         assert_eq!(latest.of(Kind::Decisions), Revision::new(6));
-        assert_eq!(read(&fake, Kind::Policy).as_deref(), Some(&b"p"[..]));
+        assert_eq!(fake.sealed(Kind::Policy).as_deref(), Some(&b"p"[..]));
     }
 
     #[test]
     fn damaged_revisions_read_as_zero() {
         let fake = FakeHost::default();
         fake.write(LATEST, b"short", None);
-        assert_eq!(LatestRevisions::read(&fake), LatestRevisions::default());
+        assert_eq!(fake.latest(), LatestRevisions::default());
     }
 }

@@ -1,74 +1,123 @@
 //! One request: reads its headers once, decides, and writes the result. The filter looks at nothing else
 //! of a request; Envoy does the rest.
 
+use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::trace::TraceWriter;
-use ombre_plan::verdict::{Edit, Refusal, Verdict};
+use ombre_plan::verdict::{Edit, Refusal, Routed, Verdict};
 
-use crate::host::{EnvoyHost, HttpStream};
-use crate::metrics::FilterEvent;
-use crate::worker::Worker;
+use crate::host::{Counters, Entropy, HttpStream};
+use crate::metrics::{FilterEvent, FilterMetrics};
+
+/// The headers by which every configuration finds the route of a request.
+pub const DESTINATION: [&str; 2] = ["x-ombre-cluster", ":path"];
 
 /// Whether the request goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flow {
     /// It goes to the upstream.
-    Continue,
+    Continue(Edited),
     /// The filter answered it.
     Answered,
 }
 
-/// Decides the current request of the worker's host.
-pub fn on_request_headers<H: EnvoyHost>(worker: &mut Worker<H>) -> Flow {
-    let Worker {
-        host,
-        active,
-        metrics,
-        headers,
-        ..
-    } = worker;
+/// How much of a request has changed, from least to most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Edited {
+    /// No header.
+    Nothing,
+    /// Headers, but none of [`DESTINATION`].
+    Headers,
+    /// Its cluster or its path.
+    Destination,
+}
+
+/// The memory that the requests of one thread reuse, so that none allocates.
+#[derive(Debug, Default)]
+pub struct RequestBuffers {
+    headers: Vec<u8>,
+    scratch: Scratch,
+}
+
+impl RequestBuffers {
+    /// The headers of the last request, before the filter changed them.
+    pub fn headers(&self) -> HeaderMap<'_> {
+        HeaderMap::new(&self.headers)
+    }
+}
+
+/// Decides the current request of the host.
+pub fn decide(
+    host: &(impl HttpStream + Counters + Entropy),
+    plan: &PlanSnapshot,
+    metrics: &FilterMetrics,
+    buffers: &mut RequestBuffers,
+) -> Flow {
+    let RequestBuffers { headers, scratch } = buffers;
+    let meter = metrics.on(host);
     host.request_headers(headers);
     if headers.is_empty() {
         // Not seen in practice. The request goes to the stable cluster, which the listener has set.
-        metrics.event(host, FilterEvent::HeadersUnreadable);
-        return Flow::Continue;
+        meter.event(FilterEvent::HeadersUnreadable);
+        return Flow::Continue(Edited::Nothing);
     }
     let headers = HeaderMap::new(headers);
-    let is_traced = active.is_traced(headers);
-    let tokens = active.sent_tokens(headers);
-    let verdict = active.decide(headers, || host.entropy());
+    let is_traced = plan.is_traced(headers);
+    let mut verdict = plan.decide(headers, scratch, || host.entropy());
     for count in verdict.counts() {
-        metrics.count(host, count);
+        meter.count(count);
     }
     let mut trace = is_traced.then(|| TraceWriter::new(&verdict));
-    match verdict {
-        Verdict::Pass => remove(host, &tokens),
-        Verdict::Route(mut routed) => routed.write(|edit| {
-            if let Some(trace) = &mut trace {
-                trace.header(edit);
-            }
-            match edit {
-                Edit::Set(name, value) => host.set_request_header(name, value),
-                Edit::Remove(name) => host.remove_request_header(name),
-            }
-        }),
+    let edited = match verdict {
+        Verdict::Pass => remove_tokens(host, plan, headers),
+        Verdict::Route(ref mut routed) => write(host, routed, trace.as_mut()),
         Verdict::Refuse(refusal) => {
-            remove(host, &tokens);
+            remove_tokens(host, plan, headers);
             refuse(host, &refusal, trace);
             return Flow::Answered;
         }
-    }
+    };
     if let Some(trace) = trace {
         host.set_trace(&trace.into_text());
     }
-    Flow::Continue
+    Flow::Continue(edited)
+}
+
+fn write(
+    host: &impl HttpStream,
+    routed: &mut Routed<'_>,
+    mut trace: Option<&mut TraceWriter>,
+) -> Edited {
+    let mut edited = Edited::Headers;
+    routed.write(|edit| {
+        if let Some(trace) = &mut trace {
+            trace.header(edit);
+        }
+        match edit {
+            Edit::Set(name, value) => {
+                if DESTINATION.contains(&name) {
+                    edited = Edited::Destination;
+                }
+                host.set_request_header(name, value);
+            }
+            Edit::Remove(name) => host.remove_request_header(name),
+        }
+    });
+    edited
 }
 
 /// Removes tokens from a request that has no other edits, for upstreams and Envoy's access log.
-fn remove(host: &impl HttpStream, tokens: &[String]) {
-    for header in tokens {
-        host.remove_request_header(header);
+pub fn remove_tokens(
+    host: &impl HttpStream,
+    plan: &PlanSnapshot,
+    headers: HeaderMap<'_>,
+) -> Edited {
+    let mut edited = Edited::Nothing;
+    for header in plan.sent_tokens(headers) {
+        host.remove_request_header(&header);
+        edited = Edited::Headers;
     }
+    edited
 }
 
 /// Envoy adds `x-ombre-trace` only to responses of upstreams, so this one carries it itself.

@@ -2,17 +2,16 @@
 //! queue wakes it. A slow tick covers lost wake-ups. Over xDS the worker gets its documents as plugin
 //! configuration instead. All root contexts of a VM share this one worker.
 
-use std::mem;
 use std::time::Duration;
 
-use ombre_plan::active::{ActivePlan, Applied, ApplyError};
-use ombre_plan::document::{DocumentError, Kind, Revision, open, split};
+use ombre_plan::active::ApplyError;
+use ombre_plan::document::{DocumentError, Kind, Revision, open};
 use ombre_plan::switches::Switches;
 
+use crate::documents::{ActiveDocuments, Inbox, LatestRevisions};
 use crate::host::EnvoyHost;
-use crate::metrics::{FilterEvent, FilterMetrics};
-use crate::shared_documents::{self, LatestRevisions};
-use crate::shared_turns;
+use crate::metrics::FilterMetrics;
+use crate::stream::{self, Flow, RequestBuffers};
 use crate::worker_registry::{self, WorkerEntry, WorkerStatus};
 
 /// Envoy first runs each new configuration in a throw-away VM, which must not register a queue. That VM
@@ -27,14 +26,12 @@ const SILENT_MS: u64 = 3500;
 #[derive(Debug)]
 pub struct Worker<H> {
     pub(crate) host: H,
-    pub(crate) active: ActivePlan,
-    pub(crate) metrics: FilterMetrics,
-    /// The headers of the current request. Kept between requests so that none allocates.
-    pub(crate) headers: Vec<u8>,
+    pub(crate) documents: ActiveDocuments<H>,
+    metrics: FilterMetrics,
+    buffers: RequestBuffers,
     source: DocumentSource,
     registration: Option<Registration>,
-    status: WorkerStatus,
-    attempted: AttemptedRevisions,
+    heartbeat: u64,
 }
 
 /// Where documents come from.
@@ -55,27 +52,18 @@ struct Registration {
     seen_ms: u64,
 }
 
-/// The last documents that were tried, so that a rejected one is not decoded again at every tick.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct AttemptedRevisions {
-    policy: Revision,
-    /// The decisions and the policy they were tried with: another policy is a reason to try again.
-    decisions: (Revision, Revision),
-}
-
 impl<H: EnvoyHost> Worker<H> {
     /// A worker that lets every request pass until it has a policy.
     pub fn new(host: H, switches: Switches) -> Self {
         let metrics = FilterMetrics::define(&host);
         Self {
+            documents: ActiveDocuments::new(host.clone(), switches),
             host,
-            active: ActivePlan::new(switches),
             metrics,
-            headers: Vec::new(),
+            buffers: RequestBuffers::default(),
             source: DocumentSource::Poller,
             registration: None,
-            status: WorkerStatus::default(),
-            attempted: AttemptedRevisions::default(),
+            heartbeat: 0,
         }
     }
 
@@ -89,8 +77,8 @@ impl<H: EnvoyHost> Worker<H> {
         self.source = DocumentSource::Poller;
         worker_registry::prepare(&self.host);
         self.apply_newer();
-        if self.active.policy_revision() == Revision::default()
-            && let Some(sealed) = shared_documents::read(&self.host, Kind::Policy)
+        if self.documents.active().policy_revision() == Revision::default()
+            && let Some(sealed) = self.host.sealed(Kind::Policy)
             && let Err(error @ DocumentError::Format(_)) = open(&sealed)
         {
             return Err(error);
@@ -105,21 +93,11 @@ impl<H: EnvoyHost> Worker<H> {
     /// # Errors
     /// When one of them cannot be applied.
     pub fn on_documents(&mut self, joined: &[u8]) -> Result<(), ApplyError> {
-        let empty = ActivePlan::new(self.active.switches().clone());
-        let before = mem::replace(&mut self.active, empty);
-        let applied = self.apply_both(joined);
-        // Envoy's main thread refuses what lapsed here; after that no worker does.
-        let applied = applied.and_then(|()| self.follow_freezes());
-        if let Err(error) = applied {
-            self.active = before;
-            self.metrics
-                .event(&self.host, FilterEvent::DocumentRejected);
-            return Err(error);
-        }
+        let meter = self.metrics.on(&self.host);
+        self.documents.apply_joined(joined, &meter)?;
         self.source = DocumentSource::Configuration;
-        self.attempted = AttemptedRevisions::default();
         self.unregister();
-        if self.active.decisions().has_freezes() {
+        if self.documents.has_freezes() {
             self.host.tick_every(TICK);
         }
         Ok(())
@@ -130,7 +108,8 @@ impl<H: EnvoyHost> Worker<H> {
     /// requests.
     pub fn on_tick(&mut self, root: u32, has_poller: bool) {
         if has_poller || self.source == DocumentSource::Configuration {
-            let is_frozen = self.end_freezes() && !has_poller;
+            self.documents.end_freezes();
+            let is_frozen = self.documents.has_freezes() && !has_poller;
             self.host
                 .tick_every(if is_frozen { TICK } else { Duration::ZERO });
             return self.unregister();
@@ -138,9 +117,15 @@ impl<H: EnvoyHost> Worker<H> {
         self.host.tick_every(TICK);
         self.register(root);
         self.apply_newer();
-        self.end_freezes();
-        self.status.heartbeat += 1;
+        self.documents.end_freezes();
+        self.heartbeat += 1;
         self.publish_status();
+    }
+
+    /// Decides the current request of its host.
+    pub fn on_request_headers(&mut self) -> Flow {
+        let plan = self.documents.active().snapshot();
+        stream::decide(&self.host, plan, &self.metrics, &mut self.buffers)
     }
 
     /// The poller has written a document.
@@ -177,100 +162,23 @@ impl<H: EnvoyHost> Worker<H> {
         }
     }
 
-    fn publish_status(&mut self) {
-        self.status.policy = self.active.policy_revision();
-        if let Some(registration) = self.registration {
-            worker_registry::publish(&self.host, registration.entry.id, self.status);
-        }
-    }
-
-    /// Applies newer documents from shared memory, and returns whether there was one to try. The policy
-    /// goes first, because decisions belong to a policy.
-    fn apply_newer(&mut self) -> bool {
-        let latest = LatestRevisions::read(&self.host);
-        let (before, active) = (self.attempted, self.active.decisions_revision());
-        if latest.policy > self.active.policy_revision() && latest.policy != self.attempted.policy {
-            self.attempted.policy = latest.policy;
-            self.apply_shared(Kind::Policy);
-        }
-        let decisions = (latest.decisions, self.active.policy_revision());
-        if latest.decisions > self.active.decisions_revision()
-            && decisions != self.attempted.decisions
-        {
-            self.attempted.decisions = decisions;
-            self.apply_shared(Kind::Decisions);
-        }
-        if self.active.decisions_revision() != active {
-            match self.follow_freezes() {
-                Ok(()) => self.status.decisions = self.active.decisions_revision(),
-                // The rest of them is active. The controller aborts the fail-back that is not confirmed.
-                Err(error) => self.rejected(Kind::Decisions, &error),
-            }
-        }
-        self.attempted != before
-    }
-
-    /// Notes the freezes of new decisions.
-    fn follow_freezes(&mut self) -> Result<(), ApplyError> {
-        let now = self.host.now_ms();
-        let (revision, decisions) = (self.active.decisions_revision(), self.active.decisions());
-        let (turns, may_confirm) = shared_turns::follow(&self.host, now, revision, decisions);
-        self.active.end_freezes(|end| turns.has_ended(end, now));
-        may_confirm.then_some(()).ok_or(ApplyError::Lapsed)
-    }
-
-    /// Lets writes in again whose freeze has ended, and returns whether others are still refused.
-    fn end_freezes(&mut self) -> bool {
-        // Whether the decisions may be confirmed was seen when they came.
-        self.active.decisions().has_freezes() && {
-            let _ = self.follow_freezes();
-            self.active.decisions().has_freezes()
-        }
-    }
-
-    fn apply_both(&mut self, joined: &[u8]) -> Result<(), ApplyError> {
-        let pair = split(joined)?;
-        self.apply(Kind::Policy, pair.policy)?;
-        self.apply(Kind::Decisions, pair.decisions)
-    }
-
-    fn apply_shared(&mut self, kind: Kind) {
-        let Some(sealed) = shared_documents::read(&self.host, kind) else {
-            return;
+    fn publish_status(&self) {
+        let LatestRevisions { policy, decisions } = self.documents.confirmed();
+        let status = WorkerStatus {
+            heartbeat: self.heartbeat,
+            policy,
+            decisions,
+            rejected: self.documents.rejected(),
         };
-        match self.apply(kind, &sealed) {
-            // Decisions for a policy that is on its way are tried again when it arrives.
-            Ok(()) | Err(ApplyError::OtherPolicy { .. }) => {}
-            Err(error) => self.rejected(kind, &error),
+        if let Some(registration) = self.registration {
+            worker_registry::publish(&self.host, registration.entry.id, status);
         }
     }
 
-    fn rejected(&mut self, kind: Kind, error: &ApplyError) {
-        self.metrics
-            .event(&self.host, FilterEvent::DocumentRejected);
-        self.status.rejected += 1;
-        log::warn!("new {} rejected: {error}", kind.name());
-    }
-
-    /// Applies a document if it is newer.
-    fn apply(&mut self, kind: Kind, sealed: &[u8]) -> Result<(), ApplyError> {
-        let start = self.host.now_us();
-        let applied = self.active.apply(sealed)?;
-        let duration = self.host.now_us().saturating_sub(start);
-        match applied {
-            Applied::Policy(revision) => {
-                self.metrics.event(&self.host, FilterEvent::PolicyApplied);
-                log::info!("policy {revision} is active");
-            }
-            Applied::Decisions(revision) => {
-                self.metrics
-                    .event(&self.host, FilterEvent::DecisionsApplied);
-                log::debug!("decisions {revision} are active");
-            }
-            Applied::NotNewer => return Ok(()),
-        }
-        self.metrics.apply_duration(&self.host, kind, duration);
-        Ok(())
+    /// Returns whether shared memory had a document to try.
+    fn apply_newer(&mut self) -> bool {
+        let meter = self.metrics.on(&self.host);
+        self.documents.apply_newer(&self.host, &meter)
     }
 }
 

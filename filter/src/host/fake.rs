@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use ombre_plan::headers::HeaderMap;
 
-use super::{Counters, Entropy, HttpCalls, HttpStream, Queues, SharedMemory, Timer};
+use super::{Clock, Counters, Entropy, HttpCalls, HttpStream, Queues, SharedMemory, Timer};
 
 /// A call to the controller.
 #[derive(Clone, Debug)]
 pub(crate) struct SentCall {
     pub(crate) token: u32,
-    pub(crate) path: String,
     pub(crate) body: String,
     pub(crate) headers: Vec<(String, String)>,
 }
@@ -121,25 +120,20 @@ impl Queues for FakeHost {
     fn drain(&self, _: u32) {}
 }
 
-impl Timer for FakeHost {
+impl Clock for FakeHost {
     fn now_us(&self) -> u64 {
         self.now.get() * 1000
     }
+}
 
+impl Timer for FakeHost {
     fn tick_every(&self, period: Duration) {
         self.period.set(Some(period));
     }
 }
 
 impl HttpCalls for FakeHost {
-    fn post(
-        &self,
-        _: &str,
-        path: &str,
-        headers: &[(&str, &str)],
-        body: &str,
-        _: Duration,
-    ) -> Option<u32> {
+    fn send(&self, _: &str, headers: &[(&str, &str)], body: &str, _: Duration) -> Option<u32> {
         if self.unreachable.get() {
             return None;
         }
@@ -147,7 +141,6 @@ impl HttpCalls for FakeHost {
         let token = sent.len() as u32 + 1;
         sent.push(SentCall {
             token,
-            path: path.to_owned(),
             body: body.to_owned(),
             headers: owned(headers),
         });

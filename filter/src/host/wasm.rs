@@ -10,7 +10,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use proxy_wasm::hostcalls;
 use proxy_wasm::types::{MapType, MetricType};
 
-use super::{Counters, Entropy, HttpCalls, HttpStream, Queues, SharedMemory, Timer};
+use super::{Clock, Counters, Entropy, HttpCalls, HttpStream, Queues, SharedMemory, Timer};
 
 /// Envoy prefixes this property: `%FILTER_STATE(wasm.ombre_trace:PLAIN)%` reads it (`envoy/envoy.yaml`).
 const TRACE: &str = "ombre_trace";
@@ -18,13 +18,6 @@ const TRACE: &str = "ombre_trace";
 /// The host of this VM.
 #[derive(Clone, Copy, Debug)]
 pub struct WasmHost;
-
-/// The time since 1970.
-fn unix_time() -> Duration {
-    let now = hostcalls::get_current_time().ok();
-    let since = now.and_then(|now| now.duration_since(UNIX_EPOCH).ok());
-    since.unwrap_or_default()
-}
 
 #[expect(
     unsafe_code,
@@ -66,11 +59,15 @@ impl Queues for WasmHost {
     }
 }
 
-impl Timer for WasmHost {
+impl Clock for WasmHost {
     fn now_us(&self) -> u64 {
-        unix_time().as_micros() as u64
+        let now = hostcalls::get_current_time().ok();
+        let since = now.and_then(|now| now.duration_since(UNIX_EPOCH).ok());
+        since.unwrap_or_default().as_micros() as u64
     }
+}
 
+impl Timer for WasmHost {
     fn tick_every(&self, period: Duration) {
         // The host has no error for this call.
         let _ = hostcalls::set_tick_period(period);
@@ -78,21 +75,21 @@ impl Timer for WasmHost {
 }
 
 impl HttpCalls for WasmHost {
-    fn post(
+    fn send(
         &self,
         cluster: &str,
-        path: &str,
         headers: &[(&str, &str)],
         body: &str,
         timeout: Duration,
     ) -> Option<u32> {
-        let mut all = vec![
-            (":method", "POST"),
-            (":path", path),
-            (":authority", cluster),
-        ];
-        all.extend_from_slice(headers);
-        hostcalls::dispatch_http_call(cluster, all, Some(body.as_bytes()), vec![], timeout).ok()
+        hostcalls::dispatch_http_call(
+            cluster,
+            headers.to_vec(),
+            Some(body.as_bytes()),
+            vec![],
+            timeout,
+        )
+        .ok()
     }
 }
 
@@ -161,13 +158,4 @@ impl Counters for WasmHost {
     }
 }
 
-impl Entropy for WasmHost {
-    fn entropy(&self) -> [u8; 16] {
-        let mut bytes = [0; 16];
-        if getrandom::fill(&mut bytes).is_err() {
-            // The host may refuse random numbers. The time still differs between most requests.
-            bytes = unix_time().as_nanos().to_le_bytes();
-        }
-        bytes
-    }
-}
+impl Entropy for WasmHost {}

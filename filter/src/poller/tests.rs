@@ -3,16 +3,25 @@ use std::time::Duration;
 use ombre_plan::document::seal;
 
 use super::*;
+use crate::documents::Inbox;
 use crate::host::SharedMemory;
 use crate::host::fake::{FakeHost, SentCall};
+use crate::shared_workers::{INSTANCE, WorkerSet};
+use crate::{shared_documents, worker_registry};
 
-fn poller(fake: &FakeHost) -> Poller<FakeHost> {
+fn poller(fake: &FakeHost) -> Poller<FakeHost, WorkerSet> {
     let config = PollerConfig {
         cluster: "controller".to_owned(),
         token: None,
     };
     fake.now.set(1_000_000);
-    let mut poller = Poller::new(fake.clone(), config, "node\n1", &Switches::default());
+    let mut poller = Poller::new(
+        fake.clone(),
+        WorkerSet::new(fake),
+        config,
+        "node\n1",
+        &Switches::default(),
+    );
     poller.on_tick();
     poller
 }
@@ -42,7 +51,7 @@ fn sent(fake: &FakeHost) -> Vec<SentCall> {
 /// What was asked for: `policy {"after":5}`.
 fn polls(sent: &[SentCall]) -> Vec<String> {
     let poll = |sent: &SentCall| {
-        let kind = sent.path.strip_prefix("/v1/delivery/");
+        let kind = header(sent, ":path").strip_prefix("/v1/delivery/");
         format!("{} {}", kind.unwrap_or("other"), sent.body)
     };
     sent.iter().map(poll).collect()
@@ -65,7 +74,13 @@ fn first_tick_polls_after_the_revisions_in_shared_memory() {
         cluster: "controller".to_owned(),
         token: None,
     };
-    let mut poller = Poller::new(fake.clone(), config, "n", &Switches::default());
+    let mut poller = Poller::new(
+        fake.clone(),
+        WorkerSet::new(&fake),
+        config,
+        "n",
+        &Switches::default(),
+    );
     assert!(
         fake.sent.borrow().is_empty(),
         "the throw-away VM must not poll"
@@ -84,8 +99,8 @@ fn received_document_is_stored_and_workers_are_woken() {
     let mut poller = poller(&fake);
     let entry = worker_registry::register(&fake).expect("registered");
     poller.on_response(1, b"200", || policy(8));
-    assert_eq!(LatestRevisions::read(&fake).policy, Revision::new(8));
-    assert_eq!(shared_documents::read(&fake, Kind::Policy), Some(policy(8)));
+    assert_eq!(fake.latest().policy, Revision::new(8));
+    assert_eq!(fake.sealed(Kind::Policy), Some(policy(8)));
     assert_eq!(*fake.woken.borrow(), [entry.queue]);
     assert_eq!(
         polls(&sent(&fake)).last().map(String::as_str),
@@ -111,11 +126,7 @@ fn invalid_response_is_rejected_and_polled_again_later() {
         let mut poller = poller(&fake);
         sent(&fake);
         poller.on_response(1, status.as_bytes(), || body);
-        assert_eq!(
-            LatestRevisions::read(&fake),
-            LatestRevisions::default(),
-            "{name}"
-        );
+        assert_eq!(fake.latest(), LatestRevisions::default(), "{name}");
         assert_eq!(fake.counter("ombre_polls_failed_total"), 1, "{name}");
         assert!(sent(&fake).is_empty(), "{name}: it waits");
         let period = poller.host.period.get().expect("a timer");
@@ -151,7 +162,7 @@ fn unsent_and_lost_calls_are_sent_again() {
     assert_eq!(sent(&fake).len(), 2, "no response came");
     unreachable.on_response(77, b"200", || policy(9));
     assert_eq!(
-        LatestRevisions::read(&fake),
+        fake.latest(),
         LatestRevisions::default(),
         "the response to an unknown call"
     );
@@ -206,7 +217,14 @@ fn token_is_sent_as_authorization() {
             cluster: "controller".to_owned(),
             token: token.map(|token| Token(token.to_owned())),
         };
-        Poller::new(fake.clone(), config, "n", &Switches::default()).on_tick();
+        Poller::new(
+            fake.clone(),
+            WorkerSet::new(&fake),
+            config,
+            "n",
+            &Switches::default(),
+        )
+        .on_tick();
         for sent in sent(&fake) {
             assert_eq!(header(&sent, "authorization"), expected);
             assert_eq!(header(&sent, "content-type"), "application/json");

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::host::fake::FakeHost;
+use crate::worker::Worker;
 use crate::worker::tests::plan;
 
 const POLICY: &str = "
@@ -28,6 +29,7 @@ fn worker(fake: FakeHost) -> Worker<FakeHost> {
 fn worker_with(policy: &str, fake: FakeHost) -> Worker<FakeHost> {
     let mut worker = Worker::new(fake, Switches::default());
     worker
+        .documents
         .active
         .replace(plan(policy), Revision::new(1), DecisionTable::default());
     worker
@@ -51,7 +53,7 @@ fn request_gets_the_cluster_of_its_version() {
         let fake =
             FakeHost::with_request(&[(":method", "GET"), (":path", path), (":authority", "a")]);
         let mut worker = worker(fake);
-        assert_eq!(on_request_headers(&mut worker), Flow::Continue, "{name}");
+        assert_ne!(worker.on_request_headers(), Flow::Answered, "{name}");
         if let Some(cluster) = cluster {
             let set = edit(&worker.host, "x-ombre-cluster").expect("set");
             assert_eq!(&*set, cluster, "{name}");
@@ -65,7 +67,7 @@ fn request_without_route_is_not_changed() {
     let fake =
         FakeHost::with_request(&[(":method", "GET"), (":path", "/other"), (":authority", "a")]);
     let mut worker = worker(fake);
-    on_request_headers(&mut worker);
+    worker.on_request_headers();
     assert!(worker.host.edits.borrow().is_empty());
 }
 
@@ -77,7 +79,7 @@ fn refused_request_is_answered_and_counted() {
         (":authority", "a"),
     ]);
     let mut worker = worker(fake);
-    assert_eq!(on_request_headers(&mut worker), Flow::Answered);
+    assert_eq!(worker.on_request_headers(), Flow::Answered);
     let replies = worker.host.replies.borrow();
     let reply = replies.first().expect("answered");
     assert_eq!(reply.status, 404);
@@ -94,11 +96,14 @@ fn refused_request_is_answered_and_counted() {
 #[test]
 fn request_without_headers_or_policy_passes() {
     let mut unreadable = worker(FakeHost::default());
-    assert_eq!(on_request_headers(&mut unreadable), Flow::Continue);
+    assert_eq!(
+        unreadable.on_request_headers(),
+        Flow::Continue(Edited::Nothing)
+    );
     assert_eq!(unreadable.host.counter("ombre_headers_unreadable_total"), 1);
     let fake = FakeHost::with_request(&[(":path", "/api/v2/x")]);
     let mut empty = Worker::new(fake, Switches::default());
-    assert_eq!(on_request_headers(&mut empty), Flow::Continue);
+    assert_eq!(empty.on_request_headers(), Flow::Continue(Edited::Nothing));
     assert!(empty.host.edits.borrow().is_empty());
 }
 
@@ -107,7 +112,7 @@ proptest! {
     fn any_bytes_as_headers_are_decided(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         let fake = FakeHost::default();
         fake.request.replace(bytes);
-        on_request_headers(&mut worker(fake));
+        worker(fake).on_request_headers();
     }
 
     #[test]
@@ -121,7 +126,7 @@ proptest! {
     ), 0..12)) {
         let fake = FakeHost::default();
         fake.request.replace(HeaderMap::encode(&headers));
-        on_request_headers(&mut worker(fake));
+        worker(fake).on_request_headers();
     }
 }
 
@@ -144,7 +149,7 @@ fn request_with_debug_token_gets_a_trace() {
         let mut headers = vec![(":method", "GET"), (":path", path), (":authority", "a")];
         headers.extend(token.map(|token| ("x-debug-token", token)));
         let mut worker = worker_with(&policy, FakeHost::with_request(&headers));
-        let is_answered = on_request_headers(&mut worker) == Flow::Answered;
+        let is_answered = worker.on_request_headers() == Flow::Answered;
         let replies = worker.host.replies.borrow();
         let in_reply = replies.iter().flat_map(|reply| &reply.headers);
         let mut in_reply = in_reply.filter(|(name, _)| name == "x-ombre-trace");
@@ -184,7 +189,7 @@ fn request_makes_few_host_calls() {
         let mut all = vec![(":method", "GET"), (":path", path), (":authority", "a")];
         all.extend_from_slice(headers);
         let mut worker = worker(FakeHost::with_request(&all));
-        on_request_headers(&mut worker);
+        worker.on_request_headers();
         let edits = worker.host.edits.borrow();
         assert_eq!(edits.len(), writes, "{name}: {edits:?}");
         let counted: u64 = worker.host.counters.borrow().iter().map(|(_, n)| n).sum();

@@ -9,6 +9,7 @@ use ombre_plan::plan::Plan;
 use super::*;
 use crate::host::SharedMemory;
 use crate::host::fake::FakeHost;
+use crate::shared_documents;
 
 /// Compiles a policy.
 pub(crate) fn plan(policy: &str) -> Plan {
@@ -78,8 +79,8 @@ fn started(fake: &FakeHost) -> Worker<FakeHost> {
 
 fn revisions(worker: &Worker<FakeHost>) -> (u64, u64) {
     (
-        worker.active.policy_revision().get(),
-        worker.active.decisions_revision().get(),
+        worker.documents.active.policy_revision().get(),
+        worker.documents.active.decisions_revision().get(),
     )
 }
 
@@ -318,13 +319,13 @@ impl Frozen {
         write(&self.fake, Kind::Policy, 5, &policy(5));
         write(&self.fake, Kind::Decisions, self.revision, &sealed);
         worker.on_configure().expect("configured");
-        worker.status.decisions.get() == self.revision
+        worker.documents.confirmed().decisions.get() == self.revision
     }
 
     fn second(&self, worker: &mut Worker<FakeHost>) -> bool {
         self.fake.now.set(self.fake.now.get() + 1000);
         worker.on_tick(1, false);
-        worker.active.decisions().has_freezes()
+        worker.documents.active.decisions().has_freezes()
     }
 }
 
@@ -348,10 +349,10 @@ fn lease_lapses_in_all_workers_and_cannot_be_renewed() {
         assert!(envoy.second(&mut second), "{by_poll}");
         assert!(!envoy.second(&mut second), "{by_poll}: not a new lease");
         first.on_tick(1, false);
-        assert!(!first.active.decisions().has_freezes(), "{by_poll}");
+        assert!(!first.documents.has_freezes(), "{by_poll}");
         envoy.revision = 9;
         assert!(!envoy.configure(&mut first, SWITCH), "{by_poll}: too late");
-        assert!(!first.active.decisions().has_freezes(), "{by_poll}");
+        assert!(!first.documents.has_freezes(), "{by_poll}");
         assert!(!envoy.second(&mut first), "{by_poll}");
         assert_eq!(envoy.fake.counter("ombre_documents_rejected_total"), 1);
         envoy.revision = 10;

@@ -1,7 +1,10 @@
 //! The policy that one worker runs: a plan, decisions and switches. It applies a document whole, and
 //! only when the document is newer and undamaged; until then it runs what it had.
 
-use crate::classify::{Scratch, classify};
+use std::sync::Arc;
+
+pub use crate::classify::Scratch;
+use crate::classify::classify;
 use crate::decisions::{DecisionTable, FreezeEnd};
 use crate::document::{self, DocumentError, Kind, Revision};
 use crate::headers::{HeaderMap, Single};
@@ -13,14 +16,20 @@ use crate::verdict::Verdict;
 /// The plan and the decisions of one worker. Until the first policy every request passes.
 #[derive(Debug, Default)]
 pub struct ActivePlan {
-    plan: Option<Plan>,
+    snapshot: PlanSnapshot,
+    scratch: Scratch,
+}
+
+/// A plan with the decisions that belong to it. Clones share the plan, and threads may share a snapshot.
+#[derive(Clone, Debug, Default)]
+pub struct PlanSnapshot {
+    plan: Option<Arc<Plan>>,
     policy_revision: Revision,
     decisions: DecisionTable,
     /// Whether the decisions disable any route. Requests need not search for that.
     disables_routes: bool,
     decisions_revision: Revision,
     switches: Switches,
-    scratch: Scratch,
 }
 
 /// What a document changed.
@@ -57,8 +66,11 @@ impl ActivePlan {
     /// Switches without a policy.
     pub fn new(switches: Switches) -> Self {
         Self {
-            switches,
-            ..Self::default()
+            snapshot: PlanSnapshot {
+                switches,
+                ..PlanSnapshot::default()
+            },
+            scratch: Scratch::default(),
         }
     }
 
@@ -69,23 +81,25 @@ impl ActivePlan {
     pub fn apply(&mut self, bytes: &[u8]) -> Result<Applied, ApplyError> {
         let document = document::open(bytes)?;
         match document.kind {
-            Kind::Policy if document.revision <= self.policy_revision => Ok(Applied::NotNewer),
+            Kind::Policy if document.revision <= self.snapshot.policy_revision => {
+                Ok(Applied::NotNewer)
+            }
             Kind::Policy => {
                 let (plan, decisions) = Plan::decode(document.body)?;
                 self.replace(plan, document.revision, decisions);
                 Ok(Applied::Policy(document.revision))
             }
-            Kind::Decisions if document.policy_revision != self.policy_revision => {
-                let (needed, active) = (document.policy_revision, self.policy_revision);
+            Kind::Decisions if document.policy_revision != self.snapshot.policy_revision => {
+                let (needed, active) = (document.policy_revision, self.snapshot.policy_revision);
                 Err(ApplyError::OtherPolicy { needed, active })
             }
-            Kind::Decisions if document.revision <= self.decisions_revision => {
+            Kind::Decisions if document.revision <= self.snapshot.decisions_revision => {
                 Ok(Applied::NotNewer)
             }
             Kind::Decisions => {
-                self.decisions = DecisionTable::decode(document.body)?;
-                self.disables_routes = self.decisions.disable_routes();
-                self.decisions_revision = document.revision;
+                self.snapshot.decisions = DecisionTable::decode(document.body)?;
+                self.snapshot.disables_routes = self.snapshot.decisions.disable_routes();
+                self.snapshot.decisions_revision = document.revision;
                 Ok(Applied::Decisions(document.revision))
             }
         }
@@ -93,39 +107,55 @@ impl ActivePlan {
 
     /// Runs a plan and its decisions without a document.
     pub fn replace(&mut self, plan: Plan, revision: Revision, decisions: DecisionTable) {
-        self.plan = Some(plan);
-        self.policy_revision = revision;
-        self.disables_routes = decisions.disable_routes();
-        self.decisions = decisions;
+        self.snapshot.plan = Some(Arc::new(plan));
+        self.snapshot.policy_revision = revision;
+        self.snapshot.disables_routes = decisions.disable_routes();
+        self.snapshot.decisions = decisions;
         // The decisions inside a policy document are as old as the document.
-        self.decisions_revision = revision;
+        self.snapshot.decisions_revision = revision;
     }
 
     /// The revision of the policy; zero before the first.
     pub const fn policy_revision(&self) -> Revision {
-        self.policy_revision
+        self.snapshot.policy_revision
     }
 
     /// The revision of the decisions.
     pub const fn decisions_revision(&self) -> Revision {
-        self.decisions_revision
+        self.snapshot.decisions_revision
     }
 
     /// The decisions that it runs.
     pub const fn decisions(&self) -> &DecisionTable {
-        &self.decisions
+        &self.snapshot.decisions
     }
 
     /// Lets writes in again whose freeze has ended.
     pub fn end_freezes(&mut self, has_ended: impl Fn(FreezeEnd) -> bool) {
-        self.decisions.end_freezes(has_ended);
+        self.snapshot.decisions.end_freezes(has_ended);
     }
 
     /// The switches.
     pub const fn switches(&self) -> &Switches {
-        &self.switches
+        &self.snapshot.switches
     }
 
+    /// What it decides by now.
+    pub const fn snapshot(&self) -> &PlanSnapshot {
+        &self.snapshot
+    }
+
+    /// [`PlanSnapshot::decide`] with buffers of its own.
+    pub fn decide<'a>(
+        &'a mut self,
+        headers: HeaderMap<'a>,
+        entropy: impl Fn() -> [u8; 16],
+    ) -> Verdict<'a> {
+        self.snapshot.decide(headers, &mut self.scratch, entropy)
+    }
+}
+
+impl PlanSnapshot {
     /// Whether a request has the token for a trace of its decision.
     pub fn is_traced(&self, headers: HeaderMap<'_>) -> bool {
         let token = self.plan.as_ref().and_then(|plan| plan.debug.as_ref());
@@ -147,11 +177,12 @@ impl ActivePlan {
 
     /// Decides a request. `entropy` is called only when a unit is minted.
     pub fn decide<'a>(
-        &'a mut self,
+        &'a self,
         headers: HeaderMap<'a>,
+        scratch: &'a mut Scratch,
         entropy: impl Fn() -> [u8; 16],
     ) -> Verdict<'a> {
-        let (plan, scratch) = (self.plan.as_ref(), &mut self.scratch);
+        let plan = self.plan.as_deref();
         let (decisions, switches) = (&self.decisions, &self.switches);
         let disables_routes = self.disables_routes;
         classify(

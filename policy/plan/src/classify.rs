@@ -24,7 +24,7 @@ use disabled::Disabled;
 
 /// Buffers that all requests reuse, so that none allocates.
 #[derive(Debug, Default)]
-pub(crate) struct Scratch {
+pub struct Scratch {
     path: Vec<u8>,
     value: Vec<u8>,
     cohorts: Vec<Cohort>,

@@ -67,18 +67,29 @@ impl<'a> HeaderMap<'a> {
     /// Serializes headers like the host, for `explain` and tests.
     pub fn encode<N: AsRef<[u8]>, V: AsRef<[u8]>>(headers: &[(N, V)]) -> Vec<u8> {
         let mut out = Vec::new();
+        let pairs = headers
+            .iter()
+            .map(|(name, value)| (name.as_ref(), value.as_ref()));
+        Self::encode_into(pairs, &mut out);
+        out
+    }
+
+    /// Serializes headers into a buffer, replacing its content.
+    pub fn encode_into<'h>(
+        headers: impl ExactSizeIterator<Item = (&'h [u8], &'h [u8])> + Clone,
+        out: &mut Vec<u8>,
+    ) {
+        out.clear();
         out.extend_from_slice(&length(headers.len()));
-        for (name, value) in headers {
-            out.extend_from_slice(&length(name.as_ref().len()));
-            out.extend_from_slice(&length(value.as_ref().len()));
+        for (name, value) in headers.clone() {
+            out.extend_from_slice([length(name.len()), length(value.len())].as_flattened());
         }
         for (name, value) in headers {
-            for part in [name.as_ref(), value.as_ref()] {
+            for part in [name, value] {
                 out.extend_from_slice(part);
                 out.push(0);
             }
         }
-        out
     }
 }
 

@@ -10,6 +10,7 @@ pub mod color;
 pub mod cookie;
 pub mod decisions;
 pub mod document;
+pub mod filter_kind;
 pub mod hash;
 pub mod headers;
 mod path;

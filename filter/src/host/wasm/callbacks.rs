@@ -62,7 +62,7 @@ fn create_context(root: u32) {
 #[unsafe(no_mangle)]
 extern "C" fn ombre_on_request_headers(_: u32, _: u32, _: u32) -> u32 {
     match root::on_request_headers() {
-        Flow::Continue => CONTINUE,
+        Flow::Continue(_) => CONTINUE,
         Flow::Answered => PAUSE,
     }
 }
