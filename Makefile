@@ -7,9 +7,10 @@ SHELL := bash
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-run: ## build everything and start the demo: two versions, the controller and Envoy (FUNC_E=1: run Envoy with func-e; XDS=1: configure Envoy over xDS; HA=3: three controllers with a PostgreSQL, and two Envoys)
+run: ## build everything and start the demo: two versions, the controller and Envoy (FUNC_E=1: run Envoy with func-e; XDS=1: configure Envoy over xDS; NATIVE=1: the filter as a dynamic module; HA=3: three controllers with a PostgreSQL, and two Envoys)
 	@echo '[1/2] building the controller, the demo and the filter, and finding Envoy'
 	@.ci/build-debug
+	@$(if $(filter-out 0,$(NATIVE)),module/build)
 	@echo '[2/2] starting'
 	@export OMBRE_BIN=$(CURDIR)/target/debug/ombre OMBRE_WASM=$(CURDIR)/target/ombre.wasm ENVOY_PATH="$$(envoy/find-envoy 2>/dev/null)"; exec target/debug/ombre-demo
 
@@ -18,6 +19,7 @@ test: ## run the tests that the CI runs: unit, property, wasm in Node, HTTP, rea
 
 test-all: ## run every test: also the long ones, and routing on every supported Envoy
 	@.ci/test all
+	@module/sanitize 60
 	@.ci/test-envoys
 
 test-envoys: ## run the routing and swap tests on every supported Envoy: 1.37 to 1.40
@@ -38,7 +40,7 @@ bench-quick: ## the same in a few minutes, with wider intervals
 build: wasm ## build the filter and the programs for production
 	@cargo build --locked --release -p ombre-controller --bin ombre
 
-release: ## make what people download, in target/dist: program, filter, checksums, SBOM
+release: ## make what people download, in target/dist: program, filter, module, checksums, SBOM
 	@.ci/release
 
 console: ## build the console after an edit of it: controller/console/dist, which is committed
@@ -47,6 +49,10 @@ console: ## build the console after an edit of it: controller/console/dist, whic
 wasm: ## build the filter alone: target/ombre.wasm
 	@.ci/tools
 	@filter/build-wasm
+
+module: ## build the filter as a dynamic module for this machine: target/libombre.so
+	@.ci/tools
+	@module/build
 
 envoy: ## install Envoy if it is missing, and print its path
 	@envoy/find-envoy

@@ -131,7 +131,7 @@ static_resources:
 
                 # Give Envoy's own responses (401, 429, 503 without a healthy host, 504, ...) the format of
                 # ombre's errors: {"error": "<one word>", "message": "<for people>"}. The first mapper leaves
-                # ombre's errors unchanged.
+                # ombre's errors unchanged: those of wasm have no details, those of the module `ombre`.
                 local_reply_config:
                   mappers:
                     - filter:
@@ -139,7 +139,7 @@ static_resources:
                           name: envoy.access_loggers.extension_filters.cel
                           typed_config:
                             "@type": type.googleapis.com/envoy.extensions.access_loggers.filters.cel.v3.ExpressionFilter
-                            expression: response.code_details == ''
+                            expression: response.code_details in ['', 'ombre']
                       body_format_override:
                         text_format_source: { inline_string: "%LOCAL_REPLY_BODY%" }
                         content_type: application/json

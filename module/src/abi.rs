@@ -1,0 +1,353 @@
+//! Envoy's ABI for dynamic modules, and all unsafe code of this crate: the callbacks as host traits, then the hooks.
+//! It links only to what Envoy 1.38 has (`module/imports.txt`), and looks up later callbacks at run time.
+//!
+//! It relies on this contract. Envoy's buffers are valid until the hook returns or a header changes. Envoy copies the
+//! module's buffers during a callback. A hook gets the pointer that its `_new` hook returned, and none comes after
+//! `_destroy`. The hooks of the bootstrap extension that do something run on the main thread.
+
+#![expect(unsafe_code, reason = "the C ABI of Envoy")]
+
+use std::cell::RefCell;
+use std::ffi::{CStr, c_char, c_void};
+use std::marker::PhantomData;
+use std::time::Duration;
+use std::{ptr, slice};
+
+use ombre_filter::host::{Clock, Counters, Entropy, HttpCalls, HttpStream, Timer};
+use ombre_filter::stream::Flow;
+use ombre_plan::headers::HeaderMap;
+
+use crate::bootstrap::Bootstrap;
+use crate::config::ModuleConfigError;
+use crate::filter::ModuleFilter;
+use crate::host::{BootstrapHost, RequestHost, unix_us};
+use crate::panics;
+
+const SUCCESS: u32 = 0;
+const REQUEST_HEADERS: u32 = 0;
+/// Far more than Envoy lets a request have.
+const MOST_HEADERS: usize = 1 << 20;
+/// The name that Envoy gives the trace of the wasm filter, so that both work with the same routes.
+const TRACE: &str = "wasm.ombre_trace";
+const NO_LABELS: Opaque = ptr::null_mut();
+
+type Opaque = *mut c_void;
+type Header<'a> = [Buffer<'a>; 2];
+type Define = unsafe extern "C" fn(Opaque, Buffer<'_>, Opaque, usize, &mut usize) -> u32;
+type Record = unsafe extern "C" fn(Opaque, usize, Opaque, usize, u64) -> u32;
+type Extension = Bootstrap<Host<MainThread>>;
+
+/// INVARIANT: null, or so many bytes that are valid for `'a`.
+#[derive(Clone, Copy, Default)]
+#[repr(C)]
+struct Buffer<'a>(*const u8, usize, PhantomData<&'a [u8]>);
+
+/// An object of Envoy. INVARIANT: it outlives this, is of the kind `K`, and takes these callbacks, which are for a
+/// counter and for a histogram. Every callback below is sound by that and by the contract above.
+struct Host<K> {
+    envoy: Opaque,
+    define: [Option<Define>; 2],
+    record: [Option<Record>; 2],
+    kind: K,
+}
+
+struct Request;
+struct MainThread {
+    timer: Opaque,
+}
+struct EnvoyLog;
+
+/// Declares callbacks without the prefix of their names.
+macro_rules! callbacks {
+    ($($name:ident($($argument:ty),*) $(-> $result:ty)?;)*) => {
+        unsafe extern "C" {$(
+            #[link_name = concat!("envoy_dynamic_module_callback_", stringify!($name))]
+            fn $name($(_: $argument),*) $(-> $result)?;
+        )*}
+    };
+}
+
+callbacks! {
+    log(u32, Buffer<'_>);
+    get_concurrency() -> u32;
+    http_get_headers_size(Opaque, u32) -> usize;
+    http_get_headers(Opaque, u32, *mut Header<'_>) -> bool;
+    http_set_header(Opaque, u32, Buffer<'_>, Buffer<'_>) -> bool;
+    http_set_filter_state_bytes(Opaque, Buffer<'_>, Buffer<'_>) -> bool;
+    http_send_response(Opaque, u32, *const Header<'_>, usize, Buffer<'_>, Buffer<'_>);
+    http_clear_route_cache(Opaque);
+    http_filter_increment_counter(Opaque, usize, Opaque, usize, u64) -> u32;
+    http_filter_config_define_counter(Opaque, Buffer<'_>, Opaque, usize, &mut usize) -> u32;
+    http_filter_config_define_histogram(Opaque, Buffer<'_>, Opaque, usize, &mut usize) -> u32;
+    bootstrap_extension_config_define_counter(Opaque, Buffer<'_>, Opaque, usize, &mut usize) -> u32;
+    bootstrap_extension_config_define_histogram(Opaque, Buffer<'_>, Opaque, usize, &mut usize) -> u32;
+    bootstrap_extension_config_increment_counter(Opaque, usize, Opaque, usize, u64) -> u32;
+    bootstrap_extension_config_record_histogram_value(Opaque, usize, Opaque, usize, u64) -> u32;
+    bootstrap_extension_config_signal_init_complete(Opaque);
+    bootstrap_extension_http_callout(Opaque, &mut u64, Buffer<'_>, *const Header<'_>, usize, Buffer<'_>, u64) -> u32;
+    bootstrap_extension_timer_new(Opaque) -> Opaque;
+    bootstrap_extension_timer_enable(Opaque, u64);
+    bootstrap_extension_timer_delete(Opaque);
+}
+
+/// Envoy 1.38 lacks these, and so does not count the documents that come over xDS.
+const LATER: [&CStr; 2] = [
+    c"envoy_dynamic_module_callback_http_filter_config_increment_counter",
+    c"envoy_dynamic_module_callback_http_filter_config_record_histogram_value",
+];
+
+unsafe extern "C" {
+    fn dlsym(library: Opaque, name: *const c_char) -> Option<Record>;
+}
+
+/// # Safety
+/// `start` is null, or so many items there are valid for `'a`.
+unsafe fn items<'a, T>(start: *const T, count: usize) -> &'a [T] {
+    match start.is_null() {
+        true => &[],
+        false => unsafe { slice::from_raw_parts(start, count) },
+    }
+}
+
+fn bytes(Buffer(start, length, _): Buffer<'_>) -> &[u8] {
+    // SAFETY: the invariant of `Buffer`.
+    unsafe { items(start, length) }
+}
+
+/// No bytes become null, which removes a header in every Envoy. What an empty value does differs between them.
+fn lend(bytes: &(impl AsRef<[u8]> + ?Sized)) -> Buffer<'_> {
+    match bytes.as_ref() {
+        [] => Buffer::default(),
+        bytes => Buffer(bytes.as_ptr(), bytes.len(), PhantomData),
+    }
+}
+
+fn lend_headers<'a>(headers: &[(&'a str, &'a str)]) -> Vec<Header<'a>> {
+    let lent = headers.iter().map(|it| [lend(it.0), lend(it.1)]);
+    lent.collect()
+}
+
+impl<K> Host<K> {
+    fn define_by(&self, callback: Option<Define>, name: &str) -> Option<u32> {
+        let mut id = 0;
+        let result = unsafe { callback?(self.envoy, lend(name), NO_LABELS, 0, &mut id) };
+        id.try_into().ok().filter(|_| result == SUCCESS)
+    }
+
+    fn record_by(&self, callback: Option<Record>, id: u32, value: u64) {
+        if let Some(callback) = callback {
+            unsafe { callback(self.envoy, id as usize, NO_LABELS, 0, value) };
+        }
+    }
+}
+
+impl<K> Counters for Host<K> {
+    fn define(&self, name: &str) -> Option<u32> {
+        self.define_by(self.define[0], name)
+    }
+
+    fn increment(&self, id: u32) {
+        self.record_by(self.record[0], id, 1);
+    }
+
+    fn define_histogram(&self, name: &str) -> Option<u32> {
+        self.define_by(self.define[1], name)
+    }
+
+    fn record(&self, id: u32, value: u64) {
+        self.record_by(self.record[1], id, value);
+    }
+}
+
+impl<K> Clock for Host<K> {
+    fn now_us(&self) -> u64 {
+        unix_us()
+    }
+}
+
+impl<K> Entropy for Host<K> {}
+
+impl HttpStream for Host<Request> {
+    /// Copies them, because the filter still reads a header after it has replaced it.
+    fn request_headers(&self, buffer: &mut Vec<u8>) {
+        thread_local!(static TABLE: RefCell<Vec<Header<'static>>> = const { RefCell::new(Vec::new()) });
+        buffer.clear();
+        let count = unsafe { http_get_headers_size(self.envoy, REQUEST_HEADERS) };
+        if !(1..=MOST_HEADERS).contains(&count) {
+            return;
+        }
+        TABLE.with_borrow_mut(|table| {
+            table.clear();
+            table.resize(count, Header::default());
+            // SAFETY: the table has room for all headers. Its entries are read only here, before any header changes.
+            if unsafe { http_get_headers(self.envoy, REQUEST_HEADERS, table.as_mut_ptr()) } {
+                HeaderMap::encode_into(table.iter().map(|it| it.map(bytes).into()), buffer);
+            }
+        });
+    }
+
+    fn set_request_header(&self, name: &str, value: &[u8]) {
+        #[cfg(any(test, feature = "panic-on-color"))]
+        assert!(value != b"panic", "a test asked for it");
+        unsafe { http_set_header(self.envoy, REQUEST_HEADERS, lend(name), lend(value)) };
+    }
+
+    fn remove_request_header(&self, name: &str) {
+        self.set_request_header(name, b"");
+    }
+
+    fn set_trace(&self, trace: &str) {
+        unsafe { http_set_filter_state_bytes(self.envoy, lend(TRACE), lend(trace)) };
+    }
+
+    fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]) {
+        let (all, body, details) = (lend_headers(&headers), lend(body), lend("ombre"));
+        unsafe { http_send_response(self.envoy, status, all.as_ptr(), all.len(), body, details) };
+    }
+}
+
+impl RequestHost for Host<Request> {
+    fn clear_route_cache(&self) {
+        unsafe { http_clear_route_cache(self.envoy) };
+    }
+}
+
+impl HttpCalls for Host<MainThread> {
+    fn send(&self, to: &str, headers: &[(&str, &str)], body: &str, wait: Duration) -> Option<u32> {
+        let (to, all, body, mut id) = (lend(to), lend_headers(headers), lend(body), 0);
+        let (call, ms) = (bootstrap_extension_http_callout, wait.as_millis() as u64);
+        let result = unsafe { call(self.envoy, &mut id, to, all.as_ptr(), all.len(), body, ms) };
+        // Envoy counts its calls, and three are open at most: the lower half of the number tells them apart.
+        (result == SUCCESS).then_some(id as u32)
+    }
+}
+
+impl Timer for Host<MainThread> {
+    fn tick_every(&self, period: Duration) {
+        unsafe { bootstrap_extension_timer_enable(self.kind.timer, period.as_millis() as u64) };
+    }
+}
+
+impl BootstrapHost for Host<MainThread> {
+    fn concurrency(&self) -> usize {
+        unsafe { get_concurrency() as usize }
+    }
+}
+
+impl Drop for MainThread {
+    fn drop(&mut self) {
+        // SAFETY: this is the only owner of the timer.
+        unsafe { bootstrap_extension_timer_delete(self.timer) };
+    }
+}
+
+impl log::Log for EnvoyLog {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        // Envoy numbers the levels upwards from trace, `log` downwards to error.
+        let level = log::Level::Trace as u32 - record.level() as u32;
+        // SAFETY: any thread may log.
+        unsafe { log(level, lend(&format!("ombre: {}", record.args()))) };
+    }
+
+    fn flush(&self) {}
+}
+
+/// Null rejects the configuration.
+fn accept<T>(configured: Result<T, ModuleConfigError>) -> Option<Box<T>> {
+    let configured = configured.inspect_err(|error| log::error!("{error}"));
+    configured.ok().map(Box::new)
+}
+
+/// Exports hooks, with the prefix of their names. After a panic a hook returns null or zero, which means "continue".
+macro_rules! hooks {
+    ($(fn $name:ident($($argument:tt: $type:ty),*) $(-> $result:ty)? $body:block)*) => {$(
+        #[unsafe(export_name = concat!("envoy_dynamic_module_on_", stringify!($name)))]
+        unsafe extern "C" fn $name($($argument: $type),*) $(-> $result)? {
+            panics::catch(|| $body).unwrap_or_default()
+        }
+    )*};
+    // The C ABIs of x86-64 and arm64 let a function ignore its arguments, and a caller its result.
+    (unused: $($name:ident)*) => { hooks! { $(fn $name() -> u32 { 0 })* } };
+}
+
+/// All workers get the same filter.
+const _: fn(&ModuleFilter) -> &(dyn Send + Sync) = |filter| filter;
+
+hooks! {
+    fn program_init() -> *const c_char {
+        if log::set_logger(&EnvoyLog).is_ok() {
+            log::set_max_level(log::LevelFilter::Debug);
+            panics::log_all();
+        }
+        c"v0.1.0".as_ptr()
+    }
+
+    fn http_filter_config_new(envoy: Opaque, _: Buffer<'_>, config: Buffer<'_>) -> Option<Box<ModuleFilter>> {
+        let define = [http_filter_config_define_counter, http_filter_config_define_histogram].map(Some);
+        // SAFETY: null searches Envoy itself, where both have the type `Record`.
+        let record = LATER.map(|name| unsafe { dlsym(ptr::null_mut(), name.as_ptr()) });
+        accept(ModuleFilter::new(&Host { envoy, define, record, kind: () }, bytes(config)))
+    }
+
+    fn http_filter_config_destroy(filter: Option<Box<ModuleFilter>>) { drop(filter) }
+
+    // Envoy keeps a configuration as long as one of its requests lives.
+    fn http_filter_new(filter: Opaque, _: Opaque) -> Opaque { filter }
+
+    fn http_filter_request_headers(envoy: Opaque, filter: Option<&ModuleFilter>, _: bool) -> u32 {
+        let host = Host { envoy, define: [None; 2], record: [Some(http_filter_increment_counter), None], kind: Request };
+        // One means "stop".
+        u32::from(filter.is_some_and(|filter| filter.on_request_headers(&host) == Flow::Answered))
+    }
+
+    fn bootstrap_extension_config_new(envoy: Opaque, _: Buffer<'_>, config: Buffer<'_>) -> Option<Box<Extension>> {
+        // Envoy serves nothing before this signal, and must serve without the controller.
+        unsafe { bootstrap_extension_config_signal_init_complete(envoy) };
+        let timer = ptr::NonNull::new(unsafe { bootstrap_extension_timer_new(envoy) })?.as_ptr();
+        let define = [bootstrap_extension_config_define_counter, bootstrap_extension_config_define_histogram];
+        let record = [bootstrap_extension_config_increment_counter, bootstrap_extension_config_record_histogram_value];
+        let host = Host { envoy, define: define.map(Some), record: record.map(Some), kind: MainThread { timer } };
+        accept(Bootstrap::new(host, bytes(config)))
+    }
+
+    fn bootstrap_extension_config_destroy(extension: Option<Box<Extension>>) { drop(extension) }
+
+    fn bootstrap_extension_new(extension: Opaque, _: Opaque) -> Opaque { extension }
+
+    fn bootstrap_extension_timer_fired(_: Opaque, extension: &Extension, _: Opaque) { extension.on_timer() }
+
+    fn bootstrap_extension_http_callout_done(
+        _: Opaque, extension: &Extension, id: u64, result: u32,
+        headers: *const Header<'_>, header_count: usize, chunks: *const Buffer<'_>, chunk_count: usize
+    ) {
+        // SAFETY: both are null, or valid until this hook returns.
+        let (headers, chunks) = unsafe { (items(headers, header_count), items(chunks, chunk_count)) };
+        let status = headers.iter().find(|[name, _]| result == SUCCESS && bytes(*name) == b":status");
+        let status = status.map(|[_, value]| bytes(*value)).unwrap_or_default();
+        extension.on_response(id as u32, status, || Vec::from_iter(chunks.iter().copied().map(bytes)).concat());
+    }
+
+    fn bootstrap_extension_shutdown(_: Opaque, extension: &Extension, done: unsafe extern "C" fn(Opaque), context: Opaque) {
+        // Envoy waits for `done`, also after a panic.
+        panics::catch(|| extension.on_shutdown());
+        unsafe { done(context) };
+    }
+}
+
+// Envoy refuses a module that lacks one of these.
+hooks! { unused:
+    http_filter_request_body http_filter_request_trailers http_filter_response_headers http_filter_response_body
+    http_filter_response_trailers http_filter_local_reply http_filter_stream_complete http_filter_destroy
+    http_filter_scheduled http_filter_config_scheduled http_filter_http_callout_done http_filter_http_stream_headers
+    http_filter_http_stream_data http_filter_http_stream_trailers http_filter_http_stream_complete
+    http_filter_http_stream_reset http_filter_downstream_above_write_buffer_high_watermark
+    http_filter_downstream_below_write_buffer_low_watermark
+    bootstrap_extension_server_initialized bootstrap_extension_worker_thread_initialized bootstrap_extension_destroy
+    bootstrap_extension_drain_started bootstrap_extension_config_scheduled bootstrap_extension_file_changed
+    bootstrap_extension_admin_request bootstrap_extension_cluster_add_or_update bootstrap_extension_cluster_removal
+    bootstrap_extension_listener_add_or_update bootstrap_extension_listener_removal
+}

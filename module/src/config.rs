@@ -1,0 +1,70 @@
+//! The configurations of the poller and of the filter. Unknown fields are errors, because a misspelt one would
+//! otherwise be ignored.
+
+use std::io;
+
+use ombre_filter::config::{DOCUMENTS, Token};
+use ombre_plan::active::ApplyError;
+use serde::Deserialize;
+
+/// `extension_config` of the poller.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct BootstrapConfig {
+    /// The controller's Envoy cluster.
+    pub(crate) cluster: String,
+    /// Envoy's `node.id`, which a bootstrap module cannot ask for.
+    pub(crate) node: String,
+    pub(crate) token: Option<Token>,
+}
+
+/// `filter_config` of the filter.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum FilterConfig<'a> {
+    /// The documents come from the poller.
+    Polled(FilterOptions),
+    /// The configuration is the documents, as xDS sends it.
+    Documents(&'a [u8]),
+}
+
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct FilterOptions {
+    /// No route of Envoy matches a header that the filter writes, but for the cluster and the path. A request that
+    /// keeps both then keeps its route.
+    pub(crate) routes_by_cluster_only: bool,
+}
+
+/// Why a configuration was rejected. Envoy does not start with it; over xDS it keeps the one before.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ModuleConfigError {
+    #[error(
+        "`extension_config` of the poller: {0}; write {{\"cluster\": \"<the controller's Envoy cluster>\", \"node\": \"<node.id>\"}}"
+    )]
+    Bootstrap(#[source] serde_json::Error),
+    #[error("`filter_config`: {0}; leave it out, or write {{\"routes_by_cluster_only\": true}}")]
+    Filter(#[source] serde_json::Error),
+    #[error("`filter_config`: {0}; use the controller and the module of one release")]
+    Documents(#[from] ApplyError),
+    #[error("the thread that ends freezes cannot start: {0}; allow Envoy one more thread")]
+    Thread(#[from] io::Error),
+}
+
+impl BootstrapConfig {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, ModuleConfigError> {
+        serde_json::from_slice(bytes).map_err(ModuleConfigError::Bootstrap)
+    }
+}
+
+impl<'a> FilterConfig<'a> {
+    /// It does not check the documents: applying them does.
+    pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, ModuleConfigError> {
+        match bytes {
+            [] => Ok(Self::Polled(FilterOptions::default())),
+            _ if bytes.starts_with(DOCUMENTS) => Ok(Self::Documents(bytes)),
+            _ => serde_json::from_slice(bytes)
+                .map(Self::Polled)
+                .map_err(ModuleConfigError::Filter),
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! One configuration of the HTTP filter. All workers use it at once, and a request has no state of its own.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use ombre_filter::host::Counters;
+use ombre_filter::metrics::FilterMetrics;
+use ombre_filter::stream::{self, DESTINATION, Edited, Flow, RequestBuffers};
+use ombre_plan::active::PlanSnapshot;
+use ombre_plan::document::{Revision, open, split};
+use ombre_plan::headers::HeaderMap;
+
+use crate::config::{FilterConfig, FilterOptions, ModuleConfigError};
+use crate::host::RequestHost;
+use crate::panics::{self, PanicCounter};
+use crate::process::{self, PlanSource};
+use crate::shared_plan::SharedPlan;
+
+/// The number of filters that decide by the poller's documents.
+static POLLED: AtomicUsize = AtomicUsize::new(0);
+
+thread_local! {
+    static BUFFERS: RefCell<RequestBuffers> = RefCell::default();
+}
+
+/// A configured filter.
+#[derive(Debug)]
+pub(crate) struct ModuleFilter {
+    plan: Arc<SharedPlan>,
+    source: PlanSource,
+    options: FilterOptions,
+    metrics: FilterMetrics,
+    panics: PanicCounter,
+}
+
+impl ModuleFilter {
+    /// Applies the documents of the configuration, if it has any.
+    pub(crate) fn new(host: &impl Counters, config: &[u8]) -> Result<Self, ModuleConfigError> {
+        let config = FilterConfig::parse(config)?;
+        let (source, options) = match config {
+            FilterConfig::Polled(options) => (PlanSource::Poller, options),
+            FilterConfig::Documents(joined) => (
+                PlanSource::Xds(policy_revision(joined)),
+                FilterOptions::default(),
+            ),
+        };
+        let plan = process::plan(source)?;
+        let (metrics, panics) = (FilterMetrics::define(host), PanicCounter::define(host));
+        if let FilterConfig::Documents(joined) = config {
+            plan.change(|documents| documents.apply_joined(joined, &metrics.on(host)))?;
+        } else {
+            POLLED.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(Self {
+            plan,
+            source,
+            options,
+            metrics,
+            panics,
+        })
+    }
+
+    /// Whether any filter decides by the poller's documents.
+    pub(crate) fn is_any_polled() -> bool {
+        POLLED.load(Ordering::Relaxed) > 0
+    }
+
+    /// Decides the current request of the host. After a panic the request goes to the default cluster.
+    pub(crate) fn on_request_headers(&self, host: &impl RequestHost) -> Flow {
+        let flow = BUFFERS.with_borrow_mut(|buffers| {
+            self.plan.read(|plan| {
+                panics::catch(|| stream::decide(host, plan, &self.metrics, buffers))
+                    .unwrap_or_else(|| restore(host, plan, buffers.headers()))
+            })
+        });
+        self.panics.update(host);
+        let may_have_other_route = match flow {
+            Flow::Continue(Edited::Destination) => true,
+            Flow::Continue(Edited::Headers) => !self.options.routes_by_cluster_only,
+            Flow::Continue(Edited::Nothing) | Flow::Answered => false,
+        };
+        if may_have_other_route {
+            host.clear_route_cache();
+        }
+        flow
+    }
+}
+
+impl Drop for ModuleFilter {
+    fn drop(&mut self) {
+        if self.source == PlanSource::Poller {
+            POLLED.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
+/// Zero for damaged documents, which are rejected when they are applied.
+fn policy_revision(joined: &[u8]) -> Revision {
+    let policy = split(joined).and_then(|pair| open(pair.policy));
+    policy.map(|policy| policy.revision).unwrap_or_default()
+}
+
+/// Takes back the part of a half-written decision that Envoy acts on.
+#[cold]
+fn restore(host: &impl RequestHost, plan: &PlanSnapshot, sent: HeaderMap<'_>) -> Flow {
+    // Without a path the headers were never read, and so nothing was written.
+    if sent.single(b":path").value().is_none() {
+        return Flow::Continue(Edited::Nothing);
+    }
+    for name in DESTINATION
+        .into_iter()
+        .chain(["x-ombre-decision", "x-ombre-shadow"])
+    {
+        match sent.single(name.as_bytes()).value() {
+            Some(value) => host.set_request_header(name, value),
+            None => host.remove_request_header(name),
+        }
+    }
+    Flow::Continue(stream::remove_tokens(host, plan, sent))
+}

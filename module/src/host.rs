@@ -1,0 +1,22 @@
+//! What the module needs of Envoy beside the traits of `ombre_filter::host`.
+
+use std::time::UNIX_EPOCH;
+
+use ombre_filter::host::{Counters, Entropy, HttpCalls, HttpStream, Timer};
+
+/// Envoy during a request.
+pub(crate) trait RequestHost: HttpStream + Counters + Entropy {
+    /// Makes Envoy select the route again. For wasm Envoy does that by itself, after any change of a header.
+    fn clear_route_cache(&self);
+}
+
+/// Envoy's main thread.
+pub(crate) trait BootstrapHost: Timer + HttpCalls + Counters + Entropy {
+    /// The number of worker threads.
+    fn concurrency(&self) -> usize;
+}
+
+/// The wall clock, which the module reads without Envoy.
+pub(crate) fn unix_us() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64
+}

@@ -1,0 +1,72 @@
+//! What outlives the configurations of an Envoy: the record of fail-backs, the plans that filters share, and the
+//! thread that ends their freezes. The thread is the module's own, because Envoy has no timer for a filter's
+//! configuration.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+use std::{io, thread};
+
+use ombre_filter::config;
+use ombre_plan::document::Revision;
+use ombre_plan::switches::Switches;
+
+use crate::panics;
+use crate::shared_plan::{ProcessTurns, SharedPlan};
+
+/// Leases count at most a second for one tick, so a late tick must still be shorter than that.
+const TICK: Duration = Duration::from_millis(500);
+
+/// The switches in Envoy's environment.
+pub(crate) static SWITCHES: LazyLock<Switches> = LazyLock::new(config::switches);
+static PLANS: LazyLock<Mutex<Plans>> = LazyLock::new(Mutex::default);
+
+/// Configurations with the same source share a plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PlanSource {
+    Poller,
+    /// xDS, with this policy. New decisions thus reach all workers before Envoy acknowledges them. A new policy reaches
+    /// each worker with its configuration, and so after the clusters that it names.
+    Xds(Revision),
+}
+
+#[derive(Default)]
+struct Plans {
+    by_source: BTreeMap<PlanSource, Weak<SharedPlan>>,
+    turns: ProcessTurns,
+    has_thread: bool,
+}
+
+/// The plan of this source. It lives as long as a configuration has it.
+///
+/// # Errors
+/// When the thread cannot start. No freeze would end by itself.
+pub(crate) fn plan(source: PlanSource) -> io::Result<Arc<SharedPlan>> {
+    let mut plans = plans();
+    if !plans.has_thread {
+        let thread = thread::Builder::new().name("ombre-freezes".to_owned());
+        thread.spawn(end_freezes)?;
+        plans.has_thread = true;
+    }
+    plans.by_source.retain(|_, plan| plan.strong_count() > 0);
+    if let Some(plan) = plans.by_source.get(&source).and_then(Weak::upgrade) {
+        return Ok(plan);
+    }
+    let plan = Arc::new(SharedPlan::new(plans.turns.clone(), SWITCHES.clone()));
+    plans.by_source.insert(source, Arc::downgrade(&plan));
+    Ok(plan)
+}
+
+/// Runs until the process ends: the module is linked so that it is never unloaded (`module/build`).
+fn end_freezes() {
+    loop {
+        thread::sleep(TICK);
+        for plan in plans().by_source.values().filter_map(Weak::upgrade) {
+            panics::catch(|| plan.end_freezes());
+        }
+    }
+}
+
+fn plans() -> MutexGuard<'static, Plans> {
+    PLANS.lock().unwrap_or_else(PoisonError::into_inner)
+}
