@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 use axum::http::HeaderMap;
 use ombre_listen::Hangup;
 use ombre_plan::document::{Kind, Revision};
+use ombre_plan::filter_kind::FilterKind;
 use ombre_xds::registry::Registry;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
@@ -73,6 +74,9 @@ pub struct Envoy {
     pub ahead: bool,
     /// What its filter can read. One of another release gets no policy: it needs the `ombre.wasm` of this one.
     pub reads: Readable,
+    /// Its filter: `wasm` or `module`. `null` until it has connected.
+    #[schema(value_type = Option<String>)]
+    pub filter: Option<FilterKind>,
     /// The number of its workers that have a plan.
     pub workers: Option<u32>,
     /// The documents that its filter has received.
@@ -189,6 +193,7 @@ impl Envoys {
         envoy.workers = header("x-ombre-workers").and_then(|text| text.parse().ok());
         envoy.rejected = header("x-ombre-rejected").and_then(|text| text.parse().ok());
         envoy.switches = text(headers, "x-ombre-switches", LONGEST_SWITCHES).map(str::to_owned);
+        envoy.filter = header("x-ombre-filter").unwrap_or("wasm").parse().ok();
         envoy.format = format;
         poll.decisions = Some(envoy.received.decisions.unwrap_or_default());
         poll
@@ -310,6 +315,7 @@ impl Envoy {
             applied: Revisions::default(),
             applied_since: now,
             switches: None,
+            filter: None,
             rejected: None,
             first_seen: now,
             last_seen: now,

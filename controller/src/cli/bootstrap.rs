@@ -9,6 +9,8 @@ use std::net::IpAddr;
 
 use anyhow::{Context, ensure};
 use ombre_language::policy::{OWN_CLUSTER, SubjectName};
+use ombre_plan::filter_kind::FilterKind;
+use ombre_xds::node::FILTER_KEY;
 
 use super::output::OutputFormat;
 use crate::releases::pushed_filter;
@@ -195,11 +197,14 @@ fn endpoint(controller: &ControllerAddress) -> (&'static str, String, &'static s
 
 fn metadata(args: &BootstrapArgs) -> String {
     // The last value of a repeated key counts.
-    let texts: BTreeMap<_, _> = args
+    let mut texts: BTreeMap<_, _> = args
         .metadata
         .iter()
-        .map(|(key, text)| (key, text))
+        .map(|(key, text)| (key.as_str(), text.as_str()))
         .collect();
+    if args.filter != FilterKind::default() {
+        texts.insert(FILTER_KEY, args.filter.name());
+    }
     if texts.is_empty() {
         return String::new();
     }

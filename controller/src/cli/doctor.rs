@@ -4,6 +4,7 @@
 mod clock;
 mod configuration;
 mod envoy;
+mod module;
 #[cfg(test)]
 mod tests;
 

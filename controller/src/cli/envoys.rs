@@ -30,7 +30,15 @@ pub fn run(args: &EnvoysArgs, output: OutputFormat) -> anyhow::Result<()> {
 fn envoys_text(answer: &Value, verbose: bool, now: Moment) -> String {
     let heads = ["ENVOY", "IS", "SEEN", "BEHIND FOR", "STATISTICS", "RUNS"];
     let mut rows = vec![heads.map(str::to_owned)];
-    let heads = ["POLICY", "DECISIONS", "WORKERS", "READS", "REJECTED", "XDS"];
+    let heads = [
+        "POLICY",
+        "DECISIONS",
+        "WORKERS",
+        "READS",
+        "REJECTED",
+        "XDS",
+        "FILTER",
+    ];
     let mut internals = vec![heads.map(str::to_owned)];
     for envoy in items(answer, "envoys") {
         let name = match field(envoy, "/instance") {
@@ -56,6 +64,7 @@ fn envoys_text(answer: &Value, verbose: bool, now: Moment) -> String {
             field(envoy, "/reads"),
             field(envoy, "/rejected"),
             field(envoy, "/xds/streams/0/stage"),
+            field(envoy, "/filter"),
         ]);
     }
     if rows.len() == 1 {

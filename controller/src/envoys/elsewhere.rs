@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use ombre_plan::filter_kind::FilterKind;
 use serde::{Deserialize, Serialize};
 
 use super::{Envoy, EnvoyId, Envoys, REMOVE_AFTER, Revisions, XdsStatus};
@@ -30,6 +31,7 @@ struct ReportedEnvoy {
     received: Revisions,
     applied: Revisions,
     switches: Option<String>,
+    filter: Option<FilterKind>,
     rejected: Option<u64>,
     left: bool,
     replaced: bool,
@@ -144,6 +146,7 @@ impl ReportedEnvoy {
             received: envoy.received,
             applied: envoy.applied,
             switches: envoy.switches,
+            filter: envoy.filter,
             rejected: envoy.rejected,
             left: envoy.left,
             replaced: envoy.replaced,
@@ -167,6 +170,7 @@ impl ReportedEnvoy {
             applied: self.applied,
             applied_since: before(self.ages.applied),
             switches: self.switches.clone(),
+            filter: self.filter,
             rejected: self.rejected,
             first_seen: before(self.ages.first_seen),
             last_seen,

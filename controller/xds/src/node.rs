@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 
 use envoy_types::pb::envoy::config::core::v3 as core;
 use envoy_types::pb::google::protobuf::value::Kind;
+use ombre_plan::filter_kind::{FilterKind, UnknownFilterKind};
+
+/// The key in `node.metadata` by which an Envoy asks for a kind of filter. Without it, it gets wasm.
+pub const FILTER_KEY: &str = "ombre.filter";
 
 const LONGEST_NAME: usize = 256;
 const MOST_METADATA: usize = 64;
@@ -14,6 +18,7 @@ pub struct Node {
     id: String,
     cluster: String,
     metadata: BTreeMap<String, String>,
+    filter: FilterKind,
 }
 
 /// Why a node is not served.
@@ -28,13 +33,16 @@ pub enum NodeError {
     /// A field is too long or cannot be displayed.
     #[error("`node.{0}` is longer than 256 bytes or has control characters; choose another")]
     Unfit(&'static str),
+    /// It asks for a filter that does not exist.
+    #[error("`{FILTER_KEY}` in `node.metadata` names no filter; {0}")]
+    Filter(#[from] UnknownFilterKind),
 }
 
 impl Node {
     /// A node with this `node.id` and `node.cluster`. Metadata that is too long or too much is ignored.
     ///
     /// # Errors
-    /// When the id or the cluster is not valid.
+    /// When the id, the cluster or the filter is not valid.
     pub fn new(
         id: &str,
         cluster: &str,
@@ -47,6 +55,7 @@ impl Node {
         let metadata = metadata.into_iter();
         let metadata = metadata.filter(|(name, text)| fits(name) && fits(text));
         let mut metadata: BTreeMap<String, String> = metadata.collect();
+        let filter = metadata.get(FILTER_KEY).map(|word| word.parse());
         while metadata.len() > MOST_METADATA {
             metadata.pop_last();
         }
@@ -54,6 +63,7 @@ impl Node {
             id: fit("id", id)?,
             cluster: fit("cluster", cluster)?,
             metadata,
+            filter: filter.transpose()?.unwrap_or_default(),
         })
     }
 
@@ -79,6 +89,11 @@ impl Node {
     /// `node.cluster`. May be empty.
     pub fn cluster(&self) -> &str {
         &self.cluster
+    }
+
+    /// The filter that it asks for.
+    pub const fn filter(&self) -> FilterKind {
+        self.filter
     }
 
     /// The strings in `node.metadata`.
@@ -121,6 +136,19 @@ mod tests {
         }
         let node = Node::read(Some(&named("e1"))).unwrap();
         assert_eq!((node.id(), node.cluster()), ("e1", "edge"));
+    }
+
+    #[test]
+    fn metadata_chooses_the_filter() {
+        for (word, expected) in [
+            (None, Ok(FilterKind::Wasm)),
+            (Some("module"), Ok(FilterKind::Module)),
+            (Some("native"), Err(UnknownFilterKind.into())),
+        ] {
+            let metadata = word.map(|word| (FILTER_KEY.to_owned(), word.to_owned()));
+            let filter = Node::new("e1", "", metadata).map(|node| node.filter());
+            assert_eq!(filter, expected, "{word:?}");
+        }
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod tests;
 mod tls;
 
 use ombre_language::policy::{Hosts, Policy};
+use ombre_plan::filter_kind::FilterKind;
 use prost::Message;
 
 use crate::node::Node;
@@ -29,11 +30,13 @@ pub struct Extension {
     pub revisions: Revisions,
 }
 
-/// Envoys with the same listeners, and therefore the same resources.
+/// Envoys with the same listeners and kind of filter, and therefore the same resources.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeGroup {
     /// Their names, in the order of the policy.
     pub listeners: Vec<String>,
+    /// Their filter.
+    pub filter: FilterKind,
 }
 
 impl NodeGroup {
@@ -44,13 +47,14 @@ impl NodeGroup {
         let listeners = listeners.filter(|listener| listener.nodes.cover(node.cluster(), text));
         Self {
             listeners: listeners.map(|listener| listener.name.clone()).collect(),
+            filter: node.filter(),
         }
     }
 }
 
 /// All resources of a group: the clusters, the filter, its listeners and their routes.
 pub fn of(policy: &Policy, extension: &Extension, group: &NodeGroup) -> Snapshot {
-    let mut snapshot = filter(extension);
+    let mut snapshot = filter(extension, group.filter);
     for cluster in policy.clusters() {
         let message = cluster::message(cluster);
         insert(&mut snapshot, Type::Cluster, &cluster.name, &message);
@@ -62,7 +66,7 @@ pub fn of(policy: &Policy, extension: &Extension, group: &NodeGroup) -> Snapshot
     let (cohorts, critical) = (policy.cohorts(), policy.route_statistics());
     let listeners = policy.listeners().iter();
     for listener in listeners.filter(|one| group.listeners.contains(&one.name)) {
-        let message = listener::message(listener);
+        let message = listener::message(listener, group.filter);
         insert(&mut snapshot, Type::Listener, &listener.name, &message);
         let message = route::message(listener, &cohorts, &critical, policy.has_shadows());
         insert(&mut snapshot, Type::Route, &listener.name, &message);
@@ -71,9 +75,9 @@ pub fn of(policy: &Policy, extension: &Extension, group: &NodeGroup) -> Snapshot
 }
 
 /// Only the filter, for Envoys that cannot have the rest yet.
-pub fn filter(extension: &Extension) -> Snapshot {
+pub fn filter(extension: &Extension, kind: FilterKind) -> Snapshot {
     let mut snapshot = Snapshot::new(extension.revisions);
-    let message = extension::message(extension);
+    let message = extension::message(extension, kind);
     insert(&mut snapshot, Type::Extension, extension::NAME, &message);
     snapshot
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use ombre_language::policy::{AddressError, host_and_port, socket_address};
 use ombre_listen::{SocketError, check_path};
+use ombre_plan::filter_kind::FilterKind;
 
 /// `ombre bootstrap`.
 #[derive(Clone, Debug, clap::Args)]
@@ -26,6 +27,10 @@ pub struct BootstrapArgs {
     /// certificate. The bootstrap contains it, and Envoy's `/config_dump` shows it.
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
+    /// How Envoy runs the filter. `module` is faster and has no sandbox. It needs Envoy 1.38, and libombre.so in the
+    /// folder that ENVOY_DYNAMIC_MODULES_SEARCH_PATH names in Envoy's environment.
+    #[arg(long, value_name = "wasm|module", default_value = "wasm")]
+    pub filter: FilterKind,
     /// Use delta xDS, which sends only changes.
     #[arg(long)]
     pub delta: bool,

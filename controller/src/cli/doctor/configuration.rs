@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::module;
 use crate::cli::table::items;
 use crate::envoys::config_dump::{CLUSTER_HEADER, ConfigSummary, any, counts_grpc, managers};
 
@@ -37,6 +38,7 @@ pub(super) fn check(dump: &Value, known: &Known) -> Vec<String> {
     );
     let has_poller = any(bootstrap.get("bootstrap_extensions"), &|value| {
         value.get("root_id").and_then(Value::as_str) == Some("poller")
+            || value["extension_name"] == "ombre_poller"
     });
     let managers = managers(dump);
     let has_filter = |manager: &&Value| any(manager.get("http_filters"), &is_worker);
@@ -53,7 +55,7 @@ pub(super) fn check(dump: &Value, known: &Known) -> Vec<String> {
     need(
         !own.is_empty() || is_discovered,
         5,
-        "no listener has the filter `ombre.wasm` with the `root_id` worker",
+        "no listener has the filter `ombre.wasm` with the `root_id` worker, or the module with the `filter_name` ombre_worker",
     );
     for manager in own {
         check_manager(manager, dump, &mut need);
@@ -76,6 +78,7 @@ pub(super) fn check(dump: &Value, known: &Known) -> Vec<String> {
         8,
         "its statistics are not pushed: without them, or `ombre serve --envoy-admin`, no release is judged",
     );
+    found.extend(module::check(dump, node));
     found.extend(ConfigSummary::of(dump).unknown_defaults(&known.serving));
     found
 }
@@ -121,4 +124,5 @@ fn check_manager(manager: &Value, dump: &Value, need: &mut impl FnMut(bool, u8, 
 
 fn is_worker(value: &Value) -> bool {
     value.get("root_id").and_then(Value::as_str) == Some("worker")
+        || value["filter_name"] == "ombre_worker"
 }

@@ -118,7 +118,9 @@ fn envoys(answer: &Value) -> String {
     let serving = items(answer, "envoys").filter(|envoy| field(envoy, "/presence") == "serving");
     let (behind, following): (Vec<&Value>, Vec<&Value>) =
         serving.partition(|envoy| !envoy["behind_since"].is_null());
-    match (behind.len(), following.len()) {
+    let all = behind.iter().chain(&following);
+    let modules = all.filter(|envoy| field(envoy, "/filter") == "module");
+    let text = match (behind.len(), following.len()) {
         (0, 0) => "no Envoy is connected".to_owned(),
         (0, 1) => "1 Envoy serves, and runs what was decided last".to_owned(),
         (0, all) => format!("{all} Envoys serve, and all run what was decided last"),
@@ -126,5 +128,9 @@ fn envoys(answer: &Value) -> String {
             "{behind} of {} Envoys do not run what was decided last: `ombre envoys`",
             behind + following
         ),
+    };
+    match modules.count() {
+        0 => text,
+        modules => format!("{text} ({modules} with the dynamic module)"),
     }
 }

@@ -2,10 +2,11 @@
 //! Envoy could see.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{Revision, join};
+use ombre_plan::filter_kind::FilterKind;
 use ombre_xds::node::Node;
 use ombre_xds::resources::{self, Extension, NodeGroup};
 use ombre_xds::server::Catalog;
@@ -33,13 +34,13 @@ struct Offer {
     /// The policies that were offered before, each with the last decisions that were offered with it.
     replaced: VecDeque<ActivePolicy>,
     /// The filters of replaced policies, with the decisions of this moment.
-    interim: Mutex<BTreeMap<Revision, Arc<Snapshot>>>,
+    interim: Mutex<BTreeMap<(FilterKind, Revision), Arc<Snapshot>>>,
     /// For filters of another release.
     earlier: Option<EarlierDocuments>,
     /// Made when the first Envoy needs it.
-    substitute: OnceLock<Arc<Snapshot>>,
+    substitute: Mutex<BTreeMap<FilterKind, Arc<Snapshot>>>,
     /// Made when the first Envoy needs it.
-    provisional: OnceLock<Option<Arc<Snapshot>>>,
+    provisional: Mutex<BTreeMap<FilterKind, Option<Arc<Snapshot>>>>,
 }
 
 impl Offer {
@@ -62,8 +63,8 @@ impl Offer {
             replaced: VecDeque::new(),
             interim: Mutex::default(),
             earlier,
-            substitute: OnceLock::new(),
-            provisional: OnceLock::new(),
+            substitute: Mutex::default(),
+            provisional: Mutex::default(),
         };
         if let Some(before) = before {
             // A service that is new changes nothing for the Envoys that wait with an earlier policy.
@@ -84,7 +85,7 @@ impl Offer {
     }
 
     /// The filter of a replaced policy with the decisions of this moment.
-    fn with_new_decisions(&self, replaced: &ActivePolicy) -> Snapshot {
+    fn with_new_decisions(&self, kind: FilterKind, replaced: &ActivePolicy) -> Snapshot {
         let decided = replaced
             .compiled
             .decide(&self.deciders_for(replaced), wall());
@@ -94,7 +95,7 @@ impl Offer {
         };
         let wasm = self.extension.wasm.clone();
         let compiled = &replaced.compiled;
-        resources::filter(&extension(wasm, compiled, &decided.table, revisions))
+        resources::filter(&extension(wasm, compiled, &decided.table, revisions), kind)
     }
 
     /// Where another candidate is released now, the earlier one keeps its last decision: a candidate that has
@@ -109,6 +110,10 @@ impl Offer {
         }
         deciders
     }
+}
+
+fn lock<T>(made: &Mutex<T>) -> MutexGuard<'_, T> {
+    made.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn extension(
@@ -130,32 +135,35 @@ impl Catalog for Offer {
     fn snapshot(&self, node: &Node) -> Arc<Snapshot> {
         let policy = &self.now.compiled.policy;
         let group = NodeGroup::of(policy, node);
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut made = lock(&self.made);
         let snapshot = made
             .entry(group)
             .or_insert_with_key(|group| Arc::new(resources::of(policy, &self.extension, group)));
         Arc::clone(snapshot)
     }
 
-    fn interim_filter(&self, policy: Revision) -> Option<Arc<Snapshot>> {
-        let mut made = self.interim.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(filter) = made.get(&policy) {
+    fn interim_filter(&self, kind: FilterKind, policy: Revision) -> Option<Arc<Snapshot>> {
+        let mut made = lock(&self.interim);
+        if let Some(filter) = made.get(&(kind, policy)) {
             return Some(Arc::clone(filter));
         }
         let mut replaced = self.replaced.iter();
         let filter = match replaced.find(|replaced| replaced.revision == policy) {
             // Only clusters or listeners have changed.
-            None if policy == self.now.revision => resources::filter(&self.extension),
+            None if policy == self.now.revision => resources::filter(&self.extension, kind),
             Some(replaced) if self.decided > replaced.decisions_revision => {
-                self.with_new_decisions(replaced)
+                self.with_new_decisions(kind, replaced)
             }
             _ => return None,
         };
-        Some(Arc::clone(made.entry(policy).or_insert(Arc::new(filter))))
+        Some(Arc::clone(
+            made.entry((kind, policy)).or_insert(Arc::new(filter)),
+        ))
     }
 
-    fn provisional_filter(&self) -> Option<Arc<Snapshot>> {
-        let filter = self.provisional.get_or_init(|| {
+    fn provisional_filter(&self, kind: FilterKind) -> Option<Arc<Snapshot>> {
+        let mut made = lock(&self.provisional);
+        let filter = made.entry(kind).or_insert_with(|| {
             let ActivePolicy {
                 compiled, decided, ..
             } = &self.now;
@@ -165,28 +173,27 @@ impl Catalog for Offer {
                 decisions: provisional::REVISION,
             };
             let wasm = self.extension.wasm.clone();
-            (table != decided.table).then(|| {
-                Arc::new(resources::filter(&extension(
-                    wasm, compiled, &table, revisions,
-                )))
-            })
+            let filter = || resources::filter(&extension(wasm, compiled, &table, revisions), kind);
+            (table != decided.table).then(filter).map(Arc::new)
         });
         filter.clone()
     }
 
-    fn substitute_filter(&self) -> Option<Arc<Snapshot>> {
+    fn substitute_filter(&self, kind: FilterKind) -> Option<Arc<Snapshot>> {
         let EarlierDocuments {
             policy, decisions, ..
         } = self.earlier.as_ref()?;
-        let filter = self.substitute.get_or_init(|| {
-            Arc::new(resources::filter(&Extension {
+        let mut made = lock(&self.substitute);
+        let filter = made.entry(kind).or_insert_with(|| {
+            let extension = Extension {
                 wasm: self.extension.wasm.clone(),
                 configuration: join(&policy.bytes, &decisions.bytes),
                 revisions: Revisions {
                     policy: policy.revision,
                     decisions: decisions.revision,
                 },
-            }))
+            };
+            Arc::new(resources::filter(&extension, kind))
         });
         Some(Arc::clone(filter))
     }

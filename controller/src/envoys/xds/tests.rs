@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use ombre_plan::active::ActivePlan;
 use ombre_plan::document::{Revision, split};
+use ombre_plan::filter_kind::FilterKind;
 use ombre_xds::node::Node;
 use ombre_xds::server::{Catalog, Observer};
 use ombre_xds::snapshot::{Resource, Snapshot, Type};
@@ -155,7 +156,11 @@ async fn waiting_envoy_gets_newer_decisions() {
         "cluster: stable, timeout: 3s }\n  - { name: edge",
     );
     publish(&following.publisher, &policy(&slow));
-    let same = following.next().await.interim_filter(old).unwrap();
+    let same = following
+        .next()
+        .await
+        .interim_filter(FilterKind::Wasm, old)
+        .unwrap();
     assert_eq!(same.of(Type::Extension), first.of(Type::Extension));
 
     let other = |number: u32| {
@@ -170,32 +175,42 @@ async fn waiting_envoy_gets_newer_decisions() {
     let (new, _) = in_force(&following);
     assert!(new > old);
     assert!(
-        catalog.interim_filter(old).is_none(),
+        catalog.interim_filter(FilterKind::Wasm, old).is_none(),
         "nothing was decided since"
     );
 
     degrade(&following.publisher, "v2");
     let catalog = following.next().await;
     let (_, decided) = in_force(&following);
-    let interim = catalog.interim_filter(old).unwrap();
+    let interim = catalog.interim_filter(FilterKind::Wasm, old).unwrap();
     assert_eq!(revisions_inside(&interim), (old, decided));
     assert!(interim.of(Type::Cluster).is_empty());
-    assert!(Arc::ptr_eq(&interim, &catalog.interim_filter(old).unwrap()));
-    assert!(catalog.interim_filter(Revision::new(1)).is_none());
+    assert!(Arc::ptr_eq(
+        &interim,
+        &catalog.interim_filter(FilterKind::Wasm, old).unwrap()
+    ));
+    assert!(
+        catalog
+            .interim_filter(FilterKind::Wasm, Revision::new(1))
+            .is_none()
+    );
 
     // A newer policy says no more about the old one.
     publish(&following.publisher, &other(1));
     let catalog = following.next().await;
-    let again = catalog.interim_filter(old).unwrap();
+    let again = catalog.interim_filter(FilterKind::Wasm, old).unwrap();
     assert_eq!(again.of(Type::Extension), interim.of(Type::Extension));
-    assert!(catalog.interim_filter(new).is_none());
+    assert!(catalog.interim_filter(FilterKind::Wasm, new).is_none());
     for number in 2..9 {
         publish(&following.publisher, &other(number));
         following.next().await;
     }
     publish(&following.publisher, &other(9));
     let catalog = following.next().await;
-    assert!(catalog.interim_filter(old).is_none(), "it is forgotten");
+    assert!(
+        catalog.interim_filter(FilterKind::Wasm, old).is_none(),
+        "it is forgotten"
+    );
 }
 
 /// The policy gives v2 10 %. Without the last decision of its release it would get them again.
@@ -218,7 +233,9 @@ async fn waiting_envoy_keeps_the_decision_of_the_last_candidate() {
     let released = released("v3", 50.0, false);
     following.publisher.publish_releases(released, false);
     let catalog = following.next().await;
-    let interim = catalog.interim_filter(revisions_inside(&old).0).unwrap();
+    let interim = catalog
+        .interim_filter(FilterKind::Wasm, revisions_inside(&old).0)
+        .unwrap();
     let served = served_by(&mut filter_inside(&interim), "/shop");
     assert_eq!(served, [("stable".to_owned(), USERS)].into());
 }

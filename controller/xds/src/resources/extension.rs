@@ -4,14 +4,18 @@ use envoy_types::pb::envoy::config::core::v3::async_data_source::Specifier;
 use envoy_types::pb::envoy::config::core::v3::{
     AsyncDataSource, BackoffStrategy, TypedExtensionConfig,
 };
+use envoy_types::pb::envoy::extensions::dynamic_modules::v3::DynamicModuleConfig;
+use envoy_types::pb::envoy::extensions::filters::http::dynamic_modules::v3::DynamicModuleFilter;
 use envoy_types::pb::envoy::extensions::filters::http::wasm::v3::Wasm;
 use envoy_types::pb::envoy::extensions::wasm::v3::plugin_config::Vm;
 use envoy_types::pb::envoy::extensions::wasm::v3::{
     EnvironmentVariables, FailurePolicy, PluginConfig, ReloadConfig, VmConfig,
 };
-use envoy_types::pb::google::protobuf::BytesValue;
+use envoy_types::pb::google::protobuf::{Any, BytesValue};
 use envoy_types::util::pack_any;
+use ombre_plan::filter_kind::FilterKind;
 use ombre_release::duration::Millis;
+use prost::Name;
 
 use super::Extension;
 use super::proto::{duration, file};
@@ -22,13 +26,47 @@ pub(super) const NAME: &str = "ombre";
 /// The time before a crashed VM is replaced.
 const BACKOFF: Millis = Millis::new(20);
 
-pub(super) fn message(extension: &Extension) -> TypedExtensionConfig {
+pub(super) fn message(extension: &Extension, kind: FilterKind) -> TypedExtensionConfig {
+    let documents = pack_any(BytesValue {
+        value: extension.configuration.clone(),
+    });
+    TypedExtensionConfig {
+        name: NAME.to_owned(),
+        typed_config: Some(match kind {
+            FilterKind::Wasm => pack_any(wasm(&extension.wasm, documents)),
+            FilterKind::Module => pack_any(module(documents)),
+        }),
+    }
+}
+
+/// The type inside [`message`].
+pub(super) fn type_url(kind: FilterKind) -> String {
+    match kind {
+        FilterKind::Wasm => Wasm::type_url(),
+        FilterKind::Module => DynamicModuleFilter::type_url(),
+    }
+}
+
+/// As in `envoy/native.yaml`. Each Envoy finds `libombre.so` by itself.
+fn module(documents: Any) -> DynamicModuleFilter {
+    DynamicModuleFilter {
+        dynamic_module_config: Some(DynamicModuleConfig {
+            name: NAME.to_owned(),
+            do_not_close: true,
+            metrics_namespace: "wasmcustom".to_owned(),
+            ..DynamicModuleConfig::default()
+        }),
+        filter_name: "ombre_worker".to_owned(),
+        filter_config: Some(documents),
+        ..DynamicModuleFilter::default()
+    }
+}
+
+fn wasm(path: &str, documents: Any) -> Wasm {
     let plugin = PluginConfig {
         name: NAME.to_owned(),
         root_id: "worker".to_owned(),
-        configuration: Some(pack_any(BytesValue {
-            value: extension.configuration.clone(),
-        })),
+        configuration: Some(documents),
         // After a crash the next request gets a new VM.
         failure_policy: FailurePolicy::FailReload.into(),
         reload_config: Some(ReloadConfig {
@@ -37,14 +75,11 @@ pub(super) fn message(extension: &Extension) -> TypedExtensionConfig {
                 ..BackoffStrategy::default()
             }),
         }),
-        vm: Some(Vm::VmConfig(vm(&extension.wasm))),
+        vm: Some(Vm::VmConfig(vm(path))),
         ..PluginConfig::default()
     };
-    TypedExtensionConfig {
-        name: NAME.to_owned(),
-        typed_config: Some(pack_any(Wasm {
-            config: Some(plugin),
-        })),
+    Wasm {
+        config: Some(plugin),
     }
 }
 

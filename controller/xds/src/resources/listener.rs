@@ -25,7 +25,6 @@ use envoy_types::pb::envoy::extensions::filters::http::grpc_stats::v3::FilterCon
 use envoy_types::pb::envoy::extensions::filters::http::grpc_stats::v3::filter_config::PerMethodStatSpecifier;
 use envoy_types::pb::envoy::extensions::filters::http::router::v3::Router;
 use envoy_types::pb::envoy::extensions::filters::http::set_metadata::v3::Config as SetMetadata;
-use envoy_types::pb::envoy::extensions::filters::http::wasm::v3::Wasm;
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
     PathWithEscapedSlashesAction, RouteSpecifier,
 };
@@ -41,6 +40,7 @@ use envoy_types::pb::google::protobuf::BoolValue;
 use envoy_types::util::pack_any;
 use ombre_release::duration::Millis;
 use ombre_language::policy::Listener;
+use ombre_plan::filter_kind::FilterKind;
 use prost::Name;
 
 use super::proto::{
@@ -59,10 +59,13 @@ const SILENCE: Millis = Millis::from_secs(5 * 60);
 /// Concurrent requests of one HTTP/2 connection.
 const STREAMS: u32 = 100;
 
-pub(super) fn message(listener: &Listener) -> Message {
+pub(super) fn message(listener: &Listener, kind: FilterKind) -> Message {
     let manager = Filter {
         name: "envoy.filters.network.http_connection_manager".to_owned(),
-        config_type: Some(FilterConfig::TypedConfig(pack_any(manager(&listener.name)))),
+        config_type: Some(FilterConfig::TypedConfig(pack_any(manager(
+            &listener.name,
+            kind,
+        )))),
     };
     Message {
         name: listener.name.clone(),
@@ -77,7 +80,7 @@ pub(super) fn message(listener: &Listener) -> Message {
     }
 }
 
-fn manager(name: &str) -> HttpConnectionManager {
+fn manager(name: &str, kind: FilterKind) -> HttpConnectionManager {
     HttpConnectionManager {
         stat_prefix: name.to_owned(),
         // Clients are untrusted: Envoy sets x-forwarded-for to their address and removes their x-envoy-*
@@ -110,7 +113,7 @@ fn manager(name: &str) -> HttpConnectionManager {
             ..HttpProtocolOptions::default()
         }),
         early_header_mutation_extensions: vec![guard()],
-        http_filters: vec![filter(), grpc_stats(), router()],
+        http_filters: vec![filter(kind), grpc_stats(), router()],
         access_log: vec![access_log()],
         route_specifier: Some(RouteSpecifier::Rds(Rds {
             config_source: Some(ads(NO_LIMIT)),
@@ -145,13 +148,13 @@ fn guard() -> TypedExtensionConfig {
 
 /// The filter, by ECDS. Until it is there, or if it cannot be loaded, a filter without effect is used:
 /// requests then go to the default cluster instead of being refused.
-fn filter() -> HttpFilter {
+fn filter(kind: FilterKind) -> HttpFilter {
     HttpFilter {
         name: extension::NAME.to_owned(),
         config_type: Some(ConfigType::ConfigDiscovery(ExtensionConfigSource {
             config_source: Some(ads(FILTER_PATIENCE)),
             default_config: Some(pack_any(SetMetadata::default())),
-            type_urls: vec![Wasm::type_url(), SetMetadata::type_url()],
+            type_urls: vec![extension::type_url(kind), SetMetadata::type_url()],
             ..ExtensionConfigSource::default()
         })),
         ..HttpFilter::default()

@@ -255,9 +255,9 @@ impl<W: Encoding> StreamTask<W> {
         self.session.set_target(catalog.snapshot(&self.node));
         if self.in_doubt == Some(InDoubt::Provisional) {
             self.session
-                .set_substitute_filter(catalog.provisional_filter());
+                .set_substitute_filter(catalog.provisional_filter(self.node.filter()));
         } else if self.session.has_substitute_filter() {
-            let newer = catalog.substitute_filter();
+            let newer = catalog.substitute_filter(self.node.filter());
             self.session.set_substitute_filter(newer);
         }
         self.catalog = Some(Arc::clone(catalog));
@@ -276,7 +276,8 @@ impl<W: Encoding> StreamTask<W> {
             self.session.set_substitute_filter(None);
         } else if !self.refuses_both {
             let catalog = self.catalog.as_ref();
-            let substitute = catalog.and_then(|catalog| catalog.substitute_filter());
+            let substitute =
+                catalog.and_then(|catalog| catalog.substitute_filter(self.node.filter()));
             self.session.set_substitute_filter(substitute);
         }
     }
@@ -290,7 +291,8 @@ impl<W: Encoding> StreamTask<W> {
             .as_ref()
             .filter(|_| mem::take(&mut self.is_new));
         if let Some(policy) = self.session.waiting_policy()
-            && let Some(filter) = newest.and_then(|newest| newest.interim_filter(policy))
+            && let Some(filter) =
+                newest.and_then(|newest| newest.interim_filter(self.node.filter(), policy))
         {
             self.session.set_interim_filter(filter);
             responses.extend(self.session.responses());
