@@ -63,6 +63,9 @@ pub struct Args {
     /// Let Envoy get everything from the controller by xDS, instead of from envoy/envoy.yaml
     #[arg(long, env = "XDS", value_parser = clap::builder::FalseyValueParser::new())]
     xds: bool,
+    /// Run the filter as a dynamic module, as in envoy/native.yaml
+    #[arg(long, env = "NATIVE", value_parser = clap::builder::FalseyValueParser::new())]
+    native: bool,
     /// Start so many controllers, with one PostgreSQL and two Envoys
     #[arg(long, env = "HA", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
     controllers: u8,
@@ -100,6 +103,7 @@ pub async fn run(args: Args) -> Result<()> {
         check,
         func_e,
         xds,
+        native,
         controllers,
     } = args;
     let launcher = if func_e {
@@ -113,7 +117,7 @@ pub async fn run(args: Args) -> Result<()> {
         !(xds && controllers > 1),
         "choose one: XDS=1, or HA for several controllers"
     );
-    let mut demo = Demo::start(&dir, launcher, xds, controllers.into()).await?;
+    let mut demo = Demo::start(&dir, launcher, xds, native, controllers.into()).await?;
     let result = tokio::select! {
         result = demo.show(rate, seconds, check) => result,
         () = interrupt.received() => Ok(()),
@@ -123,7 +127,13 @@ pub async fn run(args: Args) -> Result<()> {
 }
 
 impl Demo {
-    async fn start(dir: &Path, launcher: Launcher, xds: bool, controllers: usize) -> Result<Self> {
+    async fn start(
+        dir: &Path,
+        launcher: Launcher,
+        xds: bool,
+        native: bool,
+        controllers: usize,
+    ) -> Result<Self> {
         let policy = prepare(dir)?;
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let v1 = Upstream::start("v1", any).await?;
@@ -156,13 +166,17 @@ impl Demo {
         if let Some(several) = &mut several {
             several.add(controllers, &settings)?;
         }
+        let example = match native {
+            true => Example::Native,
+            false => Example::Full,
+        };
         let config = match &xds {
             Some(_) => {
                 let admin = listeners.admin.address();
-                envoy::Config::Bootstrap(Xds::bootstrap(&controller.xds_socket(), admin)?)
+                envoy::Config::Bootstrap(Xds::bootstrap(&controller.xds_socket(), admin, native)?)
             }
             None => envoy::Config::Example {
-                template: Example::Full.template()?,
+                template: example.template()?,
                 controller: ControllerAddress::Local(controller.local_socket()),
                 stable: v1.address(),
                 canary: v2.address(),

@@ -9,11 +9,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use ombre_plan::filter_kind::FilterKind;
 
 use crate::poll::{SOON, eventually};
 use crate::ports::Port;
 use crate::process::{Group, Process};
-use crate::{binaries, client, http};
+use crate::{binaries, client, http, module};
 
 /// The cluster that takes everything by default.
 pub const STABLE: &str = "demo_v1";
@@ -66,6 +67,8 @@ pub enum Example {
     /// `envoy/envoy.yaml`: the demo.
     #[default]
     Full,
+    /// `envoy/native.yaml`: the demo with the dynamic module.
+    Native,
     /// `envoy/lifecycle.yaml`: authentication, limits, CORS and errors around the filter.
     Lifecycle,
     /// `envoy/minimal.yaml`, to which a second cluster and the admin interface are added, as in the
@@ -124,6 +127,7 @@ impl Example {
     pub fn template(self) -> Result<String> {
         let (name, around) = match self {
             Self::Full => ("envoy/envoy.yaml", ""),
+            Self::Native => ("envoy/native.yaml", ""),
             Self::Lifecycle => ("envoy/lifecycle.yaml", ""),
             Self::Minimal => ("envoy/minimal.yaml", AROUND_MINIMAL),
         };
@@ -136,7 +140,7 @@ impl Example {
     /// The cluster that takes everything by default.
     pub const fn stable(self) -> &'static str {
         match self {
-            Self::Full | Self::Lifecycle => STABLE,
+            Self::Full | Self::Native | Self::Lifecycle => STABLE,
             Self::Minimal => "my_service",
         }
     }
@@ -337,15 +341,15 @@ impl Envoy {
         Ok(self.stats(filter).await?.values().sum())
     }
 
-    /// What moves when a VM of the filter dies or is made: Envoy's statistics, and its log.
+    /// What moves when a VM of the filter dies or is made, or the module panics: Envoy's statistics, and its log.
     ///
     /// # Errors
     /// When there are no such statistics.
     pub async fn vms(&self) -> Result<BTreeMap<String, u64>> {
         let mut stats = self
-            .stats(r"^wasm\..*(vm_reload|\.active|\.created|vm_count)")
+            .stats(r"^wasm\..*(vm_reload|\.active|\.created|vm_count)|ombre_panics_total")
             .await?;
-        ensure!(!stats.is_empty(), "Envoy has no wasm statistics");
+        ensure!(!stats.is_empty(), "Envoy has no statistics of a filter");
         let failures = self.process.log().matches("Function: proxy_on").count();
         stats.insert("failures in the log".to_owned(), failures as u64);
         Ok(stats)
@@ -420,9 +424,11 @@ impl Config {
             (CONTROLLER.to_owned(), controller),
             (port(9001), port(stable.port())),
             (port(9002), port(canary.port())),
-            ("target/ombre.wasm".to_owned(), wasm),
         ];
-        let mut text = template.clone();
+        let mut text = match module::default_filter() {
+            FilterKind::Wasm => template.replace("target/ombre.wasm", &wasm),
+            FilterKind::Module => module::in_place_of_wasm(template)?,
+        };
         for (number, (example, _)) in marks.iter().enumerate() {
             ensure!(
                 text.contains(example.as_str()),
@@ -449,6 +455,7 @@ impl Settings {
             }
         };
         command.arg("-c").arg(config);
+        command.env(module::SEARCH_PATH, module::folder());
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         // Several Envoys run on one machine, and none is ever replaced hot.
         command.args(["--disable-hot-restart", "--log-level", "info"]);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::binaries;
+use crate::{binaries, module};
 
 /// The source of an Envoy's configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,6 +21,16 @@ pub enum Feed {
     Sotw,
     /// Delta xDS.
     Delta,
+}
+
+impl Feed {
+    /// The source in tests that choose none: a file, or xDS with `OMBRE_TEST_FEED=xds`.
+    pub fn of_environment() -> Self {
+        match std::env::var("OMBRE_TEST_FEED").as_deref() {
+            Ok("xds") => Self::Sotw,
+            _ => Self::File,
+        }
+    }
 }
 
 /// Makes three tests of each function `async fn(Feed) -> Result<()>`, one for each source.
@@ -81,6 +91,9 @@ pub fn bootstrap(
     let more: Vec<&str> = more.iter().map(AsRef::as_ref).collect();
     if !more.contains(&"--cluster") {
         command.args(["--cluster", "edge"]);
+    }
+    if !more.contains(&"--filter") {
+        command.args(["--filter", module::default_filter().name()]);
     }
     if !more.contains(&"--controller") {
         command.arg("--controller").arg(socket);

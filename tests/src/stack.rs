@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use ombre_plan::filter_kind::FilterKind;
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -86,7 +87,7 @@ impl Setup {
         Self {
             policy: policy.to_owned(),
             example: Example::default(),
-            feed: Feed::default(),
+            feed: Feed::of_environment(),
             timeout: TIMEOUT,
             environment: Vec::new(),
             files: Vec::new(),
@@ -112,6 +113,16 @@ impl Setup {
     pub fn feed(mut self, feed: Feed) -> Self {
         self.feed = feed;
         self
+    }
+
+    /// The same with this filter, in the feed that was set before.
+    #[must_use]
+    pub fn filter(self, filter: FilterKind) -> Self {
+        match (self.feed, filter) {
+            (Feed::File, FilterKind::Wasm) => self,
+            (Feed::File, FilterKind::Module) => self.example(Example::Native),
+            _ => self.bootstrap(&["--filter", filter.name()]),
+        }
     }
 
     /// The same with another limit to how long an upstream may take.

@@ -29,6 +29,11 @@ fn printed_curl_lines_work_over_xds() -> Result<()> {
 }
 
 #[test]
+fn printed_curl_lines_work_with_the_module() -> Result<()> {
+    checked(&["--native"])
+}
+
+#[test]
 fn demo_with_several_controllers_loses_no_request() -> Result<()> {
     checked(&["--controllers", "3"])
 }

@@ -3,6 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::client::{Answer, Ask, Connection};
+use ombre_tests::feed::Feed;
 use ombre_tests::stack::{Setup, Stack};
 
 const POLICY: &str = r#"apiVersion: ombre/v1
@@ -466,7 +467,7 @@ async fn upgrade_cannot_name_headers_of_ombre() -> Result<()> {
             "                    - header: {{ key: x-seen-{name}, value: \"%REQ({name})%\" }}\n"
         ));
     }
-    let upgrading = Setup::new(POLICY).edit(manager, &upgrades);
+    let upgrading = Setup::new(POLICY).feed(Feed::File).edit(manager, &upgrades);
     let upgrading = upgrading.edit(added, &shown);
     upgrading
         .run(async |stack| {

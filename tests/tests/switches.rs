@@ -1,7 +1,7 @@
 //! The filter's switches: what Envoy's environment variables change, and that the active switches can be
 //! seen. What is compiled in is tested beside the code, in `policy` and `filter`.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use ombre_tests::client::Ask;
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::stack::{Setup, Stack};
@@ -28,12 +28,16 @@ services:
     default: v1
 "#;
 
-/// The switches of the only Envoy in `/v1/status`.
-async fn described(stack: &Stack) -> Result<String> {
+/// Checks the switches of the only Envoy in `/v1/status`. Only polls report them.
+async fn reports(stack: &Stack, due: &str) -> Result<()> {
+    if stack.xds().is_ok() {
+        return Ok(());
+    }
     eventually(SOON, "Envoy reports its switches", async || {
         let status = stack.controller.json("/v1/status").await?;
         let switches = status.pointer("/envoys/0/switches").and_then(Value::as_str);
-        Ok(switches.with_context(|| status.to_string())?.to_owned())
+        ensure!(switches == Some(due), "{status}");
+        Ok(())
     })
     .await
 }
@@ -42,7 +46,7 @@ async fn described(stack: &Stack) -> Result<String> {
 async fn everything_is_on_without_switches() -> Result<()> {
     Stack::with(POLICY, async |stack| {
         let due = "route_version=none features=experiments,rollout,metadata,baggage,verification disabled=";
-        ensure!(described(stack).await? == due);
+        reports(stack, due).await?;
         let answer = stack
             .ask(&Ask::get("/shop/a").header("x-user-id", "bob"))
             .await?;
@@ -64,12 +68,9 @@ async fn route_version_is_used_as_default() -> Result<()> {
         .environment("ROUTE_VERSION", "v2")
         .environment("DISABLE_ROUTES", "/admin,/debug")
         .run(async |stack| {
-            let switches = described(stack).await?;
-            ensure!(
-                switches.starts_with("route_version=v2 ")
-                    && switches.ends_with(" disabled=/admin,/debug"),
-                "{switches}"
-            );
+            let features = "experiments,rollout,metadata,baggage,verification";
+            let due = format!("route_version=v2 features={features} disabled=/admin,/debug");
+            reports(stack, &due).await?;
             for (name, ask, version, reason) in [
                 ("the default", Ask::get("/shop/a"), "v2", "route_version"),
                 ("no such version", Ask::get("/single/a"), "v1", "default"),
@@ -128,11 +129,7 @@ async fn features_can_be_switched_off_and_typos_are_logged() -> Result<()> {
         .environment("ROUTE_VERSION", "newest")
         .environment("DISABLE_ROUTES", "shop")
         .run(async |stack| {
-            let switches = described(stack).await?;
-            ensure!(
-                switches == "route_version=none features=rollout disabled=",
-                "{switches}"
-            );
+            reports(stack, "route_version=none features=rollout disabled=").await?;
             let ask = Ask::get("/shop/a?traffic_color=blue")
                 .header("x-user-id", "bob")
                 .header("x-stage", "v1");

@@ -173,6 +173,7 @@ async fn missing_filter_code_keeps_previous_filter(feed: Feed) -> Result<()> {
     let policy = services(&["v1", "v2"]);
     Setup::new(&policy)
         .feed(feed)
+        .bootstrap(&["--filter", "wasm"])
         .run(async |stack| {
             settles(&stack.controller, ENVOY).await?;
             let load = load(stack)?;

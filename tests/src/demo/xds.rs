@@ -50,8 +50,9 @@ impl Xds {
     }
 
     /// The bootstrap configuration of Envoy, with the controller's socket.
-    pub(super) fn bootstrap(socket: &Path, admin: SocketAddr) -> Result<String> {
-        let cluster = ["--cluster", "ombre-demo"];
-        feed::bootstrap(Feed::Sotw, "envoy-1", socket, admin, &cluster)
+    pub(super) fn bootstrap(socket: &Path, admin: SocketAddr, native: bool) -> Result<String> {
+        let filter = if native { "module" } else { "wasm" };
+        let more = ["--cluster", "ombre-demo", "--filter", filter];
+        feed::bootstrap(Feed::Sotw, "envoy-1", socket, admin, &more)
     }
 }

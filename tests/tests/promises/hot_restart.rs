@@ -7,7 +7,6 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use ombre_tests::binaries;
 use ombre_tests::client::{Ask, ask};
 use ombre_tests::load::Load;
 use ombre_tests::poll::eventually;
@@ -15,6 +14,7 @@ use ombre_tests::process::{Group, Process};
 use ombre_tests::release::{CONNECTIONS, LONG, command, phase, users};
 use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::Upstream;
+use ombre_tests::{binaries, module};
 use serde_json::{Value, json};
 
 use crate::shop;
@@ -28,7 +28,9 @@ fn envoy(stack: &Stack, arguments: &[&str]) -> Result<Process> {
     // The old process lives until the test ends it, and closes no connection before.
     envoy.args(["--drain-time-s", "36000"]);
     envoy.args(["--parent-shutdown-time-s", "36000"]);
-    envoy.args(arguments);
+    envoy
+        .args(arguments)
+        .env(module::SEARCH_PATH, module::folder());
     let log = stack.dir().join("hot-restart.log");
     Process::start("envoy", envoy, &log, Group::Shared)
 }

@@ -1,0 +1,62 @@
+//! Runs a test with the dynamic module in place of the wasm filter. `OMBRE_TEST_FILTER=module` does that for all tests.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use ombre_plan::filter_kind::FilterKind;
+
+use crate::binaries;
+
+/// The variable that tells Envoy the folder of `libombre.so`.
+pub const SEARCH_PATH: &str = "ENVOY_DYNAMIC_MODULES_SEARCH_PATH";
+
+/// The filter of tests that choose none.
+pub fn default_filter() -> FilterKind {
+    let word = std::env::var("OMBRE_TEST_FILTER").unwrap_or_default();
+    word.parse().unwrap_or_default()
+}
+
+/// The folder of the module: that of the test's own environment, else where `module/build` puts it.
+pub fn folder() -> PathBuf {
+    std::env::var_os(SEARCH_PATH)
+        .map_or_else(|| binaries::workspace().join("target"), PathBuf::from)
+}
+
+/// A configuration with the poller and the filter of `envoy/native.yaml` in place of those in wasm.
+///
+/// # Errors
+/// When that file cannot be read, or lacks one of them.
+pub fn in_place_of_wasm(config: &str) -> Result<String> {
+    let native = std::fs::read_to_string(binaries::workspace().join("envoy/native.yaml"))?;
+    let mut changed = config.to_owned();
+    if let Some(wasm) = item(config, "envoy.bootstrap.wasm") {
+        let module = item(&native, "envoy.bootstrap.dynamic_modules").context("no poller")?;
+        let node = between(config, " id: ", &['\n', ',', ' ']).unwrap_or_default();
+        let options = between(wasm, "value: '{", &['}']).context("no options")?;
+        let module = module
+            .replace("envoy-1", node)
+            .replace(r#""cluster": "ombre_controller""#, options);
+        changed = changed.replace(wasm, &module);
+    }
+    if let Some(wasm) = item(config, "ombre").filter(|item| item.contains("wasm.v3")) {
+        changed = changed.replace(wasm, item(&native, "ombre").context("no filter")?);
+        // As the comment in that file asks.
+        if config.contains("name: x-ombre-decision") {
+            changed = changed.replace(r#"only": true"#, r#"only": false"#);
+        }
+    }
+    Ok(changed)
+}
+
+/// The lines of the item of a YAML list that has this name.
+fn item<'a>(yaml: &'a str, name: &str) -> Option<&'a str> {
+    let (before, item) = yaml.split_at(yaml.find(&format!("- name: {name}\n"))?);
+    let deeper = format!("{} ", before.rsplit('\n').next()?);
+    let lines = item.split_inclusive('\n').enumerate();
+    let own = lines.take_while(|(number, line)| *number == 0 || line.starts_with(&deeper));
+    item.get(..own.map(|(_, line)| line.len()).sum())
+}
+
+fn between<'a>(text: &'a str, start: &str, ends: &[char]) -> Option<&'a str> {
+    text.split_once(start)?.1.split(ends).next()
+}
