@@ -40,7 +40,7 @@ pub(crate) enum Command {
 pub(crate) enum Part {
     /// CPU time of Envoy per request, by filter.
     Requests {
-        /// Other builds to compare with, as `name=path.wasm`. If their filter reads other documents, add their program:
+        /// Other builds to compare with, as `name=path.wasm` or `name=path.so`. If a wasm filter reads other documents, add their program:
         /// `name=path.wasm,path/to/ombre`.
         #[arg(long, value_parser = build)]
         build: Vec<Build>,

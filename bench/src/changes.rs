@@ -9,12 +9,13 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use ombre_plan::filter_kind::FilterKind;
 use ombre_tests::client::{Ask, Connection};
 use ombre_tests::feed::Feed;
 use ombre_tests::poll::SOON;
-use ombre_tests::stack::{PROBE, Stack};
+use ombre_tests::stack::{PROBE, Setup, Stack};
 use serde_json::json;
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -22,70 +23,88 @@ use crate::table::Table;
 
 const REQUEST_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Measures `edits` changes of a policy with `routes` routes, on an Envoy that gets the policy by `feed`.
+/// One Envoy with its controller, and the times that its changes took.
+struct Timed<'a> {
+    stack: &'a mut Stack,
+    workers: Vec<Connection>,
+    publications: UnboundedReceiver<Instant>,
+    _poller: JoinSet<Result<()>>,
+    saved: Vec<Duration>,
+    sent: Vec<Duration>,
+}
+
+/// Measures `edits` changes of a policy with `routes` routes, on Envoys that get the policy by `feed`. Wasm and the
+/// module take turns, so that other load on the machine affects both alike.
 pub(crate) async fn measure(
     feed: Feed,
     routes: usize,
     edits: usize,
     table: &mut Table,
 ) -> Result<()> {
-    let (saved, sent) = Stack::fed(feed, &policy(routes, 0), async |stack| {
-        changes(stack, routes, edits as u64).await
-    })
-    .await?;
     let fed = match feed {
         Feed::File => "",
         Feed::Sotw => ", xDS",
         Feed::Delta => ", delta xDS",
     };
-    table.add(
-        format!("file saved -> every worker decides, {routes} routes{fed}"),
-        saved,
-    );
-    table.add(
-        format!("controller -> every worker decides, {routes} routes{fed}"),
-        sent,
-    );
-    Ok(())
+    let mut compare = async |wasm: &mut Stack, module: &mut Stack| {
+        let mut both = [Timed::start(wasm).await?, Timed::start(module).await?];
+        for edit in 1..=edits as u64 {
+            for timed in &mut both {
+                timed.change(&policy(routes, edit)).await?;
+                // Pauses of different lengths, so that the changes do not synchronise with any timer.
+                sleep(Duration::from_millis(edit * 7 % 50)).await;
+            }
+        }
+        for (filter, timed) in FilterKind::ALL.into_iter().zip(both) {
+            let end = format!("every worker, {routes} routes{fed}, {}", filter.name());
+            table.add(format!("file saved -> {end}"), timed.saved);
+            table.add(format!("controller -> {end}"), timed.sent);
+        }
+        Ok(())
+    };
+    let setup = Setup::new(&policy(routes, 0)).feed(feed);
+    let [wasm, module] = FilterKind::ALL.map(|filter| setup.clone().filter(filter));
+    wasm.run(async |wasm| module.run(async |module| compare(wasm, module).await).await)
+        .await
 }
 
-async fn changes(
-    stack: &mut Stack,
-    routes: usize,
-    edits: u64,
-) -> Result<(Vec<Duration>, Vec<Duration>)> {
-    let mut workers = stack.envoy.worker_connections().await?;
-    let (arrivals, mut publications) = unbounded_channel();
-    let mut poller = JoinSet::new();
-    poller.spawn(long_poll(stack.controller.local_socket(), arrivals));
-    // The first answer is the policy that is already active, not a change.
-    publications.recv().await.context("the long poll ended")?;
+impl<'a> Timed<'a> {
+    async fn start(stack: &'a mut Stack) -> Result<Self> {
+        let (arrivals, mut publications) = unbounded_channel();
+        let mut poller = JoinSet::new();
+        poller.spawn(long_poll(stack.controller.local_socket(), arrivals));
+        // The first answer is the policy that is already active, not a change.
+        publications.recv().await.context("the long poll ended")?;
+        Ok(Self {
+            workers: stack.envoy.worker_connections().await?,
+            stack,
+            publications,
+            _poller: poller,
+            saved: Vec::new(),
+            sent: Vec::new(),
+        })
+    }
 
-    let (mut saved, mut sent) = (Vec::new(), Vec::new());
-    for edit in 1..=edits {
-        let text = policy(routes, edit);
+    async fn change(&mut self, policy: &str) -> Result<()> {
         let start = Instant::now();
-        stack.save_policy(&text)?;
-        let due = stack.probe_route();
+        self.stack.save_policy(policy)?;
         let mut asking = JoinSet::new();
-        for worker in workers.drain(..) {
-            asking.spawn(decides(worker, due.clone()));
+        for worker in self.workers.drain(..) {
+            asking.spawn(decides(worker, self.stack.probe_route()));
         }
         let mut last = start;
         while let Some(worker) = asking.join_next().await {
             let (worker, decided) = worker??;
             last = last.max(decided);
-            workers.push(worker);
+            self.workers.push(worker);
         }
-        let publication = timeout(SOON, publications.recv()).await;
+        let publication = timeout(SOON, self.publications.recv()).await;
         let published = publication?.context("the long poll ended")?;
-        saved.push(last - start);
+        self.saved.push(last - start);
         // A worker can have the policy before this program's own poll is answered. That counts as zero.
-        sent.push(last.saturating_duration_since(published));
-        // Pauses of different lengths, so that the changes do not synchronise with any timer.
-        sleep(Duration::from_millis(edit * 7 % 50)).await;
+        self.sent.push(last.saturating_duration_since(published));
+        Ok(())
     }
-    Ok((saved, sent))
 }
 
 /// Sends requests until one is decided by the route `due`, and returns when that was.

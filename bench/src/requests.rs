@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 
 use crate::statistics::{Estimate, median};
 use crate::{cpu, machine, plot, report};
-use cases::{Build, Case};
+use cases::{Build, Case, Kind};
 use load::Connections;
 use setup::{Answers, Setup};
 
@@ -105,8 +105,26 @@ pub(crate) fn run(effort: Effort, builds: &[Build], only: &[String]) -> Result<(
             &format!("requests-{}.svg", answers.key()),
             &plot::bars(&title, "µs", &bars),
         )?;
+        if answers == Answers::Upstream {
+            report::file("overview.svg", &overview(&measured))?;
+        }
     }
     report::write("requests", &text, &Value::Object(all))
+}
+
+/// The chart with which `docs/performance.md` begins.
+fn overview(measured: &[Measured<'_>]) -> String {
+    let bar = |(name, label)| Some((label, added(measured, name)?));
+    let bars: Vec<_> = cases::OVERVIEW.into_iter().filter_map(bar).collect();
+    let plain = find(measured, cases::NONE).map_or(0.0, |row| median(row.rounds()));
+    let title = format!("CPU time that choosing a version adds to a request of {plain:.0} µs");
+    plot::bars(&title, "µs, shorter is better", &bars)
+}
+
+/// What a case costs more than no filter.
+fn added(measured: &[Measured<'_>], name: &str) -> Option<Estimate> {
+    let (case, none) = (find(measured, name)?, find(measured, cases::NONE)?);
+    Some(paired(case, none, |of, to| of - to).0)
 }
 
 fn bursts(setup: &Setup, measured: &mut [Measured<'_>], rounds: usize) -> Result<()> {
@@ -164,9 +182,12 @@ fn paired(
 
 /// The comparisons that are printed: the fixed ones, and this build with others.
 fn compared<'m>(measured: &'m [Measured<'_>]) -> Vec<(&'m str, &'m str)> {
-    let names = measured.iter().map(|row| row.case.name.as_str());
-    let builds = names.filter(|name| name.starts_with(cases::BUILD));
-    let builds = builds.map(|build| (cases::DEMO, build));
+    let all = measured.iter().map(|row| row.case);
+    let builds = all.filter(|case| case.name.starts_with(cases::BUILD));
+    let builds = builds.map(|build| match build.kind {
+        Kind::Module { .. } => (cases::MODULE, build.name.as_str()),
+        _ => (cases::DEMO, build.name.as_str()),
+    });
     cases::COMPARED.into_iter().chain(builds).collect()
 }
 
@@ -185,8 +206,7 @@ fn table(measured: &[Measured<'_>], answers: Answers, before: &str, after: &str)
     );
     for row in measured {
         let cost = bracketed(Estimate::of(&row.rounds()));
-        let more = find(measured, cases::NONE)
-            .map(|none| bracketed(paired(row, none, |of, to| of - to).0));
+        let more = added(measured, &row.case.name).map(bracketed);
         text.push_str(&format!(
             "| {} | {cost} | {} |\n",
             row.case.name,
@@ -201,18 +221,21 @@ fn table(measured: &[Measured<'_>], answers: Answers, before: &str, after: &str)
         ));
     }
     text.push_str(
-        "\n| compared, round by round | ratio | the same in each start | difference, µs |\n| --- | --- | --- | --- |\n",
+        "\n| compared, round by round | ratio | the same in each start | difference, µs | ratio of what they add |\n| --- | --- | --- | --- | --- |\n",
     );
     for (of, to) in compared(measured) {
         if let (Some(of_row), Some(to_row)) = (find(measured, of), find(measured, to)) {
             let (ratio, [lowest, highest]) = paired(of_row, to_row, |of, to| of / to);
+            let both = added(measured, of).zip(added(measured, to).filter(|it| it.median > 0.0));
+            let of_added = both.map(|(of, to)| format!("{:.2}", of.median / to.median));
             let (difference, _) = paired(of_row, to_row, |of, to| of - to);
             text.push_str(&format!(
-                "| {of} / {to} | {:.3} [{:.3}, {:.3}] | {lowest:.3} to {highest:.3} | {} |\n",
+                "| {of} / {to} | {:.3} [{:.3}, {:.3}] | {lowest:.3} to {highest:.3} | {} | {} |\n",
                 ratio.median,
                 ratio.low,
                 ratio.high,
-                bracketed(difference)
+                bracketed(difference),
+                of_added.unwrap_or_default()
             ));
         }
     }

@@ -70,11 +70,11 @@ impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{:<52} {:>6} {:>9} {:>9} {:>9} {:>9}",
+            "{:<58} {:>6} {:>9} {:>9} {:>9} {:>9}",
             "milliseconds", "n", "p50", "p90", "p99", "max"
         )?;
         for row in &self.rows {
-            write!(f, "{:<52} {:>6}", row.name, row.samples.len())?;
+            write!(f, "{:<58} {:>6}", row.name, row.samples.len())?;
             for share in SHARES {
                 write!(f, " {:>9.2}", row.milliseconds(share))?;
             }

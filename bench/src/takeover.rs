@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use ombre_plan::filter_kind::FilterKind;
 use ombre_tests::client::{Ask, Connection};
 use ombre_tests::poll::SOON;
 use ombre_tests::release::command;
@@ -21,7 +22,7 @@ use crate::table::Table;
 use crate::{memory, report};
 
 const SIZES: [usize; 4] = [10, 1_000, 10_000, 100_000];
-/// How often Envoy updates its histograms.
+/// How often Envoy updates its histograms, in both example files.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 const PACE: Duration = Duration::from_millis(1);
 /// How long requests are watched after new decisions. After a new policy, they are watched until every
@@ -36,6 +37,7 @@ struct Busy {
 
 /// The measurements under a policy of one size.
 struct Row {
+    filter: FilterKind,
     routes: usize,
     /// Bytes of the policy's document.
     document: usize,
@@ -51,23 +53,22 @@ type Waits = Vec<(Instant, Duration)>;
 /// Measures all sizes, with `pushed` pushes of each kind.
 pub(crate) async fn measure(pushed: u64) -> Result<()> {
     let (mut table, mut rows) = (Table::default(), Vec::new());
-    let flushed = format!(
-        "stats_flush_interval: {}s\nstats_config:",
-        FLUSH_INTERVAL.as_secs()
-    );
     for routes in SIZES {
-        let setup = Setup::new(&policy(routes, 0));
-        let setup = setup.edit("stats_config:", &flushed);
-        let run = setup.run(async |stack| pushes(stack, routes, pushed, &mut table).await);
-        rows.push(run.await?);
+        for filter in FilterKind::ALL {
+            let setup = Setup::new(&policy(routes, 0)).filter(filter);
+            let run =
+                setup.run(async |stack| pushes(stack, filter, routes, pushed, &mut table).await);
+            rows.push(run.await?);
+        }
     }
-    let mut text = "| routes | document, bytes | policy p50 / longest, ms | decisions p50 / longest, ms | memory of Envoy, MB |\n\
-        | --- | --- | --- | --- | --- |\n"
+    let mut text = "| filter | routes | document, bytes | policy p50 / longest, ms | decisions p50 / longest, ms | memory of Envoy, MB |\n\
+        | --- | --- | --- | --- | --- | --- |\n"
         .to_owned();
     for row in &rows {
         writeln!(
             text,
-            "| {} | {} | {:.2} / {:.2} | {:.3} / {:.3} | {:.0} |",
+            "| {} | {} | {} | {:.2} / {:.2} | {:.3} / {:.3} | {:.0} |",
+            row.filter.name(),
             row.routes,
             row.document,
             row.policy.median,
@@ -90,7 +91,13 @@ pub(crate) async fn measure(pushed: u64) -> Result<()> {
     )
 }
 
-async fn pushes(stack: &mut Stack, routes: usize, pushed: u64, table: &mut Table) -> Result<Row> {
+async fn pushes(
+    stack: &mut Stack,
+    filter: FilterKind,
+    routes: usize,
+    pushed: u64,
+    table: &mut Table,
+) -> Result<Row> {
     let (stop, stopped) = watch::channel(false);
     let mut probes = JoinSet::new();
     for worker in stack.envoy.worker_connections().await? {
@@ -148,10 +155,14 @@ async fn pushes(stack: &mut Stack, routes: usize, pushed: u64, table: &mut Table
             let within = waits.iter().filter(|(start, _)| watched.contains(start));
             within.map(|(_, wait)| *wait).max().unwrap_or_default()
         });
-        table.add(format!("{name}, {routes} routes"), slowest.collect());
+        table.add(
+            format!("{name}, {routes} routes, {}", filter.name()),
+            slowest.collect(),
+        );
     }
     sleep(2 * FLUSH_INTERVAL).await;
     Ok(Row {
+        filter,
         routes,
         document: document(stack).await?,
         policy: busy(stack, "policy").await?,
@@ -205,7 +216,7 @@ impl Row {
     fn json(&self) -> Value {
         let busy = |busy: &Busy| json!({ "p50_ms": busy.median, "max_ms": busy.slowest });
         json!({
-            "routes": self.routes, "document_bytes": self.document, "policy": busy(&self.policy),
+            "filter": self.filter, "routes": self.routes, "document_bytes": self.document, "policy": busy(&self.policy),
             "decisions": busy(&self.decisions), "envoy_mb": self.memory,
         })
     }

@@ -43,7 +43,13 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
                     ..
                 }),
             ) => {}
-            Kind::Lua { own_hash: false } | Kind::ExtProc | Kind::Ombre(Policy::Demo, Some(_)) => {
+            Kind::Lua { own_hash: false }
+            | Kind::ExtProc
+            | Kind::Module {
+                policy: Policy::Demo,
+                ..
+            }
+            | Kind::Ombre(Policy::Demo, Some(_)) => {
                 let got = received(address, &requests)?;
                 for ((request, due), got) in requests.iter().zip(&due).zip(got) {
                     let request = String::from_utf8_lossy(request);

@@ -11,8 +11,11 @@ const NATIVE: &str = "Envoy native routes";
 const FRAME: &str = "guard and cluster_header alone";
 pub(crate) const RAW: &str = "no-op wasm, hand-written";
 pub(crate) const SDK: &str = "no-op wasm, SDK";
-pub(crate) const DEMO: &str = "ombre, demo policy";
-pub(crate) const LARGE: &str = "ombre, 10,000 routes";
+pub(crate) const DEMO: &str = "ombre wasm, demo policy";
+pub(crate) const LARGE: &str = "ombre wasm, 10,000 routes";
+pub(crate) const MODULE: &str = "ombre module, demo policy";
+const MODULE_ANY_ROUTES: &str = "ombre module, route selected again";
+pub(crate) const MODULE_LARGE: &str = "ombre module, 10,000 routes";
 pub(crate) const LUA: &str = "Lua, same decisions";
 /// The start of the names of other builds.
 pub(crate) const BUILD: &str = "ombre, build ";
@@ -22,7 +25,12 @@ const EXT_PROC: &str = "ext_proc, same decisions";
 pub(crate) const PROCESSOR: &str = "processor";
 
 /// The pairs whose ratios are printed.
-pub(crate) const COMPARED: [(&str, &str); 9] = [
+pub(crate) const COMPARED: [(&str, &str); 14] = [
+    (MODULE, LUA),
+    (MODULE, DEMO),
+    (MODULE_ANY_ROUTES, LUA),
+    (MODULE, MODULE_ANY_ROUTES),
+    (MODULE_LARGE, MODULE),
     (DEMO, LUA),
     (DEMO, LUA_OWN),
     (DEMO, EXT_PROC),
@@ -32,6 +40,15 @@ pub(crate) const COMPARED: [(&str, &str); 9] = [
     (DEMO, NATIVE),
     (LARGE, DEMO),
     (SDK, RAW),
+];
+
+/// The cases of the overview, each with a name that needs no explanation.
+pub(crate) const OVERVIEW: [(&str, &str); 5] = [
+    (NATIVE, "Envoy's own routes (they can do less)"),
+    (MODULE, "ombre as a dynamic module"),
+    (DEMO, "ombre as wasm (the default)"),
+    (LUA, "a Lua script"),
+    (EXT_PROC, "an external processor (Envoy's part)"),
 ];
 
 /// One case.
@@ -65,6 +82,12 @@ pub(crate) enum Kind {
     SdkNoop,
     /// ombre under a policy: this build, or another one.
     Ombre(Policy, Option<Build>),
+    /// ombre as a dynamic module: this build, or the one in `file`.
+    Module {
+        policy: Policy,
+        routes_by_cluster_only: bool,
+        file: Option<PathBuf>,
+    },
     /// The Lua script, with its own hash or with ombre's.
     Lua { own_hash: bool },
     /// ombre's own decisions, by an external processor.
@@ -80,6 +103,11 @@ pub(crate) enum Policy {
 
 /// Every case, in the order of the table; other builds of the filter last.
 pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
+    let module = |policy, routes_by_cluster_only, file| Kind::Module {
+        policy,
+        routes_by_cluster_only,
+        file,
+    };
     let fixed = [
         (NONE, Kind::Nothing),
         (NATIVE, Kind::Native),
@@ -88,13 +116,19 @@ pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
         (SDK, Kind::SdkNoop),
         (DEMO, Kind::Ombre(Policy::Demo, None)),
         (LARGE, Kind::Ombre(Policy::Large, None)),
+        (MODULE, module(Policy::Demo, true, None)),
+        (MODULE_ANY_ROUTES, module(Policy::Demo, false, None)),
+        (MODULE_LARGE, module(Policy::Large, true, None)),
         (LUA, Kind::Lua { own_hash: false }),
         (LUA_OWN, Kind::Lua { own_hash: true }),
         (EXT_PROC, Kind::ExtProc),
     ];
     let fixed = fixed.map(|(name, kind)| (name.to_owned(), kind));
     let builds = builds.iter().map(|build| {
-        let kind = Kind::Ombre(Policy::Demo, Some(build.clone()));
+        let kind = match build.filter.extension().is_some_and(|it| it == "so") {
+            true => module(Policy::Demo, true, Some(build.filter.clone())),
+            false => Kind::Ombre(Policy::Demo, Some(build.clone())),
+        };
         (format!("{BUILD}{}", build.name), kind)
     });
     let all = fixed.into_iter().chain(builds);
@@ -111,7 +145,7 @@ pub(crate) struct Files<'a> {
 }
 
 impl Case {
-    /// The `vm_id`, which separates the VMs of this case from those of others.
+    /// The `vm_id`, which separates the VMs of this case from those of others. Also the name of its copy of the module.
     pub(crate) fn vm_id(&self) -> String {
         self.name.replace([' ', ','], "-")
     }
@@ -154,6 +188,17 @@ impl Case {
         if self.kind == Kind::ExtProc {
             return Some(processor());
         }
+        if let Kind::Module {
+            routes_by_cluster_only,
+            ..
+        } = self.kind
+        {
+            return Some(json!({ "name": "module", "typed_config": {
+                "@type": "type.googleapis.com/envoy.extensions.filters.http.dynamic_modules.v3.DynamicModuleFilter",
+                "dynamic_module_config": { "name": self.vm_id() },
+                "filter_config": string_value(&json!({ "routes_by_cluster_only": routes_by_cluster_only })),
+            }}));
+        }
         let vm = self.vm(files)?;
         Some(json!({ "name": "wasm", "typed_config": {
             "@type": "type.googleapis.com/envoy.extensions.filters.http.wasm.v3.Wasm",
@@ -176,6 +221,11 @@ impl Case {
             }
         }
     }
+}
+
+/// Options as Envoy passes them to a filter or a poller.
+pub(crate) fn string_value(options: &Value) -> Value {
+    json!({ "@type": "type.googleapis.com/google.protobuf.StringValue", "value": options.to_string() })
 }
 
 /// Only request headers are sent. That takes the fewest messages: Envoy closes the stream as soon as it

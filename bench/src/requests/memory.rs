@@ -1,5 +1,5 @@
 //! Measures Envoy's resident memory by number of workers: without a filter, with a no-op filter and with
-//! ombre. Each worker has its own VM.
+//! ombre. In wasm each worker has its own VM.
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -10,7 +10,14 @@ use super::setup::{Answers, Setup};
 use crate::{memory, report};
 
 const WORKERS: [usize; 3] = [1, 2, 4];
-const COMPARED: [&str; 4] = [cases::NONE, cases::SDK, cases::DEMO, cases::LARGE];
+const COMPARED: [&str; 6] = [
+    cases::NONE,
+    cases::SDK,
+    cases::DEMO,
+    cases::LARGE,
+    cases::MODULE,
+    cases::MODULE_LARGE,
+];
 /// Enough for every worker to serve some: connections are spread over the workers.
 const REQUESTS: usize = 4000;
 

@@ -10,9 +10,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use ombre_tests::binaries;
 use ombre_tests::ports::Port;
 use ombre_tests::process::{Group, Process};
+use ombre_tests::{binaries, module};
 use tempfile::TempDir;
 
 use super::cases::{Case, Kind};
@@ -89,7 +89,7 @@ impl Setup {
             "--use-dynamic-base-id",
             "-c",
         ]);
-        command.arg(&path);
+        command.arg(&path).env(module::SEARCH_PATH, dir.path());
         let log = dir.path().join("envoy.log");
         let process = Process::start("envoy", command, &log, Group::Shared)?;
         let mut setup = Self {
@@ -159,7 +159,7 @@ fn ready(case: &Case, address: SocketAddr, answers: Answers) -> Result<()> {
     let head = String::from_utf8_lossy(&buffer).to_ascii_lowercase();
     let decides = matches!(
         case.kind,
-        Kind::Ombre(..) | Kind::Lua { .. } | Kind::ExtProc
+        Kind::Ombre(..) | Kind::Module { .. } | Kind::Lua { .. } | Kind::ExtProc
     );
     ensure!(
         !decides || head.contains("x-ombre-decision: route=shop-pages"),

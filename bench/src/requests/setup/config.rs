@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use ombre_tests::binaries;
 use ombre_tests::ports::Port;
+use ombre_tests::{binaries, module};
 use serde_json::{Value, json};
 
 use super::Answers;
-use crate::requests::cases::{Case, Files, Kind, PROCESSOR, Policy};
+use crate::requests::cases::{Case, Files, Kind, PROCESSOR, Policy, string_value};
 use crate::requests::{delivery, policies, upstream};
 
 /// The configuration for all cases, which listen on these ports.
@@ -55,8 +55,16 @@ pub(super) fn of(
     clusters.extend(processor.map(grpc_cluster));
     let mut pollers = Vec::new();
     for case in cases {
-        let (Kind::Ombre(policy, build), Some(vm)) = (&case.kind, case.vm(&files)) else {
-            continue;
+        let (policy, build) = match &case.kind {
+            Kind::Ombre(policy, build) => (policy, build),
+            Kind::Module { policy, file, .. } => {
+                // A library has one poller and one policy, so each case loads its own copy.
+                let built = module::folder().join("libombre.so");
+                let copy = dir.join(format!("lib{}.so", case.vm_id()));
+                fs::copy(file.as_ref().unwrap_or(&built), copy).context("run module/build")?;
+                (policy, &None)
+            }
+            _ => continue,
         };
         let text = match policy {
             Policy::Demo => policies::demo()?,
@@ -69,7 +77,10 @@ pub(super) fn of(
         };
         let name = format!("controller-{}", case.vm_id());
         clusters.push(cluster(&name, Some(delivery::start(document)?)));
-        pollers.push(poller(&name, &vm));
+        pollers.push(match case.vm(&files) {
+            Some(vm) => wasm_poller(&name, &vm),
+            None => module_poller(&name, &case.vm_id()),
+        });
     }
     let pairs = cases.iter().zip(ports);
     let listeners: Vec<Value> = pairs
@@ -82,17 +93,22 @@ pub(super) fn of(
     }))
 }
 
-fn poller(cluster: &str, vm: &Value) -> Value {
+fn module_poller(cluster: &str, library: &str) -> Value {
+    json!({ "name": "envoy.bootstrap.dynamic_modules", "typed_config": {
+        "@type": "type.googleapis.com/envoy.extensions.bootstrap.dynamic_modules.v3.DynamicModuleBootstrapExtension",
+        "dynamic_module_config": { "name": library },
+        "extension_config": string_value(&json!({ "cluster": cluster, "node": "bench" })),
+    }})
+}
+
+fn wasm_poller(cluster: &str, vm: &Value) -> Value {
     json!({ "name": "envoy.bootstrap.wasm", "typed_config": {
         "@type": "type.googleapis.com/envoy.extensions.wasm.v3.WasmService",
         "singleton": true,
         "config": {
             "name": format!("poller-{cluster}"),
             "root_id": "poller",
-            "configuration": {
-                "@type": "type.googleapis.com/google.protobuf.StringValue",
-                "value": json!({ "cluster": cluster }).to_string(),
-            },
+            "configuration": string_value(&json!({ "cluster": cluster })),
             "vm_config": vm,
         },
     }})
