@@ -10,6 +10,7 @@ mod envoy_id;
 pub mod grpc_access;
 pub mod long_poll;
 mod pending_poll;
+mod poll_report;
 mod presence;
 pub mod xds;
 mod xds_status;
@@ -46,7 +47,6 @@ pub use xds_status::{RefusedVersion, XdsStatus};
 const MOST_ENVOYS: usize = 16_384;
 /// The number of entries that are removed at once from a full table, because finding the oldest is slow.
 const REMOVED_AT_ONCE: usize = MOST_ENVOYS / 64;
-const LONGEST_SWITCHES: usize = 1024;
 
 /// The time after which a disconnected Envoy is removed.
 const REMOVE_AFTER: Duration = Duration::from_secs(60 * 60);
@@ -109,6 +109,9 @@ pub struct Envoy {
     /// The format that its filter says in polls.
     #[serde(skip)]
     format: Option<u8>,
+    /// The number of the newest poll that it has sent. Filters of earlier releases have none.
+    #[serde(skip)]
+    sequence: Option<u64>,
     /// The number of its pending polls.
     #[serde(skip)]
     waiting: usize,
@@ -181,19 +184,10 @@ impl Envoys {
                 envoy.received.decisions = envoy.received.decisions.max(Some(after));
             }
         }
-        let header = |name| text(headers, name, LONGEST_NAME);
-        let applied = header("x-ombre-applied").map(applied).unwrap_or_default();
-        if applied.policy != envoy.applied.policy {
-            envoy.applied_since = now;
-        }
-        envoy.applied = applied;
+        let applied = poll_report::applied_revisions(headers);
         poll.is_applying =
             kind == Kind::Decisions && applied.decisions.is_some_and(|it| it < after);
-        envoy.confirmed |= applied.decisions > Some(Revision::default());
-        envoy.workers = header("x-ombre-workers").and_then(|text| text.parse().ok());
-        envoy.rejected = header("x-ombre-rejected").and_then(|text| text.parse().ok());
-        envoy.switches = text(headers, "x-ombre-switches", LONGEST_SWITCHES).map(str::to_owned);
-        envoy.filter = header("x-ombre-filter").unwrap_or("wasm").parse().ok();
+        envoy.take_report(headers, now);
         envoy.format = format;
         poll.decisions = Some(envoy.received.decisions.unwrap_or_default());
         poll
@@ -316,6 +310,7 @@ impl Envoy {
             applied_since: now,
             switches: None,
             filter: None,
+            sequence: None,
             rejected: None,
             first_seen: now,
             last_seen: now,

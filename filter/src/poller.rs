@@ -39,6 +39,9 @@ pub struct Poller<H, W> {
     authorization: Option<String>,
     /// Differs between processes with one node id, and changes when Envoy restarts.
     instance: String,
+    /// The number of the last call, by which the controller sees that one has overtaken another. It begins at the time in
+    /// microseconds, above those of an earlier poller.
+    sequence: u64,
     metrics: FilterMetrics,
     polls: [Poll; 2],
     workers: W,
@@ -68,6 +71,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
         let authorization = config.token.as_ref();
         let authorization = authorization.map(|Token(token)| format!("Bearer {token}"));
         Self {
+            sequence: host.now_us(),
             host,
             config,
             authorization,
@@ -207,7 +211,8 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             .saturating_add(self.report.rejected)
             .to_string();
         self.reported = Some(self.report);
-        let format = FORMAT.to_string();
+        self.sequence += 1;
+        let (format, sequence) = (FORMAT.to_string(), self.sequence.to_string());
         let mut headers = vec![
             (":method", "POST"),
             (":path", &path),
@@ -217,6 +222,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             ("x-ombre-filter", W::FILTER.name()),
             ("x-ombre-node", self.node.as_str()),
             ("x-ombre-instance", &self.instance),
+            ("x-ombre-sequence", &sequence),
             ("x-ombre-workers", &workers),
             ("x-ombre-applied", &applied),
             ("x-ombre-switches", &self.switches),

@@ -62,6 +62,22 @@ fn headers(name: &str, applied: &str) -> HeaderMap {
 }
 
 #[test]
+fn overtaken_poll_takes_no_confirmation_back() {
+    let envoys = Envoys::default();
+    for (name, sequence, applied, expected) in [
+        ("the confirmation", 8, "4/6", 6),
+        ("the poll before it", 7, "4/5", 6),
+        ("a new worker is behind", 9, "4/5", 5),
+    ] {
+        let mut headers = headers("e1", applied);
+        headers.insert("x-ombre-sequence", u64::into(sequence));
+        envoys.polled(&headers, Kind::Decisions, Revision::new(6), at(1));
+        let applied = envoys.list()[0].applied.decisions;
+        assert_eq!(applied, Some(Revision::new(expected)), "{name}");
+    }
+}
+
+#[test]
 fn envoy_is_known_by_its_last_poll() {
     let envoys = Envoys::default();
     let poll = |applied, second| {

@@ -198,6 +198,7 @@ fn controller_gets_the_state_of_the_workers() {
         polls(std::slice::from_ref(&report)),
         [r#"decisions {"after":0}"#]
     );
+    assert_eq!(header(&report, "x-ombre-sequence"), "1000000005");
     assert_eq!(header(&report, "x-ombre-workers"), "1");
     assert_eq!(header(&report, "x-ombre-applied"), "8/9");
     assert_eq!(header(&report, "x-ombre-rejected"), "2");

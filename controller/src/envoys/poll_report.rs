@@ -1,0 +1,40 @@
+//! What the headers of a poll say of an Envoy's workers.
+
+use std::time::Instant;
+
+use axum::http::HeaderMap;
+use ombre_plan::document::Revision;
+
+use super::envoy_id::{LONGEST_NAME, text};
+use super::{Envoy, Revisions, applied};
+
+const LONGEST_SWITCHES: usize = 1024;
+
+impl Envoy {
+    /// Takes the report of a poll, unless a later poll has overtaken it. A filter confirms a document moments after its
+    /// poll for the next one, and only once: the older report would stand until the next poll.
+    pub(super) fn take_report(&mut self, headers: &HeaderMap, now: Instant) {
+        let header = |name| text(headers, name, LONGEST_NAME);
+        let sequence = header("x-ombre-sequence").and_then(|text| text.parse().ok());
+        if sequence.is_some() && sequence < self.sequence {
+            return;
+        }
+        self.sequence = sequence;
+        let applied = applied_revisions(headers);
+        if applied.policy != self.applied.policy {
+            self.applied_since = now;
+        }
+        self.applied = applied;
+        self.confirmed |= applied.decisions > Some(Revision::default());
+        self.workers = header("x-ombre-workers").and_then(|text| text.parse().ok());
+        self.rejected = header("x-ombre-rejected").and_then(|text| text.parse().ok());
+        self.switches = text(headers, "x-ombre-switches", LONGEST_SWITCHES).map(str::to_owned);
+        self.filter = header("x-ombre-filter").unwrap_or("wasm").parse().ok();
+    }
+}
+
+/// The documents that all workers ran when the poll was sent.
+pub(super) fn applied_revisions(headers: &HeaderMap) -> Revisions {
+    let header = text(headers, "x-ombre-applied", LONGEST_NAME);
+    header.map(applied).unwrap_or_default()
+}
