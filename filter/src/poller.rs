@@ -203,6 +203,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
     fn send(&mut self, kind: Kind, after: Revision) -> Option<u32> {
         let path = format!("/v1/delivery/{}", kind.name());
         let body = format!("{{\"after\":{after}}}");
+        let length = body.len().to_string();
         let workers = self.report.count.to_string();
         let LatestRevisions { policy, decisions } = self.report.applied;
         let applied = format!("{policy}/{decisions}");
@@ -218,6 +219,8 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             (":path", &path),
             (":authority", &self.config.cluster),
             ("content-type", "application/json"),
+            // Without it Envoy sends the body of a module in chunks.
+            ("content-length", &length),
             ("x-ombre-format", &*format),
             ("x-ombre-filter", W::FILTER.name()),
             ("x-ombre-node", self.node.as_str()),
