@@ -276,7 +276,9 @@ async fn forged_ombre_headers_are_removed() -> Result<()> {
             ("X-Ombre_Features", "forged"),
             ("x_env_stage", "forged"),
         ];
-        for (path, cluster) in [("/shop/a", "demo_v1"), ("/elsewhere", "demo_v1")] {
+        // Over xDS a route has the default cluster, and no header.
+        let default = stack.xds().is_err().then_some("demo_v1");
+        for (path, cluster) in [("/shop/a", Some("demo_v1")), ("/elsewhere", default)] {
             let ask = forged.iter().fold(
                 Ask::get(path).header("x-user-id", "bob"),
                 |ask, (name, value)| ask.header(name, value),
@@ -292,7 +294,7 @@ async fn forged_ombre_headers_are_removed() -> Result<()> {
                 );
             }
             let got = echo.headers.get("x-ombre-cluster").map(String::as_str);
-            ensure!(got == Some(cluster), "{path}: x-ombre-cluster is {got:?}");
+            ensure!(got == cluster, "{path}: x-ombre-cluster is {got:?}");
             let answered = format!("{:?}", answer.headers);
             ensure!(
                 !answered.contains("forged"),
