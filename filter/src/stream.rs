@@ -73,7 +73,7 @@ pub fn decide(
         Verdict::Route(ref mut routed) => write(host, routed, trace.as_mut()),
         Verdict::Refuse(refusal) => {
             remove_tokens(host, plan, headers);
-            refuse(host, &refusal, trace);
+            refuse(host, headers, &refusal, trace);
             return Flow::Answered;
         }
     };
@@ -121,17 +121,35 @@ pub fn remove_tokens(
 }
 
 /// Envoy adds `x-ombre-trace` only to responses of upstreams, so this one carries it itself.
-fn refuse(host: &impl HttpStream, refusal: &Refusal<'_>, trace: Option<TraceWriter>) {
+fn refuse(
+    host: &impl HttpStream,
+    sent: HeaderMap<'_>,
+    refusal: &Refusal<'_>,
+    trace: Option<TraceWriter>,
+) {
     let trace = trace.map(TraceWriter::into_text);
     let retry_after = refusal.retry_after.map(|seconds| seconds.to_string());
     let mut headers = vec![("content-type", "application/json")];
     for (name, value) in [
         ("retry-after", retry_after.as_deref()),
+        ("grpc-status", grpc_status(sent, refusal.status)),
         ("x-ombre-trace", trace.as_deref()),
     ] {
         headers.extend(value.map(|value| (name, value)));
     }
     host.reply(refusal.status, headers, refusal.body().as_bytes());
+}
+
+/// What a refusal says to a gRPC call, by gRPC's mapping of HTTP statuses. Envoy would say OK for a module.
+pub fn grpc_status(sent: HeaderMap<'_>, status: u32) -> Option<&'static str> {
+    let kind = sent.single(b"content-type").value()?;
+    kind.starts_with(b"application/grpc")
+        .then_some(match status {
+            400 => "13",
+            404 => "12",
+            503 => "14",
+            _ => "2",
+        })
 }
 
 #[cfg(test)]

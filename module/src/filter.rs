@@ -108,6 +108,13 @@ fn restore(host: &impl RequestHost, plan: &PlanSnapshot, sent: HeaderMap<'_>) ->
     if sent.single(b":path").value().is_none() {
         return Flow::Continue(Edited::Nothing);
     }
+    // The default cluster may be one that must not take this write.
+    if plan.may_refuse_write(sent) {
+        stream::remove_tokens(host, plan, sent);
+        let status = stream::grpc_status(sent, 503).map(|code| ("grpc-status", code));
+        host.reply(503, status.into_iter().collect(), b"");
+        return Flow::Answered;
+    }
     for name in DESTINATION
         .into_iter()
         .chain(["x-ombre-decision", "x-ombre-shadow"])

@@ -117,6 +117,15 @@ fn panic_is_counted_and_logged_and_gives_the_default() {
 }
 
 #[test]
+fn panic_lets_no_write_through_a_freeze() {
+    let (_turn, poller) = (start(), poller_with_policy());
+    let filter = Filter::new(b"").unwrap();
+    poller.answer("decisions", b"200", &frozen(2, 1, NEVER));
+    let deadly = [["cookie", "traffic_color=panic"]];
+    assert_eq!(write(&filter, "/v1/api", &deadly), "503");
+}
+
+#[test]
 fn request_with_unreadable_headers_passes() {
     let (_turn, _poller) = (start(), poller_with_policy());
     let filter = Filter::new(b"").unwrap();

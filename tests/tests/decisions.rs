@@ -120,6 +120,10 @@ async fn overrides_degrade_freeze_and_disable() -> Result<()> {
                 answer.seen()
             );
         }
+        let call = stack
+            .ask(&wants_v2("POST").header("content-type", "application/grpc"))
+            .await?;
+        ensure!(call.all("grpc-status").eq(["14"]), "{:?}", call.headers);
         ensure!(stack.v2.counts().total == before, "a write went through");
         for (name, ask, version) in [
             ("reads", wants_v2("GET"), "v2"),

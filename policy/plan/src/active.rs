@@ -12,6 +12,7 @@ use crate::plan::Plan;
 use crate::switches::Switches;
 use crate::token::{DEBUG_HEADER, STAGE_HEADER, SentToken};
 use crate::verdict::Verdict;
+use crate::vocabulary::is_unsafe_method;
 
 /// The plan and the decisions of one worker. Until the first policy every request passes.
 #[derive(Debug, Default)]
@@ -156,6 +157,12 @@ impl ActivePlan {
 }
 
 impl PlanSnapshot {
+    /// Whether a request is a write, and writes to some version are refused.
+    pub fn may_refuse_write(&self, headers: HeaderMap<'_>) -> bool {
+        let method = headers.single(b":method").value().unwrap_or_default();
+        self.decisions.has_freezes() && is_unsafe_method(method)
+    }
+
     /// Whether a request has the token for a trace of its decision.
     pub fn is_traced(&self, headers: HeaderMap<'_>) -> bool {
         let token = self.plan.as_ref().and_then(|plan| plan.debug.as_ref());
