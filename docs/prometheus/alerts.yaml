@@ -88,7 +88,7 @@ groups:
           action: "`ombre status` names it and the command that brings it back. Until then no fail-back reaches it."
 
       - alert: OmbreDocumentRefused
-        expr: increase(ombre_documents_rejected_total[15m]) > 0
+        expr: increase(ombre_documents_rejected_total[15m]) > 0 or increase(envoy_wasmcustom_ombre_documents_rejected_total[15m]) > 0
         labels: { severity: ticket }
         annotations:
           summary: "the filter in {{ $labels.instance }} refuses a document"
@@ -127,7 +127,7 @@ groups:
           action: "GET /v1/envoys: see `last_seen`. Its machine died, or the network is cut and it serves with an old policy."
 
       - alert: OmbreEnvoyCutOff
-        expr: increase(ombre_polls_failed_total[2m]) > 0
+        expr: increase(ombre_polls_failed_total[2m]) > 0 or increase(envoy_wasmcustom_ombre_polls_failed_total[2m]) > 0
         for: 3m
         labels: { severity: page }
         annotations:

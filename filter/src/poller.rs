@@ -129,8 +129,12 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
                 b"304" => PollResult::NotModified,
                 _ => PollResult::Failed,
             };
+            // A call also fails when Envoy ends, and then it takes no new one. The timer sends what is due.
+            let has_failed = matches!(result, PollResult::Failed);
             self.schedule_next(kind, result, now);
-            self.send_due(now);
+            if !has_failed {
+                self.send_due(now);
+            }
         }
         self.set_timer(now);
     }
