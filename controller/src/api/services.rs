@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 use ombre_language::similar::similar;
 use serde::Serialize;
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
 
@@ -158,5 +159,13 @@ pub(super) async fn ask_store<T: Send + 'static>(
     work: impl FnOnce(&StoreAccess) -> Result<T, StoreUnavailable> + Send + 'static,
 ) -> Result<T, ApiError> {
     let store = Arc::clone(&app.store);
-    Ok(spawn_blocking(move || work(&store)).await??)
+    // A fail-back needs the same connection, and must not queue behind all clients of the API.
+    static TURNS: Semaphore = Semaphore::const_new(2);
+    let turn = TURNS.acquire().await;
+    let done = spawn_blocking(move || {
+        // The thread keeps the turn, also when the client disconnects.
+        let _turn = turn;
+        work(&store)
+    });
+    Ok(done.await??)
 }

@@ -158,6 +158,12 @@ impl Store {
         Ok(found.into_iter().next().unwrap_or(Request::Unknown))
     }
 
+    /// Forgets a request whose answer was read.
+    pub fn forget_request(&self, id: &str) -> Result<(), StoreError> {
+        let sql = "DELETE FROM requests WHERE id = ?1 RETURNING 1";
+        self.ask(sql, &[&id], |_| Ok(())).map(drop)
+    }
+
     /// Takes back a request. Whether nobody has taken it up: then nobody will.
     pub fn withdraw(&self, id: &str) -> Result<bool, StoreError> {
         // Also one that is still on its way to the database.

@@ -158,6 +158,8 @@ fn every_controller_answers_and_one_decides() {
     assert_eq!(status, 404, "{answer}");
     let (status, answer) = second.ask("POST", "/v1/services/shop/commands", "{}");
     assert_eq!(status, 400, "{answer}");
+    let kept = database.number("SELECT COUNT(*) FROM requests WHERE question = 'api'");
+    assert_eq!(kept.unwrap(), 0.0, "answers that were read");
 
     // It writes a refusal into the audit log by itself, and follows all the same.
     let mut stranger = ombre(dirs[1].path());

@@ -60,6 +60,8 @@ impl StoreAccess {
             match found.unwrap_or(Request::Waits) {
                 Request::Answered(answer) => {
                     asked.is_answered = true;
+                    // An open console asks for large answers all day. If this fails, the leader forgets it later.
+                    let _ = asked.share(|store, id| store.forget_request(id)).await;
                     return Ok(answer);
                 }
                 Request::Unknown => {
