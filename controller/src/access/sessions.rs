@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 use super::identity::Proven;
 use super::token::TokenHash;
@@ -15,6 +16,10 @@ use crate::store::{SessionKind, Store, StoreError, StoredSession};
 
 /// A sign-out at another controller holds here after this time.
 const CACHED: Duration = Duration::from_secs(2);
+/// A known session waits this long for a database that hangs, or behind the guesses of strangers.
+const PATIENCE: Duration = Duration::from_millis(500);
+/// It goes on this long without the database, where it may have ended.
+const UNCONFIRMED: Duration = Duration::from_secs(300);
 
 /// All sessions.
 pub struct Sessions {
@@ -52,20 +57,25 @@ impl Sessions {
     }
 
     /// What the session of a browser proves, unless it has ended. While the database is away, sessions that this controller
-    /// knows go on: the console is where people learn of that.
+    /// knows go on for a while: the console is where people learn of that.
     pub async fn find(&self, hash: TokenHash) -> Result<Option<Proven>, StoreUnavailable> {
         let cached = self.cache().get(&hash).cloned();
-        let cached = cached.filter(|(proven, _)| proven.expires > wall());
+        let cached = cached
+            .filter(|(proven, asked)| proven.expires > wall() && asked.elapsed() < UNCONFIRMED);
         if let Some((proven, asked)) = &cached
             && asked.elapsed() < CACHED
         {
             return Ok(Some(proven.clone()));
         }
         let stored = self.ask(move |store| store.session(SessionKind::Browser, &hash.to_string()));
-        let found = match stored.await {
-            Ok(stored) => stored.and_then(valid),
-            Err(error) => Some(cached.ok_or(error)?.0),
+        let stored = match cached {
+            None => stored.await?,
+            Some((proven, _)) => match timeout(PATIENCE, stored).await {
+                Ok(Ok(stored)) => stored,
+                Ok(Err(_)) | Err(_) => return Ok(Some(proven)),
+            },
         };
+        let found = stored.and_then(valid);
         let (mut cache, now) = (self.cache(), wall());
         cache.retain(|known, (proven, _)| *known != hash && proven.expires > now);
         cache.extend(found.clone().map(|proven| (hash, (proven, Instant::now()))));

@@ -13,6 +13,7 @@ use ombre_release::duration::Millis;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strum::IntoStaticStr;
+use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 use super::errors::{ApiError, Forbidden, Invalid, TooLarge, Unauthorized, Unavailable};
@@ -26,6 +27,11 @@ use crate::access::{Permission, Principal};
 use crate::audit::{AuditEntry, AuditOutcome};
 use crate::clock::wall;
 use crate::store::SessionKind;
+
+/// Anybody may send a sign-in. The longest codes of providers have a few KiB.
+const LARGEST: usize = 16 << 10;
+/// Sign-ins that the provider works on at a time.
+static REDEEMING: Semaphore = Semaphore::const_new(8);
 
 /// What a browser signs in with.
 #[derive(Deserialize, ToSchema, IntoStaticStr)]
@@ -85,6 +91,10 @@ pub(super) async fn sign_in(
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<impl IntoResponse, ApiError> {
+    if body.as_ref().is_ok_and(|body| body.len() > LARGEST) {
+        let detail = format!("a sign-in has {LARGEST} bytes at most");
+        return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, detail));
+    }
     // Not the parser's message, which would quote a token in the wrong place.
     let request = SignInRequest::deserialize(body::json::<Value>(body, "JSON")?);
     let request = request.map_err(|_| {
@@ -177,6 +187,9 @@ async fn identity(app: &App, request: SignInRequest) -> Result<Identity, ApiErro
                 redirect_uri: &redirect_uri,
                 verifier: &verifier,
             };
+            let _turn = REDEEMING
+                .try_acquire()
+                .map_err(|_| ApiError::unavailable("too many people sign in now: try again"))?;
             let proven = app.sign_in.oidc.redeem(&settings, flow, &code).await?;
             Ok(proven.identity)
         }

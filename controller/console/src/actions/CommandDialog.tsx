@@ -31,7 +31,7 @@ export function CommandDialog({ name, release, close }: Intent & { close: () => 
 
   const refuseIfChanged = async () => {
     // A rollback must not depend on a read.
-    const now = await get<"service">(path).catch(() => seen);
+    const now = await (name === "rollback" ? get<"service">(path, 1000).catch(() => seen) : get<"service">(path));
     if (essence(now) === essence(seen)) return;
     setSeen(now);
     throw new Error(

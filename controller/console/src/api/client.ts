@@ -38,8 +38,8 @@ export async function request(path: string, init: RequestInit): Promise<Response
   throw new ApiError(response.status, problem?.detail ?? `the answer is ${response.status}`);
 }
 
-export async function get<O extends Operation>(path: string): Promise<Answer<O>> {
-  const response = await request(path, { signal: AbortSignal.timeout(READ_LIMIT) });
+export async function get<O extends Operation>(path: string, limitMs = READ_LIMIT): Promise<Answer<O>> {
+  const response = await request(path, { signal: AbortSignal.timeout(limitMs) });
   return response.json().catch(noAnswer);
 }
 

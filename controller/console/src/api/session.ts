@@ -13,7 +13,8 @@ export async function signIn(proof: Body<"sign_in">) {
 }
 
 export async function signOut() {
-  await send<"sign_out">("DELETE", "session", {});
+  // Without its key the session is of no use here, also if the controller could not end it.
+  await send<"sign_out">("DELETE", "session", {}).catch(() => undefined);
   localStorage.removeItem(SESSION_KEY);
   signInState.value = { is: "out" };
 }
@@ -33,7 +34,7 @@ export async function resume() {
   try {
     const proof = takeProof();
     await loadSession().catch((error: ApiError) => {
-      if (proof) return signIn(proof);
+      if (proof && error.status === 401) return signIn(proof);
       signInState.value = { is: "out", why: error.status === 401 ? undefined : error.message };
     });
   } catch (error) {

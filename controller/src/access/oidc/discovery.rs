@@ -17,6 +17,8 @@ use crate::http_clients::body;
 
 /// A key that the provider has withdrawn is refused after this time.
 const FRESH: Duration = Duration::from_secs(600);
+/// While the provider does not answer, its last keys hold this long.
+const OLDEST: Duration = Duration::from_secs(24 * 3600);
 /// The least time between two fetches: anybody can send a JWT with an unknown key.
 const PAUSE: Duration = Duration::from_secs(10);
 const LARGEST_ANSWER: usize = 1 << 20;
@@ -28,6 +30,7 @@ pub(super) struct Provider {
     pub(super) authorization: Url,
     pub(super) token: Url,
     pub(super) keys: Vec<Jwk>,
+    fetched: Instant,
 }
 
 /// Fetches and remembers it.
@@ -66,7 +69,7 @@ impl Discovery {
         }
     }
 
-    /// The provider, fetched again if it lacks this key. While it does not answer, its last keys hold.
+    /// The provider, fetched again if it lacks this key.
     pub(super) async fn provider(&self, issuer: &str, key: Option<&str>) -> Fetched {
         let last = || {
             self.last
@@ -86,6 +89,7 @@ impl Discovery {
             warn!(issuer, %error, "the OIDC provider cannot be used");
             last()
                 .and_then(|last| last.result.ok())
+                .filter(|provider| provider.fetched.elapsed() < OLDEST)
                 .ok_or_else(|| Arc::new(error))
         });
         self.last.send_replace(Some(LastFetch {
@@ -111,6 +115,7 @@ impl Discovery {
             authorization: secure(&found.authorization_endpoint)?,
             token: secure(&found.token_endpoint)?,
             keys,
+            fetched: Instant::now(),
         })
     }
 }

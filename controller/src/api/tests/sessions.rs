@@ -239,3 +239,9 @@ async fn page_cannot_be_framed_and_answers_are_not_cached() {
         "no-store"
     );
 }
+
+#[tokio::test]
+async fn large_sign_in_is_refused() {
+    let large = token(&"a".repeat(20_000));
+    assert_eq!(sign_in(&fixture().await, &[], large).await.err(), Some(413));
+}
