@@ -111,7 +111,8 @@ mod tests {
     #[test]
     fn each_envoy_that_does_not_follow_is_named_with_what_helps() {
         let mut late = view("late", |_| {});
-        late.behind_since = Instant::now().checked_sub(Duration::from_secs(35));
+        // Spans are rounded up, and the test takes time too.
+        late.behind_since = Instant::now().checked_sub(Duration::from_millis(34_001));
         let revision = |revision| Some(Revision::new(revision));
         let envoys = [
             view("fine", |_| {}),
