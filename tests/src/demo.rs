@@ -1,6 +1,7 @@
 //! The demo of `make run`: two versions of an upstream, the controller and Envoy with the filter,
 //! under a policy to be edited. Stops everything it started, and nothing else.
 
+mod args;
 mod lines;
 mod policy_file;
 mod several;
@@ -12,7 +13,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use clap::Parser;
 use serde_json::Value;
 use tokio::time::{Instant, interval};
 
@@ -26,6 +26,7 @@ use crate::process::{Group, Interrupt};
 use crate::upstream::Upstream;
 use crate::{binaries, client};
 
+pub use args::Args;
 use lines::LINES;
 use policy_file::{place, prepare};
 use several::Several;
@@ -40,36 +41,6 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const USERS: u64 = 200;
 /// So many that a slow version leaves traffic for the other one.
 const CONNECTIONS: u32 = 50;
-
-/// Starts two versions of a demo service behind Envoy with ombre, and shows how a policy moves
-/// traffic between them while you edit it.
-#[derive(Debug, Parser)]
-pub struct Args {
-    /// Where the policy to edit, the logs and the controller's state are put
-    #[arg(long, default_value_os_t = binaries::workspace().join(".demo"))]
-    dir: PathBuf,
-    /// Requests per second that the demo itself sends for different users; 0 for none
-    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(0..=1000))]
-    rate: u32,
-    /// End after this many seconds
-    #[arg(long, value_name = "N")]
-    seconds: Option<u64>,
-    /// Run the five curl lines, and fail unless each shows what is printed beside it
-    #[arg(long)]
-    check: bool,
-    /// Start Envoy by `func-e run`
-    #[arg(long, env = "FUNC_E", value_parser = clap::builder::FalseyValueParser::new())]
-    func_e: bool,
-    /// Let Envoy get everything from the controller by xDS, instead of from envoy/envoy.yaml
-    #[arg(long, env = "XDS", value_parser = clap::builder::FalseyValueParser::new())]
-    xds: bool,
-    /// Run the filter as a dynamic module, as in envoy/native.yaml
-    #[arg(long, env = "NATIVE", value_parser = clap::builder::FalseyValueParser::new())]
-    native: bool,
-    /// Start so many controllers, with one PostgreSQL and two Envoys
-    #[arg(long, env = "HA", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
-    controllers: u8,
-}
 
 /// The running parts.
 struct Demo {

@@ -1,0 +1,37 @@
+//! The command line of the demo.
+
+use std::path::PathBuf;
+
+use clap::Parser;
+
+use crate::binaries;
+
+/// Starts two versions of a demo service behind Envoy with ombre, and shows how a policy moves
+/// traffic between them while you edit it.
+#[derive(Debug, Parser)]
+pub struct Args {
+    /// Where the policy to edit, the logs and the controller's state are put
+    #[arg(long, default_value_os_t = binaries::workspace().join(".demo"))]
+    pub(super) dir: PathBuf,
+    /// Requests per second that the demo itself sends for different users; 0 for none
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(0..=1000))]
+    pub(super) rate: u32,
+    /// End after this many seconds
+    #[arg(long, value_name = "N")]
+    pub(super) seconds: Option<u64>,
+    /// Run the five curl lines, and fail unless each shows what is printed beside it
+    #[arg(long)]
+    pub(super) check: bool,
+    /// Start Envoy by `func-e run`
+    #[arg(long, env = "FUNC_E", value_parser = clap::builder::FalseyValueParser::new())]
+    pub(super) func_e: bool,
+    /// Let Envoy get everything from the controller by xDS, instead of from envoy/envoy.yaml
+    #[arg(long, env = "XDS", value_parser = clap::builder::FalseyValueParser::new())]
+    pub(super) xds: bool,
+    /// Run the filter as a dynamic module, as in envoy/native.yaml
+    #[arg(long, env = "NATIVE", value_parser = clap::builder::FalseyValueParser::new())]
+    pub(super) native: bool,
+    /// Start so many controllers, with one PostgreSQL and two Envoys
+    #[arg(long, env = "HA", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
+    pub(super) controllers: u8,
+}
