@@ -112,7 +112,11 @@ fn restore(host: &impl RequestHost, plan: &PlanSnapshot, sent: HeaderMap<'_>) ->
     if plan.may_refuse_write(sent) {
         stream::remove_tokens(host, plan, sent);
         let status = stream::grpc_status(sent, 503).map(|code| ("grpc-status", code));
-        host.reply(503, status.into_iter().collect(), b"");
+        let headers = [("content-type", "application/json")]
+            .into_iter()
+            .chain(status);
+        let body = br#"{"error":"filter_failed","message":"try again"}"#;
+        host.reply(503, headers.collect(), body);
         return Flow::Answered;
     }
     for name in DESTINATION
