@@ -127,3 +127,17 @@ async fn secrets_never_leave_envoy() -> Result<()> {
     })
     .await
 }
+
+#[tokio::test]
+async fn metadata_that_is_cut_to_nothing_is_not_sent() -> Result<()> {
+    let stage = "s".repeat(508);
+    Stack::with(&policy(&stage, "b1", ""), async |stack| {
+        let headers = upstream_headers(stack, &asking("2"), "v2.3").await?;
+        ensure!(
+            headers == due([Some("v2.3"), Some(&stage), None]),
+            "{headers:?}"
+        );
+        Ok(())
+    })
+    .await
+}

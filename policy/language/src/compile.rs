@@ -130,7 +130,8 @@ fn version(written: &Version, service: &Service) -> VersionPlan {
         let kept = value.get(..left.min(value.len())).unwrap_or_default();
         truncated |= kept.len() < value.len();
         left = left.saturating_sub(kept.len());
-        Some((service.headers.of(name).to_owned(), kept.to_owned()))
+        // A dynamic module cannot write an empty header, and both filters must send the same.
+        (!kept.is_empty()).then(|| (service.headers.of(name).to_owned(), kept.to_owned()))
     });
     VersionPlan {
         name: written.name.clone(),
