@@ -21,6 +21,7 @@ tests:
       # A change that is on its way at each scrape.
       - { series: 'ombre_envoys_behind_seconds{kind="decisions"}', values: "0.2x40" }
       - { series: 'ombre_documents_rejected_total{instance="edge-1"}', values: "5x40" }
+      - { series: 'envoy_wasmcustom_ombre_panics_total{instance="edge-1"}', values: "5x40" }
       # The controller was started again: its polls failed for half a minute.
       - { series: 'ombre_polls_failed_total{instance="edge-1"}', values: "0x4 7 14 14x34" }
       - { series: 'ombre_webhook_deliveries_total{webhook="http://hook",result="taken"}', values: "0+1x40" }
@@ -128,6 +129,7 @@ tests:
       - { series: 'ombre_polls_total{kind="policy",result="delivered"}', values: "0+1x24" }
       - { series: 'ombre_envoys_behind_seconds{kind="policy"}', values: "0x4 15+15x20" }
       - { series: 'ombre_documents_rejected_total{instance="edge-1"}', values: "0x4 1x20" }
+      - { series: 'envoy_wasmcustom_ombre_panics_total{instance="edge-1"}', values: "0x4 1x20" }
       - { series: 'ombre_polls_failed_total{instance="edge-1"}', values: "0x4 3+7x20" }
     alert_rule_test:
       - alertname: OmbreEnvoyRefuses
@@ -168,6 +170,13 @@ tests:
             exp_annotations:
               summary: an Envoy runs an older document (policy), for 3m 0s
               action: "GET /v1/envoys: `applied` is older than the active revision. A candidate that failed back still has traffic there."
+      - alertname: OmbreModulePanics
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: page, instance: edge-1 }
+            exp_annotations:
+              summary: the dynamic module in edge-1 panics
+              action: Such requests go to the default cluster, whatever is released. Envoy's log has the place; please report it.
       - alertname: OmbreDocumentRefused
         eval_time: 3m
         exp_alerts:

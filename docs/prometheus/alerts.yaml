@@ -94,6 +94,13 @@ groups:
           summary: "the filter in {{ $labels.instance }} refuses a document"
           action: Envoy's log says why. After an upgrade, the filter may need an upgrade too.
 
+      - alert: OmbreModulePanics
+        expr: increase(envoy_wasmcustom_ombre_panics_total[15m]) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "the dynamic module in {{ $labels.instance }} panics"
+          action: Such requests go to the default cluster, whatever is released. Envoy's log has the place; please report it.
+
       - alert: OmbreEnvoyBehind
         expr: ombre_envoys_behind_seconds > 60
         for: 1m
