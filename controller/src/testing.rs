@@ -2,4 +2,5 @@
 
 pub(crate) mod policies;
 pub(crate) mod redirecting;
+pub(crate) mod stores;
 pub(crate) mod tls_server;

@@ -120,3 +120,36 @@ fn valid(stored: StoredSession) -> Option<Proven> {
     let (identity, expires) = (serde_json::from_str(&stored.identity).ok()?, stored.expires);
     (expires > wall()).then_some(Proven { identity, expires })
 }
+
+#[cfg(test)]
+mod tests {
+    use ombre_release::duration::Millis;
+
+    use super::*;
+    use crate::access::identity::{Identity, OidcUser};
+    use crate::testing::stores::unopened_postgres;
+
+    #[tokio::test]
+    async fn known_session_lasts_five_minutes_without_the_database() {
+        let (sessions, hash) = (
+            Sessions::new(unopened_postgres().into()),
+            TokenHash::of(b"a"),
+        );
+        let proven = Proven {
+            identity: Identity::User(OidcUser {
+                issuer: "https://id.example".to_owned(),
+                name: "ann".to_owned(),
+                groups: Default::default(),
+            }),
+            expires: wall().after(Millis::from_secs(3600)),
+        };
+        for (seconds, holds) in [(240, true), (300, false)] {
+            let confirmed = Instant::now()
+                .checked_sub(Duration::from_secs(seconds))
+                .unwrap();
+            sessions.cache().insert(hash, (proven.clone(), confirmed));
+            let found = sessions.find(hash).await;
+            assert_eq!(matches!(found, Ok(Some(_))), holds, "{seconds} s");
+        }
+    }
+}

@@ -91,16 +91,11 @@ mod tests {
     use crate::access::rules::{AccessRules, Member};
     use crate::access::token::TokenHash;
     use crate::access::{Role, ServicePatterns};
-    use crate::http_clients::Clients;
-    use crate::store::{PostgresServer, StoreSettings};
+    use crate::testing::stores::unopened_postgres;
 
     #[test]
     fn controller_that_has_not_led_refuses_envoys() {
-        let clients = Clients::new(None).unwrap();
-        let address = "postgres://ombre@db.example.com/ombre";
-        let server = PostgresServer::new(address, None, clients.tls().clone()).unwrap();
-        let (dir, settings) = (Path::new("none"), StoreSettings::default());
-        let store = StoreAccess::with_settings(dir, Some(server), settings, Arc::default());
+        let store = unopened_postgres();
         let authorizer = GrpcAccess {
             store: Arc::new(store),
             access: Arc::new(Access::new(AccessRules::default())),

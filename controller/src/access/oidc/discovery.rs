@@ -137,3 +137,49 @@ pub(super) async fn fetch<T: DeserializeOwned>(
     let answer = body::body(body::send(request).await?, LARGEST_ANSWER).await?;
     serde_json::from_slice(&answer).map_err(|_| ProviderError::Malformed)
 }
+
+#[cfg(test)]
+mod tests {
+    use axum::{Json, Router};
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::http_clients::Clients;
+
+    fn let_pass(time: Duration, discovery: &Discovery) {
+        discovery.last.send_modify(|last| {
+            let Some(last) = last else { return };
+            last.at -= time;
+            if let Ok(provider) = &mut last.result {
+                Arc::get_mut(provider).unwrap().fetched -= time;
+            }
+        });
+    }
+
+    #[tokio::test]
+    async fn keys_follow_the_provider_and_outlast_it_by_a_day() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let (publish, answer) = watch::channel(Value::Null);
+        let router =
+            Router::new().fallback(move || std::future::ready(Json(answer.borrow().clone())));
+        tokio::spawn(axum::serve(listener, router).into_future());
+        let discovery = Discovery::new(Clients::new(None).unwrap().direct(FRESH).unwrap());
+        for (name, later, published, asked, is_known) in [
+            ("first key", Duration::ZERO, Some("a"), "a", true),
+            ("new key", PAUSE, Some("b"), "b", true),
+            ("just withdrawn", PAUSE, Some("c"), "b", true),
+            ("withdrawn", FRESH, Some("c"), "b", false),
+            ("provider is away", FRESH, None, "c", true),
+            ("away for a day", OLDEST, None, "c", false),
+            ("back", PAUSE, Some("c"), "c", true),
+        ] {
+            let keys = published.map(|kid| json!([{ "kid": kid, "kty": "EC" }]));
+            publish.send_replace(json!({ "issuer": url, "authorization_endpoint": url, "token_endpoint": url, "jwks_uri": url, "keys": keys }));
+            let_pass(later, &discovery);
+            let found = discovery.provider(&url, Some(asked)).await;
+            let found = found.is_ok_and(|it| it.keys.iter().any(|key| key.is_named(Some(asked))));
+            assert_eq!(found, is_known, "{name}");
+        }
+    }
+}
