@@ -41,7 +41,7 @@ impl ModuleFilter {
         let (source, options) = match config {
             FilterConfig::Polled(options) => (PlanSource::Poller, options),
             FilterConfig::Documents(joined) => (
-                PlanSource::Xds(policy_revision(joined)),
+                PlanSource::of_xds(policy_revision(joined)),
                 FilterOptions::default(),
             ),
         };

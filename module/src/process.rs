@@ -3,6 +3,7 @@
 //! configuration.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use std::{io, thread};
@@ -28,6 +29,19 @@ pub(crate) enum PlanSource {
     /// xDS, with this policy. New decisions thus reach all workers before Envoy acknowledges them. A new policy reaches
     /// each worker with its configuration, and so after the clusters that it names.
     Xds(Revision),
+    /// xDS, with a provisional policy. Different ones have the same revision, so each configuration gets a number.
+    Provisional(u64),
+}
+
+impl PlanSource {
+    /// The source of a new configuration that has this policy inside.
+    pub(crate) fn of_xds(policy: Revision) -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        match policy {
+            Revision::PROVISIONAL => Self::Provisional(NEXT.fetch_add(1, Ordering::Relaxed)),
+            _ => Self::Xds(policy),
+        }
+    }
 }
 
 #[derive(Default)]

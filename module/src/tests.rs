@@ -1,5 +1,6 @@
 //! The module behind its C ABI.
 
+mod allocations;
 mod fake_envoy;
 mod script;
 
@@ -201,13 +202,37 @@ fn no_poll_follows_the_shutdown() {
 #[test]
 fn xds_decisions_reach_older_configurations_of_a_policy() {
     let _turn = start();
-    let first = Filter::new(&join(&policy(1), &frozen(2, 1, FreezeEnd::At(0)))).unwrap();
-    let _other_policy = Filter::new(&join(&policy(3), &frozen(4, 3, NEVER))).unwrap();
+    let first = Filter::new(&join(&policy(11), &frozen(12, 11, FreezeEnd::At(0)))).unwrap();
+    let _other_policy = Filter::new(&join(&policy(13), &frozen(14, 13, NEVER))).unwrap();
     assert_eq!(write(&first, "/v2/api", &[]), "two");
-    let _same_policy = Filter::new(&join(&policy(1), &frozen(5, 1, NEVER))).unwrap();
+    let _same_policy = Filter::new(&join(&policy(11), &frozen(15, 11, NEVER))).unwrap();
     assert_eq!(write(&first, "/v2/api", &[]), "503");
-    assert!(Filter::new(&join(&policy(1), &decisions(6, 1, b"\xff"))).is_none());
+    assert!(Filter::new(&join(&policy(11), &decisions(16, 11, b"\xff"))).is_none());
     assert_eq!(write(&first, "/v2/api", &[]), "503");
+}
+
+#[test]
+fn provisional_policies_share_no_plan() {
+    let _turn = start();
+    let configure = |end| Filter::new(&join(&policy(1), &frozen(2, 1, end))).unwrap();
+    let (first, second) = (configure(FreezeEnd::At(0)), configure(NEVER));
+    assert_eq!(write(&first, "/v2/api", &[]), "two");
+    assert_eq!(write(&second, "/v2/api", &[]), "503");
+}
+
+#[test]
+fn request_allocates_nothing_once_the_buffers_have_grown() {
+    let (_turn, _poller) = (start(), poller_with_policy());
+    let filter = Filter::new(b"").unwrap();
+    let allocations = || {
+        ["/v1/api", "/v2/api", "/old/7", "/elsewhere"].map(|path| {
+            let before = allocations::by_module();
+            write(&filter, path, &[["cookie", "traffic_color=blue"]]);
+            allocations::by_module() - before
+        })
+    };
+    assert_ne!(allocations(), [0; 4]);
+    assert_eq!(allocations(), [0; 4]);
 }
 
 #[test]

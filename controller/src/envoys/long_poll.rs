@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::error;
 
-use crate::policies::provisional::{self, FirstPolicy};
+use crate::policies::provisional::FirstPolicy;
 use crate::policies::publish::Publisher;
 use crate::policies::published::{PublishedDocument, Readable};
 use crate::store::Freshness;
@@ -79,7 +79,7 @@ async fn first_policy(publisher: &Publisher, poll: Poll) -> ControlFlow<Option<P
     let store = publisher.store();
     let is_first = poll.kind == Kind::Policy
         && poll.readable == Readable::All
-        && poll.after <= provisional::REVISION;
+        && poll.after <= Revision::PROVISIONAL;
     if !is_first || store.leads() && store.freshness() == Freshness::Certain {
         return Continue(());
     }
@@ -164,6 +164,25 @@ fn spread(longest: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::stores::unopened_postgres;
+
+    #[tokio::test]
+    async fn poll_that_is_applying_ends_early_with_several_controllers() {
+        let publisher = Arc::new(Publisher::new(unopened_postgres().into(), Arc::default()));
+        let (_stop, stopped) = watch::channel(false);
+        let ends = async |is_applying| {
+            let poll = Poll {
+                kind: Kind::Decisions,
+                after: Revision::new(7),
+                readable: Readable::All,
+                decisions: None,
+                is_applying,
+            };
+            let answer = wait(&publisher, poll, PATIENCE, stopped.clone());
+            timeout(APPLYING * 2, answer).await.is_ok()
+        };
+        assert_eq!(tokio::join!(ends(true), ends(false)), (true, false));
+    }
 
     #[test]
     fn polls_end_at_different_times() {

@@ -14,8 +14,6 @@ use tracing::warn;
 
 use super::published::{PublishedDocument, PublishedDocuments, SealedPair};
 
-/// Below every revision that is published, so that the first controller which is up to date replaces it.
-pub const REVISION: Revision = Revision::new(1);
 /// Beside the sealed copies, for a start without the database.
 const FILE: &str = "synced-services.json";
 /// In seconds.
@@ -133,7 +131,8 @@ impl Cache {
             return Some(FirstPolicy::Provisional(made.clone()));
         }
         let (plan, table) = Plan::decode(open(&published.bytes).ok()?.body).ok()?;
-        let made = SealedPair::new(&plan, &synced.refuse_writes(table), REVISION, REVISION).policy;
+        let revision = Revision::PROVISIONAL;
+        let made = SealedPair::new(&plan, &synced.refuse_writes(table), revision, revision).policy;
         self.made = Some((published, made.clone()));
         Some(FirstPolicy::Provisional(made))
     }

@@ -3,7 +3,7 @@
 
 #![expect(unsafe_code, reason = "the C ABI of Envoy")]
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::ffi::{c_char, c_void};
 use std::{ptr, slice};
 
@@ -41,7 +41,18 @@ pub(super) struct Extension(Opaque);
 #[repr(C)]
 struct Bytes(*const u8, usize);
 
-thread_local!(static ENVOY: RefCell<FakeEnvoy> = RefCell::default());
+thread_local! {
+    static ENVOY: RefCell<FakeEnvoy> = RefCell::default();
+    /// True in the hooks of a request, but not in their callbacks.
+    pub(super) static IS_MODULE_DECIDING: Cell<bool> = const { Cell::new(false) };
+}
+
+fn with_deciding<T>(is_deciding: bool, call: impl FnOnce() -> T) -> T {
+    let before = IS_MODULE_DECIDING.replace(is_deciding);
+    let result = call();
+    IS_MODULE_DECIDING.set(before);
+    result
+}
 
 pub(super) fn envoy<T>(call: impl FnOnce(&mut FakeEnvoy) -> T) -> T {
     ENVOY.with_borrow_mut(call)
@@ -85,8 +96,9 @@ impl Filter {
 
     pub(super) fn request(&self, headers: Headers) {
         envoy(|it| (it.headers, it.reply, it.is_route_cleared) = (headers, None, false));
-        let status =
-            unsafe { http_filter_request_headers(NULL, http_filter_new(self.0, NULL), true) };
+        let status = with_deciding(true, || unsafe {
+            http_filter_request_headers(NULL, http_filter_new(self.0, NULL), true)
+        });
         let is_answered = envoy(|it| it.reply.is_some());
         assert_eq!(status, u32::from(is_answered), "it goes on, or is answered");
     }
@@ -194,7 +206,9 @@ fn copy_headers(start: *const [Bytes; 2], count: usize) -> Headers {
 macro_rules! export {
     ($($($name:ident)|+: fn $arguments:tt -> $result:ty $body:block)*) => {$($(
         #[unsafe(export_name = concat!("envoy_dynamic_module_callback_", stringify!($name)))]
-        extern "C" fn $name $arguments -> $result $body
+        extern "C" fn $name $arguments -> $result {
+            with_deciding(false, || $body)
+        }
     )+)*};
 }
 

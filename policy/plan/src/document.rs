@@ -80,6 +80,10 @@ pub enum DocumentError {
 }
 
 impl Revision {
+    /// Of all documents from a controller that may have missed a change. It is below every revision that is published, so
+    /// that the first controller which is up to date replaces them.
+    pub const PROVISIONAL: Self = Self(1);
+
     /// The revision with this number.
     pub const fn new(number: u64) -> Self {
         Self(number)

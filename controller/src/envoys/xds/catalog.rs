@@ -16,7 +16,7 @@ use tracing::warn;
 
 use crate::clock::wall;
 use crate::policies::compiled::{Compiled, Deciders};
-use crate::policies::provisional::{self, SyncedServices};
+use crate::policies::provisional::SyncedServices;
 use crate::policies::publish::{ActivePolicy, Publisher};
 use crate::policies::published::{EarlierDocuments, SealedPair};
 
@@ -169,8 +169,8 @@ impl Catalog for Offer {
             } = &self.now;
             let table = SyncedServices::of(&compiled.policy).refuse_writes(decided.table.clone());
             let revisions = Revisions {
-                policy: provisional::REVISION,
-                decisions: provisional::REVISION,
+                policy: Revision::PROVISIONAL,
+                decisions: Revision::PROVISIONAL,
             };
             let wasm = self.extension.wasm.clone();
             let filter = || resources::filter(&extension(wasm, compiled, &table, revisions), kind);
