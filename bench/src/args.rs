@@ -53,7 +53,12 @@ pub(crate) enum Part {
     /// Memory of Envoy by workers, with and without the filter.
     Memory,
     /// Time from a saved policy to the first request decided by it.
-    Changes,
+    Changes {
+        /// Compare the controller with this other `ombre`, in place of wasm with the module. It must make documents
+        /// that today's filter reads.
+        #[arg(long)]
+        against: Option<PathBuf>,
+    },
     /// Time until a decision reaches many waiting filters, and what they cost the controller.
     Fanout,
     /// Time from an xDS push, or a saved file, to Envoy's ACK and the first request decided by it.

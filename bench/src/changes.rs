@@ -12,16 +12,27 @@ use anyhow::{Context, Result, ensure};
 use ombre_plan::filter_kind::FilterKind;
 use ombre_tests::client::{Ask, Connection};
 use ombre_tests::feed::Feed;
-use ombre_tests::poll::SOON;
+use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::stack::{PROBE, Setup, Stack};
 use serde_json::json;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use crate::cpu;
 use crate::table::Table;
 
 const REQUEST_INTERVAL: Duration = Duration::from_millis(1);
+/// Longer than a tick of the kernel, which counts CPU time.
+const IDLE: Duration = Duration::from_millis(15);
+
+/// What is compared.
+pub(crate) enum Pair {
+    /// The module with wasm.
+    Filters,
+    /// This build of the controller with another one.
+    Controllers(PathBuf),
+}
 
 /// One Envoy with its controller, and the times that its changes took.
 struct Timed<'a> {
@@ -33,9 +44,10 @@ struct Timed<'a> {
     sent: Vec<Duration>,
 }
 
-/// Measures `edits` changes of a policy with `routes` routes, on Envoys that get the policy by `feed`. Wasm and the
-/// module take turns, so that other load on the machine affects both alike.
+/// Measures `edits` changes of a policy with `routes` routes, on Envoys that get the policy by `feed`. The two of a
+/// pair take turns, so that other load on the machine affects both alike.
 pub(crate) async fn measure(
+    pair: &Pair,
     feed: Feed,
     routes: usize,
     edits: usize,
@@ -46,25 +58,42 @@ pub(crate) async fn measure(
         Feed::Sotw => ", xDS",
         Feed::Delta => ", delta xDS",
     };
-    let mut compare = async |wasm: &mut Stack, module: &mut Stack| {
-        let mut both = [Timed::start(wasm).await?, Timed::start(module).await?];
+    let setup = Setup::new(&policy(routes, 0)).feed(feed);
+    let [(first_name, first), (second_name, second)] = match pair {
+        Pair::Filters => FilterKind::ALL.map(|it| (it.name(), setup.clone().filter(it))),
+        Pair::Controllers(other) => [
+            ("other build", setup.clone().program(other.clone())),
+            ("this build", setup),
+        ],
+    };
+    let mut compare = async |first: &mut Stack, second: &mut Stack| {
+        let mut both = [Timed::start(first).await?, Timed::start(second).await?];
         for edit in 1..=edits as u64 {
             for timed in &mut both {
                 timed.change(&policy(routes, edit)).await?;
+                timed.until_idle().await?;
                 // Pauses of different lengths, so that the changes do not synchronise with any timer.
                 sleep(Duration::from_millis(edit * 7 % 50)).await;
             }
         }
-        for (filter, timed) in FilterKind::ALL.into_iter().zip(both) {
-            let end = format!("every worker, {routes} routes{fed}, {}", filter.name());
+        let [first, second] = &both;
+        let compared = format!(
+            "file saved -> every worker, {routes} routes{fed}, {second_name} / {first_name}"
+        );
+        table.add_ratio(&compared, &second.saved, &first.saved);
+        for (name, timed) in [first_name, second_name].into_iter().zip(both) {
+            let end = format!("every worker, {routes} routes{fed}, {name}");
             table.add(format!("file saved -> {end}"), timed.saved);
             table.add(format!("controller -> {end}"), timed.sent);
         }
         Ok(())
     };
-    let setup = Setup::new(&policy(routes, 0)).feed(feed);
-    let [wasm, module] = FilterKind::ALL.map(|filter| setup.clone().filter(filter));
-    wasm.run(async |wasm| module.run(async |module| compare(wasm, module).await).await)
+    first
+        .run(async |first| {
+            second
+                .run(async |second| compare(first, second).await)
+                .await
+        })
         .await
 }
 
@@ -83,6 +112,19 @@ impl<'a> Timed<'a> {
             saved: Vec::new(),
             sent: Vec::new(),
         })
+    }
+
+    /// After a change the controller compares the policies for its history. That must not slow the other one of the pair.
+    async fn until_idle(&mut self) -> Result<()> {
+        let controller = self.stack.controller.process().id();
+        eventually(SOON, "the controller is idle", async || {
+            let before = cpu::of(controller)?;
+            sleep(IDLE).await;
+            let used = cpu::of(controller)?.saturating_sub(before);
+            ensure!(used < IDLE / 10, "it works");
+            Ok(())
+        })
+        .await
     }
 
     async fn change(&mut self, policy: &str) -> Result<()> {

@@ -7,6 +7,7 @@ use ombre_tests::feed::Feed;
 use serde_json::Value;
 
 use crate::args::Part;
+use crate::changes::Pair;
 use crate::failback::Way;
 use crate::requests::{self, Effort};
 use crate::table::Table;
@@ -42,7 +43,7 @@ impl Part {
             ("node", Self::Node),
             ("counts", Self::Counts),
             ("memory", Self::Memory),
-            ("changes", Self::Changes),
+            ("changes", Self::Changes { against: None }),
             ("fanout", Self::Fanout),
             ("xds", Self::Xds),
             ("crowd", Self::Crowd { clients, routes }),
@@ -58,7 +59,9 @@ impl Part {
             Self::Requests { build, only } => requests::run(effort, &build, &only),
             Self::Node => requests::node::measure(effort),
             Self::Memory => requests::memory::measure(),
-            Self::Changes => changes(effort).await,
+            Self::Changes { against } => {
+                changes(effort, &against.map_or(Pair::Filters, Pair::Controllers)).await
+            }
             Self::Fanout => fanout::measure(effort.of(20, 5)).await,
             Self::Xds => xds(effort).await,
             Self::Crowd { clients, routes } => {
@@ -82,10 +85,10 @@ impl Part {
     }
 }
 
-async fn changes(effort: Effort) -> Result<()> {
+async fn changes(effort: Effort, pair: &Pair) -> Result<()> {
     let mut table = Table::default();
     for routes in [3, 2000] {
-        changes::measure(Feed::File, routes, effort.of(300, 40), &mut table).await?;
+        changes::measure(pair, Feed::File, routes, effort.of(300, 40), &mut table).await?;
     }
     print!("{table}");
     report::write("changes", &table.markdown(), &table.json())
@@ -104,7 +107,7 @@ async fn xds(effort: Effort) -> Result<()> {
             xds::pushes::measure(feed, what, pushes, &mut table).await?;
         }
         for routes in [3, 2000] {
-            changes::measure(feed, routes, effort.of(120, 20), &mut table).await?;
+            changes::measure(&Pair::Filters, feed, routes, effort.of(120, 20), &mut table).await?;
         }
     }
     print!("{table}");

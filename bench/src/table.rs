@@ -6,12 +6,16 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::statistics::Estimate;
+
 const SHARES: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
 
 /// Rows of measured durations.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     rows: Vec<Row>,
+    /// A line for each ratio.
+    ratios: String,
 }
 
 #[derive(Debug)]
@@ -28,6 +32,13 @@ impl Table {
         self.rows.push(Row { name, samples });
     }
 
+    /// Adds the median ratio of durations that were measured in pairs, with its 95 % interval.
+    pub(crate) fn add_ratio(&mut self, name: &str, of: &[Duration], to: &[Duration]) {
+        let ratios = of.iter().zip(to).map(|(of, to)| of.div_duration_f64(*to));
+        let Estimate { median, low, high } = Estimate::of(&Vec::from_iter(ratios));
+        writeln!(self.ratios, "- {name}: {median:.3} [{low:.3}, {high:.3}]").ok();
+    }
+
     /// The table in Markdown, in milliseconds.
     pub(crate) fn markdown(&self) -> String {
         let mut text =
@@ -40,7 +51,7 @@ impl Table {
             }
             text.push('\n');
         }
-        text
+        text + "\n" + &self.ratios
     }
 
     /// The table as JSON.
@@ -80,7 +91,7 @@ impl fmt::Display for Table {
             }
             writeln!(f)?;
         }
-        Ok(())
+        f.write_str(&self.ratios)
     }
 }
 

@@ -25,6 +25,8 @@ pub struct Controller {
 /// The options of a controller.
 #[derive(Clone, Debug)]
 pub struct Settings {
+    /// Another `ombre` than that of this build.
+    pub program: Option<PathBuf>,
     /// The policy file that it watches.
     pub policy: PathBuf,
     /// The directory of its log and its state.
@@ -267,7 +269,7 @@ impl Settings {
     }
 
     fn spawn(&self, port: &Port) -> Result<Process> {
-        let mut command = Command::new(binaries::ombre()?);
+        let mut command = Command::new(self.program.clone().map_or_else(binaries::ombre, Ok)?);
         command.arg("serve").arg("--policy").arg(&self.policy);
         command.args(["--listen", &port.address().to_string()]);
         if !self.envoy_admin.is_empty() {

@@ -125,6 +125,7 @@ impl Demo {
             policy: policy.clone(),
             dir: dir.to_path_buf(),
             // Both Envoys push their statistics.
+            program: None,
             envoy_admin: match several {
                 Some(_) => String::new(),
                 None => listeners.admin_url(),

@@ -49,6 +49,7 @@ pub async fn another_controller(
     let mut controller = Controller::start(Settings {
         policy: stack.policy_path().to_owned(),
         dir,
+        program: None,
         envoy_admin: String::new(),
         arguments: arguments.iter().map(|it| it.as_ref().to_owned()).collect(),
         environment: Vec::new(),

@@ -78,6 +78,7 @@ pub struct Setup {
     arguments: Vec<String>,
     clock: Vec<(String, String)>,
     bootstrap: Vec<String>,
+    program: Option<PathBuf>,
 }
 
 impl Setup {
@@ -98,6 +99,7 @@ impl Setup {
             arguments: Vec::new(),
             clock: Vec::new(),
             bootstrap: Vec::new(),
+            program: None,
         }
     }
 
@@ -180,6 +182,13 @@ impl Setup {
     pub fn arguments(mut self, arguments: &[&str]) -> Self {
         let arguments = arguments.iter().map(|argument| (*argument).to_owned());
         self.arguments.extend(arguments);
+        self
+    }
+
+    /// The same with another build of the controller.
+    #[must_use]
+    pub fn program(mut self, program: PathBuf) -> Self {
+        self.program = Some(program);
         self
     }
 
@@ -394,6 +403,7 @@ impl Stack {
             mut arguments,
             clock,
             bootstrap,
+            program,
         } = setup;
         let probe = headers.iter().fold(Ask::get(PROBE), |ask, (name, value)| {
             ask.header(name, value)
@@ -445,6 +455,7 @@ impl Stack {
         let controller = Controller::start(controller::Settings {
             policy: path.clone(),
             dir: dir.path().to_path_buf(),
+            program,
             envoy_admin: admin.unwrap_or_else(|| listeners.admin_url()),
             arguments,
             environment: clock,

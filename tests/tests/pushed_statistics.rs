@@ -204,6 +204,7 @@ async fn envoys_that_come_and_go_leave_no_ramp_blind_and_hold_none() -> Result<(
     let mut controller = Controller::start(controller::Settings {
         policy: path,
         dir: dir.path().to_owned(),
+        program: None,
         envoy_admin: String::new(),
         arguments: Vec::new(),
         environment: Vec::new(),

@@ -186,6 +186,7 @@ impl Served {
             policy: file,
             dir: dir.path().to_path_buf(),
             // No server listens there: the clients have no admin interface.
+            program: None,
             envoy_admin: "http://127.0.0.1:1".to_owned(),
             arguments: feed::serving()?,
             environment: Vec::new(),
