@@ -8,11 +8,12 @@
 //! The answer is read as text, line by line: it has a quarter of the size of JSON, and only the clusters of the policy
 //! stay in memory.
 
+mod cluster;
 mod filter;
 mod grpc;
 mod routes;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,9 +22,10 @@ use ombre_release::samples::{Bin, Histogram};
 use reqwest::{Client, Url};
 use serde::Deserialize;
 
-use super::scrape::{ClusterTotals, EnvoyScrape, Scrape, ScrapeRequest, SourceScrapes, stat_name};
+use super::scrape::{EnvoyScrape, Scrape, ScrapeRequest, SourceScrapes, stat_name};
 use crate::http_clients::body::{BodyError, get, send};
 use crate::http_clients::stream::lines;
+use cluster::ClusterReader;
 pub use filter::pushed_filter;
 use filter::{escaped, filter, filter_of};
 pub(super) use grpc::GrpcCalls;
@@ -80,18 +82,11 @@ struct Node {
 
 /// What was read until now of an answer, or of statistics that an Envoy pushed.
 pub(super) struct StatsReader {
-    /// The names in statistics of the clusters that are asked for.
-    wanted: HashSet<String>,
+    /// The clusters that are asked for, by their names in statistics.
+    clusters: HashMap<String, ClusterReader>,
     uptime: Option<u64>,
     no_cluster: Option<u64>,
-    clusters: BTreeMap<String, ClusterTotals>,
     routes: RouteReader,
-    /// gRPC calls of each cluster that did not end well.
-    calls: BTreeMap<String, GrpcCalls>,
-    /// Begun and active attempts.
-    attempts: BTreeMap<String, (u64, u64)>,
-    /// The clusters that have a histogram of latencies, be it empty.
-    timed: HashSet<String>,
     /// The name of the histogram whose values come next.
     histogram: Option<String>,
 }
@@ -165,19 +160,14 @@ fn filtered(admin: &Url, filter: &str) -> Url {
 
 impl StatsReader {
     pub(super) fn new(request: &ScrapeRequest) -> Self {
+        let clusters = request.clusters.iter();
         Self {
-            wanted: request
-                .clusters
-                .iter()
-                .map(|name| stat_name(name))
+            clusters: clusters
+                .map(|name| (stat_name(name), ClusterReader::default()))
                 .collect(),
             uptime: None,
             no_cluster: None,
-            clusters: BTreeMap::new(),
             routes: RouteReader::new(Arc::clone(&request.routes)),
-            calls: BTreeMap::new(),
-            attempts: BTreeMap::new(),
-            timed: HashSet::new(),
             histogram: None,
         }
     }
@@ -212,9 +202,11 @@ impl StatsReader {
     ) -> Result<(), FetchError> {
         let read = || read().ok_or_else(|| FetchError::Malformed(name.to_owned()));
         match place(name) {
-            Some((cluster, LATENCY)) if self.wanted.contains(cluster) => {
-                self.timed.insert(cluster.to_owned());
-                self.cluster(cluster).latency = read()?;
+            Some((cluster, LATENCY)) => {
+                if let Some(cluster) = self.clusters.get_mut(cluster) {
+                    cluster.is_timed = true;
+                    cluster.totals.get_or_insert_default().latency = read()?;
+                }
                 Ok(())
             }
             Some(_) => Ok(()),
@@ -223,19 +215,17 @@ impl StatsReader {
     }
 
     fn is_timed(&mut self, histogram: &str) {
-        if let Some((cluster, LATENCY)) = place(histogram) {
-            self.timed.insert(cluster.to_owned());
+        if let Some((cluster, LATENCY)) = place(histogram)
+            && let Some(cluster) = self.clusters.get_mut(cluster)
+        {
+            cluster.is_timed = true;
         }
     }
 
     /// What is wrong when a cluster has no histogram: without latencies nothing proves a candidate fast enough. Envoy makes
     /// it with the first answer of the cluster.
     pub(super) fn untimed(&self) -> Option<String> {
-        let mut clusters = self.clusters.iter();
-        let (cluster, _) = clusters.find(|(cluster, totals)| {
-            let failed = totals.errors.saturating_add(totals.client_errors);
-            !self.timed.contains(*cluster) && totals.requests > failed
-        })?;
+        let cluster = self.first(ClusterReader::lacks_latencies)?;
         Some(format!(
             "`cluster.{cluster}.{LATENCY}` is missing, and without it no release takes a step: does `stats_config` exclude it?"
         ))
@@ -261,79 +251,51 @@ impl StatsReader {
         }
         let value = value.ok_or_else(|| FetchError::Malformed(name.to_owned()));
         if let (Some((cluster, GRPC)), Ok(status)) = (cluster.rsplit_once('.'), which.parse()) {
-            let calls = self.calls.entry(cluster.to_owned()).or_default();
-            calls.add(status, value?);
-            return Ok(());
-        }
-        // A cluster may itself be called `<name>.retry`.
-        if !self.wanted.contains(cluster) {
-            let repeated = cluster.strip_suffix(RETRY).unwrap_or_default();
-            if which == REQUESTS && self.wanted.contains(repeated) {
-                let value = value?;
-                let totals = self.cluster(repeated);
-                totals.requests = totals.requests.saturating_add(value);
-                totals.errors = totals.errors.saturating_add(value);
+            if let Some(cluster) = self.clusters.get_mut(cluster) {
+                cluster.calls.get_or_insert_default().add(status, value?);
             }
             return Ok(());
         }
-        if [BEGUN, ACTIVE].contains(&which) {
-            let (begun, active) = self.attempts.entry(cluster.to_owned()).or_default();
-            *(if which == BEGUN { begun } else { active }) = value?;
-            return Ok(());
+        // A cluster may itself be called `<name>.retry`.
+        if let Some(cluster) = self.clusters.get_mut(cluster) {
+            if let Some(counter) = cluster.counter(which) {
+                *counter = counter.saturating_add(value?);
+            }
+        } else if let (Some(cluster), REQUESTS) = (cluster.strip_suffix(RETRY), which)
+            && let Some(cluster) = self.clusters.get_mut(cluster)
+        {
+            cluster.add_retries(value?);
         }
-        let totals = self.cluster(cluster);
-        let counter = match which {
-            REQUESTS => &mut totals.requests,
-            ERRORS => &mut totals.errors,
-            CLIENT_ERRORS => &mut totals.client_errors,
-            "upstream_rq_3xx" => &mut totals.statuses.redirects,
-            "upstream_rq_304" => &mut totals.statuses.not_modified,
-            "upstream_rq_401" => &mut totals.statuses.unauthorized,
-            "upstream_rq_403" => &mut totals.statuses.forbidden,
-            "upstream_rq_404" => &mut totals.statuses.not_found,
-            "upstream_rq_429" => &mut totals.statuses.too_many,
-            _ => return Ok(()),
-        };
-        *counter = counter.saturating_add(value?);
         Ok(())
     }
 
-    fn cluster(&mut self, name: &str) -> &mut ClusterTotals {
-        self.clusters.entry(name.to_owned()).or_default()
+    /// The first such cluster by name, so that a problem reads the same in each tick.
+    fn first(&self, is_such: impl Fn(&ClusterReader) -> bool) -> Option<&String> {
+        let such = self.clusters.iter().filter(|(_, cluster)| is_such(cluster));
+        such.map(|(name, _)| name).min()
     }
 
     /// An Envoy that pushes reads its counters in no order. An error whose request is not counted yet belongs to the next
     /// message.
     pub(super) fn leave_early_errors(&mut self) {
-        for totals in self.clusters.values_mut() {
+        for totals in self.clusters.values_mut().flat_map(|it| &mut it.totals) {
             totals.errors = totals.errors.min(totals.requests);
         }
     }
 
     /// The counters, which were read at this time.
-    pub(super) fn finish(mut self, at: Moment) -> Result<Scrape, FetchError> {
-        let mut contradictory = self.clusters.iter();
-        if let Some((cluster, _)) =
-            contradictory.find(|(_, totals)| totals.errors > totals.requests)
-        {
+    pub(super) fn finish(self, at: Moment) -> Result<Scrape, FetchError> {
+        if let Some(cluster) = self.first(ClusterReader::has_more_errors_than_requests) {
             return Err(FetchError::Malformed(format!("cluster.{cluster}.{ERRORS}")));
         }
-        for (cluster, calls) in self.calls {
-            if let Some(totals) = self.clusters.get_mut(&cluster) {
-                calls.count_in(totals);
-            }
-        }
-        for (cluster, (begun, active)) in self.attempts {
-            if let Some(totals) = self.clusters.get_mut(&cluster) {
-                totals.abandoned = begun.saturating_sub(active).saturating_sub(totals.requests);
-            }
-        }
+        let clusters = self.clusters.into_iter();
+        let clusters = clusters.filter_map(|(name, cluster)| Some((name, cluster.finish()?)));
         Ok(Scrape {
             at,
             age: Millis::ZERO,
             uptime: self.uptime,
             no_cluster: self.no_cluster,
-            clusters: self.clusters,
+            clusters: clusters.collect(),
             routes: self.routes.routes,
         })
     }

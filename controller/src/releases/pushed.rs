@@ -1,6 +1,7 @@
 //! The statistics that Envoys push. Each sends everything since its start, once in each of its flush intervals. Only the
 //! newest ones are kept, and of them only the clusters of the policy.
 
+mod export;
 mod forward;
 mod message;
 mod receiver;

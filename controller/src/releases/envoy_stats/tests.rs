@@ -1,4 +1,6 @@
 use super::*;
+use crate::releases::scrape::ClusterTotals;
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use axum::Router;

@@ -279,15 +279,15 @@ fn histogram(mut buckets: Vec<(u64, u64)>) -> Result<Histogram, Fault> {
     if buckets.last().is_some_and(|(upper, _)| *upper != u64::MAX) {
         return Err(Fault::Buckets);
     }
-    let mut histogram = Histogram::default();
+    let mut bins = Vec::new();
     let (mut lower, mut below) = (0, 0);
     for (upper, count) in buckets {
         let inside = count.checked_sub(below).ok_or(Fault::Buckets)?;
         let width = if upper == u64::MAX { 0 } else { upper - lower };
-        histogram.add(Bin { lower, width }, inside);
+        bins.push((Bin { lower, width }, inside));
         (lower, below) = (upper, count);
     }
-    Ok(histogram)
+    Ok(bins.into_iter().collect())
 }
 
 fn millis(seconds: f64) -> u64 {

@@ -2,7 +2,6 @@
 
 use ombre_release::duration::Moment;
 use ombre_release::samples::{Bin, Histogram};
-use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use opentelemetry_proto::tonic::metrics::v1::{
@@ -11,6 +10,7 @@ use opentelemetry_proto::tonic::metrics::v1::{
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use serde::{Deserialize, Serialize};
 
+use super::export::ExportRequest;
 use crate::releases::envoy_stats::{FetchError, StatsReader, micros};
 use crate::releases::scrape::{Scrape, ScrapeRequest};
 
@@ -40,6 +40,8 @@ pub(super) enum MessageError {
         "`{0}` is a difference: leave out `report_counters_as_deltas` and `report_histograms_as_deltas`"
     )]
     Delta(String),
+    #[error("{0}: send OTLP, as `envoy.stat_sinks.open_telemetry` does")]
+    Damaged(#[from] prost::DecodeError),
     #[error(transparent)]
     Statistic(#[from] FetchError),
 }
@@ -48,10 +50,11 @@ pub(super) enum MessageError {
 ///
 /// # Errors
 /// When it has none.
-pub(super) fn node(message: &ExportMetricsServiceRequest) -> Result<&str, MessageError> {
-    let resources = message.resource_metrics.iter();
-    let mut resources = resources.filter_map(|metrics| metrics.resource.as_ref());
-    let node = resources.find_map(name).ok_or(MessageError::Nameless)?;
+pub(super) fn node(message: &ExportRequest) -> Result<&str, MessageError> {
+    let node = message
+        .resources()
+        .find_map(name)
+        .ok_or(MessageError::Nameless)?;
     let is_name = (1..=LONGEST_NODE).contains(&node.len()) && !node.chars().any(char::is_control);
     is_name.then_some(node).ok_or(MessageError::Nameless)
 }
@@ -70,15 +73,14 @@ fn name(resource: &Resource) -> Option<&str> {
 /// # Errors
 /// When they are no cumulative counts.
 pub(super) fn read(
-    message: ExportMetricsServiceRequest,
+    message: &ExportRequest,
     request: &ScrapeRequest,
     at: Moment,
 ) -> Result<PushedScrape, MessageError> {
     let mut reader = StatsReader::new(request);
     let mut started = None;
-    let scopes = message.resource_metrics.into_iter();
-    let scopes = scopes.flat_map(|metrics| metrics.scope_metrics);
-    for Metric { name, data, .. } in scopes.flat_map(|scope| scope.metrics) {
+    for metric in message.metrics() {
+        let Metric { name, data, .. } = metric?;
         match data {
             Some(Data::Sum(sum)) => {
                 is_cumulative(&name, sum.aggregation_temporality)?;
@@ -135,18 +137,18 @@ fn latencies(point: &HistogramDataPoint) -> Option<Histogram> {
     if point.bucket_counts.len() != point.explicit_bounds.len() + 1 {
         return None;
     }
-    let mut histogram = Histogram::default();
+    let mut bins = Vec::new();
     let mut lower = 0;
     let bounds = point.explicit_bounds.iter().map(Some).chain([None]);
     for (bound, count) in bounds.zip(&point.bucket_counts) {
         let upper = bound.map_or(Some(lower), |bound| micros(*bound))?;
         let width = upper.checked_sub(lower)?;
         if *count > 0 {
-            histogram.add(Bin { lower, width }, *count);
+            bins.push((Bin { lower, width }, *count));
         }
         lower = upper;
     }
-    Some(histogram)
+    Some(bins.into_iter().collect())
 }
 
 #[cfg(test)]

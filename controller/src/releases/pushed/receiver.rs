@@ -1,7 +1,7 @@
 //! The gRPC service to which Envoys push their statistics: OTLP, as Envoy's sink `envoy.stat_sinks.open_telemetry` speaks
 //! it. An Envoy may only speak about itself. What is too large or wrong is refused, and logged.
 
-use std::convert::Infallible;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,18 +12,16 @@ use axum::response::Response;
 use axum::routing::post;
 use ombre_listen::{CertificateNames, LogLimit, Peer};
 use ombre_xds::server::{Authorizer, Client};
-use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_server::{
-    MetricsService, MetricsServiceServer,
-};
-use opentelemetry_proto::tonic::collector::metrics::v1::{
-    ExportMetricsServiceRequest, ExportMetricsServiceResponse,
-};
+use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceResponse;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
-use tonic::codegen::Service;
+use tonic::server::Grpc;
 use tonic::{Code, Status};
+use tonic_prost::ProstCodec;
+use tower::service_fn;
 use tracing::warn;
 
+use super::export::ExportRequest;
 use super::{PushedStatistics, message};
 use crate::clock::Clock;
 use crate::envoys::grpc_access::GrpcAccess;
@@ -53,8 +51,7 @@ pub struct Receiver {
 
 #[derive(Clone)]
 struct Served {
-    service: MetricsServiceServer<Receiver>,
-    access: GrpcAccess,
+    receiver: Receiver,
     places: Arc<Semaphore>,
 }
 
@@ -62,11 +59,39 @@ impl Receiver {
     /// The route of the service, for every address that Envoys use.
     pub fn router(self) -> Router {
         let served = Served {
-            access: self.access.clone(),
-            service: MetricsServiceServer::new(self).max_decoding_message_size(LARGEST),
+            receiver: self,
             places: Arc::new(Semaphore::new(AT_ONCE)),
         };
         Router::new().route(PATH, post(export)).with_state(served)
+    }
+
+    fn receive(
+        &self,
+        request: tonic::Request<ExportRequest>,
+    ) -> Result<tonic::Response<ExportMetricsServiceResponse>, Status> {
+        let names = certificate(request.extensions());
+        let message = request.into_inner();
+        let node = match message::node(&message) {
+            Ok(node) => node.to_owned(),
+            Err(error) => return Err(logged("", Status::invalid_argument(error.to_string()))),
+        };
+        if let Some(names) = names
+            && !names.allow(&node)
+        {
+            return Err(logged(
+                &node,
+                Status::permission_denied(format!(
+                    "the client certificate does not allow the node `{node}`, but {names}"
+                )),
+            ));
+        }
+        let wanted = self.statistics.wanted();
+        let pushed = message::read(&message, &wanted, self.clock.now());
+        let pushed =
+            pushed.map_err(|error| logged(&node, Status::invalid_argument(error.to_string())))?;
+        let kept = self.statistics.keep(&node, pushed, Instant::now());
+        kept.map_err(|error| logged(&node, Status::resource_exhausted(error.to_string())))?;
+        Ok(tonic::Response::new(ExportMetricsServiceResponse::default()))
     }
 }
 
@@ -75,18 +100,15 @@ async fn export(State(served): State<Served>, request: Request) -> Response {
     let peer = peer(&request);
     let authorization = request.headers().get("authorization");
     let authorization = authorization.map(|value| value.as_bytes());
-    if let Err(status) = served.access.authorize(&peer, authorization) {
+    if let Err(status) = served.receiver.access.authorize(&peer, authorization) {
         return refused("", &status);
     }
-    let Served {
-        mut service,
-        places,
-        ..
-    } = served;
+    let mut grpc = Grpc::new(ProstCodec::default()).max_decoding_message_size(LARGEST);
+    let method = service_fn(|message| ready(served.receiver.receive(message)));
     let read = async {
         // Fails only when the semaphore is closed, which it never is.
-        let _place = places.acquire().await;
-        service.call(request).await
+        let _place = served.places.acquire().await;
+        grpc.unary(method, request).await
     };
     let Ok(answer) = timeout(PATIENCE, read).await else {
         let seconds = PATIENCE.as_secs();
@@ -95,8 +117,6 @@ async fn export(State(served): State<Served>, request: Request) -> Response {
             &Status::deadline_exceeded(format!("the message took longer than {seconds} s")),
         );
     };
-    let answer: Result<_, Infallible> = answer;
-    let Ok(answer) = answer;
     // The only errors that the service has not logged: the message could not be read.
     if let Some(status) = Status::from_header_map(answer.headers())
         && [Code::OutOfRange, Code::Internal].contains(&status.code())
@@ -123,38 +143,6 @@ fn refused(node: &str, status: &Status) -> Response {
 fn log(node: &str, status: &Status) {
     if REFUSED.pass(&format!("{node}{:?}", status.code())) {
         warn!(node_id = node, reason = %status.message(), "statistics of an Envoy refused: no release is judged by them");
-    }
-}
-
-#[tonic::async_trait]
-impl MetricsService for Receiver {
-    async fn export(
-        &self,
-        request: tonic::Request<ExportMetricsServiceRequest>,
-    ) -> Result<tonic::Response<ExportMetricsServiceResponse>, Status> {
-        let names = certificate(request.extensions());
-        let message = request.into_inner();
-        let node = match message::node(&message) {
-            Ok(node) => node.to_owned(),
-            Err(error) => return Err(logged("", Status::invalid_argument(error.to_string()))),
-        };
-        if let Some(names) = names
-            && !names.allow(&node)
-        {
-            return Err(logged(
-                &node,
-                Status::permission_denied(format!(
-                    "the client certificate does not allow the node `{node}`, but {names}"
-                )),
-            ));
-        }
-        let wanted = self.statistics.wanted();
-        let pushed = message::read(message, &wanted, self.clock.now());
-        let pushed =
-            pushed.map_err(|error| logged(&node, Status::invalid_argument(error.to_string())))?;
-        let kept = self.statistics.keep(&node, pushed, Instant::now());
-        kept.map_err(|error| logged(&node, Status::resource_exhausted(error.to_string())))?;
-        Ok(tonic::Response::new(ExportMetricsServiceResponse::default()))
     }
 }
 

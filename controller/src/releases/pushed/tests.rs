@@ -1,6 +1,7 @@
 use ombre_release::duration::Moment;
 use ombre_tests::statistics::Message;
 
+use super::export::ExportRequest;
 use super::*;
 
 const COMPLETED: &str = "cluster.shop.upstream_rq_completed";
@@ -37,7 +38,7 @@ impl Fixture {
         let message = Message::of(node, uptime).cluster("shop", uptime, 0);
         let clusters = wanted();
         let now = Moment::from_unix_millis((at * 1000.0) as u64);
-        let pushed = message::read(message.build(), &clusters, now).unwrap();
+        let pushed = message::read(&ExportRequest::of(&message.build()), &clusters, now).unwrap();
         self.statistics.keep(node, pushed, self.at(at))
     }
 
@@ -77,7 +78,7 @@ fn restart_is_seen_also_after_a_short_life() {
     let fixture = Fixture::new();
     fixture.push("a", 0.0, 3).unwrap();
     let mut restarted = message::read(
-        Message::of("a", 9).cluster("shop", 8, 0).build(),
+        &ExportRequest::of(&Message::of("a", 9).cluster("shop", 8, 0).build()),
         &wanted(),
         Moment::default(),
     )
@@ -119,7 +120,7 @@ async fn waiting_ends_with_the_statistics() {
     let push = |statistics: &PushedStatistics, at: u64, arrived: Instant| {
         let message = Message::of("a", at).gauge("cluster.shop.membership_total", 1);
         let at = Moment::from_unix_millis(at);
-        let pushed = message::read(message.build(), &wanted(), at).unwrap();
+        let pushed = message::read(&ExportRequest::of(&message.build()), &wanted(), at).unwrap();
         statistics.keep("a", pushed, arrived).unwrap();
     };
     let request = wanted();
@@ -152,7 +153,8 @@ fn rare_statistics_and_shared_names_are_reported() {
     let rare = problem(5.0);
     assert!(rare.contains("`stats_flush_interval` to 1s"), "{rare}");
     let older = Message::of("a", 900).counter(COMPLETED, 5).build();
-    let mut older = message::read(older, &wanted(), Moment::default()).unwrap();
+    let mut older =
+        message::read(&ExportRequest::of(&older), &wanted(), Moment::default()).unwrap();
     older.started = older.started.map(|started| started - 1);
     let refused = fixture.statistics.keep("a", older, fixture.at(5.5));
     assert_eq!(refused, Err(PushRefusal::SameName));

@@ -1,7 +1,5 @@
 //! A latency histogram with fixed bins. Equal bins merge exactly, so quantiles are computed from sums only.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 /// One bin, from its lower edge (inclusive) over its width, in microseconds.
@@ -20,37 +18,37 @@ pub struct Bin {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<((u64, u64), u64)>", into = "Vec<((u64, u64), u64)>")]
 pub struct Histogram {
-    bins: BTreeMap<Bin, u64>,
+    /// In ascending order, each once, and none empty. There is a histogram for each cluster of each Envoy, and most have
+    /// few bins: a tree would take several times the memory.
+    bins: Vec<(Bin, u64)>,
 }
 
 impl Histogram {
-    /// Adds `count` latencies in `bin`.
-    pub fn add(&mut self, bin: Bin, count: u64) {
-        if count > 0 {
-            let held = self.bins.entry(bin).or_default();
-            *held = held.saturating_add(count);
-        }
-    }
-
     /// Adds all of `other`.
     pub fn merge(&mut self, other: &Self) {
-        for (bin, count) in &other.bins {
-            self.add(*bin, *count);
+        let mut new = Vec::new();
+        for &(bin, count) in &other.bins {
+            match self.position(bin).and_then(|at| self.bins.get_mut(at)) {
+                Some((_, held)) => *held = held.saturating_add(count),
+                None => new.push((bin, count)),
+            }
+        }
+        if !new.is_empty() {
+            self.bins.append(&mut new);
+            self.bins.sort();
         }
     }
 
     /// What was added since `earlier`. `None` if a bin lost counts, which means a restart.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Option<Self> {
-        if earlier.bins.keys().any(|bin| !self.bins.contains_key(bin)) {
-            return None;
+        let mut bins = self.bins.clone();
+        for &(bin, before) in &earlier.bins {
+            let (_, count) = bins.get_mut(self.position(bin)?)?;
+            *count = count.checked_sub(before)?;
         }
-        let mut delta = Self::default();
-        for (bin, count) in &self.bins {
-            let before = earlier.bins.get(bin).copied().unwrap_or(0);
-            delta.add(*bin, count.checked_sub(before)?);
-        }
-        Some(delta)
+        bins.retain(|(_, count)| *count > 0);
+        Some(Self { bins })
     }
 
     /// How many latencies there are.
@@ -62,13 +60,8 @@ impl Histogram {
     /// How many lie in bins that begin at or above `micros` microseconds.
     #[must_use]
     pub fn at_or_above(&self, micros: u64) -> u64 {
-        let first = Bin {
-            lower: micros,
-            width: 0,
-        };
-        self.bins
-            .range(first..)
-            .fold(0, |sum, (_, n)| sum.saturating_add(*n))
+        let bins = self.bins.iter().filter(|(bin, _)| bin.lower >= micros);
+        bins.fold(0, |sum, (_, count)| sum.saturating_add(*count))
     }
 
     /// The quantile `q` (0 to 1) in milliseconds, interpolated within its bin. `None` without latencies
@@ -93,15 +86,24 @@ impl Histogram {
         }
         reached
     }
+
+    fn position(&self, bin: Bin) -> Option<usize> {
+        self.bins.binary_search_by_key(&bin, |(it, _)| *it).ok()
+    }
 }
 
 impl FromIterator<(Bin, u64)> for Histogram {
     fn from_iter<I: IntoIterator<Item = (Bin, u64)>>(bins: I) -> Self {
-        let mut histogram = Self::default();
-        for (bin, count) in bins {
-            histogram.add(bin, count);
-        }
-        histogram
+        let mut bins: Vec<_> = bins.into_iter().filter(|(_, count)| *count > 0).collect();
+        bins.sort();
+        bins.dedup_by(|(bin, count), (kept, sum)| {
+            if bin == kept {
+                *sum = sum.saturating_add(*count);
+            }
+            bin == kept
+        });
+        bins.shrink_to_fit();
+        Self { bins }
     }
 }
 

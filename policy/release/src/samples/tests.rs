@@ -245,3 +245,20 @@ mod properties {
         }
     }
 }
+
+#[test]
+fn histograms_merge_and_subtract_in_any_order_of_bins() {
+    let of = |bins: &[(u64, u64)]| -> Histogram {
+        let bins = bins.iter();
+        bins.map(|&(lower, count)| (Bin { lower, width: 1 }, count))
+            .collect()
+    };
+    let first = of(&[(30, 1), (10, 2), (50, 0), (30, 3)]);
+    assert_eq!(Vec::from(first.clone()), [((10, 1), 2), ((30, 1), 4)]);
+    let second = of(&[(40, 7), (30, 1), (5, 6), (20, 8)]);
+    let mut both = first.clone();
+    both.merge(&second);
+    assert_eq!(both, of(&[(5, 6), (10, 2), (20, 8), (30, 5), (40, 7)]));
+    assert_eq!(both.since(&first), Some(second));
+    assert_eq!(both.since(&both), Some(Histogram::default()));
+}

@@ -27,9 +27,9 @@ fn message_is_read_like_an_answer_of_the_admin_address() {
         .counter("cluster.shop_1.retry.upstream_rq_completed", 3)
         .counter("cluster.other.upstream_rq_completed", 7)
         .latencies("cluster.shop_1.upstream_rq_time", &counts);
-    let message = message.build();
+    let message = ExportRequest::of(&message.build());
     assert_eq!(node(&message).unwrap(), "edge-1");
-    let pushed = read(message, &shop(), NOW).unwrap();
+    let pushed = read(&message, &shop(), NOW).unwrap();
     assert_eq!((pushed.started, pushed.problem), (Some(START), None));
     let Scrape {
         at,
@@ -49,18 +49,23 @@ fn message_is_read_like_an_answer_of_the_admin_address() {
 #[test]
 fn cluster_without_requests_is_idle_and_not_missing() {
     let message = Message::of("e", 1).gauge("cluster.shop_1.membership_total", 1);
-    let pushed = read(message.build(), &shop(), NOW).unwrap();
+    let pushed = read(&ExportRequest::of(&message.build()), &shop(), NOW).unwrap();
     let totals = &pushed.scrape.clusters["shop_1"];
     assert_eq!((totals.requests, pushed.problem), (0, None));
     assert_eq!((pushed.started, pushed.scrape.uptime), (None, Some(1)));
-    let none = read(Message::of("e", 1).build(), &shop(), NOW).unwrap();
+    let none = read(
+        &ExportRequest::of(&Message::of("e", 1).build()),
+        &shop(),
+        NOW,
+    )
+    .unwrap();
     assert!(none.scrape.clusters.is_empty());
 }
 
 #[test]
 fn missing_latencies_are_named() {
     let message = Message::of("e", 1).counter("cluster.shop_1.upstream_rq_completed", 3);
-    let pushed = read(message.build(), &shop(), NOW).unwrap();
+    let pushed = read(&ExportRequest::of(&message.build()), &shop(), NOW).unwrap();
     let problem = pushed.problem.unwrap();
     assert!(
         problem.contains("cluster.shop_1.upstream_rq_time"),
@@ -77,14 +82,27 @@ fn unusable_messages_are_refused() {
         panic!("no counter");
     };
     sum.aggregation_temporality = AggregationTemporality::Delta as i32;
-    let error = read(deltas, &shop(), NOW).err().unwrap().to_string();
+    let error = read(&ExportRequest::of(&deltas), &shop(), NOW)
+        .err()
+        .unwrap()
+        .to_string();
     assert!(error.contains("report_counters_as_deltas"), "{error}");
     let buckets = counted().latencies("cluster.shop_1.upstream_rq_time", &[1]);
-    let error = read(buckets.build(), &shop(), NOW).err().unwrap();
+    let error = read(&ExportRequest::of(&buckets.build()), &shop(), NOW)
+        .err()
+        .unwrap();
     assert!(error.to_string().contains("not a count"), "{error}");
     for name in ["", "a\nb", &"x".repeat(257)] {
-        let message = Message::of(name, 1).build();
+        let message = ExportRequest::of(&Message::of(name, 1).build());
         assert!(node(&message).is_err(), "{name}");
     }
-    assert!(node(&ExportMetricsServiceRequest::default()).is_err());
+    assert!(node(&ExportRequest::default()).is_err());
+}
+
+#[test]
+fn damaged_metric_is_refused() {
+    // A resource with a scope with a metric, whose name lacks its nine bytes.
+    let sent: &[u8] = &[0x0a, 6, 0x12, 4, 0x12, 2, 0x0a, 9];
+    let error = read(&prost::Message::decode(sent).unwrap(), &shop(), NOW).unwrap_err();
+    assert!(error.to_string().contains("send OTLP"), "{error}");
 }
