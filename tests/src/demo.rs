@@ -124,8 +124,8 @@ impl Demo {
         let settings = controller::Settings {
             policy: policy.clone(),
             dir: dir.to_path_buf(),
-            // Both Envoys push their statistics.
             program: None,
+            // Both Envoys push their statistics.
             envoy_admin: match several {
                 Some(_) => String::new(),
                 None => listeners.admin_url(),

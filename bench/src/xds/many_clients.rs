@@ -185,8 +185,8 @@ impl Served {
         let mut controller = Controller::start(controller::Settings {
             policy: file,
             dir: dir.path().to_path_buf(),
-            // No server listens there: the clients have no admin interface.
             program: None,
+            // No server listens there: the clients have no admin interface.
             envoy_admin: "http://127.0.0.1:1".to_owned(),
             arguments: feed::serving()?,
             environment: Vec::new(),
