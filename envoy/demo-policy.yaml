@@ -15,6 +15,8 @@ services:
       - { name: v1, cluster: demo_v1, stage: prod, build_id: bld-9a3f2e1 }
       - { name: v2, cluster: demo_v2, stage: canary, build_id: bld-b71c004 }
     default: v1
+    # The upstreams get their version and stage under these names, instead of x-ombre-version and x-ombre-stage.
+    headers: { version: x-api-version, stage: x-env-stage }
 
     # Where a request can ask for a version. The first place with a version wins.
     detect: [accept, path, header, query]

@@ -71,23 +71,23 @@ local function slot(unit)
   return (hash % 4294967296) % 100000
 end
 
--- The version that serves a request for these numbers. Only `2.0` names the candidate: for `2` its share decides.
-local function serving(major, minor, in_share)
+-- The version that serves a request for these numbers.
+local function serving(major, minor)
   major, minor = tonumber(major), tonumber(minor)
   if major == 1 and (minor or 0) == 0 then return V1 end
-  if major == 2 and (minor == 0 or not minor and in_share()) then return V2 end
+  if major == 2 and (minor or 0) == 0 then return V2 end
 end
 
 -- The second result says whether the text is a version. A third number does not count, and in the query it makes the text none.
-local function version(text, in_share, place)
+local function version(text, place)
   local major, minor = text:match("^[vV]?(%d+)%.?(%d*)$")
   if not major and place ~= "query" then major, minor = text:match("^[vV]?(%d+)%.(%d+)%.%d+$") end
   if not major or text:sub(-1) == "." then return nil, false end
-  return serving(major, minor, in_share), true
+  return serving(major, minor), true
 end
 
 -- The most preferred version that Accept names; true as second result when it names any.
-local function accepted(accept, in_share)
+local function accepted(accept)
   if not accept:find("application/vnd.", 1, true) then return nil, false end
   local best, weight, named = nil, 0, false
   for range in accept:gmatch("[^,]+") do
@@ -95,7 +95,7 @@ local function accepted(accept, in_share)
     if not asked then vendor, asked, minor = range:match("application/vnd%.([^+;]+)%+v(%d+)%.?(%d*)") end
     if asked and (vendor == "api" or vendor == "shop") then
       local q = tonumber(range:match(";%s*q=([%d.]+)")) or 1
-      local found = serving(asked, minor, in_share)
+      local found = serving(asked, minor)
       named = named or q > 0
       if found and q > weight then best, weight = found, q end
     end
@@ -119,10 +119,10 @@ local function parameter(query, name)
   return ("&" .. query):match("&" .. name .. "=([^&]*)")
 end
 
-local function wanted(headers, in_path, query, in_share)
+local function wanted(headers, in_path, query)
   local accept = headers:get("accept")
   if accept then
-    local found, named = accepted(accept, in_share)
+    local found, named = accepted(accept)
     if named then return found, "accept" end
   end
   for _, place in ipairs({ "path", "header", "query" }) do
@@ -131,7 +131,7 @@ local function wanted(headers, in_path, query, in_share)
     elseif place == "header" then text = headers:get("x-api-version")
     else text = parameter(query, "version") end
     if text and (place ~= "query" or text:byte() == 118) then
-      local found, is_version = version(text, in_share, place)
+      local found, is_version = version(text, place)
       if is_version then return found, place end
     end
   end
@@ -146,8 +146,10 @@ local function traffic_color(headers, cookies, query, baggage)
   if color then return color, "header" end
   color = baggage and valid(("," .. baggage):match(",%s*traffic%-color=([^,;%s]*)"))
   if color then return color, "baggage" end
-  color = valid(cookie(cookies, "traffic_color")) or valid(parameter(query, "traffic_color"))
-  if color then return color, "other" end
+  color = valid(cookie(cookies, "traffic_color"))
+  if color then return color, "cookie" end
+  color = valid(parameter(query, "traffic_color")) or parameter(query, "color") == "canary-v2" and "canary-v2"
+  if color then return color, "query" end
   return "prod"
 end
 
@@ -189,7 +191,7 @@ function envoy_on_request(handle)
     end
     return share
   end
-  local chosen, reason = wanted(headers, in_path, query, in_share)
+  local chosen, reason = wanted(headers, in_path, query)
   if reason then
     if not chosen then chosen, reason = V1, "unknown_version" end
   elseif color == "canary-v2" then
@@ -206,15 +208,16 @@ function envoy_on_request(handle)
   if source and source ~= "baggage" then
     headers:replace("baggage", "traffic-color=" .. color .. (baggage and "," .. baggage or ""))
   end
-  headers:replace("x-ombre-version", chosen.version)
-  headers:replace("x-ombre-stage", chosen.stage)
+  headers:replace("x-api-version", chosen.version)
+  headers:replace("x-env-stage", chosen.stage)
   headers:replace("x-ombre-build-id", chosen.build)
   local method = headers:get(":method")
   if method == "GET" or method == "HEAD" then
     headers:replace("x-ombre-vary", VARY)
-    if minted then headers:replace("x-ombre-cache-control", "private") end
+    if minted or reason == "color" and source ~= "query" then headers:replace("x-ombre-cache-control", "private") end
   end
   if minted then
+    headers:replace("cookie", (cookies and cookies .. "; " or "") .. "ombre_uid=" .. minted)
     headers:replace("x-ombre-set-cookie", "ombre_uid=" .. minted .. "; Max-Age=31536000; Path=/; HttpOnly; SameSite=Lax")
   end
 end

@@ -129,7 +129,11 @@ fn refuse(
 ) {
     let trace = trace.map(TraceWriter::into_text);
     let retry_after = refusal.retry_after.map(|seconds| seconds.to_string());
-    let mut headers = vec![("content-type", "application/json")];
+    // Some caches store errors by default, and a refusal may depend on the headers of one client.
+    let mut headers = vec![
+        ("content-type", "application/json"),
+        ("cache-control", "no-store"),
+    ];
     for (name, value) in [
         ("retry-after", retry_after.as_deref()),
         ("grpc-status", grpc_status(sent, refusal.status)),

@@ -116,6 +116,53 @@ async fn shared_caches_mix_neither_versions_nor_cookies() -> Result<()> {
     .await
 }
 
+#[tokio::test]
+async fn testers_answer_reaches_no_other_user() -> Result<()> {
+    let policy = |weight, caching| {
+        policy(weight, caching).replace("    detect: [path]\n", "")
+            + "    colors: { to-v1: v1, to-v2: v2 }\n    verification: { token: sesame-sesame }\n"
+    };
+    Stack::with(&policy(0.0, "vary"), async |stack| {
+        for version in [&stack.v1, &stack.v2] {
+            version.set_caching("public, max-age=60");
+        }
+        let mut cache = Cache::nginx(stack.envoy.address(), stack.dir())?;
+        cache.ready().await?;
+        for (weight, caching, other) in
+            [(0, "vary", "v2"), (0, "private", "v2"), (100, "vary", "v1")]
+        {
+            stack.change_policy(&policy(weight.into(), caching)).await?;
+            follows_weight(stack, weight).await?;
+            for (name, prefix) in [
+                ("x-envoy-traffic-color", "to-"),
+                ("cookie", "traffic_color=to-"),
+                ("baggage", "traffic-color=to-"),
+                ("x-api-version", ""),
+                ("accept", "application/vnd.api+"),
+                ("x-stage", ""),
+            ] {
+                let path = format!("/{weight}/{caching}/{name}");
+                let tester = Ask::get(&path).header(name, format!("{prefix}{other}"));
+                let answer = ask(
+                    cache.address(),
+                    &tester.header("x-stage-token", "sesame-sesame"),
+                )
+                .await?;
+                ensure!(answer.echo()?.version == other, "{path}: {}", answer.seen());
+                let (asked, _) = asked_upstreams(stack, cache.address(), &path)
+                    .await
+                    .context(path.clone())?;
+                ensure!(
+                    asked == 1,
+                    "{path}: {asked} ordinary requests missed the cache"
+                );
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
 /// Envoy's own cache filter, in an Envoy of its own: within one Envoy it sends requests past the filters behind it, and
 /// past the headers that a route adds.
 #[tokio::test]

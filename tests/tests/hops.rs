@@ -2,8 +2,11 @@
 //! one, whatever the applications between them forward. What the client asks for may decide at each hop, and so may the
 //! color. `docs/requests.md` has the table.
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
 use anyhow::{Result, ensure};
-use ombre_tests::client::Ask;
+use ombre_tests::client::{Answer, Ask};
 use ombre_tests::envoy::Example;
 use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::tagging::Tagging;
@@ -98,6 +101,53 @@ async fn no_hop_decides_for_the_next_one() -> Result<()> {
                 Ok(())
             })
             .await
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn two_hops_keep_a_visitor_on_one_version() -> Result<()> {
+    let halved = BACK
+        .replace("    unit: [{ header: x-user-id }]\n", "")
+        .replace("weight: 100", "weight: 50");
+    Stack::with(&halved, async |back| {
+        Stack::with(&halved.replace("back", "front"), async |front| {
+            let port = |address: SocketAddr| format!("port_value: {} ", address.port());
+            let [v1, v2, next] =
+                [front.v1.address(), front.v2.address(), back.envoy.address()].map(port);
+            let config = front
+                .envoy
+                .config()?
+                .replace(&v1, &next)
+                .replace(&v2, &next);
+            front.envoy.restart_with(&config)?;
+            front.envoy.ready().await?;
+            front.in_force().await?;
+            let mut pairs = BTreeSet::new();
+            for _ in 0..100 {
+                let first = front
+                    .ask(&Ask::get("/a").header("cookie", "theme=dark"))
+                    .await?;
+                ensure!(first.all("set-cookie").count() == 1, "{}", first.seen());
+                let cookie = first
+                    .header("set-cookie")
+                    .and_then(|it| it.split(';').next());
+                let cookies = format!("theme=dark; {}", cookie.unwrap_or_default());
+                ensure!(first.echo()?.header("cookie") == Some(cookies.as_str()));
+                let second = front.ask(&Ask::get("/a").header("cookie", cookies)).await?;
+                let versions = |answer: &Answer| {
+                    anyhow::Ok((
+                        answer.decision("version").map(str::to_owned),
+                        answer.echo()?.version,
+                    ))
+                };
+                ensure!(versions(&first)? == versions(&second)?, "{}", second.seen());
+                pairs.insert(versions(&first)?);
+            }
+            ensure!(pairs.len() == 4, "both hops split the visitors: {pairs:?}");
+            Ok(())
         })
         .await
     })

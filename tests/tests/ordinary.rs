@@ -375,6 +375,13 @@ static_resources:
 /// What the upstream saw, without what differs from request to request and what `docs/policy.md` lists.
 fn seen(echo: Echo) -> (String, String, BTreeMap<String, String>) {
     let mut headers = echo.headers;
+    // A minted unit follows the client's own cookies.
+    if let Some(minted) = headers.remove("x-ombre-set-cookie") {
+        let minted = minted.split(';').next().unwrap_or_default();
+        let sent = headers.remove("cookie").filter(|sent| sent != minted);
+        let own = sent.map(|sent| sent.replace(&format!("; {minted}"), ""));
+        headers.extend(own.map(|own| ("cookie".to_owned(), own)));
+    }
     headers.retain(|name, _| {
         !name.starts_with("x-ombre-")
             && !["x-envoy-traffic-color", "x-request-id"].contains(&name.as_str())

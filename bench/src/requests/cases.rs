@@ -300,13 +300,13 @@ fn native_routes() -> Value {
 fn metadata(cluster: &str) -> Value {
     let values = match cluster {
         "demo_v2" => [
-            ("x-ombre-version", "v2.0"),
-            ("x-ombre-stage", "canary"),
+            ("x-api-version", "v2.0"),
+            ("x-env-stage", "canary"),
             ("x-ombre-build-id", "bld-b71c004"),
         ],
         _ => [
-            ("x-ombre-version", "v1.0"),
-            ("x-ombre-stage", "prod"),
+            ("x-api-version", "v1.0"),
+            ("x-env-stage", "prod"),
             ("x-ombre-build-id", "bld-9a3f2e1"),
         ],
     };

@@ -5,7 +5,7 @@ mod vary;
 use ombre_plan::hash::{Purpose, Seed};
 use ombre_plan::plan::{
     ExperimentPlan, GroupPlan, HeaderNames, LayerPlan, MintPlan, NodeId, Plan, PlanBuilder,
-    RewritePart, Rewrites, RolloutPlan, RouteOptions, ServicePlan, VersionPlan,
+    RewritePart, Rewrites, RolloutPlan, RouteOptions, ServiceExtension, ServicePlan, VersionPlan,
 };
 use ombre_plan::vocabulary::Methods;
 
@@ -109,6 +109,10 @@ fn service(written: &Service, slots: &SlotTables) -> ServicePlan {
         rollout,
         layers: layers.map(|it| layer(it, &written.name, slots)).collect(),
         verification: written.verification.clone(),
+        extension: ServiceExtension {
+            new_major: written.new_major,
+            shared_color: written.shared_color.clone(),
+        },
     }
 }
 

@@ -235,6 +235,8 @@ fn why(routed: &RoutedTrace) -> String {
     let reason = match routed.reason {
         Reason::Verification => "x-stage asks for it through the verification channel".to_owned(),
         Reason::Requested(detector) => format!("the request asks for it ({})", detector.name()),
+        // The rollout is consulted only when the candidate would fit.
+        Reason::UnknownVersion if routed.rollout.is_some() => "only the candidate could serve the requested version, and this unit is not in its share: ask for its full number, like `v2.0`".to_owned(),
         Reason::UnknownVersion => "no version serves the requested one for this request".to_owned(),
         Reason::Color => format!("the color {} maps to it", routed.color),
         Reason::Experiment => "the experiment group has it".to_owned(),

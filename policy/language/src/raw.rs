@@ -18,7 +18,7 @@ mod vocabulary;
 
 use std::collections::BTreeMap;
 
-use ombre_plan::vocabulary::{Caching, OnUnknown, UnitSource};
+use ombre_plan::vocabulary::{Caching, NewMajor, OnUnknown, UnitSource};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -42,7 +42,7 @@ pub use sources::{
     NamedColorSource, NamedVersionSource, RawColorSource, RawMediaTypes, RawVersionSource,
 };
 pub use verification::{RawToken, RawVerification, Secret};
-use vocabulary::{CachingWord, OnUnknownWord, UnitSourceWord};
+use vocabulary::{CachingWord, NewMajorWord, OnUnknownWord, UnitSourceWord};
 pub use vocabulary::{Hint, Metadata, Minors};
 
 /// A policy file of ombre.
@@ -83,6 +83,10 @@ pub struct RawService {
     /// Which version serves a request for a minor that is not there. Default: `compatible`, the next one of its major.
     #[serde(default)]
     pub minors: Minors,
+    /// Which requests for a major reach the candidate, when no other version has that major. Default: `on_request`, all of them.
+    #[serde(default)]
+    #[schemars(with = "NewMajorWord")]
+    pub new_major: NewMajor,
     /// What happens to a request for a version that nothing serves. Default: `default`.
     #[serde(default)]
     #[schemars(with = "OnUnknownWord")]

@@ -2,23 +2,20 @@
 //! health. `docs/policy.md`, "What happens to a request", describes the same steps.
 
 mod cohort;
+mod color;
 mod disabled;
 mod wish;
 
 use std::cell::OnceCell;
 
-use crate::color::Color;
 use crate::decisions::{DecisionTable, ServiceDecision};
 use crate::headers::{HeaderMap, Single};
 use crate::path::{self, Segments};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan};
-use crate::query;
 use crate::request::{Field, RequestView};
-use crate::switches::{FeatureSwitch, Switches};
-use crate::verdict::{
-    Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, ResolvedColor, Routed, Verdict,
-};
-use crate::vocabulary::{ColorSource, Writes, is_unsafe_method};
+use crate::switches::Switches;
+use crate::verdict::{Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, Routed, Verdict};
+use crate::vocabulary::{Writes, is_unsafe_method};
 use cohort::Rollout;
 use disabled::Disabled;
 
@@ -171,6 +168,8 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             unit: bucketed.unit,
             rollout: rollout.map(|rollout| rollout.slot),
             is_split: self.is_split(),
+            is_staged: stage.is_some(),
+            recolored_by: self.recolored_by(&color),
             shadow: shadow.and_then(|version| self.service.version(version)),
         })
     }
@@ -185,52 +184,6 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             Writes::Methods(writing) => writing.overlaps(self.plan.method(method)),
         };
         by_method || self.request.headers.single(b"upgrade") != Single::Absent
-    }
-
-    fn color(&self) -> ResolvedColor<'a> {
-        let mut resolved = ResolvedColor {
-            color: Color::DEFAULT,
-            source: None,
-            invalid: 0,
-        };
-        for source in &self.service.color_sources {
-            if let Some(color) = self.color_in(source, &mut resolved.invalid) {
-                (resolved.color, resolved.source) = (color, Some(source));
-                break;
-            }
-        }
-        resolved
-    }
-
-    /// The first valid color in a source. Counts the others.
-    fn color_in(&self, source: &'a ColorSource, invalid: &mut u32) -> Option<Color<'a>> {
-        let mut read = |sent| {
-            let color = Color::parse(sent);
-            *invalid += u32::from(color.is_none());
-            color
-        };
-        let sent = match source {
-            ColorSource::Header(name) => self.request.named(name),
-            ColorSource::Tag => self.request.headers.single(b"x-traffic-tag"),
-            ColorSource::Baggage if !self.switches.has(FeatureSwitch::Baggage) => return None,
-            ColorSource::Baggage => return read(self.request.baggage_color()?),
-            ColorSource::Cookie(name) => return self.request.cookie(name, read),
-            ColorSource::Query(name) => {
-                return query::find(self.request.query, name.as_bytes(), read);
-            }
-        };
-        match sent {
-            Single::Absent => None,
-            Single::One(value) => read(value),
-            // No color is valid that contradicts another one.
-            Single::Conflict => read(b""),
-        }
-    }
-
-    fn by_color(&self, seen: &ResolvedColor<'_>) -> Option<(u8, Reason)> {
-        let color = seen.color.as_str();
-        let mapped = self.service.colors.iter().find(|(name, _)| name == color);
-        mapped.map(|(_, version)| (*version, Reason::Color))
     }
 
     fn default_version(&self) -> (u8, Reason) {

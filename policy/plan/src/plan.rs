@@ -18,8 +18,8 @@ use crate::vocabulary::{Caching, Methods, Writes};
 pub use builder::{NodeId, PlanBuilder};
 use paths::{AskedMethod, Paths};
 pub use service::{
-    Cohort, ExperimentPlan, GroupPlan, HeaderNames, LayerPlan, MintPlan, RolloutPlan, ServicePlan,
-    VaryPlan, VerificationPlan, VersionPlan,
+    Cohort, ExperimentPlan, GroupPlan, HeaderNames, LayerPlan, MintPlan, RolloutPlan,
+    ServiceExtension, ServicePlan, SharedColorSource, VaryPlan, VerificationPlan, VersionPlan,
 };
 use table::TextSpan;
 
@@ -86,8 +86,15 @@ pub enum RewritePart {
 impl Plan {
     /// The body of a policy document: the plan and the decisions that are active when it is published.
     pub fn encode(&self, decisions: &DecisionTable) -> Vec<u8> {
+        let base = (self, decisions, &self.debug);
+        let extensions: Vec<_> = self.services.iter().map(|it| &it.extension).collect();
+        let absent = ServiceExtension::default();
+        let encoded = match extensions.iter().all(|it| **it == absent) {
+            true => postcard::to_allocvec(&base),
+            false => postcard::to_allocvec(&(base, extensions)),
+        };
         // Writing plain data to memory cannot fail.
-        postcard::to_allocvec(&(self, decisions, &self.debug)).unwrap_or_default()
+        encoded.unwrap_or_default()
     }
 
     /// Reads the body of a policy document.
@@ -96,12 +103,18 @@ impl Plan {
     /// When the bytes are not a plan of this build.
     pub fn decode(body: &[u8]) -> Result<(Self, DecisionTable), DocumentError> {
         let decode = || {
-            let ((mut plan, decisions), rest) =
+            let ((mut plan, decisions), mut rest) =
                 postcard::take_from_bytes::<(Self, DecisionTable)>(body)?;
-            // `debug` comes last and may be missing, so that controllers and filters from before it and after it
-            // understand each other.
+            // Each later section may be missing, and unknown ones are ignored, so that controllers and filters of
+            // different releases understand each other.
             if !rest.is_empty() {
-                plan.debug = postcard::from_bytes(rest)?;
+                (plan.debug, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                let extensions: Vec<ServiceExtension> = postcard::from_bytes(rest)?;
+                for (service, extension) in plan.services.iter_mut().zip(extensions) {
+                    service.extension = extension;
+                }
             }
             plan.collect_token_headers();
             Ok((plan, decisions))

@@ -84,11 +84,11 @@ impl Switches {
     ) -> (Self, Vec<String>) {
         let mut warnings = Vec::new();
         let mut switches = Self {
-            route_version: built_version.and_then(|text| RequestedVersion::parse(text.as_bytes())),
+            route_version: built_version.and_then(route_version),
             ..Self::default()
         };
         if let Some(text) = env(ROUTE_VERSION) {
-            match RequestedVersion::parse(text.trim().as_bytes()) {
+            match route_version(&text) {
                 Some(version) => switches.route_version = Some(version),
                 None => warnings.push(format!(
                     "{ROUTE_VERSION}: `{text}` is not a version, write it like `v2` or `v2.3`; it is ignored"
@@ -157,6 +157,15 @@ impl Switches {
         let (features, disabled) = (features.join(","), disabled.join(","));
         format!("route_version={version} features={features} disabled={disabled}")
     }
+}
+
+/// A version, optionally followed by a label that selects nothing: `v2.2-stable`.
+fn route_version(text: &str) -> Option<RequestedVersion> {
+    let text = text.trim();
+    let labelled = text
+        .split_once('-')
+        .filter(|(_, label)| label.starts_with(|it: char| it.is_ascii_alphabetic()));
+    RequestedVersion::parse(labelled.map_or(text, |(number, _)| number).as_bytes())
 }
 
 fn list(text: &str) -> impl Iterator<Item = &str> {

@@ -1,5 +1,6 @@
 //! The result of classification: what happens to a request, and why.
 
+mod caching;
 mod refusal;
 mod write;
 
@@ -61,6 +62,10 @@ pub(crate) struct Choice<'a> {
     pub(crate) rollout: Option<RolloutSlot>,
     /// Whether the candidate has some of the users now.
     pub(crate) is_split: bool,
+    /// Whether the request uses the verification channel, for a version or for a group.
+    pub(crate) is_staged: bool,
+    /// The source of its color, unless the URL alone gives the same color.
+    pub(crate) recolored_by: Option<&'a ColorSource>,
     /// The version that gets a copy of the request.
     pub(crate) shadow: Option<&'a VersionPlan>,
 }

@@ -54,6 +54,17 @@ pub enum OnUnknown {
     Reject,
 }
 
+/// Which requests for a major reach the candidate, when no other version has that major.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NewMajor {
+    /// All of them, at any share.
+    #[default]
+    OnRequest,
+    /// Those whose unit is in the candidate's share.
+    ByShare,
+}
+
 /// Where a request may carry its color. Services pass it on in `Baggage`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ColorSource {
@@ -125,6 +136,16 @@ pub enum Writes {
 }
 
 impl VersionSource {
+    /// The request header that it reads; `None` for a part of the URL.
+    pub fn header(&self) -> Option<&str> {
+        match self {
+            Self::Accept(_) => Some("accept"),
+            Self::ContentType(_) => Some("content-type"),
+            Self::Header(name) => Some(name),
+            Self::Path | Self::SharedQuery(_) | Self::Query(_) => None,
+        }
+    }
+
     /// Its kind.
     pub const fn detector(&self) -> Detector {
         match self {
@@ -160,6 +181,17 @@ impl Detector {
 }
 
 impl ColorSource {
+    /// The request header that it reads; `None` for a part of the URL.
+    pub fn header(&self) -> Option<&str> {
+        match self {
+            Self::Header(name) => Some(name),
+            Self::Baggage => Some("baggage"),
+            Self::Cookie(_) => Some("cookie"),
+            Self::Tag => Some("x-traffic-tag"),
+            Self::Query(_) => None,
+        }
+    }
+
     /// The word in policy files.
     pub const fn name(&self) -> &'static str {
         match self {

@@ -23,18 +23,18 @@ pub(super) struct Line {
 /// All of them.
 pub(super) const LINES: [Line; 5] = [
     Line {
-        options: "-H 'accept: application/vnd.shop.v2.0+json'",
+        options: "-H 'accept: application/vnd.api+v2'",
         path: "/shop/cart",
         version: "v2",
         reason: "accept",
-        shows: "the media type asks for version 2.0",
+        shows: "the media type asks for version 2",
     },
     Line {
         options: "",
-        path: "/api/v2.0/users/7",
+        path: "/api/v2/users/7",
         version: "v2",
         reason: "path",
-        shows: "the path asks for version 2.0",
+        shows: "the path asks for version 2",
     },
     Line {
         options: "-H 'x-envoy-traffic-color: canary-v2'",

@@ -1,5 +1,7 @@
 //! Tables of requests and their decisions, under one policy that uses everything.
 
+mod pinning;
+
 #[cfg(target_arch = "wasm32")]
 use wasm_bindgen_test::wasm_bindgen_test as test;
 
@@ -914,8 +916,9 @@ fn later_minors_serve_requests_for_earlier_ones() {
 }
 
 #[test]
-fn candidate_alone_in_its_major_is_only_for_its_share() {
+fn new_major_by_share_is_only_for_its_share() {
     let fields = "versions: [{ name: v1, cluster: a }, { name: v2, cluster: b }]
+    new_major: by_share
     default: v1
     unit: [{ header: x-user-id }]
     rollout: { candidate: v2, weight: 0 }";

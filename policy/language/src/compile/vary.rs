@@ -22,11 +22,14 @@ pub(super) fn names(service: &Service) -> VaryPlan {
     }
 }
 
-/// Whether the units of a layer are treated differently.
+/// Whether a layer treats requests differently. Those without a unit get the first group of its first experiment.
 fn mixes(layer: &Layer) -> bool {
-    let has_all = |share: Share| share == Share::FULL;
-    let mut groups = layer.experiments.iter().flat_map(|it| &it.groups);
-    !layer.experiments.iter().any(|it| has_all(it.share)) || !groups.any(|it| has_all(it.weight))
+    let experiment = layer
+        .experiments
+        .first()
+        .filter(|it| it.share == Share::FULL);
+    let group = experiment.and_then(|it| it.groups.first());
+    group.is_none_or(|it| it.weight != Share::FULL)
 }
 
 fn list(service: &Service, units: &[UnitSource]) -> String {
@@ -37,19 +40,12 @@ fn list(service: &Service, units: &[UnitSource]) -> String {
         UnitSource::Header(name) => name.as_str(),
         UnitSource::Cookie(_) | UnitSource::Mint => "cookie",
     });
-    let versions = service.detect.iter().filter_map(|source| match source {
-        VersionSource::Accept(_) => Some("accept"),
-        VersionSource::Header(name) => Some(name.as_str()),
-        _ => None,
-    });
-    let colors = service.color_sources.iter();
-    let colors = colors.filter_map(|source| match source {
-        _ if service.colors.is_empty() => None,
-        ColorSource::Header(name) => Some(name.as_str()),
-        ColorSource::Baggage => Some("baggage"),
-        ColorSource::Cookie(_) => Some("cookie"),
-        ColorSource::Query(_) | ColorSource::Tag => None,
-    });
+    let versions = service.detect.iter().filter_map(VersionSource::header);
+    // The tag is set behind any cache.
+    let decides =
+        |source: &&ColorSource| !service.colors.is_empty() && **source != ColorSource::Tag;
+    let colors = service.color_sources.iter().filter(decides);
+    let colors = colors.filter_map(ColorSource::header);
     let mut names: Vec<&str> = Vec::new();
     for name in units.chain(versions).chain(colors) {
         if !names.contains(&name) {

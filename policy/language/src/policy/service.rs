@@ -1,8 +1,8 @@
 //! A service: its routes and versions, and how requests are distributed over the versions.
 
 use ombre_plan::color::Color;
-use ombre_plan::plan::VerificationPlan;
-use ombre_plan::vocabulary::{ColorSource, OnUnknown, UnitSource, VersionSource};
+use ombre_plan::plan::{SharedColorSource, VerificationPlan};
+use ombre_plan::vocabulary::{ColorSource, NewMajor, OnUnknown, UnitSource, VersionSource};
 
 use super::degrade::Degrade;
 use super::experiment::{Layer, check_features_size, layers, units};
@@ -11,7 +11,7 @@ use super::mint::Mint;
 use super::names::KnownNames;
 use super::rollout::Rollout;
 use super::route::Route;
-use super::sources::{Headers, color_sources, version_sources};
+use super::sources::{Headers, color_sources, shared_color, version_sources};
 use super::token::verification;
 use super::version::{Version, find_version, versions};
 use crate::raw::{Hint, Metadata, Minors, RampMode, RawExperiment, RawService};
@@ -29,9 +29,11 @@ pub(crate) struct Service {
     pub(crate) default: u8,
     pub(crate) detect: Vec<VersionSource>,
     pub(crate) minors: Minors,
+    pub(crate) new_major: NewMajor,
     pub(crate) on_unknown: OnUnknown,
     pub(crate) colors: Vec<(String, u8)>,
     pub(crate) color_sources: Vec<ColorSource>,
+    pub(crate) shared_color: Option<SharedColorSource>,
     pub(crate) units: Vec<UnitSource>,
     pub(crate) mint: Mint,
     pub(crate) headers: Headers,
@@ -128,9 +130,11 @@ impl Service {
             default: default?,
             detect: version_sources(&at.key("detect"), raw),
             minors: raw.minors,
+            new_major: raw.new_major,
             on_unknown: raw.on_unknown,
             colors: colors(&at.key("colors"), raw),
             color_sources,
+            shared_color: shared_color(raw),
             units,
             mint: Mint::validate(&at.key("mint"), &raw.mint),
             headers,

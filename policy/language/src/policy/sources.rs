@@ -1,5 +1,6 @@
 //! Where requests carry versions and colors, and the headers that upstreams get.
 
+use ombre_plan::plan::SharedColorSource;
 use ombre_plan::vocabulary::{ColorSource, MediaTypes, VersionSource};
 
 use super::names::{check_name, header_name};
@@ -13,6 +14,8 @@ const VERSION_HEADER: &str = "x-api-version";
 const VERSION_PARAMETER: &str = "version";
 /// The name of the color's cookie and of its query parameter.
 const COLOR: &str = "traffic_color";
+/// A second query parameter for the color. Applications use the same name.
+const SHARED_COLOR: &str = "color";
 const COLOR_HEADER: &str = "x-envoy-traffic-color";
 const FEATURES_HEADER: &str = "x-ombre-features";
 
@@ -155,6 +158,25 @@ pub(crate) fn color_sources(
         },
     });
     once_each(at, sources.collect())
+}
+
+/// `?color=`, which comes with the plain source `query`. It takes the service's colors, except those that a link such
+/// as `/shirts?color=blue` could contain.
+pub(crate) fn shared_color(service: &RawService) -> Option<SharedColorSource> {
+    let is_plain_query = |source: &RawColorSource| matches!(source, RawColorSource::Query);
+    let sources = service.color_sources.as_ref();
+    let reads_query = sources.is_none_or(|sources| sources.iter().any(is_plain_query));
+    let colors = service.colors.keys().filter(|name| !is_css_keyword(name));
+    let colors: Vec<String> = colors.cloned().collect();
+    (reads_query && !colors.is_empty()).then(|| SharedColorSource {
+        source: ColorSource::Query(SHARED_COLOR.to_owned()),
+        colors,
+    })
+}
+
+/// A traffic color has no `#` and no parenthesis, so only a keyword parses as a CSS color.
+fn is_css_keyword(name: &str) -> bool {
+    name == "currentcolor" || color::parse_color(name).is_ok()
 }
 
 fn once_each<T: PartialEq>(at: &Field<'_>, list: Vec<T>) -> Vec<T> {

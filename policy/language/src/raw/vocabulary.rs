@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use ombre_plan::vocabulary::{Caching, OnUnknown};
+use ombre_plan::vocabulary::{Caching, NewMajor, OnUnknown};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +27,7 @@ macro_rules! words {
     };
 }
 
+words!(NewMajorWord, [NewMajor::OnRequest, NewMajor::ByShare]);
 words!(OnUnknownWord, [OnUnknown::Default, OnUnknown::Reject]);
 words!(
     CachingWord,

@@ -353,6 +353,10 @@ fn color(service: &Service, request: &Request, with_baggage: bool) -> String {
         "cookie" => all(&request.cookies, "traffic_color").find(is_color),
         _ => all(&request.query, "traffic_color").find(is_color),
     });
+    let is_lane =
+        |value: &&str| service.colors.contains_key(*value) && !["blue", "green"].contains(value);
+    let last = all(&request.query, "color").find(is_lane);
+    let found = found.or(last.filter(|_| sources.contains(&"query")));
     found.unwrap_or("prod").to_owned()
 }
 
@@ -441,6 +445,9 @@ fn serving(
     if let Some(exact) = minor.and_then(|_| highest(service, asked)) {
         return Some(exact);
     }
+    let numbers = service.versions.iter().filter_map(|name| parse(name));
+    let is_shared = numbers.filter(|number| number.0 == major).count() > 1;
+    let release_decides = is_shared || service.new_major_by_share;
     let mut found: Vec<(u32, usize)> = Vec::new();
     for (at, name) in service.versions.iter().enumerate() {
         let (own_major, own_minor) = parse(name)?;
@@ -450,7 +457,7 @@ fn serving(
         }
         if service
             .rollout
-            .is_some_and(|(candidate, _)| candidate == at)
+            .is_some_and(|(candidate, _)| candidate == at && release_decides)
         {
             let is_given = rollout().is_some() && !service.decision.degraded.contains_key(&at);
             if !is_given {

@@ -31,6 +31,7 @@ pub(crate) struct Service {
     pub(crate) default: usize,
     pub(crate) detect: Option<Vec<&'static str>>,
     pub(crate) rejects_unknown: bool,
+    pub(crate) new_major_by_share: bool,
     pub(crate) colors: BTreeMap<&'static str, usize>,
     pub(crate) color_sources: Option<Vec<&'static str>>,
     pub(crate) unit: Vec<Unit>,
@@ -229,6 +230,9 @@ impl Service {
         line(format!("default: '{}'", name(self.default)));
         if let Some(detect) = &self.detect {
             line(format!("detect: [{}]", list(detect)));
+        }
+        if self.new_major_by_share {
+            line("new_major: by_share".to_owned());
         }
         if self.rejects_unknown {
             line("on_unknown: reject".to_owned());

@@ -156,6 +156,7 @@ pub(crate) fn request() -> impl Strategy<Value = (Request, Option<Index>)> {
     let query = prop_oneof![
         pair("version", &WANTED),
         pair("traffic_color", &SENT_COLORS),
+        pair("color", &SENT_COLORS),
         pair("x", &["1"])
     ];
     let cookie = prop_oneof![
@@ -305,7 +306,7 @@ fn service() -> impl Strategy<Value = Service> {
         of(subsequence(vec!["header", "baggage", "cookie", "query"], 0..=4).prop_shuffle());
     let read = (
         detect,
-        any::<bool>(),
+        any::<(bool, bool)>(),
         sources,
         vec((select(&COLORS[..]), any::<Index>()), 0..3),
     );
@@ -346,7 +347,8 @@ fn service() -> impl Strategy<Value = Service> {
                     routes,
                     default,
                     detect: read.0,
-                    rejects_unknown: read.1,
+                    rejects_unknown: read.1.0,
+                    new_major_by_share: read.1.1,
                     colors,
                     color_sources: read.2,
                     unit,

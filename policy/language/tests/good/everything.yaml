@@ -16,6 +16,7 @@ services:
     default: v1
     detect: [{ query: v }, accept, path, header, { accept: { vendors: [acme, '*'], parameter: v } }, { content_type: { parameter: version } }, { header: api-version }]
     minors: compatible
+    new_major: by_share
     on_unknown: default
     colors: { canary-v2: v2, blue: v2.3 }
     color_sources: [{ query: color }, header, baggage, cookie, tag, { header: x-lane }, { cookie: lane }]

@@ -100,14 +100,17 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         })
     }
 
-    /// The version that serves a request for this one. Only its full number names the candidate. In all other cases the
-    /// release decides whether this unit gets it.
+    /// The version that serves a request for this one. Its full number names the candidate, and so does a major that no
+    /// other version has. In all other cases the release decides whether this unit gets it.
     fn serving(&self, requested: RequestedVersion) -> Option<u8> {
         if requested.minor.is_some() {
             let exact = self.service.version_for(requested);
             if exact.is_some() || self.service.exact_minor {
                 return exact;
             }
+        }
+        if self.service.pins_major(requested.major) {
+            return self.service.compatible(requested, |_| true);
         }
         let candidate = self.service.rollout.as_ref().map(|it| it.candidate);
         let gets_candidate = || {

@@ -7,7 +7,7 @@ use crate::share::Share;
 use crate::slots::{SlotRange, lookup};
 use crate::token::TokenPlan;
 use crate::version::{RequestedVersion, VersionNumber};
-use crate::vocabulary::{ColorSource, OnUnknown, Secure, UnitSource, VersionSource};
+use crate::vocabulary::{ColorSource, NewMajor, OnUnknown, Secure, UnitSource, VersionSource};
 
 /// A service as classification needs it. The number of a version is its position in `versions`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -42,6 +42,27 @@ pub struct ServicePlan {
     pub layers: Vec<LayerPlan>,
     /// Which requests may choose the version by `X-Stage`.
     pub verification: VerificationPlan,
+    /// Encoded after the plan, where filters of earlier releases do not read.
+    #[serde(skip)]
+    pub extension: ServiceExtension,
+}
+
+/// The settings of a service that format 3 has no field for. A filter that ignores them still accepts the policy.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceExtension {
+    /// Which requests reach a candidate that is alone in its major.
+    pub new_major: NewMajor,
+    /// Read after all of `color_sources`.
+    pub shared_color: Option<SharedColorSource>,
+}
+
+/// A color source that applications also use for their own values.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedColorSource {
+    /// Where it is in a request.
+    pub source: ColorSource,
+    /// The only values that count.
+    pub colors: Vec<String>,
 }
 
 /// The cookie of minted units.
@@ -159,6 +180,16 @@ pub struct Cohort {
     pub slot: Option<u32>,
 }
 
+/// The meaning of a document without extensions.
+impl Default for ServiceExtension {
+    fn default() -> Self {
+        Self {
+            new_major: NewMajor::ByShare,
+            shared_color: None,
+        }
+    }
+}
+
 impl ServicePlan {
     pub(crate) fn version(&self, number: u8) -> Option<&VersionPlan> {
         self.versions.get(usize::from(number))
@@ -230,6 +261,12 @@ impl ServicePlan {
             Some(_) => wanted.min_by_key(|(_, it)| **it),
         };
         found.map(|(at, _)| at)
+    }
+
+    /// Whether requests for this major bypass the rollout, because no second version could serve them.
+    pub(crate) fn pins_major(&self, major: u32) -> bool {
+        let mut versions = self.numbered().filter(|(_, it)| it.major == major);
+        self.extension.new_major == NewMajor::OnRequest && versions.nth(1).is_none()
     }
 
     fn numbered(&self) -> impl Iterator<Item = (u8, &VersionNumber)> {

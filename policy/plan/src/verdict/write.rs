@@ -35,6 +35,7 @@ impl Routed<'_> {
         }
         if let ResolvedUnit::Minted(unit) = self.choice.unit {
             self.write_cookie(unit, &mut edit);
+            self.forward_cookie(unit, &mut edit);
         }
         self.write_caching(&mut edit);
         if self.route.options.rewrites.is_some() {
@@ -106,23 +107,20 @@ impl Routed<'_> {
         }
     }
 
-    /// Tells Envoy what caches must know of the response, while users get different versions.
+    /// Tells Envoy what caches must know of the response.
     fn write_caching(&mut self, edit: &mut impl FnMut(Edit<'_>)) {
         let caching = self.route.options.caching;
         let method = self.request.first(Field::Method);
         if caching == Caching::Untouched || !matches!(method, b"GET" | b"HEAD") {
             return;
         }
-        let names = match self.choice.is_split {
-            true => &self.service.vary.with_rollout,
-            false => &self.service.vary.without_rollout,
-        };
-        let is_minted = matches!(self.choice.unit, ResolvedUnit::Minted(_));
-        if is_minted || caching == Caching::Private && !names.is_empty() {
+        self.choice.list_deciding_headers(self.service, self.buffer);
+        let varies = !self.buffer.is_empty();
+        if self.choice.is_personal() || caching == Caching::Private && varies {
             edit(Edit::Set("x-ombre-cache-control", b"private"));
         }
-        if caching == Caching::Vary && !names.is_empty() {
-            edit(Edit::Set("x-ombre-vary", names.as_bytes()));
+        if caching == Caching::Vary && varies {
+            edit(Edit::Set("x-ombre-vary", self.buffer));
         }
     }
 
@@ -176,6 +174,21 @@ impl Routed<'_> {
             put(self.buffer, &["; Secure"]);
         }
         edit(Edit::Set("x-ombre-set-cookie", self.buffer));
+    }
+
+    /// Adds a minted unit to the request's cookies, as the client will from now on. Otherwise the next hop would mint a
+    /// second unit under the same name, and the client would keep only one of them.
+    #[inline(never)]
+    fn forward_cookie(&mut self, unit: [u8; MINTED_LENGTH], edit: &mut impl FnMut(Edit<'_>)) {
+        self.buffer.clear();
+        for cookies in self.request.all(Field::Cookie).filter(|it| !it.is_empty()) {
+            self.buffer
+                .extend_from_slice(cookies.strip_suffix(b";").unwrap_or(cookies));
+            put(self.buffer, &["; "]);
+        }
+        put(self.buffer, &[&self.service.mint.cookie, "="]);
+        self.buffer.extend_from_slice(&unit);
+        edit(Edit::Set("cookie", self.buffer));
     }
 
     #[inline(never)]

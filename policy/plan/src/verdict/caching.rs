@@ -1,0 +1,50 @@
+//! What a response depends on beside its URL, so that a shared cache hands it to no request that would get another.
+
+use super::{Choice, Reason, ResolvedUnit};
+use crate::plan::ServicePlan;
+use crate::vocabulary::{ColorSource, Detector, VersionSource};
+
+impl Choice<'_> {
+    /// Whether no shared cache may store the response. `Vary` is not enough for a new cookie, a token, a tag that is set
+    /// behind the cache, or a tester's color, which must not leak through a CDN that ignores `Vary`.
+    pub(super) fn is_personal(&self) -> bool {
+        let is_lane = |source| self.reason == Reason::Color || source == &ColorSource::Tag;
+        self.is_staged
+            || matches!(self.unit, ResolvedUnit::Minted(_))
+            || self.recolored_by.is_some_and(is_lane)
+    }
+
+    /// Writes the value of `Vary` to `names`. It is empty for an ordinary request while all users get the same.
+    pub(super) fn list_deciding_headers(&self, service: &ServicePlan, names: &mut Vec<u8>) {
+        let for_all = match self.is_split {
+            true => &service.vary.with_rollout,
+            false => &service.vary.without_rollout,
+        };
+        names.clear();
+        names.extend_from_slice(for_all.as_bytes());
+        let detector = self.request.map(|request| request.detector);
+        let asks_by_header = !matches!(detector, None | Some(Detector::Path | Detector::Query));
+        // The list for all requests, if there is one, already names the version headers.
+        if asks_by_header && for_all.is_empty() {
+            for name in service.detect.iter().filter_map(VersionSource::header) {
+                add(names, name);
+            }
+        }
+        // A color that maps to no version here may do so at the next hop.
+        if let Some(name) = self.recolored_by.and_then(ColorSource::header) {
+            add(names, name);
+        }
+    }
+}
+
+#[inline(never)]
+fn add(names: &mut Vec<u8>, name: &str) {
+    let mut listed = names.split(|byte| *byte == b',');
+    if listed.any(|listed| listed.trim_ascii() == name.as_bytes()) {
+        return;
+    }
+    if !names.is_empty() {
+        names.extend_from_slice(b", ");
+    }
+    names.extend_from_slice(name.as_bytes());
+}
