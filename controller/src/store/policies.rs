@@ -156,12 +156,17 @@ fn changed(before: &[PolicyFile], after: &[PolicyFile]) -> Map<String, Value> {
         .collect()
 }
 
+/// The row of `slots` that holds the imported rollouts. The names of all others contain a colon.
+const IMPORTED: &str = "imported";
+
 /// The slots of all groups.
 pub(super) fn read_slots(db: &Db<'_>) -> SqlResult<SlotTables> {
     let sql = "SELECT name, arms FROM slots";
     let tables = db.query(sql, &[], |row| Ok((row.get(0)?, json(row, 1)?)))?;
-    let tables: Map<String, Value> = tables.into_iter().collect();
-    Ok(serde_json::from_value(json!({ "tables": tables }))?)
+    let mut tables: Map<String, Value> = tables.into_iter().collect();
+    let mut slots = Map::from_iter(tables.remove_entry(IMPORTED));
+    slots.insert("tables".to_owned(), tables.into());
+    Ok(serde_json::from_value(slots.into())?)
 }
 
 /// Replaces the slots of all groups.
@@ -169,7 +174,8 @@ pub(super) fn replace_slots(change: &Transaction<'_>, slots: &SlotTables) -> Sql
     change.execute("DELETE FROM slots", &[])?;
     let slots = serde_json::to_value(slots)?;
     let tables = slots.get("tables").and_then(Value::as_object);
-    for (name, arms) in tables.into_iter().flatten() {
+    let imported = slots.as_object().and_then(|it| it.get_key_value(IMPORTED));
+    for (name, arms) in tables.into_iter().flatten().chain(imported) {
         let sql = "INSERT INTO slots (name, arms) VALUES (?1, ?2)";
         change.execute(sql, &[name, &arms.to_string()])?;
     }

@@ -8,6 +8,7 @@ mod state_file;
 use std::path::Path;
 use std::{fs, io};
 
+use ombre_language::policy::ImportedRollouts;
 use tracing::warn;
 
 use super::published::Stored;
@@ -63,6 +64,11 @@ pub(super) fn read(
         let releases = read().map_err(|error| StoreError::of_database(path, error))?;
         // A release decided, whatever the file says of the same service.
         stored.releases.extend(releases);
+    }
+    if stored.revisions.policy.is_some() {
+        let releases = stored.releases.values();
+        let candidates = releases.map(|it| (it.service.clone(), it.attempt.candidate.clone()));
+        stored.slots.imported = ImportedRollouts::new(candidates);
     }
     // Without it an Envoy that comes back may miss a removed cluster for a moment, which is no reason not to start.
     let clusters = match fs::read(dir.join(XDS_CLUSTERS)) {

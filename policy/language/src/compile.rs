@@ -80,7 +80,7 @@ fn service(written: &Service, slots: &SlotTables) -> ServicePlan {
     let rollout = written.rollout.as_ref().map(|rollout| RolloutPlan {
         candidate: rollout.candidate,
         share: rollout.weight,
-        seed: Seed::new(Purpose::Rollout, &written.rollout_salt()),
+        seed: Seed::new(Purpose::Rollout, &slots.imported.salt(written)),
     });
     let versions = written.versions.iter();
     let layers = written.layers.iter();

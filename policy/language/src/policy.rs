@@ -11,6 +11,7 @@ pub(crate) mod features;
 mod gate;
 mod guardrail;
 pub(crate) mod hints;
+mod imported;
 pub(crate) mod listener;
 pub(crate) mod mint;
 pub(crate) mod names;
@@ -39,6 +40,7 @@ pub use cluster::{
 pub use cohorts::CohortLabel;
 pub use critical::RouteStatistic;
 pub(crate) use experiment::Layer;
+pub use imported::ImportedRollouts;
 pub use listener::{DownstreamTls, Listener, Nodes};
 pub use names::{AddressError, host_and_port, is_name, socket_address};
 pub(crate) use route::{Host, Route};
@@ -72,6 +74,9 @@ pub struct Policy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotTables {
     tables: BTreeMap<String, SlotTable>,
+    /// The rollouts whose units keep the slots that an earlier release gave them.
+    #[serde(default, skip_serializing_if = "ImportedRollouts::is_empty")]
+    pub imported: ImportedRollouts,
 }
 
 impl Policy {
@@ -159,7 +164,8 @@ impl Policy {
                 }
             }
         }
-        SlotTables { tables }
+        let imported = previous.imported.under(&self.services);
+        SlotTables { tables, imported }
     }
 }
 

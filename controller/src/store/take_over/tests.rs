@@ -118,8 +118,11 @@ fn slots_revisions_and_overrides_are_taken_over() {
     let file: Value = serde_json::from_slice(&file).unwrap();
     let store = Store::open(dir.path()).unwrap();
     let stored = store.load().unwrap();
-    let slots: SlotTables = serde_json::from_value(file["slots"].clone()).unwrap();
-    assert_eq!(stored.slots, slots);
+    assert_eq!(
+        serde_json::to_value(&stored.slots).unwrap()["tables"],
+        file["slots"]["tables"]
+    );
+    assert!(!stored.slots.imported.is_empty());
     assert_ne!(stored.slots, SlotTables::default());
     let policy = stored.revisions.policy.unwrap();
     assert_eq!(policy.fingerprint, 8_653_560_280_755_894_392);
