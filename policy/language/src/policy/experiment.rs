@@ -6,7 +6,7 @@ use ombre_plan::share::Share;
 use ombre_plan::vocabulary::UnitSource;
 
 use super::features;
-use super::names::{Unique, check_name, header_name};
+use super::names::{Unique, check_name, lenient_header_name};
 use super::version::find_version;
 use crate::raw::{Feature, RawExperiment, RawGroup, RawService};
 use crate::report::Field;
@@ -108,7 +108,9 @@ pub(crate) fn layers(service: &RawService, written: &[(Field<'_>, RawExperiment)
 /// Checks unit sources and converts header names to lower case.
 pub(crate) fn units(at: &Field<'_>, raw: &[UnitSource]) -> Vec<UnitSource> {
     let sources = at.items(raw).map(|(at, source)| match source {
-        UnitSource::Header(name) => UnitSource::Header(header_name(&at.key("header"), name)),
+        UnitSource::Header(name) => {
+            UnitSource::Header(lenient_header_name(&at.key("header"), name))
+        }
         UnitSource::Cookie(name) => {
             check_name(&at.key("cookie"), name);
             UnitSource::Cookie(name.clone())

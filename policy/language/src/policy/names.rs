@@ -65,6 +65,15 @@ pub(crate) fn check_header_text(at: &Field<'_>, text: &str) {
 
 /// Checks the name of a request header and returns it in lower case.
 pub(crate) fn header_name(at: &Field<'_>, name: &str) -> String {
+    check_header(at, name, |message| at.error(message))
+}
+
+/// The same for units and tokens. Release 2df4c3a accepted unreliable headers there, so they get only a warning.
+pub(crate) fn lenient_header_name(at: &Field<'_>, name: &str) -> String {
+    check_header(at, name, |message| at.warning(message))
+}
+
+fn check_header(at: &Field<'_>, name: &str, unreliable: impl Fn(&str)) -> String {
     let lower = name.to_ascii_lowercase();
     let token = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
     if lower.is_empty() || lower.len() > MAX_NAME || !lower.bytes().all(token) {
@@ -74,9 +83,11 @@ pub(crate) fn header_name(at: &Field<'_>, name: &str) -> String {
     } else if lower.starts_with("x-ombre-") {
         at.error(format!("`{name}` belongs to ombre: choose another header"));
     } else if lower == "cookie" {
-        at.error("`cookie` has all cookies of a client at once, and changes with each: write the name of one, like `{ cookie: uid }`");
+        unreliable(
+            "`cookie` has all cookies of a client at once, and changes with each: write the name of one, like `{ cookie: uid }`",
+        );
     } else if OF_CONNECTIONS.contains(&lower.as_str()) {
-        at.error(format!(
+        unreliable(&format!(
             "`{name}` is for Envoy and its connection, filters cannot rely on it: choose another header"
         ));
     }

@@ -3,7 +3,7 @@
 use ombre_plan::plan::VerificationPlan;
 use ombre_plan::token::{DEBUG_HEADER, STAGE_HEADER, TokenHash, TokenPlan};
 
-use super::names::header_name;
+use super::names::lenient_header_name;
 use crate::raw::{RawToken, RawVerification, Secret};
 use crate::report::Field;
 
@@ -71,7 +71,7 @@ fn validate(at: &Field<'_>, raw: &RawToken, file: Option<&str>, default_header: 
     let hashes = tokens.iter().map(|token| hash(at, token));
     let hashes: Vec<TokenHash> = hashes.collect();
     let header = raw.header.as_deref().unwrap_or(default_header);
-    TokenPlan::new(header_name(&at.key("header"), header), &hashes)
+    TokenPlan::new(lenient_header_name(&at.key("header"), header), &hashes)
 }
 
 fn hash(at: &Field<'_>, token: &str) -> TokenHash {
