@@ -9,6 +9,7 @@ pub mod commands;
 mod console;
 pub mod decisions;
 pub mod delivery;
+pub mod deprecated;
 mod envoy_views;
 pub mod errors;
 pub mod events;

@@ -35,6 +35,7 @@ pub struct Metrics {
     pub store_errors: Counter,
     /// Changes for a sync log whose time was too far ahead.
     pub sync_log_ahead: Counter,
+    store_writes: Counters<1>,
     policy_loads: Counters<1>,
     polls: Counters<2>,
     xds_messages: Counters<2>,
@@ -142,6 +143,7 @@ impl Default for Metrics {
                 "xDS streams that were closed because the client broke a rule",
             ),
             store_errors: register(all, "store_errors", "Failed reads and writes of ombre.db"),
+            store_writes: register(all, "store_writes", "Writes to the store, by success"),
             sync_log_ahead: register(
                 all,
                 "sync_log_ahead",
@@ -185,6 +187,12 @@ impl Default for Metrics {
 }
 
 impl Metrics {
+    /// Writes to the store that succeeded, or that failed.
+    pub fn store_writes(&self, ok: bool) -> Counter {
+        let labels = [("ok", if ok { "true" } else { "false" })];
+        self.store_writes.get_or_create_owned(&labels)
+    }
+
     /// Loads of the policy files with this result.
     pub fn loads(&self, result: LoadResult) -> Counter {
         let labels = [("result", result.into())];
@@ -232,6 +240,9 @@ impl Metrics {
 
     /// Creates every counter with the value 0. Prometheus sees no increase when a counter appears with the value 1.
     fn create_counters(&self) {
+        for ok in [true, false] {
+            self.store_writes(ok);
+        }
         for result in LoadResult::VARIANTS {
             self.loads(*result);
         }

@@ -74,7 +74,9 @@ pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
 use sampler::Sampler;
 use samples::ClusterSamples;
-pub use sentences::{GuardrailView, HoldView, TriggerView, given as command_sentence};
+pub use sentences::{
+    GuardrailView, HoldView, TriggerView, add_sentences, given as command_sentence, state_after,
+};
 use series::SeriesRecorder;
 pub use snapshot::{BreakerView, HOLDS, ReleaseSnapshot, Running, ServiceView};
 use sync_log_applier::Applied;

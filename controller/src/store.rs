@@ -67,6 +67,7 @@ pub use sessions::{SessionKind, StoredSession};
 pub use settings::StoreSettings;
 pub use sql::SqlError;
 pub use sync_log::{Backlog, Change, Logged, PendingChange};
+pub use take_over::state_file::{FAR_AWAY, REASON as IMPORT_REASON};
 
 /// The store.
 #[derive(Debug)]

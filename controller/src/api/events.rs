@@ -20,9 +20,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use utoipa::IntoParams;
 
-use super::App;
 use super::errors::{ApiError, Invalid};
 use super::proof::{self, Lookup, SignIn};
+use super::{App, deprecated};
 use crate::access::rules::AccessRules;
 use crate::access::{Access, Principal};
 use crate::releases::BusEvent;
@@ -43,7 +43,7 @@ pub struct EventsQuery {
 /// `GET /v1/events`.
 #[utoipa::path(get, path = "/v1/events", operation_id = "events", tag = "releases",
     params(EventsQuery),
-    responses((status = 200, description = "events named `begun`, `transition`, `promoted`, `gate`, `alert`, `command`, `refused`, `edit`, `breaker`, `recording`, and `missed` with the number of events that a slow client missed; `GET /v1/history` has them", body = String, content_type = "text/event-stream"), Invalid))]
+    responses((status = 200, description = "events named `begun`, `transition`, `promoted`, `gate`, `alert`, `command` (followed by the deprecated `order`), `refused`, `edit`, `breaker`, `recording`, and `missed` with the number of events that a slow client missed; `GET /v1/history` has them", body = String, content_type = "text/event-stream"), Invalid))]
 pub async fn stream(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
@@ -62,6 +62,7 @@ pub async fn stream(
         .then(|| app.releases.events.subscribe_recording());
     let first = query.recording.then(|| app.releases.first_line());
     let subscription = Subscription {
+        queued: first,
         events,
         recording,
         rules: app.access.subscribe(),
@@ -73,12 +74,9 @@ pub async fn stream(
         principal,
         stop: app.stop,
     };
-    let events = unfold((first, subscription), async |(first, mut subscription)| {
-        let event = match first {
-            Some(first) => sse(&first),
-            None => subscription.next().await?,
-        };
-        Some((Ok::<_, Infallible>(event), (None, subscription)))
+    let events = unfold(subscription, async |mut subscription| {
+        let event = subscription.next().await?;
+        Some((Ok::<_, Infallible>(event), subscription))
     });
     // Without it nginx holds events back until its buffer is full.
     let unbuffered = [("x-accel-buffering", "no")];
@@ -90,6 +88,8 @@ pub async fn stream(
 
 /// One client of the stream.
 struct Subscription {
+    /// An event for this client alone, which goes out next.
+    queued: Option<BusEvent>,
     events: Receiver<Arc<BusEvent>>,
     recording: Option<Receiver<Arc<BusEvent>>>,
     principal: Arc<Principal>,
@@ -107,6 +107,9 @@ struct Subscription {
 impl Subscription {
     /// The next event that the principal may see. `None` when the controller stops, or the principal has lost its access.
     async fn next(&mut self) -> Option<Event> {
+        if let Some(event) = self.queued.take() {
+            return Some(sse(&event));
+        }
         loop {
             let received = tokio::select! {
                 biased;
@@ -124,7 +127,10 @@ impl Subscription {
                 return None;
             };
             match received {
-                Ok(event) if self.is_visible(&event) => return Some(sse(&event)),
+                Ok(event) if self.is_visible(&event) => {
+                    self.queued = deprecated::renamed_event(&event);
+                    return Some(sse(&event));
+                }
                 Ok(_) => {}
                 Err(RecvError::Lagged(missed)) => {
                     return Some(Event::default().event("missed").data(missed.to_string()));
@@ -151,5 +157,7 @@ impl Subscription {
 }
 
 fn sse(event: &BusEvent) -> Event {
-    Event::default().event(&event.kind).data(event.text())
+    Event::default()
+        .event(&event.kind)
+        .data(event.text(deprecated::event_text))
 }

@@ -8,6 +8,7 @@ use ombre_release::machine::Release;
 use serde_json::{Value, json};
 
 use crate::policies::compiled::Deciders;
+use crate::releases::state_after;
 use crate::store::{EntryKind, HistoryEntry, HistoryQuery, Store, StoreError};
 use crate::timestamp::short;
 
@@ -147,9 +148,8 @@ fn attempt_of(entry: &HistoryEntry) -> Option<Attempt> {
 /// The state that a release had after this entry.
 fn release_of(entry: &HistoryEntry) -> Option<Release> {
     let moves = [EntryKind::Begun, EntryKind::Transition].map(EntryKind::name);
-    let state = entry.detail.get("state")?;
     let is_move = moves.contains(&entry.kind.as_str());
-    is_move.then(|| serde_json::from_value(state.clone()).ok())?
+    is_move.then(|| state_after(entry))?
 }
 
 /// The change that an entry is about.

@@ -6,9 +6,9 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 
-use super::App;
 use super::errors::{ApiError, Unavailable};
 use super::metrics_page::MetricsPage;
+use super::{App, deprecated};
 use crate::envoys::EnvoyCounts;
 use crate::policies::publish::PublisherStatus;
 use crate::store::Freshness;
@@ -62,7 +62,8 @@ pub async fn metrics(State(app): State<App>) -> Response {
         releases,
     };
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    ([(header::CONTENT_TYPE, kind)], page.text(&app.metrics)).into_response()
+    let text = deprecated::metrics::added_to(&page.text(&app.metrics));
+    ([(header::CONTENT_TYPE, kind)], text).into_response()
 }
 
 /// Why the controller is not ready, if it is not.

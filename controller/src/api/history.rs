@@ -7,12 +7,14 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use serde::Serialize;
+use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::App;
 use super::errors::{ApiError, Invalid, NotFound, Unavailable};
 use super::services::{NO_POLICY, ask_store, services_of, unknown_service};
+use super::{App, deprecated};
 use crate::access::Principal;
+use crate::releases::add_sentences;
 use crate::store::{HistoryEntry, HistoryQuery, Store, StoreError};
 
 const MOST_ENTRIES: u32 = 1000;
@@ -31,7 +33,7 @@ pub async fn get(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     query: Result<Query<HistoryQuery>, QueryRejection>,
-) -> Result<Json<History>, ApiError> {
+) -> Result<Json<Value>, ApiError> {
     let Query(mut query) = query.map_err(|error| ApiError::bad_request(error.body_text()))?;
     query.limit = query.limit.min(MOST_ENTRIES);
     if let Some(service) = &query.service {
@@ -40,7 +42,11 @@ pub async fn get(
     let asked = query.service.clone().filter(|_| query.before.is_none());
     let reader = Arc::clone(&principal);
     let entries = ask_store(&app, move |store| {
-        store.read(|store| visible_to(&reader, store, query))
+        store.read(|store| {
+            let mut entries = visible_to(&reader, store, query)?;
+            add_sentences(store, &mut entries)?;
+            Ok(entries)
+        })
     });
     let entries = entries.await?;
     if let (Some(service), true) = (asked, entries.is_empty()) {
@@ -54,7 +60,8 @@ pub async fn get(
             return Err(ApiError::new(StatusCode::NOT_FOUND, detail));
         }
     }
-    Ok(Json(History { entries }))
+    let history = History { entries };
+    Ok(Json(deprecated::fields::HISTORY.added_to(&history)))
 }
 
 /// The newest entries of the principal's services.

@@ -7,9 +7,9 @@ use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
 use super::{
-    App, audit, command_preview, commands, console, decisions, delivery, events, explain, fleet,
-    health, history, openapi, overrides, policy, preview, recover, series, services, session,
-    session_start, status, sync_log,
+    App, audit, command_preview, commands, console, decisions, delivery, deprecated, events,
+    explain, fleet, health, history, openapi, overrides, policy, preview, recover, series,
+    services, session, session_start, status, sync_log,
 };
 use crate::access::Permission::{
     self, Administer, Deliver, Metrics, Open, Operate, Read, ReadSyncLog, Readiness, WriteSyncLog,
@@ -74,6 +74,9 @@ pub(super) fn all() -> Routes {
         .add(Readiness, Any, routes!(health::ready))
         .add(Metrics, All, routes!(health::metrics))
         .add(Read, Any, routes!(openapi::document))
+        .add_to_leader(Read, Any, routes!(deprecated::nodes))
+        .add_to_leader(Operate, Path, routes!(deprecated::order))
+        .add_to_leader(Operate, Any, routes!(deprecated::decisions::put))
 }
 
 /// The routes for Envoys.

@@ -7,12 +7,13 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 use ombre_language::similar::similar;
 use serde::Serialize;
+use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
 
-use super::App;
 use super::errors::{ApiError, NotFound, Unavailable};
+use super::{App, deprecated};
 use crate::access::Principal;
 use crate::envoys::AppliedDecisions;
 use crate::policies::publish::ActivePolicy;
@@ -44,7 +45,7 @@ pub struct ClusterList {
 pub async fn list(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
-) -> Json<ReleaseSnapshot> {
+) -> Json<Value> {
     let mut releases = (*app.releases.snapshot()).clone();
     let applied = AppliedDecisions::of(&app.envoys.list());
     for view in &mut releases.services {
@@ -58,7 +59,7 @@ pub async fn list(
         // A breaker can be that of several services.
         releases.clusters.clear();
     }
-    Json(releases)
+    Json(deprecated::releases(&app, &releases))
 }
 
 /// `GET /v1/clusters`.
@@ -77,10 +78,11 @@ pub async fn one(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     Path(name): Path<String>,
-) -> Result<Json<ServiceDetail>, ApiError> {
+) -> Result<Json<Value>, ApiError> {
     let release = found(&app, &principal, &name)?;
     let sync_log = backlog(&app, name).await?;
-    Ok(Json(ServiceDetail { release, sync_log }))
+    let detail = ServiceDetail { release, sync_log };
+    Ok(Json(deprecated::fields::RELEASE.added_to(&detail)))
 }
 
 /// The release of this service, and how many Envoys run it.

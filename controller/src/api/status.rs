@@ -9,11 +9,12 @@ use ombre_language::problem::Problem;
 use ombre_plan::document::Revision;
 use ombre_plan::share::Share;
 use serde::Serialize;
+use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::App;
 use super::attention::{self, Attention, ServiceRequests};
 use super::envoy_views::EnvoyView;
+use super::{App, deprecated};
 use crate::access::Principal;
 use crate::clock::wall;
 use crate::policies::overrides;
@@ -108,10 +109,10 @@ pub struct EnvoyList {
 pub async fn status(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
-) -> Json<Status> {
+) -> Json<Value> {
     let (status, snapshot) = (app.publisher.status(), app.releases.snapshot());
     let envoys = EnvoyView::all(&app, &principal);
-    Json(Status {
+    let status = Status {
         version: env!("CARGO_PKG_VERSION"),
         started_at: timestamp::text_of(app.started),
         uptime_seconds: app.started.elapsed().as_secs(),
@@ -132,7 +133,8 @@ pub async fn status(
             .collect(),
         store_error: app.store.problem(),
         envoys,
-    })
+    };
+    Json(deprecated::fields::STATUS.added_to(&status))
 }
 
 /// `GET /v1/envoys`.

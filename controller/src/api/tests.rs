@@ -471,7 +471,7 @@ async fn overrides_are_changed_one_by_one() {
     assert_eq!(fields(&answer), both[1..]);
     let (_, answer) = patch(body(json!({ "shop": null }))).await;
     assert_eq!(fields(&answer), [] as [Value; 0]);
-    let (status, _) = fixture.send("PUT", "/v1/decisions", "{}").await;
+    let (status, _) = fixture.send("POST", "/v1/decisions", "{}").await;
     assert_eq!(status, StatusCode::METHOD_NOT_ALLOWED);
 }
 

@@ -94,7 +94,7 @@ impl<'c> Entries<'c> {
     }
 }
 
-/// What happened. Entries of a release before this one have no sentence.
+/// What happened. An entry whose detail cannot be read has no sentence.
 pub(super) fn sentence(entry: &Value) -> String {
     match entry.pointer("/detail/text") {
         Some(_) => field(entry, "/detail/text"),

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::controller_client::{ControllerArgs, ControllerClient};
 use super::output::OutputFormat;
+use crate::api::deprecated::evidence;
 
 /// `ombre record`.
 #[derive(Clone, Debug, clap::Args)]
@@ -17,30 +18,55 @@ pub struct RecordArgs {
     #[command(flatten)]
     pub at: ControllerArgs,
     /// The file to append to.
+    #[command(flatten)]
+    pub file: RecordingArgs,
+}
+
+/// The file of `ombre record` and `ombre simulate`.
+#[derive(Clone, Debug, clap::Args)]
+#[group(required = true, multiple = false)]
+pub struct RecordingArgs {
+    /// The recording: one JSON object a line, ordered by time. `ombre record` appends to it.
     #[arg(long, value_name = "FILE")]
-    pub recording: PathBuf,
+    recording: Option<PathBuf>,
+    /// Deprecated: use `--recording`. This file has only the statistics of each release, and no commands.
+    #[arg(long, value_name = "FILE")]
+    evidence: Option<PathBuf>,
+}
+
+impl RecordingArgs {
+    pub(super) fn path(&self) -> PathBuf {
+        let given = self.recording.as_ref().or(self.evidence.as_ref());
+        given.cloned().unwrap_or_default()
+    }
 }
 
 /// Appends the recording line by line until the controller stops or the command is interrupted.
 pub fn run(args: &RecordArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
-    let path = args.recording.display();
+    let path = args.file.path().display().to_string();
     let mut file = fs::OpenOptions::new()
         .append(true)
         .create(true)
-        .open(&args.recording)
+        .open(args.file.path())
         .with_context(|| format!("`{path}` cannot be written"))?;
     output.remark(format_args!("recording to `{path}`; Ctrl-C ends it"));
     let mut events = RecordingEvents::default();
     let mut lines: u64 = 0;
     client.follow("/v1/events?recording=true", |part| {
-        for line in events.read(part) {
-            writeln!(file, "{line}").with_context(|| format!("`{path}`"))?;
-            lines += 1;
+        for recorded in events.read(part) {
+            let converted = match args.file.evidence {
+                Some(_) => evidence::lines(&recorded)?,
+                None => vec![recorded],
+            };
+            for line in converted {
+                writeln!(file, "{line}").with_context(|| format!("`{path}`"))?;
+                lines += 1;
+            }
         }
         Ok(())
     })?;
-    let answer = json!({ "file": path.to_string(), "lines": lines });
+    let answer = json!({ "file": path, "lines": lines });
     output.print(
         &answer,
         format_args!("the controller has stopped: {lines} lines in `{path}`"),

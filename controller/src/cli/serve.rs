@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
 use crate::access::Access;
+use crate::api::deprecated;
 use crate::api::{App, relay};
 use crate::audit::Audit;
 use crate::clock::Clock;
@@ -106,7 +107,11 @@ async fn serve(args: ServeArgs) -> anyhow::Result<()> {
     })?;
     let secret = args.webhook_secret_file.as_deref();
     for webhook in webhooks(&clients, &args.webhooks, secret, &metrics)? {
-        tokio::spawn(webhook.run(handle.events.subscribe(), stopped.clone()));
+        tokio::spawn(
+            webhook
+                .rendering(deprecated::event_text)
+                .run(handle.events.subscribe(), stopped.clone()),
+        );
     }
     for webhook in slack_webhooks(&clients, &args.slack_webhooks, &metrics)? {
         tokio::spawn(webhook.run(handle.events.subscribe(), stopped.clone()));

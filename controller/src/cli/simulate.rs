@@ -3,14 +3,18 @@
 mod report;
 mod simulation;
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use ombre_language::policy::SlotTables;
+use ombre_release::fleet::ReleaseSpec;
 
 use super::output::OutputFormat;
+use super::record::RecordingArgs;
+use crate::api::deprecated::{evidence, fields};
 use crate::policies::compiled::Compiled;
 use crate::releases::recording::Line;
 pub use report::SimulatedEvent;
@@ -22,36 +26,45 @@ pub struct SimulateArgs {
     /// A policy file. Repeat it for several files, which together make one policy.
     #[arg(long = "policy", value_name = "FILE", required = true)]
     pub policies: Vec<PathBuf>,
-    /// The recording: one JSON object a line, ordered by time, as `ombre record` writes it.
-    #[arg(long, value_name = "FILE")]
-    pub recording: PathBuf,
+    /// The recording.
+    #[command(flatten)]
+    pub file: RecordingArgs,
 }
 
 /// Prints what would have happened.
 pub fn run(args: &SimulateArgs, output: OutputFormat) -> anyhow::Result<()> {
     let compiled = Compiled::from_files(&args.policies, &SlotTables::default())?;
     let mut simulation = Simulation::new(&compiled.policy);
-    let recording = || lines(&args.recording);
+    let (path, releases) = (args.file.path(), compiled.policy.releases());
+    let recording = || lines(&path, &releases);
     for line in recording()? {
         simulation.expect(&line?);
     }
     for line in recording()? {
         for event in simulation.take(line?) {
-            output.print_next(&event, &event)?;
+            output.print_next(&fields::SIMULATED.added_to(&event), &event)?;
         }
     }
     Ok(())
 }
 
 /// The lines of a recording, read as they are needed.
-fn lines(path: &Path) -> anyhow::Result<impl Iterator<Item = anyhow::Result<Line>>> {
+fn lines(
+    path: &Path,
+    releases: &BTreeMap<String, ReleaseSpec>,
+) -> anyhow::Result<impl Iterator<Item = anyhow::Result<Line>>> {
     let name = path.display().to_string();
     let file = File::open(path).with_context(|| format!("`{name}` cannot be read"))?;
     let lines = (1..).zip(BufReader::new(file).lines());
     let lines = lines.filter(|(_, text)| !text.as_ref().is_ok_and(|text| text.trim().is_empty()));
     Ok(lines.map(move |(number, text): (u64, _)| {
         let line = text.map_err(anyhow::Error::from);
-        let line = line.and_then(|text| Ok(serde_json::from_str(&text)?));
+        let line = line.and_then(|text| match evidence::read(&text)? {
+            (_, Some(service)) if !releases.contains_key(&service) => {
+                bail!("`{service}` is not a service with a `rollout`")
+            }
+            (line, _) => Ok(line),
+        });
         line.with_context(|| format!("`{name}`, line {number}"))
     }))
 }

@@ -164,7 +164,8 @@ pub fn sentence_of(field: &str, name: &str, value: &Value) -> String {
 }
 
 /// What an entry is about.
-fn key(entry: &OverrideEntry) -> [&str; 3] {
+/// Service, field and name, which identify an override.
+pub fn key(entry: &OverrideEntry) -> [&str; 3] {
     [&entry.service, &entry.field, &entry.name]
 }
 

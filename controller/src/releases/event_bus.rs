@@ -50,9 +50,9 @@ impl BusEvent {
         Self::new("recording", data)
     }
 
-    /// `data` as JSON. It is written once, however many thousand clients get it.
-    pub fn text(&self) -> &str {
-        self.text.get_or_init(|| self.data.to_string())
+    /// `data` as JSON. It is rendered once, however many thousand clients get it.
+    pub fn text(&self, render: fn(&Value) -> String) -> &str {
+        self.text.get_or_init(|| render(&self.data))
     }
 
     fn new(kind: &str, data: Value) -> Self {

@@ -12,7 +12,7 @@ use tracing::{info, warn};
 
 use super::runtime::Runtime;
 use super::scrape::ScrapeRequest;
-use super::sentences::LastMove;
+use super::sentences::{LastMove, add_sentences};
 use super::tick::jitter;
 use super::{Engine, blocking, confirmations};
 use crate::policies::compiled::Compiled;
@@ -149,10 +149,15 @@ impl Engine {
             return;
         }
         let name = service.clone();
-        let moved = self.read_store(move |store| store.last_move(&name)).await;
-        if let (Some(runtime), Ok(Some((at, detail)))) = (self.runtimes.get_mut(&service), moved) {
-            runtime.metrics.moved = at;
-            runtime.last_move = LastMove::of(at, &detail);
+        let moved = self.read_store(move |store| {
+            let mut entry = store.last_move(&name)?;
+            add_sentences(store, entry.as_mut_slice())?;
+            Ok(entry)
+        });
+        let moved = moved.await;
+        if let (Some(runtime), Ok(Some(entry))) = (self.runtimes.get_mut(&service), moved) {
+            runtime.metrics.moved = entry.at;
+            runtime.last_move = LastMove::of(entry.at, &entry.detail);
         }
     }
 

@@ -6,6 +6,7 @@ mod commands;
 mod evidence;
 mod guardrails;
 mod holds;
+mod imported;
 mod moves;
 mod triggers;
 
@@ -17,6 +18,7 @@ pub use guardrails::GuardrailView;
 pub(super) use guardrails::guardrails;
 pub use holds::HoldView;
 pub(super) use holds::{holds, opens};
+pub use imported::{add_sentences, state_after};
 pub(super) use moves::{LastMove, MoveContext, began, edited, gate_answered, promoted};
 pub use triggers::TriggerView;
 pub(super) use triggers::triggers;

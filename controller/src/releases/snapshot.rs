@@ -143,6 +143,19 @@ impl ServiceView {
 }
 
 impl Engine {
+    /// The breaker of each cluster.
+    pub(super) fn breaker_views(&self) -> impl Iterator<Item = BreakerView> {
+        let breakers = self.fleet.breakers.all();
+        let now = self.now();
+        breakers.map(move |(name, revision, breaker)| BreakerView {
+            breaker: breaker.state(name),
+            state: breaker.circuit(),
+            revision,
+            requests: self.traffic.requests(name, now),
+            idle_since: self.traffic.idle_since(name),
+        })
+    }
+
     /// Replaces the snapshot.
     pub(super) fn publish_snapshot(&self) {
         let members = self.fleet.members();
@@ -157,19 +170,10 @@ impl Engine {
             let runtime = self.runtimes.get(service)?;
             Some(self.view(service, member, runtime, from_elsewhere(service)))
         });
-        let breakers = self.fleet.breakers.all();
-        let now = self.now();
-        let clusters = breakers.map(|(name, revision, breaker)| BreakerView {
-            breaker: breaker.state(name),
-            state: breaker.circuit(),
-            revision,
-            requests: self.traffic.requests(name, now),
-            idle_since: self.traffic.idle_since(name),
-        });
         self.snapshot.send_replace(Arc::new(ReleaseSnapshot {
             has_begun: true,
             services: services.collect(),
-            clusters: clusters.collect(),
+            clusters: self.breaker_views().collect(),
             sources: self.sources.clone(),
             unseen: self.unseen.clone(),
         }));

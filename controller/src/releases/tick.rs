@@ -9,7 +9,7 @@ use ombre_release::breaker::ClusterChange;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Member, Samples};
 use ombre_release::settings::{Evidence, Settings};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 use tracing::info;
@@ -41,8 +41,11 @@ impl Engine {
         let ticked = self.fleet.tick(&samples, now);
         for change in &ticked.breakers {
             info!(cluster = %change.cluster_name, state = ?change.circuit, "breaker");
-            if let Ok(data) = serde_json::to_value(change) {
-                self.events.send(BusEvent::event("breaker", data));
+            let mut views = self.breaker_views();
+            let view = views.find(|view| view.breaker.cluster_name == change.cluster_name);
+            if let Value::Object(mut data) = json!(view) {
+                data.insert("circuit".to_owned(), json!(change.circuit));
+                self.events.send(BusEvent::event("breaker", data.into()));
             }
         }
         self.carry_out(ticked.proposals).await;

@@ -3,7 +3,6 @@
 
 mod slack;
 
-use std::borrow::Cow;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,6 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use hmac::{Hmac, KeyInit, Mac};
 use reqwest::{Client, RequestBuilder, Url};
+use serde_json::Value;
 use sha2::Sha256;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -45,7 +45,7 @@ static REFUSED: LogLimit = LogLimit::new();
 #[derive(Clone, Copy)]
 enum Notices {
     /// Every event, as the API has it.
-    Events,
+    Events(fn(&Value) -> String),
     /// One message for each thing that people want to know.
     Slack,
 }
@@ -72,7 +72,13 @@ pub fn webhooks(
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Vec<Webhook>> {
     let secret = secret.map(read_secret).transpose()?;
-    build(clients, urls, secret, Notices::Events, metrics)
+    build(
+        clients,
+        urls,
+        secret,
+        Notices::Events(Value::to_string),
+        metrics,
+    )
 }
 
 /// The incoming webhooks of Slack at `urls`.
@@ -128,6 +134,15 @@ pub(super) fn read_secret(path: &Path) -> anyhow::Result<Arc<[u8]>> {
 }
 
 impl Webhook {
+    /// Renders events with this function. Messages for Slack stay as they are.
+    #[must_use]
+    pub fn rendering(mut self, render: fn(&Value) -> String) -> Self {
+        if let Notices::Events(own) = &mut self.notices {
+            *own = render;
+        }
+        self
+    }
+
     /// Sends the events one after the other until `stop` becomes true.
     pub async fn run(self, mut events: Receiver<Arc<BusEvent>>, mut stop: watch::Receiver<bool>) {
         let work = async {
@@ -137,8 +152,8 @@ impl Webhook {
                     Ok(event) if event.is_heard => {}
                     Ok(event) => {
                         let body = match self.notices {
-                            Notices::Events => Some(event.text().into()),
-                            Notices::Slack => slack::message(&event).map(Cow::<str>::Owned),
+                            Notices::Events(render) => Some(render(&event.data)),
+                            Notices::Slack => slack::message(&event),
                         };
                         if let Some(body) = body {
                             self.deliver(&body).await;

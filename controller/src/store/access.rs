@@ -290,6 +290,7 @@ impl StoreAccess {
         let error = written.as_ref().err();
         // A controller that follows may write the audit log, and still has to ask the leader for everything else.
         if error.map_or_else(|| self.leads(), StoreError::is_outage) {
+            self.metrics.store_writes(error.is_none()).inc();
             self.note(error);
         }
         written.map_err(|error| StoreUnavailable(error.to_string()))

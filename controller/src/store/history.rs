@@ -9,7 +9,7 @@ use strum::{IntoStaticStr, VariantArray};
 use utoipa::{IntoParams, ToSchema};
 
 use super::audit::{self, AuditEntry, AuditOutcome, NewAudit};
-use super::columns::{json, moment, signed, text, to_json, unsigned};
+use super::columns::{moment, signed, text, to_json, unsigned};
 use super::sql::{Parameter, Row, SqlResult, Transaction};
 use super::{Store, StoreError};
 
@@ -175,14 +175,11 @@ impl Store {
     }
 
     /// When and how a service's release began or moved last; `None` when the history has forgotten it.
-    pub fn last_move(&self, service: &str) -> Result<Option<(Moment, Value)>, StoreError> {
-        let sql = "SELECT at, detail FROM history WHERE service = ?1 AND kind IN (?2, ?3) ORDER BY id DESC LIMIT 1";
+    pub fn last_move(&self, service: &str) -> Result<Option<HistoryEntry>, StoreError> {
+        let sql = "SELECT id, at, service, kind, actor, reason, detail FROM history
+            WHERE service = ?1 AND kind IN (?2, ?3) ORDER BY id DESC LIMIT 1";
         let (begun, moved) = (EntryKind::Begun.name(), EntryKind::Transition.name());
-        self.read(|db| {
-            db.query_first(sql, &[&service, &begun, &moved], |row| {
-                Ok((moment(row, 0)?, json(row, 1)?))
-            })
-        })
+        self.read(|db| db.query_first(sql, &[&service, &begun, &moved], entry))
     }
 }
 

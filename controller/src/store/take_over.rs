@@ -3,7 +3,7 @@
 //! afterwards; a start goes on with that after a crash.
 
 mod release;
-mod state_file;
+pub(super) mod state_file;
 
 use std::path::Path;
 use std::{fs, io};

@@ -180,17 +180,17 @@ fn releases_and_history_survive_a_restart(place: &Place) {
     assert_eq!(kinds(query("shop", None)), ["alert", "transition"]);
     assert_eq!(kinds(query("shop", Some(2))), ["begun"]);
     assert_eq!(
-        store.last_move("shop").unwrap().map(|(at, _)| at),
+        store.last_move("shop").unwrap().map(|entry| entry.at),
         Some(NOW)
     );
-    assert_eq!(store.last_move("other").unwrap(), None);
+    assert!(store.last_move("other").unwrap().is_none());
     let command = NewEntry {
         at: NOW.after(Millis::new(9)),
         ..entry(EntryKind::Command)
     };
     store.save_release(&record(2), &[command]).unwrap();
     assert_eq!(
-        store.last_move("shop").unwrap().map(|(at, _)| at),
+        store.last_move("shop").unwrap().map(|entry| entry.at),
         Some(NOW)
     );
     assert!(kinds(query("other", None)).is_empty());

@@ -63,6 +63,7 @@ impl Simulation {
                 for (service, member) in self.fleet.members() {
                     if let Some(judgement) = &member.judgement
                         && judgement.at == now
+                        && samples.releases.contains_key(service)
                     {
                         events.push(SimulatedEvent::Judged {
                             service: service.to_owned(),
