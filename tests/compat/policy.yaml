@@ -1,0 +1,26 @@
+# The policy of scenario.txt: a guarded release with an experiment, one that fails, and one without guards.
+apiVersion: ombre/v1
+services:
+  - name: shop
+    routes: [{ name: shop, path: "/shop/{*rest}" }]
+    versions: [{ name: v1, cluster: demo_v1 }, { name: v2, cluster: demo_v2, build_id: b2 }]
+    default: v1
+    unit: [{ header: x-user-id }]
+    rollout: { candidate: v2, weight: 10 }
+    experiment:
+      experiment: button
+      groups: [{ name: red, weight: 20 }, { name: green, weight: 30 }, { name: blue, weight: 50 }]
+    degrade: {}
+  - name: cart
+    routes: [{ name: cart, path: "/cart/{*rest}" }]
+    versions: [{ name: v1, cluster: healthy }, { name: v2, cluster: failing }]
+    default: v1
+    unit: [{ header: x-user-id }]
+    rollout: { candidate: v2, weight: 50 }
+    degrade: {}
+  - name: mail
+    routes: [{ name: mail, path: "/mail/{*rest}" }, { name: export, path: /export }]
+    versions: [{ name: v1, cluster: demo_v1 }, { name: v2, cluster: demo_v2 }, { name: v3, cluster: healthy }]
+    default: v1
+    unit: [{ header: x-user-id }]
+    rollout: { candidate: v2, weight: 5 }

@@ -1,0 +1,97 @@
+//! Checks this build against the fixtures of every release.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use ombre_tests::binaries;
+
+use super::facts;
+use super::fixtures::{self, TRANSCRIPT, Transcript, list, name, output, releases};
+use super::installation::Installation;
+
+/// The most missing facts that a report lists for one step.
+const SHOWN: usize = 20;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn routes_commands_and_metrics_answer_as_released() -> Result<()> {
+    check_archives("scenario").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stored_state_opens_whole_and_moves_no_user() -> Result<()> {
+    check_archives("state").await
+}
+
+#[test]
+fn released_policies_are_valid() -> Result<()> {
+    for release in releases()? {
+        for file in list(&release.join("policies"), "")? {
+            // The other files are included by a policy.
+            if fs::read_to_string(&file)?.contains("apiVersion:") {
+                output(Command::new(binaries::ombre()?).arg("validate").arg(file))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_envoy_configurations_route() -> Result<()> {
+    for release in releases()? {
+        for config in list(&release.join("envoy"), "")? {
+            let routes = async {
+                let dir = fixtures::unpack(&release.join("scenario.tar.gz"))?;
+                let mut installation = Installation::start(dir, &config).await?;
+                let answer = installation
+                    .step("ASK GET /shop/a x-api-version:v2.0")
+                    .await?
+                    .text;
+                ensure!(
+                    answer.contains(r#""status":200,"version":"v2""#),
+                    "{answer}"
+                );
+                Ok(())
+            };
+            routes.await.context(config.display().to_string())?;
+        }
+    }
+    Ok(())
+}
+
+async fn check_archives(prefix: &str) -> Result<()> {
+    let mut report = String::new();
+    for release in releases()? {
+        for archive in list(&release, prefix)? {
+            let place = format!("{}/{}", name(&release), name(&archive));
+            for broken in replay(&release, &archive).await.context(place.clone())? {
+                report += &format!("\n{place}: {broken}");
+            }
+        }
+    }
+    ensure!(report.is_empty(), "this build breaks a release:{report}");
+    Ok(())
+}
+
+/// Runs the steps of an archive, and describes each one that lacks a fact of the release.
+async fn replay(release: &Path, archive: &Path) -> Result<Vec<String>> {
+    let dir = fixtures::unpack(archive)?;
+    let transcript: Transcript = serde_json::from_slice(&fs::read(dir.path().join(TRANSCRIPT))?)?;
+    let superseded = fs::read_to_string(release.join("superseded.txt")).unwrap_or_default();
+    let mut installation = Installation::start(dir, &release.join("envoy/envoy.yaml")).await?;
+    let mut broken = Vec::new();
+    for (step, mut missing) in transcript {
+        let found = installation.step(&step).await?.facts;
+        missing.retain(|fact| !facts::holds(fact, &found));
+        missing.retain(|fact| !fixtures::lines(&superseded).any(|part| fact.contains(part)));
+        if !missing.is_empty() {
+            let shown = Vec::from_iter(missing.iter().take(SHOWN).cloned()).join("\n    ");
+            broken.push(format!(
+                "`{step}`: {} gone or changed\n    {shown}",
+                missing.len()
+            ));
+        }
+    }
+    Ok(broken)
+}

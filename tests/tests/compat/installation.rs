@@ -1,0 +1,188 @@
+//! A controller, an Envoy and upstreams. The controller gets only flags that every release has, and only relative paths,
+//! so that its directory can be archived.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use ombre_tests::envoy::{CONTROLLER, Envoy, Listeners};
+use ombre_tests::poll::{SOON, eventually};
+use ombre_tests::ports::Port;
+use ombre_tests::postgres::Postgres;
+use ombre_tests::process::{Group, Process};
+use ombre_tests::upstream::{Faults, Upstream};
+use ombre_tests::{access, binaries, http};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::fixtures::{DUMP, output};
+
+/// Where the Envoys of 2df4c3a poll. `docs/upgrading.md` has them replace it with the socket.
+const API: &str = "socket_address: { address: 127.0.0.1, port_value: 8600 }";
+
+pub(super) struct Installation {
+    /// The controller, and commands that run beside the steps.
+    pub(super) processes: Vec<Process>,
+    pub(super) envoy: Envoy,
+    pub(super) postgres: Option<Postgres>,
+    /// An event stream, and what it has sent so far.
+    pub(super) events: Option<(reqwest::Response, String)>,
+    api: Port,
+    _upstreams: [Upstream; 3],
+    pub(super) dir: TempDir,
+}
+
+impl Installation {
+    /// Starts with the policy, state directory or dump in `dir`, and with a release's configuration of Envoy.
+    pub(super) async fn start(dir: TempDir, config: &Path) -> Result<Self> {
+        let upstream = |version| Upstream::start(version, ([127, 0, 0, 1], 0).into());
+        let upstreams = [
+            upstream("v1").await?,
+            upstream("v2").await?,
+            upstream("v2").await?,
+        ];
+        upstreams[2].set_faults(Faults {
+            fail: 1.0,
+            status: 500,
+            ..Faults::default()
+        });
+        let (api, listeners) = (Port::free()?, Listeners::free()?);
+        let mut config = completed(fs::read_to_string(config)?);
+        if serve_takes("--local-socket")? {
+            config = config.replace(API, CONTROLLER);
+        }
+        for (example, address) in [
+            (8080, listeners.traffic.address()),
+            (9901, listeners.admin.address()),
+            (8600, api.address()),
+            (9001, upstreams[0].address()),
+            (9002, upstreams[1].address()),
+            (9003, upstreams[0].address()),
+            (9004, upstreams[2].address()),
+        ] {
+            let [from, to] = [example, address.port()].map(|port| format!("port_value: {port} "));
+            config = config.replace(&from, &to);
+        }
+        let config = config
+            .replace("target/ombre.wasm", &binaries::wasm()?.to_string_lossy())
+            .replace("ombre-run", &dir.path().join("ombre-run").to_string_lossy());
+        let mut started = Self {
+            processes: Vec::new(),
+            postgres: restored(dir.path())?,
+            envoy: Envoy::with_config(config, listeners, &dir.path().join("logs"))?,
+            events: None,
+            api,
+            _upstreams: upstreams,
+            dir,
+        };
+        started.envoy.ready().await?;
+        started.serve().await?;
+        Ok(started)
+    }
+
+    /// Starts the controller, and waits until Envoy runs its policy.
+    async fn serve(&mut self) -> Result<()> {
+        let (api, admin) = (self.api.address(), self.envoy.admin());
+        let mut serve = format!(
+            "serve --policy policy.yaml --state-dir state --listen {api} --envoy-admin http://{admin}"
+        );
+        if let Some(url) = self.postgres.as_ref().map(Postgres::url) {
+            output(&mut self.ombre(&format!("migrate --store {url}"))?)?;
+            fs::write(self.dir.path().join("access.yaml"), access::file(&[]))?;
+            serve += &format!(" --store {url} --access access.yaml");
+        }
+        self.spawn(&serve)?;
+        eventually(SOON, "Envoy runs the policy", async || {
+            self.processes.iter_mut().try_for_each(Process::check)?;
+            let release = self.request("GET /v1/services/shop")?.send().await?;
+            release.error_for_status()?;
+            let answer = self.ask("GET /shop/a").await?;
+            ensure!(
+                answer.get("version").is_some_and(Value::is_string),
+                "{answer}"
+            );
+            Ok(())
+        })
+        .await
+    }
+
+    /// Runs `ombre` in the background.
+    pub(super) fn spawn(&mut self, arguments: &str) -> Result<()> {
+        let log = self.dir.path().join("logs/ombre.log");
+        let process = Process::start("ombre", self.ombre(arguments)?, &log, Group::Shared)?;
+        self.processes.push(process);
+        Ok(())
+    }
+
+    pub(super) fn ombre(&self, arguments: &str) -> Result<Command> {
+        let mut command = Command::new(binaries::ombre()?);
+        command.args(arguments.split_whitespace());
+        command.current_dir(&self.dir).env_clear();
+        command.env("OMBRE_CONTROLLER", format!("http://{}", self.api.address()));
+        command.env("OMBRE_TOKEN", self.token());
+        Ok(command)
+    }
+
+    /// `METHOD PATH [BODY]` as a request to the API.
+    pub(super) fn request(&self, line: &str) -> Result<reqwest::RequestBuilder> {
+        let mut parts = line.splitn(3, ' ');
+        let [method, path, body] = [(); 3].map(|()| parts.next().unwrap_or_default());
+        let url = format!("http://{}{path}", self.api.address());
+        let request = http::client()?.request(method.parse()?, url);
+        let request = request.header("content-type", "application/json");
+        Ok(request.bearer_auth(self.token()).body(body.to_owned()))
+    }
+
+    fn token(&self) -> String {
+        access::token(&self.dir.path().join("state"))
+    }
+}
+
+/// Whether `ombre serve` has this flag.
+pub(super) fn serve_takes(flag: &str) -> Result<bool> {
+    Ok(output(Command::new(binaries::ombre()?).args(["serve", "-h"]))?.contains(flag))
+}
+
+/// A configuration of Envoy with an admin address and all clusters of the policy.
+fn completed(mut config: String) -> String {
+    let address = |port| {
+        format!("address: {{ socket_address: {{ address: 127.0.0.1, port_value: {port} }} }}")
+    };
+    for (name, port) in [
+        ("demo_v1", 9001),
+        ("demo_v2", 9002),
+        ("healthy", 9001),
+        ("failing", 9004),
+    ] {
+        if !config.contains(&format!("- name: {name}\n")) {
+            let hosts = format!(
+                "[{{ lb_endpoints: [{{ endpoint: {{ {} }} }}] }}]",
+                address(port)
+            );
+            let cluster = format!(
+                "{{ name: {name}, load_assignment: {{ cluster_name: {name}, endpoints: {hosts} }} }}"
+            );
+            config = config.replace(
+                "\n  clusters:\n",
+                &format!("\n  clusters:\n    - {cluster}\n"),
+            );
+        }
+    }
+    if !config.contains("\nadmin:") {
+        config += &format!("admin: {{ {} }}\n", address(9901));
+    }
+    config
+}
+
+/// A PostgreSQL with the dump in `dir`, if there is one.
+fn restored(dir: &Path) -> Result<Option<Postgres>> {
+    if !dir.join(DUMP).exists() {
+        return Ok(None);
+    }
+    let postgres = Postgres::start()?;
+    let mut psql = Command::new(binaries::postgres()?.with_file_name("psql"));
+    psql.args(["-v", "ON_ERROR_STOP=1", "-f", DUMP, &postgres.url()]);
+    output(psql.current_dir(dir))?;
+    Ok(Some(postgres))
+}

@@ -1,0 +1,97 @@
+//! Writes the archives of a release, for `tests/compat/record`.
+
+use std::path::Path;
+use std::process::Command;
+use std::{env, fs};
+
+use anyhow::Result;
+use ombre_tests::binaries;
+
+use super::facts::EMPTY;
+use super::fixtures::{self, DUMP, TRANSCRIPT, Transcript, output};
+use super::installation::{Installation, serve_takes};
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "writes fixtures: run tests/compat/record"]
+async fn record() -> Result<()> {
+    let release = fixtures::root().join(env::var("OMBRE_RECORD")?);
+    let config = release.join("envoy/envoy.yaml");
+    let fresh = || -> Result<_> {
+        let dir = tempfile::tempdir()?;
+        fs::copy(
+            fixtures::root().join("policy.yaml"),
+            dir.path().join("policy.yaml"),
+        )?;
+        Ok(dir)
+    };
+    let mut installation = Installation::start(fresh()?, &config).await?;
+    let mut scenario = transcript(&mut installation, "scenario.txt").await?;
+    // Timing decides which phases a fail-back passes. The stored history has their fields.
+    for (_, facts) in &mut scenario {
+        facts.retain(|fact| !fact.contains(".detail.state.phase."));
+    }
+    pack(fresh()?.path(), &scenario, &release.join("scenario.tar.gz"))?;
+    store(installation, &release.join("state.tar.gz")).await?;
+    if serve_takes("--store")? {
+        let dir = fresh()?;
+        fs::write(dir.path().join(DUMP), "")?;
+        let mut installation = Installation::start(dir, &config).await?;
+        transcript(&mut installation, "scenario.txt").await?;
+        store(installation, &release.join("state-postgres.tar.gz")).await?;
+    }
+    for earlier in fixtures::releases()?.iter().filter(|it| **it != release) {
+        let dir = fixtures::unpack(&earlier.join("state.tar.gz"))?;
+        let archive = release.join(format!("state-from-{}.tar.gz", fixtures::name(earlier)));
+        store(Installation::start(dir, &config).await?, &archive).await?;
+    }
+    Ok(())
+}
+
+/// The steps of a file that the release supports, with their facts.
+async fn transcript(installation: &mut Installation, file: &str) -> Result<Transcript> {
+    let mut transcript = Transcript::new();
+    for step in fixtures::lines(&fs::read_to_string(fixtures::root().join(file))?) {
+        let mut outcome = installation.step(step).await?;
+        if outcome.failed == step.starts_with('!') {
+            outcome.facts.retain(|fact| !fact.ends_with(EMPTY));
+            transcript.push((step.to_owned(), outcome.facts));
+        } else {
+            let answer = outcome.text.lines().next().unwrap_or_default();
+            println!("left out: {step}\n    {answer}");
+        }
+    }
+    Ok(transcript)
+}
+
+/// Kills the controller, and archives what it leaves together with what it answered last.
+async fn store(mut installation: Installation, archive: &Path) -> Result<()> {
+    let transcript = transcript(&mut installation, "stored.txt").await?;
+    installation.processes.clear();
+    let dir = installation.dir.path();
+    if let Some(postgres) = &installation.postgres {
+        let mut pg_dump = Command::new(binaries::postgres()?.with_file_name("pg_dump"));
+        let dump = output(pg_dump.args(["--no-owner", &postgres.url()]))?;
+        let host = output(Command::new("uname").arg("-n"))?;
+        let dump = dump.replace(&format!("\t{}:", host.trim()), "\tcontroller:");
+        // These lines depend on the version of PostgreSQL.
+        let versioned = [
+            "--",
+            "\\restrict",
+            "\\unrestrict",
+            "SET transaction_timeout",
+        ];
+        let lines = dump.split_inclusive('\n');
+        let lines = lines.filter(|line| !versioned.iter().any(|start| line.starts_with(start)));
+        fs::write(dir.join(DUMP), lines.collect::<String>())?;
+    }
+    pack(dir, &transcript, archive)
+}
+
+fn pack(dir: &Path, transcript: &Transcript, archive: &Path) -> Result<()> {
+    fs::write(dir.join(TRANSCRIPT), serde_json::to_vec_pretty(transcript)?)?;
+    let left_out = ["logs", "ombre-run", "admin-token", "*reserve*", "*-shm"];
+    let mut tar = Command::new("tar");
+    tar.args(left_out.map(|name| format!("--exclude={name}")));
+    tar.args(["--numeric-owner", "--owner=0", "--group=0", "-czf"]);
+    output(tar.arg(archive).arg(".").current_dir(dir)).map(drop)
+}

@@ -1,0 +1,170 @@
+//! Runs one line of a scenario. Recording and checking both get their facts from here.
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use ombre_tests::client::{Ask, Connection, ask};
+use ombre_tests::poll::{SOON, eventually};
+use serde_json::{Deserializer, Value, json};
+use tokio::time::timeout;
+
+use super::facts::{self, Facts};
+use super::fixtures::output;
+use super::installation::Installation;
+
+#[derive(Default)]
+pub(super) struct Outcome {
+    pub(super) failed: bool,
+    pub(super) text: String,
+    pub(super) facts: Facts,
+}
+
+impl Installation {
+    /// Runs `[! ]ACTION[ ~ AWAITED TEXT][ | FIELDS]`.
+    pub(super) async fn step(&mut self, step: &str) -> Result<Outcome> {
+        let (action, values) = split(step.trim_start_matches("! "), " | ");
+        let mut outcome = match split(action, " ~ ") {
+            (action, "") => self.act(action).await.context(step.to_owned())?,
+            (action, awaited) => {
+                let attempt = async || {
+                    let outcome = self.act(action).await?;
+                    let is_final = outcome.failed || outcome.text.contains(awaited);
+                    ensure!(is_final, "{}", outcome.text);
+                    Ok(outcome)
+                };
+                eventually(SOON, step, attempt).await?
+            }
+        };
+        let values: Vec<&str> = values.split_whitespace().collect();
+        let documents = Deserializer::from_str(&outcome.text).into_iter::<Value>();
+        for document in documents.map_while(Result::ok) {
+            facts::of_json(&document, "$", &values, &mut outcome.facts);
+        }
+        Ok(outcome)
+    }
+
+    async fn act(&mut self, action: &str) -> Result<Outcome> {
+        let mut outcome = Outcome::default();
+        let Outcome {
+            failed,
+            text,
+            facts,
+        } = &mut outcome;
+        match split(action, " ") {
+            ("ombre", arguments) if arguments.ends_with('&') => {
+                self.spawn(arguments.trim_end_matches('&'))?
+            }
+            ("ombre", arguments) => {
+                let output = self.ombre(arguments)?.output()?;
+                *failed = !output.status.success();
+                *text = String::from_utf8([output.stdout, output.stderr].concat())?;
+                facts.insert(format!("exit {}", output.status.code().context("killed")?));
+            }
+            ("HELP", _) => *facts = self.help("")?,
+            ("OPENAPI", _) => {
+                *facts = facts::of_openapi(&self.get("/v1/openapi.json").await?.json().await?)
+            }
+            ("METRICS", _) => {
+                *text = self.get("/metrics").await?.text().await?;
+                *facts = facts::of_metrics(text);
+                facts.extend(self.envoy.stats("^wasmcustom").await?.into_keys());
+            }
+            ("EDIT", edit) => {
+                let (path, (from, to)) = (self.dir.path().join("policy.yaml"), split(edit, " => "));
+                fs::write(&path, fs::read_to_string(&path)?.replace(from, to))?;
+            }
+            ("FILE", name) => match fs::read_to_string(self.dir.path().join(name)) {
+                Ok(content) => *text = content,
+                Err(_) => *failed = true,
+            },
+            ("LISTEN", path) => self.events = Some((self.get(path).await?, String::new())),
+            ("EVENTS", _) => *text = self.read_events().await?,
+            ("USERS", path) => *facts = self.users(path, 1000).await?,
+            ("ASK", request) => *text = self.ask(request).await?.to_string(),
+            ("OUTAGE", service) => self.outage(service).await?,
+            _ => {
+                let answer = self.request(action)?.send().await?;
+                *failed = !answer.status().is_success();
+                facts.insert(format!("status {}", answer.status().as_u16()));
+                *text = answer.text().await?;
+            }
+        }
+        Ok(outcome)
+    }
+
+    async fn get(&self, path: &str) -> Result<reqwest::Response> {
+        let answer = self.request(&format!("GET {path}"))?.send().await?;
+        Ok(answer.error_for_status()?)
+    }
+
+    /// The flags of a command and of all commands below it.
+    fn help(&self, command: &str) -> Result<Facts> {
+        let help = output(&mut self.ombre(&format!("{command} -h"))?)?;
+        let mut facts = facts::of_help(&format!("ombre{command}"), &help);
+        let listed = split(&help, "Commands:\n").1.lines();
+        let names = listed.map_while(|line| line.split_whitespace().next());
+        for name in names.filter(|name| *name != "help") {
+            facts.extend(self.help(&format!("{command} {name}"))?);
+        }
+        Ok(facts)
+    }
+
+    /// Reads on in the stream, and returns all events so far as `{"name": data}`.
+    async fn read_events(&mut self) -> Result<String> {
+        let (stream, read) = self.events.as_mut().context("LISTEN comes first")?;
+        let chunk = timeout(SOON, stream.chunk()).await??;
+        read.push_str(&String::from_utf8_lossy(
+            &chunk.context("the stream ended")?,
+        ));
+        let events = read.split_inclusive("\n\n").filter_map(|event| {
+            let event = event.strip_prefix("event: ")?.strip_suffix("\n\n")?;
+            let (name, data) = split(event, "\ndata: ");
+            Some(format!("{{\"{name}\":{data}}}"))
+        });
+        Ok(events.collect())
+    }
+
+    /// The version that serves each user, and the groups that it receives.
+    async fn users(&self, path: &str, count: u32) -> Result<Facts> {
+        let mut connection = Connection::open(self.envoy.address()).await?;
+        let mut facts = Facts::new();
+        for user in (0..count).map(|number| format!("user-{number}")) {
+            let request = Ask::get(path).header("x-user-id", &user);
+            if let Ok(echo) = connection.ask(&request).await?.echo() {
+                let groups = echo.header("x-ombre-group").unwrap_or("no group");
+                facts.insert(format!("{user} gets {} in {groups}", echo.version));
+            }
+        }
+        Ok(facts)
+    }
+
+    /// Sends `METHOD PATH [HEADER:VALUE]` through Envoy.
+    pub(super) async fn ask(&self, line: &str) -> Result<Value> {
+        let (method, rest) = split(line, " ");
+        let (path, header) = split(rest, " ");
+        // `lifecycle.yaml` admits only its demo user.
+        let mut request = Ask::new(method, path).header("authorization", "Basic ZGVtbzpkZW1v");
+        if let Some((name, value)) = header.split_once(':') {
+            request = request.header(name, value);
+        }
+        let answer = ask(self.envoy.address(), &request).await?;
+        let (version, retry) = (answer.decision("version"), answer.header("retry-after"));
+        Ok(json!({ "status": answer.status, "version": version, "retry-after": retry }))
+    }
+
+    /// Sends users to a service whose candidate fails, until it has failed back.
+    async fn outage(&self, service: &str) -> Result<()> {
+        eventually(SOON, "the candidate fails back", async || {
+            self.users(&format!("/{service}/a"), 20).await?;
+            let release = self.get(&format!("/v1/services/{service}")).await?;
+            let release = release.text().await?;
+            ensure!(release.contains(r#""phase":"failed_back""#), "{release}");
+            Ok(())
+        })
+        .await
+    }
+}
+
+fn split<'t>(text: &'t str, separator: &str) -> (&'t str, &'t str) {
+    text.split_once(separator).unwrap_or((text, ""))
+}
