@@ -1,8 +1,10 @@
 //! Runs one line of a scenario. Recording and checking both get their facts from here.
 
 use std::fs;
+use std::ops::Range;
 
 use anyhow::{Context, Result, ensure};
+use futures_util::future::try_join_all;
 use ombre_tests::client::{Ask, Connection, ask};
 use ombre_tests::poll::{SOON, eventually};
 use serde_json::{Deserializer, Value, json};
@@ -79,7 +81,12 @@ impl Installation {
             },
             ("LISTEN", path) => self.events = Some((self.get(path).await?, String::new())),
             ("EVENTS", _) => *text = self.read_events().await?,
-            ("USERS", path) => *facts = self.users(path, 1000).await?,
+            ("USERS", path) => {
+                let parts = (0..1000)
+                    .step_by(50)
+                    .map(|from| self.users(path, from..from + 50));
+                facts.extend(try_join_all(parts).await?.into_iter().flatten());
+            }
             ("ASK", request) => *text = self.ask(request).await?.to_string(),
             ("OUTAGE", service) => self.outage(service).await?,
             _ => {
@@ -125,10 +132,10 @@ impl Installation {
     }
 
     /// The version that serves each user, and the groups that it receives.
-    async fn users(&self, path: &str, count: u32) -> Result<Facts> {
+    async fn users(&self, path: &str, numbers: Range<u32>) -> Result<Facts> {
         let mut connection = Connection::open(self.envoy.address()).await?;
         let mut facts = Facts::new();
-        for user in (0..count).map(|number| format!("user-{number}")) {
+        for user in numbers.map(|number| format!("user-{number}")) {
             let request = Ask::get(path).header("x-user-id", &user);
             if let Ok(echo) = connection.ask(&request).await?.echo() {
                 let groups = echo.header("x-ombre-group").unwrap_or("no group");
@@ -155,7 +162,7 @@ impl Installation {
     /// Sends users to a service whose candidate fails, until it has failed back.
     async fn outage(&self, service: &str) -> Result<()> {
         eventually(SOON, "the candidate fails back", async || {
-            self.users(&format!("/{service}/a"), 20).await?;
+            self.users(&format!("/{service}/a"), 0..20).await?;
             let release = self.get(&format!("/v1/services/{service}")).await?;
             let release = release.text().await?;
             ensure!(release.contains(r#""phase":"failed_back""#), "{release}");
