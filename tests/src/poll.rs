@@ -8,7 +8,9 @@ use anyhow::{Context, Result};
 /// on the same two cores.
 pub const SOON: Duration = Duration::from_secs(20);
 
-const PAUSE: Duration = Duration::from_millis(5);
+/// The pause between attempts grows with the time waited, so that long waits leave the processors to other tests.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(5);
+const LONGEST_PAUSE: Duration = Duration::from_millis(50);
 
 /// Calls `attempt` until it succeeds, and returns its value.
 ///
@@ -27,7 +29,10 @@ pub async fn eventually<T>(
                 return Err(error)
                     .with_context(|| format!("not within {} s: {what}", deadline.as_secs()));
             }
-            Err(_) => tokio::time::sleep(PAUSE).await,
+            Err(_) => {
+                tokio::time::sleep((start.elapsed() / 10).clamp(SHORTEST_PAUSE, LONGEST_PAUSE))
+                    .await
+            }
         }
     }
 }

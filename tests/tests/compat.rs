@@ -1,12 +1,10 @@
 //! The compatibility gate: what a release offered still works, and what it stored opens whole. It uses only the program,
 //! HTTP, Envoy and PostgreSQL. `tests/compat/README.md` describes the fixtures.
 
-mod compat {
-    mod aliases;
-    mod facts;
-    mod fixtures;
-    mod gate;
-    mod installation;
-    mod record;
-    mod step;
-}
+mod aliases;
+mod facts;
+mod fixtures;
+mod gate;
+mod installation;
+mod record;
+mod step;

@@ -14,8 +14,6 @@ mod interpreter;
 mod model;
 #[path = "../../policy/language/tests/agreement/strategy.rs"]
 mod strategy;
-#[path = "odd_requests/wire.rs"]
-mod wire;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -31,7 +29,8 @@ use serde_json::Value;
 
 use interpreter::{Outcome, decide};
 use model::{Decision, Model, Request};
-use wire::Wire;
+
+use crate::wire::Wire;
 
 const REQUESTS: usize = 250;
 const ARRIVAL: Duration = Duration::from_millis(500);

@@ -1,10 +1,6 @@
 //! Requests of ordinary applications, which know nothing of ombre: the upstream sees what it sees without ombre, but for
 //! the documented headers.
 
-#[path = "odd_requests/wire.rs"]
-#[expect(dead_code, reason = "only its HTTP/2 is used")]
-mod wire;
-
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
@@ -13,7 +9,7 @@ use ombre_tests::envoy::{Envoy, Listeners};
 use ombre_tests::stack::Stack;
 use ombre_tests::upstream::Echo;
 
-use wire::Wire;
+use crate::wire::Wire;
 
 const POLICY: &str = r#"apiVersion: ombre/v1
 services:

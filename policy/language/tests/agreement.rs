@@ -1,5 +1,4 @@
 //! The compiled plan agrees with a naive interpreter of the same policy, for random policies and requests.
-#![cfg(not(target_arch = "wasm32"))]
 #![expect(
     clippy::expect_used,
     clippy::indexing_slicing,
@@ -7,11 +6,8 @@
     reason = "a test that cannot go on must stop"
 )]
 
-#[path = "agreement/interpreter.rs"]
 mod interpreter;
-#[path = "agreement/model.rs"]
 mod model;
-#[path = "agreement/strategy.rs"]
 mod strategy;
 
 use std::collections::BTreeMap;

@@ -1,5 +1,4 @@
 //! Assignments without a request are those of requests, for random experiments with a past.
-#![cfg(not(target_arch = "wasm32"))]
 #![expect(
     clippy::expect_used,
     clippy::panic,

@@ -1,5 +1,4 @@
 //! Every example in `docs/policy.md` loads, and every field of the language has an example.
-#![cfg(not(target_arch = "wasm32"))]
 #![expect(clippy::panic, reason = "a test that cannot go on must stop")]
 
 use std::collections::BTreeSet;

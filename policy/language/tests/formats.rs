@@ -6,7 +6,6 @@
 //! When `decisions_keep_their_encoding` fails, filters of the last release could not read decisions any more:
 //! `docs/decisions/0016-decisions-reach-filters-of-another-release.md` says what that needs.
 
-#![cfg(not(target_arch = "wasm32"))]
 #![expect(clippy::expect_used, reason = "a test that cannot go on must stop")]
 
 use std::fs;

@@ -1,5 +1,4 @@
 //! What a valid policy probably does not mean is said with its place and a way to silence it.
-#![cfg(not(target_arch = "wasm32"))]
 #![expect(clippy::panic, reason = "a test that cannot go on must stop")]
 
 use ombre_language::load::load_text;

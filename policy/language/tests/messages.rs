@@ -1,5 +1,4 @@
 //! Every field of a policy with a wrong value: the message names the place, the value and the form that is right.
-#![cfg(not(target_arch = "wasm32"))]
 
 use std::fs;
 use std::path::Path;

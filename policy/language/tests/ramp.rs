@@ -1,6 +1,5 @@
 //! Which units move when weights change or the controller restarts, and that experiments and rollouts are
 //! independent of each other.
-#![cfg(not(target_arch = "wasm32"))]
 #![expect(
     clippy::expect_used,
     clippy::indexing_slicing,

@@ -1,5 +1,4 @@
 //! A policy of 100,000 routes loads and compiles, and its plan finds every kind of route.
-#![cfg(not(target_arch = "wasm32"))]
 #![expect(clippy::expect_used, reason = "a test that cannot go on must stop")]
 
 use std::fmt::Write;

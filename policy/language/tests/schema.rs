@@ -1,14 +1,6 @@
 //! The JSON Schema of policy files accepts every good fixture, and refuses what parsing refuses.
 //! `OMBRE_BLESS=1` writes `docs/policy.schema.json` again.
-#![cfg(not(target_arch = "wasm32"))]
-#![expect(
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a test that cannot go on must stop"
-)]
-
-#[path = "schema/validator.rs"]
-mod validator;
+#![expect(clippy::expect_used, reason = "a test that cannot go on must stop")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,7 +8,14 @@ use std::path::{Path, PathBuf};
 use ombre_language::schema;
 use serde_json::Value;
 
-use validator::errors;
+/// The violations of a schema, each with its place.
+fn errors(schema: &Value, value: &Value) -> Vec<String> {
+    let validator = jsonschema::validator_for(schema).expect("a valid schema");
+    let errors = validator.iter_errors(value);
+    errors
+        .map(|it| format!("{}: {it}", it.instance_path()))
+        .collect()
+}
 
 fn fixtures(folder: &str) -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"))

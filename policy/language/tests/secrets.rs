@@ -1,6 +1,5 @@
 //! No message, value or document shows a secret of a policy, however the policy spells it and wherever a mistake puts
 //! it.
-#![cfg(not(target_arch = "wasm32"))]
 
 use ombre_language::compile::compile;
 use ombre_language::load::{Files, SourceFile, has_secret, load};

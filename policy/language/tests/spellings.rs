@@ -1,6 +1,5 @@
 //! What is disabled is disabled in every spelling that one of several servers reads as the same path. The servers are
 //! written down here as models, each as its documentation and its behaviour behind Envoy say.
-#![cfg(not(target_arch = "wasm32"))]
 #![expect(clippy::expect_used, reason = "a test that cannot go on must stop")]
 
 use std::cell::RefCell;

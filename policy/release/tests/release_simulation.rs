@@ -1,7 +1,6 @@
 //! Judge and state machine under simulated traffic: no false fail-backs, faults are detected in time, and a fault
 //! that comes and goes locks automatic moves. Prints its results. For the table of detection times:
 //! `cargo test -p ombre-release --test release_simulation detected -- --nocapture`
-#![cfg(not(target_arch = "wasm32"))]
 
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};

@@ -1,6 +1,5 @@
 //! The whole loop in worlds that answer to its moves: the versions get traffic by their shares, and fail by what they
 //! are and by what they can carry. Each case is a release that did harm once.
-#![cfg(not(target_arch = "wasm32"))]
 #![expect(
     clippy::expect_used,
     clippy::indexing_slicing,

@@ -14,7 +14,7 @@ use tokio::time::{Duration, sleep};
 use walrus::ir::{BinaryOp, Value};
 use walrus::{ConstExpr, FunctionBuilder, Module, ValType};
 
-use crate::shop;
+use crate::promises::shop;
 
 /// A VM dies with this request of its own.
 const DEADLY: i32 = 40;

@@ -85,17 +85,16 @@ impl Three<'_> {
     pub(crate) async fn mend(&mut self, number: usize, fault: Fault) -> Result<()> {
         let hit = self.controllers.get_mut(number).context("no controller")?;
         match fault {
-            Fault::Kill => {}
+            Fault::Kill => return hit.restart().and(hit.healthy().await),
             Fault::Stop => hit.process().go_on()?,
             Fault::CutFromEnvoys => return network::mend(),
             Fault::CutFromDatabase | Fault::CutFromBoth => network::mend()?,
         }
-        eventually(LONG, "the replaced leader ends", async || {
-            hit.process().ended()?.context("it runs")
+        eventually(LONG, "the replaced leader follows", async || {
+            ensure!(!leads(hit).await && hit.text("/readyz").await?.0 == 200);
+            Ok(())
         })
-        .await?;
-        hit.restart()?;
-        hit.healthy().await
+        .await
     }
 }
 

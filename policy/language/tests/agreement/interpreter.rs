@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use xxhash_rust::xxh64::xxh64;
 
-use crate::model::{
+use super::model::{
     Decision, Experiment, Model, PATTERNS, Request, Route, Segment, Service, TOKEN, Unit,
     Verification,
 };

@@ -7,8 +7,8 @@ use proptest::option::{of, weighted};
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
 
-use crate::interpreter::same;
-use crate::model::{
+use super::interpreter::same;
+use super::model::{
     Decision, Experiment, Group, Model, PATTERNS, Range, Request, Route, Segment, Service,
     Switches, TOKEN, Unit, Verification, Word,
 };

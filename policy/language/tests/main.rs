@@ -1,0 +1,17 @@
+//! The integration tests of the policy language.
+#![cfg(not(target_arch = "wasm32"))]
+
+mod agreement;
+mod allocations;
+mod assign;
+mod docs;
+mod fixtures;
+mod formats;
+mod hints;
+mod messages;
+mod ramp;
+mod scale;
+mod schema;
+mod secrets;
+mod spellings;
+mod traces;

@@ -1,0 +1,5 @@
+//! Releases in simulated worlds.
+#![cfg(not(target_arch = "wasm32"))]
+
+mod release_simulation;
+mod release_worlds;
