@@ -1,90 +1,50 @@
 //! What holds a release, and one sentence on what comes next.
 
 use ombre_plan::share::Share;
-use ombre_release::breaker::Circuit;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::Member;
-use ombre_release::judge::TrialCheck;
-use ombre_release::machine::{Permit, Phase, PhaseName, Ramp, StepHold};
+use ombre_release::judge::{Assessment, TrialCheck};
+use ombre_release::machine::{Hold, HoldContext, Phase, Ramp};
+use strum::VariantNames;
 
 use super::sentences::{lacking, opens};
 use super::surroundings::Surroundings;
 use crate::timestamp::{short, span};
 
-/// Everything that can hold a release.
-pub const HOLDS: [&str; 18] = [
-    "locked",
-    "paused",
-    "observing",
-    "shared fault",
-    "unknown evidence",
-    "candidate's breaker",
-    "stable version's breaker",
-    "too few Envoys",
-    "pending edit",
-    "no guard",
-    "stable version failed",
-    "unseen Envoys",
-    "other fail-backs",
-    "many faults at once",
-    "closed",
-    "approval",
-    "guardrail",
-    "gate",
-];
+/// The names of the holds that status and metrics list.
+pub const HOLDS: [&str; 18] = match Hold::VARIANTS.first_chunk() {
+    Some(names) => *names,
+    None => [""; 18],
+};
 
 /// What holds a release now.
-pub(super) fn held_by(member: &Member, around: &Surroundings<'_>) -> Vec<&'static str> {
-    let Surroundings {
-        now,
-        circuits,
-        unseen,
-        ..
-    } = *around;
-    let release = &member.release;
-    let outside = member.outside(around.outside, now);
-    let hold = release.step_hold(&member.spec.rules, outside, now);
-    let ramps = matches!(
-        release.phase.name(),
-        PhaseName::Verifying | PhaseName::Ramping
-    );
-    let holds = [
-        release.locked.is_some(),
-        release.paused.is_some(),
-        release.observe_until.is_some_and(|until| now < until),
-        release.shared_fault.is_some(),
-        release.unknown.is_some(),
-        ramps && circuits.candidate != Circuit::Closed,
-        circuits.stable == Circuit::Open,
-        ramps && release.unconfirmed.is_some_and(|waiting| waiting.alerted),
-        release.pending_edit.is_some(),
-        release.unguarded_until.is_some_and(|until| now < until),
-        // After a fail-back it has taken over.
-        release.stable_failed.is_some() && release.phase.name() != PhaseName::FailedBack,
-        ramps && !unseen.is_empty(),
-        member.deferred() == Some(Permit::Deferred),
-        member.deferred() == Some(Permit::PanicHold),
-        matches!(hold, Some(StepHold::Closed(_))),
-        hold == Some(StepHold::Person),
-        // Also while nothing goes forward anyway.
-        hold.is_some() && outside.guardrail.is_some(),
-        matches!(hold, Some(StepHold::Gate(_))),
-    ];
-    let held = HOLDS.into_iter().zip(holds).filter(|(_, holds)| *holds);
-    held.map(|(name, _)| name).collect()
+pub(super) fn held_by(member: &Member, around: &Surroundings<'_>) -> Vec<Hold> {
+    let assessment = member.judgement.as_ref().map(|it| it.assessment);
+    member.release.holds(&HoldContext {
+        policy: &member.spec.rules,
+        now: around.now,
+        circuits: around.circuits,
+        unseen: around.unseen.len(),
+        outside: member.outside(around.outside, around.now),
+        permit: member.deferred(),
+        confidence: match assessment {
+            Some(Assessment::Quiet(confidence)) => Some(confidence),
+            _ => None,
+        },
+    })
 }
 
 /// One sentence on what comes next. `confirmed` is since when every Envoy has confirmed a freeze.
 pub(super) fn next(
     member: &Member,
+    holds: &[Hold],
     confirmed: Option<Moment>,
     around: &Surroundings<'_>,
 ) -> String {
     let now = around.now;
     let (release, rules) = (&member.release, &member.spec.rules);
-    let hold = release.step_hold(rules, member.outside(around.outside, now), now);
-    let closed = matches!(hold, Some(StepHold::Closed(_))).then(|| later(member, around));
-    if let Some(held) = held_step(member, hold, around) {
+    let closed = holds.contains(&Hold::Closed).then(|| later(member, around));
+    if let Some(held) = held_step(member, holds, around) {
         return held;
     }
     let by_person = by_person(member);
@@ -192,9 +152,9 @@ pub(super) fn next(
             let lacking = judgement.and_then(|it| lacking(it, &member.attempt.candidate));
             let lacking = lacking.unwrap_or_else(|| "good evidence".to_owned());
             let above = above_the_limit(member);
-            let approval = match hold {
-                Some(StepHold::Person) => " and `ombre approve`",
-                _ => "",
+            let approval = match holds.contains(&Hold::Approval) {
+                true => " and `ombre approve`",
+                false => "",
             };
             format!("{step} after {lacking}{approval}{earliest}, or by `ombre promote`{above}")
         }
@@ -228,11 +188,7 @@ const fn by_person(member: &Member) -> &'static str {
 }
 
 /// The next step of a ramp that something holds, and what ends the hold.
-fn held_step(
-    member: &Member,
-    hold: Option<StepHold<'_>>,
-    around: &Surroundings<'_>,
-) -> Option<String> {
+fn held_step(member: &Member, holds: &[Hold], around: &Surroundings<'_>) -> Option<String> {
     let release = &member.release;
     let step = match &release.phase {
         Phase::Verifying { .. } if release.waits => "gets its first users".to_owned(),
@@ -240,28 +196,29 @@ fn held_step(
         Phase::Ramping { share, .. } => step_from(member, *share),
         _ => return None,
     };
-    let end = if member.spec.rules.ramp != Ramp::Automatic && !release.waits {
-        return Some(format!("{step} when {}", by_person(member)));
-    } else if release.locked.is_some() {
-        "after it is unlocked"
-    } else if release.paused.is_some() {
-        "after it is resumed, or by `ombre promote`"
-    } else if release.unknown.is_some() {
-        "when its statistics are complete again, or by `ombre promote`"
-    } else if !around.unseen.is_empty() {
-        "when the statistics of every Envoy are read, or by `ombre promote`"
-    } else if matches!(hold, Some(StepHold::Closed(_))) {
-        return Some(format!("{step} {}", later(member, around)));
-    } else if matches!(hold, Some(StepHold::Guardrail(_))) {
-        "when the values of its guardrails are good, or by `ombre promote`"
-    } else if matches!(hold, Some(StepHold::Gate(_))) && release.approval.asks_gates.is_some() {
-        "when its gates open, or by `ombre promote`"
-    } else if hold == Some(StepHold::Person) && release.approval.ready.is_some() {
-        "when a person approves it: `ombre approve`"
-    } else {
-        return None;
-    };
-    Some(format!("{step} {end}"))
+    holds.iter().find_map(|hold| {
+        let end = match hold {
+            Hold::Manual => &format!("when {}", by_person(member)),
+            Hold::Locked => "after it is unlocked",
+            Hold::Paused => "after it is resumed, or by `ombre promote`",
+            Hold::UnknownEvidence => {
+                "when its statistics are complete again, or by `ombre promote`"
+            }
+            Hold::UnseenEnvoys => {
+                "when the statistics of every Envoy are read, or by `ombre promote`"
+            }
+            Hold::Closed => &later(member, around),
+            Hold::Guardrail => "when the values of its guardrails are good, or by `ombre promote`",
+            Hold::Gate if release.approval.asks_gates.is_some() => {
+                "when its gates open, or by `ombre promote`"
+            }
+            Hold::Approval if release.approval.ready.is_some() => {
+                "when a person approves it: `ombre approve`"
+            }
+            _ => return None,
+        };
+        Some(format!("{step} {end}"))
+    })
 }
 
 /// When something may go forward that may not now.
@@ -317,6 +274,19 @@ mod tests {
         }
     }
 
+    fn listed(holds: Vec<Hold>) -> Vec<&'static str> {
+        let holds = holds.into_iter().filter(|hold| !hold.is_routine());
+        holds.map(Into::into).collect()
+    }
+
+    #[test]
+    fn metrics_list_every_hold_that_is_not_routine() {
+        assert_eq!(
+            listed(<Hold as strum::VariantArray>::VARIANTS.into()),
+            HOLDS
+        );
+    }
+
     #[test]
     fn fail_back_that_waits_for_other_services_is_held_by_them() {
         let policy = format!("{}    degrade: {{}}\n", text("canary"));
@@ -361,7 +331,7 @@ mod tests {
             let ticked = fleet.tick(&samples, at(second));
             accept(&mut fleet, &ticked.proposals);
             let last = fleet.member("e").unwrap();
-            held.insert(second, held_by(last, &around(at(second))));
+            held.insert(second, listed(held_by(last, &around(at(second)))));
         }
         assert_eq!(held[&60], [""; 0]);
         assert_eq!(held[&100], ["many faults at once"]);

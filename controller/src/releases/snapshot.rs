@@ -233,9 +233,9 @@ impl ServiceView {
                 .chain(needs)
                 .collect(),
             envoys: Running::default(),
-            held_by,
+            held_by: holds.iter().map(|hold| hold.by).collect(),
             holds,
-            next: next(member, runtime.confirmed, around),
+            next: next(member, &held_by, runtime.confirmed, around),
             by_itself: by_itself_now(member),
             pending_edit: release.pending_edit,
             unconfirmed: Vec::new(),

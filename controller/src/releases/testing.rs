@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{Circumstances, Fleet, Member, ReleaseSamples, Samples};
 use ombre_release::machine::{
-    Circuits, Command, CommandRequest, Event, Expected, Jitter, Outside, Release,
+    Circuits, Command, CommandRequest, Event, Expected, Hold, Jitter, Outside, Release,
 };
 use ombre_release::samples::{Counts, Sample};
+use strum::VariantArray;
 
 use super::history_entries;
-use super::next_step::HOLDS;
 use super::runtime::Runtime;
 use super::sentences::{self, HoldView, LastMove, MoveContext};
 use super::snapshot::ServiceView;
@@ -119,7 +119,7 @@ impl Story {
             now: self.now,
             ..Surroundings::default()
         };
-        sentences::holds("shop", member, &HOLDS, &around)
+        sentences::holds("shop", member, Hold::VARIANTS, &around)
     }
 
     fn circumstances(&self) -> Circumstances {

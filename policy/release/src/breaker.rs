@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::duration::{Millis, Moment};
-use crate::machine::Jitter;
+use crate::jitter::Jitter;
 use crate::ppm::Ppm;
 use crate::samples::Sum;
 pub use set::{BreakerChange, BreakerSet, ClusterChange, Refreshed};

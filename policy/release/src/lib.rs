@@ -7,6 +7,7 @@ pub mod calendar;
 pub mod duration;
 pub mod fleet;
 pub mod guardrail;
+mod jitter;
 pub mod judge;
 pub mod machine;
 pub mod ppm;

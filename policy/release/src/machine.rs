@@ -20,6 +20,7 @@ mod evidence;
 mod fail_back;
 mod gate;
 mod gate_rule;
+mod hold;
 mod phase;
 mod receiver;
 mod restart;
@@ -28,13 +29,15 @@ mod state;
 mod step_hold;
 mod weight;
 
+pub use crate::jitter::Jitter;
 pub use action::{Action, Alert, CommandRefusal, Transition};
 pub use approval::{Approval, GateAnswer, StepApproval};
 pub use command::{Command, CommandRequest, Expected};
 pub use decision::{DecisionId, Frozen, MovedBy, ReleaseDecision};
 pub use earlier::{Beginning, EarlierRelease};
-pub use event::{Circuits, Context, Event, Jitter, Permit};
+pub use event::{Circuits, Context, Event, Permit};
 pub use gate_rule::{GateCall, GateMoment, GateRule, OnError};
+pub use hold::{Hold, HoldContext};
 pub use phase::{
     AbortReason, Cause, FailBack, Origin, Phase, PhaseName, ResumeTo, Turn, WriteOwner,
 };

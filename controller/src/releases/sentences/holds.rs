@@ -4,7 +4,7 @@ use ombre_release::calendar::Closed;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member};
 use ombre_release::guardrail::GuardrailHold;
-use ombre_release::machine::{Alert, Release};
+use ombre_release::machine::{Alert, Hold, Release};
 use ombre_release::triggers::Trigger;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -33,13 +33,13 @@ pub struct HoldView {
 pub(in crate::releases) fn holds(
     service: &str,
     member: &Member,
-    held_by: &[&'static str],
+    held_by: &[Hold],
     around: &Surroundings<'_>,
 ) -> Vec<HoldView> {
-    let holds = held_by.iter().map(|&by| {
+    let holds = held_by.iter().filter(|by| !by.is_routine()).map(|&by| {
         let (text, needs_person) = hold(by, service, member, around);
         HoldView {
-            by,
+            by: by.into(),
             text,
             needs_person,
             since: since(by, &member.release),
@@ -48,22 +48,22 @@ pub(in crate::releases) fn holds(
     holds.collect()
 }
 
-fn since(by: &str, release: &Release) -> Option<Moment> {
+fn since(by: Hold, release: &Release) -> Option<Moment> {
     match by {
-        "locked" => release.locked,
-        "paused" => release.paused.as_ref().map(|it| it.since),
-        "shared fault" => release.shared_fault,
-        "unknown evidence" => release.unknown,
-        "approval" => release.approval.ready,
-        "gate" => release.approval.asks_gates,
-        "too few Envoys" => release.unconfirmed.as_ref().map(|it| it.since),
-        "pending edit" => release.pending_edit.map(|it| it.since),
-        "stable version failed" => release.stable_failed.as_ref().map(|it| it.since),
+        Hold::Locked => release.locked,
+        Hold::Paused => release.paused.as_ref().map(|it| it.since),
+        Hold::SharedFault => release.shared_fault,
+        Hold::UnknownEvidence => release.unknown,
+        Hold::Approval => release.approval.ready,
+        Hold::Gate => release.approval.asks_gates,
+        Hold::TooFewEnvoys => release.unconfirmed.as_ref().map(|it| it.since),
+        Hold::PendingEdit => release.pending_edit.map(|it| it.since),
+        Hold::StableFailed => release.stable_failed.as_ref().map(|it| it.since),
         _ => None,
     }
 }
 
-fn hold(by: &str, service: &str, member: &Member, around: &Surroundings<'_>) -> (String, bool) {
+fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> (String, bool) {
     let Surroundings { now, unseen, .. } = *around;
     let Attempt {
         candidate, stable, ..
@@ -71,8 +71,8 @@ fn hold(by: &str, service: &str, member: &Member, around: &Surroundings<'_>) -> 
     let release = &member.release;
     let alert = |kind| alert(kind, service, &member.attempt, &release.phase);
     match by {
-        "locked" => (alert(Alert::Locked), true),
-        "paused" => {
+        Hold::Locked => (alert(Alert::Locked), true),
+        Hold::Paused => {
             // A rollback pauses too.
             let by = release.paused.as_ref().map(|pause| {
                 let since = short(pause.since);
@@ -85,7 +85,7 @@ fn hold(by: &str, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             let text = format!("{}: {resume} lets it go on", by.unwrap_or_default());
             (text, false)
         }
-        "observing" => {
+        Hold::Observing => {
             let until = release.observe_until.unwrap_or(now);
             let text = format!(
                 "the controller has just started: until {} only an outage moves traffic",
@@ -93,22 +93,22 @@ fn hold(by: &str, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             );
             (text, false)
         }
-        "shared fault" => (alert(Alert::SharedFault(Trigger::Outage)), true),
-        "unknown evidence" => (alert(Alert::EvidenceUnknown), release.unknown_alerted),
-        "candidate's breaker" => {
+        Hold::SharedFault => (alert(Alert::SharedFault(Trigger::Outage)), true),
+        Hold::UnknownEvidence => (alert(Alert::EvidenceUnknown), release.unknown_alerted),
+        Hold::CandidateBreaker => {
             let text = format!(
                 "requests to the cluster of {candidate} have just failed: it gets no higher share until some succeed"
             );
             (text, false)
         }
-        "stable version's breaker" => {
+        Hold::StableBreaker => {
             let text = format!(
                 "requests to the cluster of {stable} have just failed: nothing fails back to it until some succeed"
             );
             (text, false)
         }
-        "closed" => (closed(member, around), false),
-        "guardrail" => {
+        Hold::Closed => (closed(member, around), false),
+        Hold::Guardrail => {
             let text = format!(
                 "{candidate} takes no step: {}. This ends by itself when the value is good",
                 holding(member, around)
@@ -116,9 +116,9 @@ fn hold(by: &str, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             let outside = member.outside(around.outside, now);
             (text, outside.guardrail == Some(GuardrailHold::Lasting))
         }
-        "gate" => (gates(service, member, now), release.approval.gates_called),
-        "approval" if release.approval.ready.is_some() => (alert(Alert::NeedsApproval), true),
-        "approval" => {
+        Hold::Gate => (gates(service, member, now), release.approval.gates_called),
+        Hold::Approval if release.approval.ready.is_some() => (alert(Alert::NeedsApproval), true),
+        Hold::Approval => {
             let text = format!(
                 "the policy wants a person to look at {candidate} at {}: {} can be given now, and the next step then follows when the evidence allows it",
                 release.phase.share(),
@@ -126,8 +126,8 @@ fn hold(by: &str, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             );
             (text, false)
         }
-        "too few Envoys" => (alert(Alert::Unconfirmed), true),
-        "pending edit" if release.pending_edit.is_some_and(|edit| edit.in_time) => {
+        Hold::TooFewEnvoys => (alert(Alert::Unconfirmed), true),
+        Hold::PendingEdit if release.pending_edit.is_some_and(|edit| edit.in_time) => {
             let weight = release.pending_edit.map(|edit| edit.weight);
             let text = format!(
                 "the policy gives {candidate} {}, which it gets when releases may go forward again",
@@ -135,7 +135,7 @@ fn hold(by: &str, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             );
             (text, false)
         }
-        "pending edit" => {
+        Hold::PendingEdit => {
             let weight = release.pending_edit.map(|edit| edit.weight);
             let text = format!(
                 "the policy gives {candidate} {}, and it keeps {}, because a person or the evidence has moved it: {} follows the policy",
@@ -145,32 +145,33 @@ fn hold(by: &str, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             );
             (text, true)
         }
-        "no guard" => {
+        Hold::NoGuard => {
             let until = release.unguarded_until.unwrap_or(now);
             let text = format!("until {}, {}", short(until), alert(Alert::Unguarded));
             (text, true)
         }
-        "stable version failed" => (alert(Alert::StableFailed(Trigger::Outage)), true),
-        "unseen Envoys" => {
+        Hold::StableFailed => (alert(Alert::StableFailed(Trigger::Outage)), true),
+        Hold::UnseenEnvoys => {
             let names = unseen.join(", ");
             let text = format!(
                 "{candidate} takes no step without the statistics of every Envoy, and those of {names} are missing: let them push, or name them to `ombre serve --envoy-admin`"
             );
             (text, true)
         }
-        "other fail-backs" => {
+        Hold::OtherFailBacks => {
             let text =
                 format!("{candidate} fails and waits for the fail-backs of other services to end");
             (text, false)
         }
-        "many faults at once" => {
+        Hold::ManyFaults => {
             let text = format!(
                 "{candidate} fails, and so do many other services: look for what they share, or {}",
                 command("rollback", service)
             );
             (text, true)
         }
-        other => (other.to_owned(), false),
+        // The sentence on the next step covers these.
+        Hold::Manual | Hold::Time | Hold::Propagation | Hold::Evidence => (String::new(), false),
     }
 }
 

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::{Breaker, Circuit};
 use crate::duration::{Millis, Moment};
-use crate::machine::Jitter;
+use crate::jitter::Jitter;
 use crate::samples::{Sample, Sum, Window};
 
 /// The window of a breaker.

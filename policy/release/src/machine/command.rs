@@ -150,7 +150,7 @@ impl Step<'_> {
             | Phase::Verifying { .. }
             | Phase::FailedBack { .. }
             | Phase::Returning { .. }
-                if !self.may_ramp(share) || self.is_closed() =>
+                if !self.context.circuits.allow_step(share) || self.is_closed() =>
             {
                 return Err(match self.is_closed() {
                     true => CommandRefusal::Closed,

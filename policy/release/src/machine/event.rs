@@ -10,6 +10,7 @@ use super::rules::MovePolicy;
 use super::step_hold::Outside;
 use crate::breaker::Circuit;
 use crate::duration::Moment;
+use crate::jitter::Jitter;
 use crate::judge::{Assessment, Recent};
 
 /// What happened.
@@ -79,10 +80,6 @@ pub enum Permit {
     PanicHold,
 }
 
-/// Randomness, 0 to 1. It spreads the return of services that tripped together.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub struct Jitter(f64);
-
 /// The context of a step.
 #[derive(Debug, Clone, Copy)]
 pub struct Context<'a> {
@@ -113,22 +110,4 @@ pub struct Circuits {
     /// Open, it stops fail-backs to the stable version. Half open, it allows them: there may be no other
     /// traffic to probe with.
     pub stable: Circuit,
-}
-
-impl Jitter {
-    /// Clamps `share` to 0 to 1. NaN becomes 0.
-    #[must_use]
-    pub fn new(share: f64) -> Self {
-        Self(if share.is_nan() {
-            0.0
-        } else {
-            share.clamp(0.0, 1.0)
-        })
-    }
-
-    /// 0 to 1.
-    #[must_use]
-    pub const fn get(self) -> f64 {
-        self.0
-    }
 }

@@ -6,6 +6,7 @@ use super::Step;
 use super::action::{Action, Alert};
 use super::decision::MovedBy;
 use super::event::Permit;
+use super::hold::{Hold, HoldContext};
 use super::phase::{Cause, Phase, PhaseName, ResumeTo};
 use super::rules::{Ramp, RolloutQuorum};
 use super::state::{StepTime, Unconfirmed};
@@ -92,7 +93,6 @@ impl Step<'_> {
         if self.release.phase.name() != PhaseName::Suspect {
             self.release.shared_fault = None;
         }
-        let is_verified = self.release.is_verified(self.context.policy);
         match &mut self.release.phase {
             Phase::Suspect {
                 share,
@@ -109,23 +109,7 @@ impl Step<'_> {
             Phase::FailedBack { until, .. } if automatic && now >= *until => self.recover(),
             phase @ (Phase::Verifying { .. } | Phase::Ramping { .. }) => {
                 let share = phase.share();
-                let least = match phase {
-                    // The channel was switched off meanwhile.
-                    Phase::Verifying { .. } if !is_verified => None,
-                    Phase::Verifying { .. } => Some(Confidence::Passing),
-                    _ => Some(Confidence::Clear),
-                };
-                let trial = self.release.trial(now, self.context.policy);
-                if automatic
-                    // The policy's weight is for the time after a shadow, whoever raises it then.
-                    && (self.context.policy.ramp == Ramp::Automatic || self.release.waits)
-                    && now.since(trial.since) >= trial.base
-                    && self.release.unconfirmed.is_none()
-                    && self.context.unseen == 0
-                    && self.may_ramp(share)
-                    && confidence >= least
-                    && self.may_step()
-                {
+                if self.is_ready_to_step(confidence) {
                     match self.release.waits {
                         true => self.give_first_users(),
                         false => self.ramp_on(share),
@@ -147,6 +131,23 @@ impl Step<'_> {
             | Phase::Draining { .. }
             | Phase::Preparing { .. }
             | Phase::Aborted { .. } => {}
+        }
+    }
+
+    /// Whether no hold stops the next step. An approval or a gate that alone does is requested.
+    fn is_ready_to_step(&mut self, confidence: Option<Confidence>) -> bool {
+        let holds = self.release.holds(&HoldContext {
+            policy: self.context.policy,
+            now: self.context.now,
+            circuits: self.context.circuits,
+            unseen: self.context.unseen,
+            outside: self.context.outside,
+            permit: None,
+            confidence,
+        });
+        match holds.into_iter().find(|hold| hold.stops_step()) {
+            Some(Hold::Approval | Hold::Gate) => self.may_step(),
+            first => first.is_none(),
         }
     }
 
@@ -237,7 +238,7 @@ impl Step<'_> {
         } else if self.has_verification() {
             self.verify();
         } else if self.context.policy.ramp == Ramp::Automatic
-            && self.may_ramp(Share::ZERO)
+            && self.context.circuits.allow_step(Share::ZERO)
             && self.may_step()
         {
             self.first_step();
@@ -266,15 +267,6 @@ impl Step<'_> {
         };
         self.release.stable_failed = None;
         self.actions.push(Action::ForgetEvidence);
-    }
-
-    /// Whether the breaker of the candidate's cluster allows a higher share.
-    pub(super) fn may_ramp(&self, share: Share) -> bool {
-        match self.context.circuits.candidate {
-            Circuit::Closed => true,
-            Circuit::HalfOpen => share == Share::ZERO,
-            Circuit::Open => false,
-        }
     }
 
     /// Takes the step after `share`, or ends the ramp. Without an automatic ramp the step is kept.

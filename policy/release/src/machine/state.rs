@@ -362,7 +362,7 @@ impl Release {
         self.fails_back_by_itself(now) && (trigger == Trigger::Outage || !self.is_observing(now))
     }
 
-    fn is_observing(&self, now: Moment) -> bool {
+    pub(super) fn is_observing(&self, now: Moment) -> bool {
         self.observe_until.is_some_and(|until| now < until)
     }
 }
