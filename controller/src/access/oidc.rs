@@ -4,6 +4,7 @@
 mod discovery;
 mod error;
 mod jwt;
+mod ring_backend;
 mod settings;
 
 use std::time::Duration;

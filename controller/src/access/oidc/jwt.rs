@@ -1,15 +1,14 @@
-//! Checks a JWT: its signature by a key of the provider, and then its claims. The type of the key decides the algorithm,
-//! RS256 or ES256, and a token that names another one is refused.
+//! Checks a JWT with `jsonwebtoken`, and reads the user from its claims. The type of the provider's key decides the
+//! algorithm, RS256 or ES256, and a token that names another one is refused.
 
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use ombre_release::duration::Moment;
-use ring::signature::{
-    ECDSA_P256_SHA256_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
-};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::error::OidcError;
+use super::ring_backend;
 use super::settings::OidcSettings;
 use crate::access::identity::{Identity, OidcUser, Proven};
 use crate::terminal::is_invisible;
@@ -34,10 +33,8 @@ pub(super) struct Jwk {
 
 /// A JWT that is not checked yet.
 pub(super) struct Jwt<'a> {
-    header: Header,
-    claims: Map<String, Value>,
-    signed: &'a str,
-    signature: Vec<u8>,
+    token: &'a str,
+    key_id: Option<String>,
 }
 
 /// What the claims must say.
@@ -48,12 +45,9 @@ pub(super) struct Expectation<'a> {
     pub(super) now: Moment,
 }
 
+/// The claims of a JWT whose signature, issuer and audience are verified.
 #[derive(Deserialize)]
-struct Header {
-    alg: String,
-    kid: Option<String>,
-    crit: Option<Value>,
-}
+struct Claims(Map<String, Value>);
 
 impl Jwk {
     /// Whether a JWT with this `kid` may mean this key.
@@ -62,23 +56,18 @@ impl Jwk {
         signs && (id.is_none() || id == self.kid.as_deref())
     }
 
-    fn verify(&self, jwt: &Jwt<'_>) -> Option<()> {
-        let (message, signature) = (jwt.signed.as_bytes(), &jwt.signature);
-        match (&*self.kty, &*self.crv, &*jwt.header.alg) {
-            ("RSA", _, "RS256") => {
-                let (mut n, e) = (decode(&self.n)?, decode(&self.e)?);
-                // Some providers write a sign byte, which ring refuses.
-                n.drain(..n.iter().position(|byte| *byte != 0)?);
-                RsaPublicKeyComponents { n, e }
-                    .verify(&RSA_PKCS1_2048_8192_SHA256, message, signature)
-                    .ok()
-            }
-            ("EC", "P-256", "ES256") => {
-                let uncompressed = [vec![4], decode(&self.x)?, decode(&self.y)?].concat();
-                UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, uncompressed)
-                    .verify(message, signature)
-                    .ok()
-            }
+    fn decoding_key(&self) -> Option<(Algorithm, DecodingKey)> {
+        // Some providers pad them.
+        let [n, e, x, y] = [&self.n, &self.e, &self.x, &self.y].map(|it| it.trim_end_matches('='));
+        match (&*self.kty, &*self.crv) {
+            ("RSA", _) => Some((
+                Algorithm::RS256,
+                DecodingKey::from_rsa_components(n, e).ok()?,
+            )),
+            ("EC", "P-256") => Some((
+                Algorithm::ES256,
+                DecodingKey::from_ec_components(x, y).ok()?,
+            )),
             _ => None,
         }
     }
@@ -86,21 +75,15 @@ impl Jwk {
 
 impl<'a> Jwt<'a> {
     pub(super) fn parse(token: &'a str) -> Result<Self, OidcError> {
-        let parse = || {
-            let (signed, signature) = token.rsplit_once('.')?;
-            let (header, claims) = signed.split_once('.')?;
-            Some(Self {
-                header: serde_json::from_slice(&decode(header)?).ok()?,
-                claims: serde_json::from_slice(&decode(claims)?).ok()?,
-                signed,
-                signature: decode(signature)?,
-            })
-        };
-        parse().ok_or(OidcError::Invalid("it cannot be read"))
+        let header = jsonwebtoken::decode_header(token);
+        let key_id = header
+            .map_err(|_| OidcError::Invalid("it cannot be read"))?
+            .kid;
+        Ok(Self { token, key_id })
     }
 
     pub(super) fn key_id(&self) -> Option<&str> {
-        self.header.kid.as_deref()
+        self.key_id.as_deref()
     }
 
     /// The user, if one of these keys has signed it and its claims are as expected.
@@ -109,6 +92,38 @@ impl<'a> Jwt<'a> {
         keys: &[Jwk],
         expected: &Expectation<'_>,
     ) -> Result<Proven, OidcError> {
+        ring_backend::install();
+        let keys = keys.iter().filter(|key| key.is_named(self.key_id()));
+        for (algorithm, key) in keys.filter_map(Jwk::decoding_key) {
+            let mut validation = Validation::new(algorithm);
+            validation.set_required_spec_claims(&["iss", "aud"]);
+            validation.set_issuer(&[&expected.settings.issuer]);
+            validation.set_audience(&[expected.audience]);
+            // The library has one leeway for both ends, and an expired token gets none here.
+            validation.validate_exp = false;
+            let decoded = jsonwebtoken::decode::<Claims>(self.token, &key, &validation);
+            let problem = match decoded.map_err(|error| error.into_kind()) {
+                Ok(decoded) => return decoded.claims.user(expected),
+                Err(ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm) => continue,
+                Err(ErrorKind::MissingRequiredClaim(claim)) if claim == "aud" => {
+                    "it has another audience"
+                }
+                Err(ErrorKind::InvalidAudience) => "it has another audience",
+                Err(ErrorKind::InvalidIssuer | ErrorKind::MissingRequiredClaim(_)) => {
+                    "it has another issuer"
+                }
+                Err(_) => "it cannot be read",
+            };
+            return Err(OidcError::Invalid(problem));
+        }
+        Err(OidcError::Invalid(
+            "no key of the provider has signed it with RS256 or ES256",
+        ))
+    }
+}
+
+impl Claims {
+    fn user(&self, expected: &Expectation<'_>) -> Result<Proven, OidcError> {
         let Expectation {
             settings,
             audience,
@@ -116,32 +131,17 @@ impl<'a> Jwt<'a> {
             now,
         } = *expected;
         let require = |holds: bool, problem| holds.then_some(()).ok_or(OidcError::Invalid(problem));
-        let mut keys = keys.iter().filter(|key| key.is_named(self.key_id()));
-        let is_signed = keys.any(|key| key.verify(self).is_some());
-        require(
-            is_signed,
-            "no key of the provider has signed it with RS256 or ES256",
-        )?;
-        require(self.header.crit.is_none(), "it needs an extension")?;
-        require(
-            self.text("iss") == Some(&settings.issuer),
-            "it has another issuer",
-        )?;
-        require(
-            self.texts("aud").any(|it| it == audience),
-            "it has another audience",
-        )?;
         let is_own =
             self.text("nonce") == nonce && self.text("azp").is_none_or(|it| it == audience);
         require(nonce.is_none() || is_own, "it belongs to another sign-in")?;
         let seconds = |claim| {
-            self.claims
+            self.0
                 .get(claim)
                 .and_then(Value::as_f64)
                 .unwrap_or_default()
         };
         let now = now.unix_millis() as f64 / 1000.0;
-        require(seconds("nbf") <= now + LEEWAY, "its time has not come")?;
+        require(seconds("nbf") <= now + LEEWAY, "it is not valid yet")?;
         require(seconds("exp") > now, "it has expired")?;
         let name = self
             .name(settings)
@@ -161,7 +161,7 @@ impl<'a> Jwt<'a> {
     /// an address that the user has only claimed.
     fn name(&self, settings: &OidcSettings) -> Option<&str> {
         let claim = settings.name_claim.as_deref().unwrap_or("email");
-        let verified = self.claims.get("email_verified");
+        let verified = self.0.get("email_verified");
         let is_trusted = claim != "email" || verified.is_none_or(|it| it == true || it == "true");
         let names = [self.text(claim).filter(|_| is_trusted), self.text("sub")];
         names.into_iter().flatten().find(|name| {
@@ -171,21 +171,15 @@ impl<'a> Jwt<'a> {
     }
 
     fn text(&self, claim: &str) -> Option<&str> {
-        self.claims.get(claim)?.as_str()
+        self.0.get(claim)?.as_str()
     }
 
     /// A claim that is one text or a list of them.
     fn texts(&self, claim: &str) -> impl Iterator<Item = &str> {
-        let list = self.claims.get(claim).and_then(Value::as_array);
+        let list = self.0.get(claim).and_then(Value::as_array);
         list.into_iter()
             .flatten()
             .filter_map(Value::as_str)
             .chain(self.text(claim))
     }
-}
-
-fn decode(text: &str) -> Option<Vec<u8>> {
-    BASE64_URL_SAFE_NO_PAD
-        .decode(text.trim_end_matches('='))
-        .ok()
 }

@@ -79,7 +79,7 @@ fn claims_must_be_as_expected() {
         (json!({ "aud": null }), "it has another audience"),
         (json!({ "azp": "other" }), "it belongs to another sign-in"),
         (json!({ "nonce": null }), "it belongs to another sign-in"),
-        (json!({ "nbf": 1061 }), "its time has not come"),
+        (json!({ "nbf": 1061 }), "it is not valid yet"),
         (json!({ "exp": 1000 }), "it has expired"),
         (json!({ "exp": null }), "it has expired"),
     ] {
@@ -103,13 +103,18 @@ fn only_a_key_of_the_provider_signs() {
             json!({ "alg": "ES256", "kid": "x" }),
             "no key",
         ),
-        ("no algorithm", &own, json!({ "alg": "none" }), "no key"),
+        (
+            "no algorithm",
+            &own,
+            json!({ "alg": "none" }),
+            "it cannot be read",
+        ),
         ("shared secret", &own, json!({ "alg": "HS256" }), "no key"),
         (
             "extension",
             &own,
             json!({ "alg": "ES256", "crit": ["b64"] }),
-            "it needs",
+            "it cannot be read",
         ),
     ] {
         let found = check(&own, &sign(signer, &header, &json!({})));
