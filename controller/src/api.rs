@@ -2,8 +2,8 @@
 
 mod attention;
 pub mod audit;
+mod auth;
 pub mod body;
-mod browser;
 mod command_preview;
 pub mod commands;
 mod console;
@@ -17,25 +17,18 @@ pub mod explain;
 mod explain_past;
 pub mod explain_request;
 mod fleet;
-mod guard;
 pub mod health;
 pub mod history;
-mod host;
 pub mod metrics_page;
 pub mod openapi;
 pub mod overrides;
 pub mod policy;
 pub mod preview;
-mod proof;
 pub mod recover;
 pub mod relay;
 pub mod routes;
-mod scoped;
 mod series;
 pub mod services;
-mod session;
-mod session_secret;
-mod session_start;
 pub mod status;
 pub mod sync_log;
 
@@ -56,9 +49,10 @@ use crate::metrics::Metrics;
 use crate::policies::publish::Publisher;
 use crate::releases::Handle;
 use crate::store::access::StoreAccess;
+use auth::guard::Guard;
+use auth::proof;
+pub use auth::proof::SignIn;
 use errors::ApiError;
-use guard::Guard;
-pub use proof::SignIn;
 use routes::Routes;
 
 /// What the handlers share.

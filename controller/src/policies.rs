@@ -5,7 +5,6 @@ pub mod automation;
 pub mod compiled;
 pub mod earlier_plan;
 mod edits;
-pub mod files;
 pub mod load;
 pub mod overrides;
 mod own_files;
@@ -15,4 +14,5 @@ pub mod provisional;
 pub mod publish;
 pub mod published;
 pub mod selection;
-pub mod watch;
+
+pub use crate::files::{self, watch};

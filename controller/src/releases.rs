@@ -3,43 +3,27 @@
 //! restart it goes on from the store.
 
 mod carry_out;
-mod cluster_traffic;
-pub mod collector;
 mod commands;
 mod confirmations;
-mod counter_deltas;
-mod envoy_set;
-mod envoy_stats;
 mod envoys;
-mod event_bus;
 mod fail_back;
 mod follow;
 pub mod gates;
-pub mod guardrails;
-mod history_entries;
-mod next_step;
 mod preview;
-mod promql;
-pub mod pushed;
 mod reconcile;
 pub mod recording;
 mod release_metrics;
 pub mod reports;
 mod runtime;
 mod sampler;
-mod samples;
-mod scrape;
 mod sentences;
 pub mod series;
 mod snapshot;
 mod start;
-mod surroundings;
 mod sync_log_applier;
 #[cfg(test)]
 pub(crate) mod testing;
 mod tick;
-mod unseen;
-pub mod webhooks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -56,24 +40,23 @@ use tracing::error;
 
 use crate::clock::Clock;
 use crate::envoys::Envoys;
+use crate::evidence::cluster_traffic::ClusterTraffic;
+use crate::evidence::collector::{Collected, SourceStatus};
+use crate::evidence::guardrails::{GuardrailStore, Guardrails};
+use crate::evidence::samples::ClusterSamples;
+pub use crate::evidence::{collector, guardrails, pushed, pushed_filter, serving_clusters};
 use crate::http_clients::Clients;
 use crate::metrics::Metrics;
+pub use crate::notify::{BusEvent, EventBus, webhooks};
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EnvoyName, Store, StoreError};
-use cluster_traffic::ClusterTraffic;
-use collector::{Collected, SourceStatus};
 pub use commands::CommandError;
-pub use envoy_stats::pushed_filter;
-pub use event_bus::{BusEvent, EventBus};
 use gates::{GateAnswered, GateClient, Gates};
-use guardrails::{GuardrailStore, Guardrails};
-pub use reconcile::serving_clusters;
 use recording::{Input, Line, RecordedRelease};
 pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
 use sampler::Sampler;
-use samples::ClusterSamples;
 pub use sentences::{
     GuardrailView, HoldView, TriggerView, add_sentences, given as command_sentence, state_after,
 };

@@ -14,8 +14,8 @@ use tracing::{error, info};
 
 use super::{Access, raw};
 use crate::audit::{Audit, AuditEntry, AuditOutcome};
-use crate::policies::files::{Inventory, Reader};
-use crate::policies::watch::Watch;
+use crate::files::watch::Watch;
+use crate::files::{Inventory, Reader};
 
 /// How often the file is read where the system does not report changes.
 const INTERVAL: Duration = Duration::from_secs(2);

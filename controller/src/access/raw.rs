@@ -15,7 +15,7 @@ use super::principal::{Principal, ServicePatterns};
 use super::rules::{ADMIN_TOKEN, AccessRules, CertificateName, Member};
 use super::token::{PREFIX, TokenHash};
 use super::{ADMIN_SOCKET, LOCAL_SOCKET};
-use crate::policies::files::Reader;
+use crate::files::Reader;
 
 const API_VERSION: &str = "ombre/v1";
 const LONGEST_NAME: usize = 64;

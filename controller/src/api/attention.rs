@@ -9,8 +9,8 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::App;
+use super::auth::scoped::service_of;
 use super::envoy_views::EnvoyView;
-use super::scoped::service_of;
 use crate::access::Principal;
 use crate::policies::publish::{PublisherStatus, RejectedFile};
 use crate::releases::ReleaseSnapshot;

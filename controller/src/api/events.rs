@@ -20,12 +20,12 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use utoipa::IntoParams;
 
+use super::auth::proof::{self, Lookup, SignIn};
 use super::errors::{ApiError, Invalid};
-use super::proof::{self, Lookup, SignIn};
 use super::{App, deprecated};
 use crate::access::rules::AccessRules;
 use crate::access::{Access, Principal};
-use crate::releases::BusEvent;
+use crate::notify::BusEvent;
 
 /// The time between two checks whether the session or the JWT of a stream has ended.
 const RECHECK: Duration = Duration::from_secs(5);

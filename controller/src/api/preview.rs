@@ -18,7 +18,7 @@ use super::errors::{ApiError, Conflict, Invalid, TooLarge, Unavailable};
 use super::{App, body};
 use crate::access::Principal;
 use crate::clock::wall;
-use crate::policies::files::StoredFiles;
+use crate::files::StoredFiles;
 use crate::policies::preview::{InForce, Preview, ServicePreview, preview};
 use crate::policies::publish::ActivePolicy;
 use crate::store::{IncludedFile, PolicyFile, StoredRelease};

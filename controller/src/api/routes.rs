@@ -6,10 +6,11 @@ mod permissions;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
+use super::auth::{session, session_start};
 use super::{
     App, audit, command_preview, commands, console, decisions, delivery, deprecated, events,
     explain, fleet, health, history, openapi, overrides, policy, preview, recover, series,
-    services, session, session_start, status, sync_log,
+    services, status, sync_log,
 };
 use crate::access::Permission::{
     self, Administer, Deliver, Metrics, Open, Operate, Read, ReadSyncLog, Readiness, WriteSyncLog,

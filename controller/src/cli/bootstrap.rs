@@ -13,7 +13,7 @@ use ombre_plan::filter_kind::FilterKind;
 use ombre_xds::node::FILTER_KEY;
 
 use super::output::OutputFormat;
-use crate::releases::pushed_filter;
+use crate::evidence::pushed_filter;
 pub use args::{BootstrapArgs, ControllerAddress};
 
 /// Prints the bootstrap. Envoy reads it as YAML and as JSON.

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use reqwest::Url;
 
 use super::values::address;
+use crate::evidence::guardrails::{GuardrailStore, StoreFiles};
 use crate::http_clients::Clients;
-use crate::releases::guardrails::{GuardrailStore, StoreFiles};
 
 /// The store of guardrails.
 #[derive(Clone, Debug, Default, clap::Args)]

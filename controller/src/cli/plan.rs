@@ -14,8 +14,8 @@ use super::exit::Ended;
 use super::output::OutputFormat;
 use crate::api::preview::PreviewRequest;
 use crate::clock::wall;
+use crate::files::StoredFiles;
 use crate::policies::compiled::Compiled;
-use crate::policies::files::StoredFiles;
 use crate::policies::preview::{InForce, preview};
 
 /// `ombre plan`.

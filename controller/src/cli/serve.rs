@@ -1,7 +1,6 @@
 //! `ombre serve`: builds the parts of the controller, runs them, and stops them in order.
 
 mod args;
-mod audit_export;
 mod console_args;
 mod http_servers;
 mod listener_args;
@@ -29,21 +28,21 @@ use crate::envoys::config_watch::ConfigWatch;
 use crate::envoys::grpc_access::GrpcAccess;
 use crate::envoys::long_poll;
 use crate::envoys::xds::Xds;
+use crate::evidence::collector::Collector;
+use crate::evidence::pushed::{PushedStatistics, Receiver};
 use crate::http_clients::Clients;
 use crate::logging;
 use crate::metrics::Metrics;
+use crate::notify::audit_export::AuditExport;
+use crate::notify::webhooks::{slack_webhooks, webhooks};
 use crate::policies::load::Loader;
 use crate::policies::publish::Publisher;
-use crate::releases::collector::Collector;
 use crate::releases::gates::GateClient;
-use crate::releases::pushed::{PushedStatistics, Receiver};
 use crate::releases::reports::Reports;
-use crate::releases::webhooks::{slack_webhooks, webhooks};
 use crate::releases::{Engine, EngineParts};
 use crate::store::StoreError;
 use crate::store::access::StoreAccess;
 pub use args::ServeArgs;
-use audit_export::AuditExport;
 use http_servers::HttpServers;
 
 /// How long pending requests may take after the controller was asked to stop.
@@ -116,7 +115,13 @@ async fn serve(args: ServeArgs) -> anyhow::Result<()> {
     for webhook in slack_webhooks(&clients, &args.slack_webhooks, &metrics)? {
         tokio::spawn(webhook.run(handle.events.subscribe(), stopped.clone()));
     }
-    let exports = AuditExport::all(&args.store, &clients, secret, &metrics)?;
+    let exports = AuditExport::all(
+        args.store.audit_file,
+        &args.store.audit_webhooks,
+        &clients,
+        secret,
+        &metrics,
+    )?;
     let configurations = ConfigWatch::start(&clients, &args.envoy_admins)?;
     let listeners = xds
         .iter()

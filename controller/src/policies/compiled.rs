@@ -14,7 +14,7 @@ use ombre_plan::plan::Plan;
 use ombre_release::duration::Moment;
 use xxhash_rust::xxh64::xxh64;
 
-use super::files::Reader;
+use crate::files::Reader;
 
 /// A valid policy, ready to be published.
 pub struct Compiled {

@@ -16,12 +16,12 @@ use tokio::time::{MissedTickBehavior, interval};
 use tracing::{error, info, warn};
 
 use super::compiled::Compiled;
-use super::files::{Inventory, Reader};
 use super::own_files::OwnFiles;
 use super::publish::{PublishOutcome, Publisher, RejectedFile};
 use super::selection::{Candidates, PolicySet, Selection};
-use super::watch::{Hint, Watch};
 use crate::clock::wall;
+use crate::files::watch::{Hint, Watch};
+use crate::files::{Inventory, Reader};
 use crate::logging::LogLimit;
 use crate::metrics::{LoadResult, Metrics};
 use crate::store::PolicyFile;

@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 
 use super::automation::by_itself;
 use super::compiled::{Compiled, Deciders};
-use super::files::StoredFiles;
+use crate::files::StoredFiles;
 use crate::schemas;
 use crate::store::PolicyFile;
 pub use release::{ReleaseChange, ReleaseEffect};

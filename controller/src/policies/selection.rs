@@ -8,7 +8,7 @@ use ombre_language::load::{Files, Loaded, SourceFile, hashed_tokens, load};
 use ombre_language::problem::{Problem, Problems};
 use ombre_release::duration::Moment;
 
-use super::files::{NewestFile, StoredFiles};
+use crate::files::{NewestFile, StoredFiles};
 use crate::store::{IncludedFile, PolicyFile};
 
 /// Whether edits of several files become active one by one or together.

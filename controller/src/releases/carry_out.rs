@@ -11,8 +11,9 @@ use serde_json::json;
 use tokio::task::spawn_blocking;
 use tracing::{error, info, warn};
 
+use super::sentences::history_entries;
 use super::sentences::{LastMove, MoveContext};
-use super::{BusEvent, Engine, history_entries};
+use super::{BusEvent, Engine};
 use crate::store::{EntryKind, HistoryEntry, StoredRelease};
 
 /// What became of an event.

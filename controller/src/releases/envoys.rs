@@ -8,8 +8,8 @@ use serde_json::json;
 use tracing::warn;
 
 use super::Engine;
-use super::unseen::SeenEnvoys;
 use crate::envoys::{Envoy, Presence};
+use crate::evidence::unseen::SeenEnvoys;
 use crate::store::{EntryKind, EnvoyName, NewEntry};
 
 impl Engine {

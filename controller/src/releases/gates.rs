@@ -19,10 +19,10 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tracing::info;
 
-use super::webhooks::{read_secret, signed};
 use super::{Engine, Message};
 use crate::http_clients::Clients;
 use crate::http_clients::body::{BodyError, body};
+use crate::notify::webhooks::{read_secret, signed};
 use crate::terminal::is_invisible;
 
 /// The time between two questions to one gate. Short in tests, which would otherwise wait.

@@ -4,7 +4,7 @@ use ombre_release::machine::{CommandRequest, Event};
 use tokio::sync::oneshot;
 
 use super::carry_out::refusal_of;
-use super::surroundings::Surroundings;
+use super::sentences::surroundings::Surroundings;
 use super::{CommandError, Engine, Handle, Message, ServiceView};
 
 impl Handle {

@@ -10,10 +10,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use tracing::{error, warn};
 
-use super::pushed::PushedStatistics;
-use super::reconcile::wanted_statistics;
 use crate::clock::Clock;
 use crate::envoys::Envoys;
+use crate::evidence::pushed::PushedStatistics;
+use crate::evidence::wanted_statistics;
 use crate::logging::LogLimit;
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};

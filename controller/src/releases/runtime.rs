@@ -5,9 +5,9 @@ use ombre_release::duration::Moment;
 use ombre_release::fleet::Attempt;
 
 use super::release_metrics::ReleaseMetrics;
-use super::samples::ReleaseCounters;
 use super::sentences::LastMove;
 use super::sync_log_applier::SyncLogApplier;
+use crate::evidence::samples::ReleaseCounters;
 use crate::store::NewEntry;
 
 /// The working state of one release.

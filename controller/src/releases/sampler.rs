@@ -6,10 +6,10 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::Message;
-use super::collector::Collector;
-use super::scrape::ScrapeRequest;
 use crate::clock::Clock;
 use crate::envoys::Envoys;
+use crate::evidence::collector::Collector;
+use crate::evidence::scrape::ScrapeRequest;
 
 /// A tick waits at most this long for counters; later answers belong to the next one.
 const PATIENCE: Duration = Duration::from_millis(400);

@@ -5,9 +5,12 @@ mod alerts;
 mod commands;
 mod evidence;
 mod guardrails;
+pub(super) mod history_entries;
 mod holds;
 mod imported;
 mod moves;
+pub(super) mod next_step;
+pub(super) mod surroundings;
 mod triggers;
 
 pub(super) use alerts::{alert, asks};

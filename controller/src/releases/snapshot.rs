@@ -14,13 +14,13 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::Engine;
-use super::collector::SourceStatus;
-pub use super::next_step::HOLDS;
-use super::next_step::{held_by, next};
 use super::release_metrics::ReleaseMetrics;
 use super::runtime::Runtime;
+pub use super::sentences::next_step::HOLDS;
+use super::sentences::next_step::{held_by, next};
+use super::sentences::surroundings::Surroundings;
 use super::sentences::{self, GuardrailView, HoldView, TriggerView};
-use super::surroundings::Surroundings;
+use crate::evidence::collector::SourceStatus;
 use crate::policies::automation::by_itself_now;
 use crate::schemas;
 

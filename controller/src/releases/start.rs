@@ -10,14 +10,14 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 use tracing::error;
 
-use super::cluster_traffic::ClusterTraffic;
-use super::event_bus::EventBus;
 use super::follow::Following;
 use super::gates::Gates;
-use super::guardrails::Guardrails;
 use super::sampler::Sampler;
-use super::samples::ClusterSamples;
 use super::{CommandError, Engine, EngineParts, Handle, Message, stopped, sync_log_applier};
+use crate::evidence::cluster_traffic::ClusterTraffic;
+use crate::evidence::guardrails::Guardrails;
+use crate::evidence::samples::ClusterSamples;
+use crate::notify::EventBus;
 use crate::store::{Documents, StoreError, sealed};
 
 /// Messages that can wait for the loop.

@@ -10,11 +10,11 @@ use ombre_release::machine::{
 use ombre_release::samples::{Counts, Sample};
 use strum::VariantArray;
 
-use super::history_entries;
 use super::runtime::Runtime;
+use super::sentences::history_entries;
+use super::sentences::surroundings::Surroundings;
 use super::sentences::{self, HoldView, LastMove, MoveContext};
 use super::snapshot::ServiceView;
-use super::surroundings::Surroundings;
 use crate::store::OverrideEntry;
 use crate::testing::policies::{compiled_of, text};
 

@@ -21,10 +21,10 @@ use serde_json::{Value, json};
 
 use crate::clock::hand::Hand;
 use crate::envoys::EnvoyId;
-use crate::releases::collector::{Collected, Collector};
+use crate::evidence::collector::{Collected, Collector};
+use crate::evidence::scrape::Scrapes;
+use crate::evidence::unseen::SeenEnvoys;
 use crate::releases::gates::GateClient;
-use crate::releases::scrape::Scrapes;
-use crate::releases::unseen::SeenEnvoys;
 use crate::store::{HistoryQuery, Stored};
 use crate::testing::policies::{self, publish};
 

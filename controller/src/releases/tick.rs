@@ -14,10 +14,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 use tracing::info;
 
-use super::collector::Collected;
-use super::scrape::{ScrapeRequest, Scrapes};
 use super::{BusEvent, Engine, blocking, confirmations};
 use crate::clock::wall;
+use crate::evidence::collector::Collected;
+use crate::evidence::scrape::{ScrapeRequest, Scrapes};
 use crate::store::Store;
 
 /// The length of a tick when no policy says otherwise.

@@ -11,8 +11,8 @@ use ombre_release::triggers::Trigger;
 
 use super::*;
 use crate::envoys::{Behind, EnvoyCounts};
+use crate::evidence::collector::SourceStatus;
 use crate::metrics::{CommandResult, DeliveryResult};
-use crate::releases::collector::SourceStatus;
 use crate::releases::{ALERTS, HOLDS, ReleaseMetrics, ReleaseSnapshot, Running, ServiceView};
 
 const AT: Moment = Moment::from_unix_millis(100_000);

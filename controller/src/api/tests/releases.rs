@@ -5,8 +5,8 @@ use super::*;
 use futures_util::StreamExt;
 
 use crate::clock::Clock;
+use crate::evidence::collector::Collector;
 use crate::http_clients::Clients;
-use crate::releases::collector::Collector;
 use crate::releases::gates::GateClient;
 use crate::releases::recording::Line;
 use crate::releases::{BusEvent, Engine, EngineParts, ReleaseSnapshot};

@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 use ombre_language::load::{Files, SourceFile, hashed_tokens, load};
 
 use crate::clock::wall;
-use crate::policies::files::Reader;
+use crate::files::Reader;
 use crate::store::{IncludedFile, PolicyFile};
 
 /// What only policy files have at the left margin. Experiments and access files may be beside them.

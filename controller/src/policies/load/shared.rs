@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use tracing::{debug, info};
 
 use super::{Loader, PolicyCheck};
-use crate::policies::files::{NewestFile, StoredFiles};
+use crate::files::{NewestFile, StoredFiles};
 use crate::policies::propose::{Proposal, Verdict, identity};
 use crate::policies::selection::Selection;
 use crate::store::access::AskError;

@@ -1,8 +1,8 @@
 use super::*;
 use crate::api::metrics_page::MetricsPage;
 use crate::envoys::cluster_check::ClusterCheck;
+use crate::files::LARGEST_FILE;
 use crate::http_clients::Clients;
-use crate::policies::files::LARGEST_FILE;
 use crate::policies::publish::PublisherStatus;
 use crate::testing::policies::{compiled_of, served, start, start_with, text};
 use axum::http::StatusCode;

@@ -9,9 +9,9 @@ use tracing::error;
 
 use super::{ActivePolicy, Publisher, commit};
 use crate::clock::wall;
+use crate::files::StoredFiles;
 use crate::policies::compiled::Compiled;
 use crate::policies::earlier_plan::EarlierPlan;
-use crate::policies::files::StoredFiles;
 use crate::store::access::StoreUnavailable;
 use crate::store::{Documents, Stored};
 

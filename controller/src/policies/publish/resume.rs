@@ -7,9 +7,9 @@ use ombre_plan::document::{Kind, open};
 use tracing::{error, warn};
 
 use super::{Publisher, State, commit};
+use crate::files::StoredFiles;
 use crate::policies::compiled::{Compiled, Deciders};
 use crate::policies::earlier_plan::EarlierPlan;
-use crate::policies::files::StoredFiles;
 use crate::policies::overrides;
 use crate::store::access::StoreUnavailable;
 use crate::store::{Documents, StoreError, Stored};

@@ -5,7 +5,7 @@ use ombre_release::guardrail::{GuardrailLimits, GuardrailState, GuardrailStatus}
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::releases::surroundings::Surroundings;
+use crate::releases::sentences::surroundings::Surroundings;
 use crate::schemas;
 use crate::timestamp::short;
 

@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 use super::guardrails::holding;
 use super::{alert, command};
 use crate::policies::overrides;
-use crate::releases::surroundings::Surroundings;
+use crate::releases::sentences::surroundings::Surroundings;
 use crate::timestamp::short;
 
 /// What holds a release.

@@ -3,7 +3,7 @@
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::releases::guardrails::{GuardrailStore, StoreFiles};
+use crate::evidence::guardrails::{GuardrailStore, StoreFiles};
 
 #[tokio::test]
 async fn hanging_store_of_two_hundred_guardrails_delays_no_tick() {

@@ -1,0 +1,153 @@
+//! Decides for each request whether its client may send it, before any handler runs: host, browser, method, principal,
+//! role and service.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{ConnectInfo, MatchedPath};
+use axum::http::{Request, StatusCode};
+use axum::response::{IntoResponse, Response};
+use ombre_language::policy::is_name;
+use ombre_listen::Peer;
+use serde_json::json;
+use tower_http::validate_request::ValidateRequest;
+
+use super::proof::{self, Lookup};
+use super::{browser, host};
+use crate::access::{Access, Principal};
+use crate::api::errors::ApiError;
+use crate::api::routes::{Needs, Permissions, Scope};
+use crate::audit::{Audit, AuditEntry, AuditOutcome};
+
+/// Refuses requests that are not allowed. The others get their [`Principal`] as an extension, in an `Arc`; only routes
+/// that are open to everybody can be without.
+#[derive(Clone)]
+pub(in crate::api) struct Guard {
+    /// Who has access.
+    pub(in crate::api) access: Arc<Access>,
+    /// Records refusals.
+    pub(in crate::api) audit: Audit,
+    /// What each route needs.
+    pub(in crate::api) permissions: Arc<Permissions>,
+    /// Whether only this machine is served.
+    pub(in crate::api) local_only: bool,
+    /// The origin of the console behind a proxy.
+    pub(in crate::api) console_origin: Option<Arc<str>>,
+}
+
+/// A refusal, and what the audit log has of it.
+struct Refusal {
+    error: ApiError,
+    principal: Option<Arc<Principal>>,
+}
+
+impl<B> ValidateRequest<B> for Guard {
+    type ResponseBody = Body;
+
+    fn validate(&mut self, request: &mut Request<B>) -> Result<(), Response> {
+        if self.local_only {
+            host::check(request.headers(), self.console_origin.as_deref())
+                .map_err(IntoResponse::into_response)?;
+        }
+        // Without a path there is no route, and the router answers with 404.
+        let Some(route) = request.extensions().get::<MatchedPath>().cloned() else {
+            return Ok(());
+        };
+        let needs = self.permissions.find(route.as_str(), request.method());
+        let needs = needs.map_err(IntoResponse::into_response)?;
+        let service = match needs.scope {
+            Scope::Path => service_in(route.as_str(), request.uri().path()).map(Some),
+            Scope::All | Scope::Any => Ok(None),
+        };
+        let service = service.map_err(IntoResponse::into_response)?;
+        match self.check(request, needs, service) {
+            Ok(Some(principal)) => {
+                request.extensions_mut().insert(principal);
+                Ok(())
+            }
+            Ok(None) => Ok(()),
+            Err(refusal) => {
+                let action = format!("{} {}", request.method(), route.as_str());
+                // Without the port, so that refusals of one client are counted together.
+                let address = request.extensions().get::<ConnectInfo<SocketAddr>>();
+                let address = address.map(|ConnectInfo(address)| address.ip().to_canonical());
+                self.audit.record(AuditEntry {
+                    principal: refusal.principal.map(|principal| principal.name.clone()),
+                    action,
+                    service: service.map(str::to_owned),
+                    detail: json!({ "status": refusal.error.status(), "address": address }),
+                    outcome: AuditOutcome::Refused,
+                });
+                Err(refusal.error.into_response())
+            }
+        }
+    }
+}
+
+impl Guard {
+    fn check<B>(
+        &self,
+        request: &Request<B>,
+        needs: Needs,
+        service: Option<&str>,
+    ) -> Result<Option<Arc<Principal>>, Refusal> {
+        if !request.method().is_safe() {
+            browser::check(request.headers(), self.console_origin.as_deref())?;
+        }
+        if self.access.is_open_for(needs.permission) {
+            return Ok(None);
+        }
+        let principal = self.identify(request)?;
+        let allowed = match needs.scope {
+            _ if !principal.may(needs.permission) => Err(no_role(&principal, needs)),
+            Scope::Path => principal.check_service(service.unwrap_or_default()),
+            Scope::All => principal.check_all_services(),
+            Scope::Any => Ok(()),
+        };
+        match allowed {
+            Ok(()) => Ok(Some(principal)),
+            Err(error) => Err(Refusal {
+                error,
+                principal: Some(principal),
+            }),
+        }
+    }
+
+    fn identify<B>(&self, request: &Request<B>) -> Result<Arc<Principal>, ApiError> {
+        let peer = request.extensions().get::<Peer>();
+        let peer = peer.unwrap_or(&Peer::ANONYMOUS);
+        let lookup = request.extensions().get::<Lookup>();
+        proof::identify(&self.access, peer, request.headers(), lookup)
+    }
+}
+
+impl From<ApiError> for Refusal {
+    fn from(error: ApiError) -> Self {
+        Self {
+            error,
+            principal: None,
+        }
+    }
+}
+
+fn no_role(principal: &Principal, needs: Needs) -> ApiError {
+    let Principal { name, role, .. } = principal;
+    let roles = needs.permission.roles().iter();
+    let roles: Vec<String> = roles.map(|role| format!("`{role}`")).collect();
+    let roles = roles.join(" or ");
+    ApiError::forbidden(format!(
+        "`{name}` has the role `{role}`: this needs the role {roles}"
+    ))
+}
+
+/// The part of a request's path that is `{service}` in the path of its route. What cannot be a name goes no further: the
+/// history has commands for unknown services too.
+fn service_in<'p>(route: &str, path: &'p str) -> Result<&'p str, ApiError> {
+    let mut parts = route.split('/').zip(path.split('/'));
+    let service = parts.find(|(name, _)| *name == "{service}");
+    let service = service.map(|(_, service)| service);
+    service
+        .filter(|service| is_name(service))
+        .ok_or_else(|| ApiError::new(StatusCode::NOT_FOUND, "this is not the name of a service"))
+}

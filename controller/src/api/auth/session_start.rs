@@ -1,0 +1,107 @@
+//! What comes before a sign-in without a token: a one-time link, or the address of the OIDC provider.
+
+use std::sync::Arc;
+
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Query, State};
+use axum::http::{HeaderMap, header};
+use axum::response::IntoResponse;
+use axum::{Extension, Json};
+use ombre_release::duration::Millis;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use crate::access::identity::{Identity, Proven};
+use crate::access::oidc::CodeFlow;
+use crate::access::token::{Token, TokenHash};
+use crate::access::{Principal, bearer};
+use crate::api::App;
+use crate::api::errors::{ApiError, Invalid, Unavailable};
+use crate::clock::wall;
+use crate::store::SessionKind;
+
+/// How long a link waits for its use.
+const LINK_LIFETIME: Millis = Millis::from_secs(15 * 60);
+
+/// A link that signs in once.
+#[derive(Serialize, ToSchema)]
+pub(in crate::api) struct SignInLink {
+    /// Relative to the controller's address, unless it has a `--console-url`.
+    url: String,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(in crate::api) struct ProviderQuery {
+    /// The address of the console.
+    redirect_uri: String,
+}
+
+/// The beginning of a code flow.
+#[derive(Serialize, ToSchema)]
+struct ProviderFlow {
+    /// Where the browser signs in.
+    url: String,
+    /// What the provider must send back.
+    state: String,
+    /// The browser keeps it for `POST /v1/session`.
+    verifier: String,
+}
+
+/// `POST /v1/session/link`. It needs the token itself: a session that made links would never end.
+#[utoipa::path(post, path = "/v1/session/link", operation_id = "sign_in_link", tag = "console",
+    responses((status = 200, description = "signs in once as this principal, within 15 minutes", body = SignInLink), Invalid, Unavailable))]
+pub(in crate::api) async fn link(
+    State(app): State<App>,
+    Extension(principal): Extension<Arc<Principal>>,
+    headers: HeaderMap,
+) -> Result<Json<SignInLink>, ApiError> {
+    let token = headers
+        .get(header::AUTHORIZATION)
+        .and_then(|it| bearer(it.as_bytes()));
+    let identity = token.map(|token| Identity::Token(TokenHash::of(token)));
+    let identity = identity.filter(|it| app.access.principal_of(it).as_ref() == Ok(&principal));
+    let detail = "a link needs the admin token or a token of the access file";
+    let proven = Proven {
+        identity: identity.ok_or_else(|| ApiError::bad_request(detail))?,
+        expires: wall().after(LINK_LIFETIME),
+    };
+    let (code, sessions) = (Token::create()?, &app.sign_in.sessions);
+    sessions
+        .begin(SessionKind::Link, code.hash(), &principal.name, &proven)
+        .await?;
+    let console = app
+        .sign_in
+        .console_url
+        .as_ref()
+        .map_or("/", |url| url.as_str());
+    // Browsers send a fragment to no server, so that no log has the code.
+    let url = format!("{console}#link={}", code.secret());
+    Ok(Json(SignInLink { url }))
+}
+
+/// `GET /v1/session/provider`. It stores nothing.
+#[utoipa::path(get, path = "/v1/session/provider", operation_id = "sign_in_provider", tag = "console",
+    params(ProviderQuery),
+    responses((status = 200, description = "a new code flow; `null` without `oidc` in the access file", body = Option<ProviderFlow>), Invalid, Unavailable))]
+pub(in crate::api) async fn provider(
+    State(app): State<App>,
+    query: Result<Query<ProviderQuery>, QueryRejection>,
+) -> Result<impl IntoResponse, ApiError> {
+    let Query(query) = query.map_err(|error| ApiError::bad_request(error.body_text()))?;
+    let Some(settings) = app.access.oidc() else {
+        return Ok(Json(None));
+    };
+    let verifier = Token::create()?.secret().to_owned();
+    let flow = CodeFlow {
+        redirect_uri: &query.redirect_uri,
+        verifier: &verifier,
+    };
+    let url = app.sign_in.oidc.authorization_url(&settings, flow).await?;
+    Ok(Json(Some(ProviderFlow {
+        url: url.into(),
+        state: flow.state(),
+        verifier,
+    })))
+}

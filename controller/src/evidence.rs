@@ -1,0 +1,20 @@
+//! What is known of the traffic: statistics that Envoys push, or that their admin addresses or a Prometheus have, and the
+//! values of guardrails. Nothing here decides.
+
+pub(crate) mod cluster_traffic;
+pub mod collector;
+mod counter_deltas;
+mod envoy_set;
+mod envoy_stats;
+pub mod guardrails;
+mod prometheus;
+mod promql;
+pub mod pushed;
+pub(crate) mod samples;
+pub(crate) mod scrape;
+pub(crate) mod unseen;
+mod wanted;
+
+pub use envoy_stats::pushed_filter;
+pub use wanted::serving_clusters;
+pub(crate) use wanted::wanted_statistics;

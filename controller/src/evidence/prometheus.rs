@@ -1,0 +1,107 @@
+//! The client of Prometheus' query API, for statistics and guardrails alike. Callers parse the answers.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use reqwest::header::{HeaderName, HeaderValue};
+use reqwest::{Client, RequestBuilder, Response, Url};
+
+use crate::http_clients::Clients;
+use crate::http_clients::body::BodyError;
+
+/// The timeout of a query.
+const TIME_LIMIT: Duration = Duration::from_secs(5);
+
+/// What the store wants to see, each in a file that is read for every question, so that it can be changed.
+#[derive(Clone, Debug, Default)]
+pub struct StoreFiles {
+    /// A bearer token.
+    pub token: Option<PathBuf>,
+    /// `user:password`.
+    pub password: Option<PathBuf>,
+    /// Headers, one a line, like `X-Scope-OrgID: shop`.
+    pub headers: Option<PathBuf>,
+}
+
+/// A Prometheus, or another store with its query API.
+#[derive(Clone, Debug)]
+pub(super) struct Prometheus {
+    client: Client,
+    url: Url,
+    files: StoreFiles,
+}
+
+/// Why a query got no response.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RequestError {
+    #[error("`{0}` cannot be read: {1}")]
+    File(String, #[source] io::Error),
+    #[error("`{0}` has a line that is no header: write `Name: value`")]
+    Header(String),
+    #[error(transparent)]
+    Transport(#[from] BodyError),
+}
+
+impl Prometheus {
+    pub(super) fn new(clients: &Clients, mut url: Url, files: StoreFiles) -> reqwest::Result<Self> {
+        let path = format!("{}/api/v1/query", url.path().trim_end_matches('/'));
+        url.set_path(&path);
+        Ok(Self {
+            client: clients.direct(TIME_LIMIT)?,
+            url,
+            files,
+        })
+    }
+
+    /// Sends an instant query.
+    pub(super) async fn query(&self, query: &str) -> Result<Response, RequestError> {
+        let mut form = self.url.clone();
+        form.query_pairs_mut().clear().append_pair("query", query);
+        let post = self
+            .client
+            .post(self.url.clone())
+            .header("content-type", "application/x-www-form-urlencoded")
+            .body(form.query().unwrap_or_default().to_owned());
+        let response = self.signed(post).await?.send().await;
+        Ok(response.map_err(BodyError::from)?)
+    }
+
+    async fn signed(&self, mut request: RequestBuilder) -> Result<RequestBuilder, RequestError> {
+        let StoreFiles {
+            token,
+            password,
+            headers,
+        } = &self.files;
+        if let Some(path) = token {
+            request = request.bearer_auth(read(path).await?.trim());
+        }
+        if let Some(path) = password {
+            let text = read(path).await?;
+            let (user, password) = text.trim().split_once(':').unwrap_or((text.trim(), ""));
+            request = request.basic_auth(user, Some(password));
+        }
+        if let Some(path) = headers {
+            let text = read(path).await?;
+            for line in text.lines().filter(|line| !line.trim().is_empty()) {
+                let header = header(line);
+                let header = header.ok_or_else(|| RequestError::Header(path.display().to_string()));
+                let (name, value) = header?;
+                request = request.header(name, value);
+            }
+        }
+        Ok(request)
+    }
+}
+
+async fn read(path: &Path) -> Result<String, RequestError> {
+    let text = tokio::fs::read_to_string(path).await;
+    text.map_err(|error| RequestError::File(path.display().to_string(), error))
+}
+
+fn header(line: &str) -> Option<(HeaderName, HeaderValue)> {
+    let (name, value) = line.split_once(':')?;
+    let mut value: HeaderValue = value.trim().parse().ok()?;
+    value.set_sensitive(true);
+    Some((name.trim().parse().ok()?, value))
+}

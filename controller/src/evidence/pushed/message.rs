@@ -1,0 +1,155 @@
+//! Reads a message of Envoy's OTLP sink: the statistics of one Envoy at one moment, cumulative since its start.
+
+use ombre_release::duration::Moment;
+use ombre_release::samples::{Bin, Histogram};
+use opentelemetry_proto::tonic::common::v1::any_value::Value;
+use opentelemetry_proto::tonic::metrics::v1::metric::Data;
+use opentelemetry_proto::tonic::metrics::v1::{
+    AggregationTemporality, HistogramDataPoint, Metric, NumberDataPoint, number_data_point,
+};
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use serde::{Deserialize, Serialize};
+
+use super::export::ExportRequest;
+use crate::evidence::envoy_stats::{FetchError, StatsReader, micros};
+use crate::evidence::scrape::{Scrape, ScrapeRequest};
+
+/// The attribute of the resource that names the Envoy.
+pub(super) const NODE: &str = "node";
+/// `node.id`s are not longer.
+const LONGEST_NODE: usize = 256;
+
+/// The statistics of one Envoy.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct PushedScrape {
+    pub(super) scrape: Scrape,
+    /// When the Envoy started, by its own clock, in nanoseconds since the Unix epoch. Unknown before its first request.
+    pub(super) started: Option<u64>,
+    /// What is missing.
+    pub(super) problem: Option<String>,
+}
+
+/// Why a message is refused. Each says what to change in the configuration of the sink.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum MessageError {
+    #[error(
+        "no resource has the attribute `{NODE}`, or it is not a `node.id`: add the static resource detector with it"
+    )]
+    Nameless,
+    #[error(
+        "`{0}` is a difference: leave out `report_counters_as_deltas` and `report_histograms_as_deltas`"
+    )]
+    Delta(String),
+    #[error("{0}: send OTLP, as `envoy.stat_sinks.open_telemetry` does")]
+    Damaged(#[from] prost::DecodeError),
+    #[error(transparent)]
+    Statistic(#[from] FetchError),
+}
+
+/// The `node.id` of the Envoy that sent a message.
+///
+/// # Errors
+/// When it has none.
+pub(super) fn node(message: &ExportRequest) -> Result<&str, MessageError> {
+    let node = message
+        .resources()
+        .find_map(name)
+        .ok_or(MessageError::Nameless)?;
+    let is_name = (1..=LONGEST_NODE).contains(&node.len()) && !node.chars().any(char::is_control);
+    is_name.then_some(node).ok_or(MessageError::Nameless)
+}
+
+fn name(resource: &Resource) -> Option<&str> {
+    let mut attributes = resource.attributes.iter();
+    let node = attributes.find(|attribute| attribute.key == NODE)?;
+    match node.value.as_ref()?.value.as_ref()? {
+        Value::StringValue(node) => Some(node),
+        _ => None,
+    }
+}
+
+/// The counters of what is asked for, which arrived at this time.
+///
+/// # Errors
+/// When they are no cumulative counts.
+pub(super) fn read(
+    message: &ExportRequest,
+    request: &ScrapeRequest,
+    at: Moment,
+) -> Result<PushedScrape, MessageError> {
+    let mut reader = StatsReader::new(request);
+    let mut started = None;
+    for metric in message.metrics() {
+        let Metric { name, data, .. } = metric?;
+        match data {
+            Some(Data::Sum(sum)) => {
+                is_cumulative(&name, sum.aggregation_temporality)?;
+                if let Some(point) = sum.data_points.first() {
+                    started = Some(point.start_time_unix_nano);
+                    reader.counter(&name, count(point))?;
+                }
+            }
+            Some(Data::Gauge(gauge)) => {
+                if let Some(point) = gauge.data_points.first() {
+                    reader.counter(&name, count(point))?;
+                }
+            }
+            Some(Data::Histogram(histogram)) => {
+                is_cumulative(&name, histogram.aggregation_temporality)?;
+                if let Some(point) = histogram.data_points.first() {
+                    started = Some(point.start_time_unix_nano);
+                    reader.latencies(&name, || latencies(point))?;
+                }
+            }
+            _ => {}
+        }
+    }
+    reader.leave_early_errors();
+    let untimed = reader.untimed();
+    let mut scrape = reader.finish(at)?;
+    scrape.add_idle_routes(&request.routes);
+    Ok(PushedScrape {
+        problem: scrape
+            .lacks_candidate(&request.releases)
+            .or(untimed)
+            .or_else(|| scrape.uncounted(&request.routes)),
+        scrape,
+        started,
+    })
+}
+
+fn is_cumulative(name: &str, temporality: i32) -> Result<(), MessageError> {
+    match temporality == AggregationTemporality::Cumulative as i32 {
+        true => Ok(()),
+        false => Err(MessageError::Delta(name.to_owned())),
+    }
+}
+
+fn count(point: &NumberDataPoint) -> Option<u64> {
+    match point.value? {
+        number_data_point::Value::AsInt(count) => u64::try_from(count).ok(),
+        number_data_point::Value::AsDouble(_) => None,
+    }
+}
+
+/// Envoy's buckets have upper bounds in milliseconds. The last one has none.
+fn latencies(point: &HistogramDataPoint) -> Option<Histogram> {
+    if point.bucket_counts.len() != point.explicit_bounds.len() + 1 {
+        return None;
+    }
+    let mut bins = Vec::new();
+    let mut lower = 0;
+    let bounds = point.explicit_bounds.iter().map(Some).chain([None]);
+    for (bound, count) in bounds.zip(&point.bucket_counts) {
+        let upper = bound.map_or(Some(lower), |bound| micros(*bound))?;
+        let width = upper.checked_sub(lower)?;
+        if *count > 0 {
+            bins.push((Bin { lower, width }, *count));
+        }
+        lower = upper;
+    }
+    Some(bins.into_iter().collect())
+}
+
+#[cfg(test)]
+mod tests;

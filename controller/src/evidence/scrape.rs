@@ -1,0 +1,157 @@
+//! What the samplers read: the cumulative counters of each Envoy, as it pushes them, or as its admin address or
+//! Prometheus has them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ombre_release::duration::{Millis, Moment};
+use ombre_release::samples::{Histogram, Statuses};
+use serde::{Deserialize, Serialize};
+
+/// The name of a cluster in Envoy's statistics.
+pub(crate) fn stat_name(cluster: &str) -> String {
+    cluster.replace(':', "_")
+}
+
+/// The counters of one Envoy at one moment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Scrape {
+    /// When the counters were read.
+    pub at: Moment,
+    /// How old they were when they arrived here.
+    pub age: Millis,
+    /// Seconds since the Envoy's start, if known. A smaller number than before means a restart.
+    pub uptime: Option<u64>,
+    /// How many requests were answered with 503 because Envoy lacks their cluster, if known.
+    pub no_cluster: Option<u64>,
+    /// The counters of each cluster, by its name in Envoy's statistics.
+    pub clusters: BTreeMap<String, ClusterTotals>,
+    /// The counters of each critical route at each version, such as `purchases@v2`. Their requests count in the clusters
+    /// too.
+    pub routes: BTreeMap<String, ClusterTotals>,
+}
+
+impl Scrape {
+    /// Adds critical routes without requests, which an Envoy that pushes leaves out. A route has none where its cluster has
+    /// none, and it is counted where the same route of another version is.
+    pub(crate) fn add_idle_routes(&mut self, wanted: &BTreeMap<String, String>) {
+        let name = |route: &str| route.rsplit_once('@').map(|(name, _)| name.to_owned());
+        let counted: BTreeSet<String> = self.routes.keys().filter_map(|it| name(it)).collect();
+        for (route, cluster) in wanted {
+            let is_counted = name(route).is_some_and(|name| counted.contains(&name));
+            let cluster = self.clusters.get(&stat_name(cluster));
+            if cluster.is_some_and(|cluster| cluster.requests == 0 || is_counted) {
+                self.routes.entry(route.clone()).or_default();
+            }
+        }
+    }
+
+    /// What is wrong when this Envoy has the stable version's cluster and not the candidate's. `releases` has both of each
+    /// release, the candidate's first.
+    pub(crate) fn lacks_candidate(&self, releases: &[(String, String)]) -> Option<String> {
+        let has = |cluster: &str| self.clusters.contains_key(&stat_name(cluster));
+        let (missing, _) = releases
+            .iter()
+            .find(|(candidate, stable)| has(stable) && !has(candidate))?;
+        Some(format!(
+            "the Envoy has no cluster `{missing}`: requests for it get 503"
+        ))
+    }
+
+    /// What is wrong when this Envoy serves a version and does not count one of its critical routes. `wanted` has their
+    /// names in statistics, each with the version's cluster.
+    pub(crate) fn uncounted(&self, wanted: &BTreeMap<String, String>) -> Option<String> {
+        let mut wanted = wanted.iter();
+        let (route, _) = wanted.find(|(route, cluster)| {
+            self.clusters.contains_key(&stat_name(cluster)) && !self.routes.contains_key(*route)
+        })?;
+        Some(format!(
+            "the critical route `{route}` is not counted, and without it no release takes a step: give Envoy a route with `stat_prefix: {route}` (docs/policy.md, \"Critical routes\")"
+        ))
+    }
+}
+
+/// The counters of one cluster or critical route, cumulative since the Envoy's start.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ClusterTotals {
+    /// Requests that were answered, by the upstream or by Envoy in its place.
+    pub requests: u64,
+    /// Answers with 5xx, which include timeouts and resets.
+    pub errors: u64,
+    /// Answers with 4xx.
+    pub client_errors: u64,
+    /// Some of the answers that are no errors, by status.
+    pub statuses: Statuses,
+    /// Requests without an answer that are not waited for any more. It may be a few too high or too low, because Envoy
+    /// does not read its counters all at once.
+    pub abandoned: u64,
+    /// The latencies of the answers that came from the upstream.
+    pub latency: Histogram,
+}
+
+impl ClusterTotals {
+    /// Adds the counters of the same route in another virtual host.
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.requests = self.requests.saturating_add(other.requests);
+        self.errors = self.errors.saturating_add(other.errors);
+        self.client_errors = self.client_errors.saturating_add(other.client_errors);
+        self.statuses.merge(&other.statuses);
+        self.abandoned = self.abandoned.saturating_add(other.abandoned);
+        self.latency.merge(&other.latency);
+    }
+}
+
+/// What a sampler is asked for.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ScrapeRequest {
+    /// The clusters.
+    pub clusters: Arc<Vec<String>>,
+    /// The critical routes at each version, by their names in statistics, each with the version's cluster.
+    pub routes: Arc<BTreeMap<String, String>>,
+    /// The clusters of the candidate and of the stable version of each release.
+    pub releases: Arc<Vec<(String, String)>>,
+    /// The time between two requests.
+    pub interval: Millis,
+    /// The age from which counters are not used.
+    pub stale: Millis,
+}
+
+/// What a source has of one Envoy.
+#[derive(Clone, Debug)]
+pub(crate) struct EnvoyScrape {
+    /// Does not change, and no other Envoy of the source has it.
+    pub name: String,
+    /// Its `node.id`, if known.
+    pub node: Option<String>,
+    /// Its counters, if they can be used.
+    pub scrape: Option<Arc<Scrape>>,
+}
+
+/// The answer of one source.
+#[derive(Debug, Default)]
+pub(crate) struct SourceScrapes {
+    /// The Envoys.
+    pub envoys: Vec<EnvoyScrape>,
+    /// Why some counters cannot be used.
+    pub problem: Option<String>,
+    /// The longest time between the last two scrapes of an Envoy, if another program scrapes them.
+    pub apart: Option<Millis>,
+}
+
+/// An Envoy that is scraped. Numbers are never reused: counters of two Envoys are never compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TargetId(pub u64);
+
+/// What a tick has of an Envoy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Reading {
+    /// Its newest counters, which may be those of the last tick.
+    Read(Arc<Scrape>),
+    /// It serves, and its counters are missing.
+    Missing,
+    /// It has left, or another source has its counters. It may come back.
+    Left,
+}
+
+/// The Envoys of the last minute.
+pub(crate) type Scrapes = BTreeMap<TargetId, Reading>;

@@ -1,0 +1,7 @@
+//! Tells other systems what happened: event streams, webhooks, Slack, and the export of the audit log.
+
+pub(crate) mod audit_export;
+mod event_bus;
+pub mod webhooks;
+
+pub use event_bus::{BusEvent, EventBus};
