@@ -4,9 +4,10 @@
 //!
 //! Times that are only compared within a run are [`Instant`]s. The system clock is for people and other machines.
 
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use ombre_release::duration::{Millis, Moment};
+pub use ombre_store::clock::wall;
 
 /// A clock that never goes back.
 #[derive(Clone, Debug)]
@@ -56,16 +57,6 @@ impl Clock {
             Source::Hand(hand) => hand.wall(),
         }
     }
-}
-
-/// The system clock. It may be set back.
-#[must_use]
-pub fn wall() -> Moment {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let millis = since.map_or(0, |since| {
-        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-    });
-    Moment::from_unix_millis(millis)
 }
 
 /// A system clock that tests set.

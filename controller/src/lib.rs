@@ -24,9 +24,10 @@ pub mod metrics;
 pub mod notify;
 pub mod policies;
 pub mod releases;
-pub mod schemas;
 pub mod store;
 pub mod terminal;
 #[cfg(test)]
 mod testing;
 pub mod timestamp;
+
+pub use ombre_api::schemas;

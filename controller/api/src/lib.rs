@@ -1,0 +1,3 @@
+//! The types of the controller's HTTP API.
+
+pub mod schemas;

@@ -1,0 +1,103 @@
+//! A database that went back in time: a backup was brought back, or a replica took over that lacked the last changes.
+//! Envoys then run newer decisions than it has, and a candidate that failed back since would get its users again. So nobody
+//! leads until a person has said what holds.
+
+use std::collections::BTreeMap;
+
+use ombre_plan::document::Revision;
+use ombre_release::duration::Moment;
+use ombre_release::machine::{Pause, Release};
+
+use super::transfer::publish_above;
+use super::{BEGIN_READING, Postgres, PostgresServer, with_tables};
+use crate::sql::{Db, SqlResult, Transaction};
+use crate::tables::history::{self, EntryKind, NewEntry};
+use crate::tables::{releases, revisions};
+use crate::{StoreError, StoredRelease};
+
+/// Which version takes the writes of a release from now on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// The candidate, with the share that the database has.
+    Candidate,
+    /// The stable version: the candidate has failed back.
+    Stable,
+}
+
+impl Postgres {
+    /// Lets no controller lead: this one has published a newer revision than the database has.
+    pub(super) fn stop_all(&self, published: i64) -> Result<(), StoreError> {
+        let sql = "UPDATE leader SET newest = ?1 WHERE newest < ?1 RETURNING 1";
+        self.read(|db| db.query(sql, &[&published], |_| Ok(())))
+            .map(drop)
+    }
+}
+
+/// The releases of a database that is behind; `None` if it is not.
+pub(crate) fn find(
+    server: &PostgresServer,
+) -> Result<Option<BTreeMap<String, StoredRelease>>, StoreError> {
+    let mut found = None;
+    with_tables(server, BEGIN_READING, |session| {
+        let db = Db::Postgres(session);
+        let newest = "SELECT newest FROM leader";
+        let newest: Option<i64> = db.query_first(newest, &[], |row| row.get(0))?;
+        let newest = Revision::new(newest.unwrap_or_default().cast_unsigned());
+        if newest > revisions::read(&db)?.last {
+            found = Some(releases::read(&db)?);
+        }
+        Ok(())
+    })?;
+    Ok(found)
+}
+
+/// Lets controllers lead again. Each release goes on with its new owner.
+pub(crate) fn accept(
+    server: &PostgresServer,
+    owners: &BTreeMap<String, Owner>,
+    by: (&str, &str),
+    now: Moment,
+) -> Result<(), StoreError> {
+    let accept = |change: &Transaction<'_>| -> SqlResult<()> {
+        let newest = "SELECT newest FROM leader FOR UPDATE";
+        let newest: Option<i64> = change.query_first(newest, &[], |row| row.get(0))?;
+        for mut record in releases::read(change)?.into_values() {
+            let owner = owners.get(&record.service).copied();
+            if owner == Some(Owner::Stable) {
+                let (actor, reason) = (by.0.to_owned(), by.1.to_owned());
+                let since = now;
+                record.release.keep_failed_back(Pause {
+                    actor,
+                    reason,
+                    since,
+                });
+            }
+            if owner.is_some() {
+                releases::write(change, &record)?;
+                history::add(change, &record.service, &[entry(&record.release, by, now)])?;
+            }
+        }
+        publish_above(
+            change,
+            Revision::new(newest.unwrap_or_default().cast_unsigned()),
+        )?;
+        let free = "UPDATE leader SET epoch = epoch + 1, heartbeat = 0, newest = 0";
+        change.execute(free, &[]).map(drop)
+    };
+    with_tables(server, "BEGIN", |session| {
+        accept(&Transaction::new(Db::Postgres(session)))
+    })
+}
+
+fn entry(release: &Release, (actor, reason): (&str, &str), at: Moment) -> NewEntry {
+    let share = release.phase.share();
+    NewEntry {
+        at,
+        kind: EntryKind::Command,
+        by: Some((actor.to_owned(), reason.to_owned())),
+        detail: serde_json::json!({
+            "command": "accept_store",
+            "text": format!("the database went back in time, and the release goes on with {share}"),
+        }),
+    }
+}

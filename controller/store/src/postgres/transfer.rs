@@ -1,0 +1,132 @@
+//! Moves everything between a file of SQLite and a PostgreSQL database. Both have the same tables, and so rows are copied as
+//! they are.
+
+use rusqlite::{Connection, params_from_iter};
+use tokio_postgres::types::Type;
+
+use super::session::Session;
+use crate::sql::{Db, Parameter, SqlResult, Transaction};
+use crate::tables::revisions::{self, Revisions};
+
+/// Triggers count these rows, or they belong to one database.
+const LEFT_OUT: [&str; 7] = [
+    "audit_size",
+    "sync_size",
+    "audit_exported",
+    "audit_retention",
+    "serving_envoys",
+    "sessions",
+    "series",
+];
+
+/// A table that both databases have.
+struct Table {
+    name: String,
+    columns: Vec<(String, Type)>,
+}
+
+impl Table {
+    /// All that are copied, as a database of SQLite has them.
+    fn all(sqlite: &Connection) -> SqlResult<Vec<Self>> {
+        let tables = "SELECT name FROM sqlite_schema
+            WHERE type = 'table' AND name NOT LIKE 'sqlite_%' ORDER BY name";
+        let mut tables = sqlite.prepare(tables)?;
+        let names = tables.query_map([], |row| row.get::<_, String>(0))?;
+        let names = names.collect::<rusqlite::Result<Vec<_>>>()?;
+        let copied = names.into_iter().filter(|it| !LEFT_OUT.contains(&&**it));
+        let tables = copied.map(|name| {
+            let mut columns = sqlite.prepare("SELECT name, type FROM pragma_table_info(?1)")?;
+            let columns = columns.query_map([&name], |row| {
+                let kind: String = row.get(1)?;
+                let kind = match kind.as_str() {
+                    "INTEGER" => Type::INT8,
+                    "BLOB" => Type::BYTEA,
+                    _ => Type::TEXT,
+                };
+                Ok((row.get(0)?, kind))
+            })?;
+            let columns = columns.collect::<rusqlite::Result<_>>()?;
+            Ok(Self { name, columns })
+        });
+        tables.collect()
+    }
+
+    fn column_names(&self) -> String {
+        let names = self.columns.iter().map(|(name, _)| name.as_str());
+        names.collect::<Vec<_>>().join(", ")
+    }
+
+    /// `?1, ?2` and so on.
+    fn places(&self) -> String {
+        let places = (1..=self.columns.len()).map(|number| format!("?{number}"));
+        places.collect::<Vec<_>>().join(", ")
+    }
+
+    fn rows(&self, db: &Db<'_>) -> SqlResult<Vec<Vec<Box<dyn Parameter>>>> {
+        let sql = format!("SELECT {} FROM {}", self.column_names(), self.name);
+        db.query(&sql, &[], |row| {
+            let columns = self.columns.iter().enumerate();
+            let columns = columns.map(|(at, (_, kind))| -> SqlResult<Box<dyn Parameter>> {
+                Ok(match *kind {
+                    Type::INT8 => Box::new(row.get::<Option<i64>>(at)?),
+                    Type::BYTEA => Box::new(row.get::<Option<Vec<u8>>>(at)?),
+                    _ => Box::new(row.get::<Option<String>>(at)?),
+                })
+            });
+            columns.collect()
+        })
+    }
+}
+
+/// Copies everything into an empty database of SQLite with the tables of this release.
+pub(crate) fn to_sqlite(session: &Session, sqlite: &Connection) -> SqlResult<()> {
+    for table in Table::all(sqlite)? {
+        let (name, columns, places) = (&table.name, table.column_names(), table.places());
+        let sql = format!("INSERT OR REPLACE INTO {name} ({columns}) VALUES ({places})");
+        for row in table.rows(&Db::Postgres(session))? {
+            let values = row.iter().map(|value| &**value as &dyn rusqlite::ToSql);
+            sqlite
+                .prepare_cached(&sql)?
+                .execute(params_from_iter(values))?;
+        }
+    }
+    Ok(())
+}
+
+/// Replaces everything by what a database of SQLite has. The audit log keeps what it has, and gets back what it lacks.
+pub(crate) fn from_sqlite(change: &Transaction<'_>, sqlite: &Connection) -> SqlResult<()> {
+    let before = revisions::read(change)?;
+    for table in Table::all(sqlite)? {
+        let (name, columns, places) = (&table.name, table.column_names(), table.places());
+        if name != "audit" {
+            change.execute(&format!("DELETE FROM {name}"), &[])?;
+        }
+        let sql =
+            format!("INSERT INTO {name} ({columns}) VALUES ({places}) ON CONFLICT DO NOTHING");
+        for row in table.rows(&Db::Sqlite(sqlite))? {
+            let values: Vec<&dyn Parameter> = row.iter().map(|value| &**value).collect();
+            change.execute(&sql, &values)?;
+        }
+    }
+    let next = "SELECT setval(pg_get_serial_sequence('history', 'id'),
+        (SELECT COALESCE(MAX(id), 0) + 1 FROM history), FALSE)";
+    change.query(next, &[], |_| Ok(()))?;
+    publish_above(change, before.last)
+}
+
+/// Filters ignore revisions that are older than theirs: the policy will be published above this one.
+pub(crate) fn publish_above(
+    change: &Transaction<'_>,
+    known: ombre_plan::document::Revision,
+) -> SqlResult<()> {
+    let restored = revisions::read(change)?;
+    if restored.last >= known {
+        return Ok(());
+    }
+    let revisions = Revisions {
+        last: known,
+        policy: None,
+        ..restored
+    };
+    revisions::write(change, &revisions)
+}

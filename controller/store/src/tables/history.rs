@@ -1,0 +1,284 @@
+//! What happened: transitions with their evidence, alerts, and what people did, with who and why.
+
+use std::collections::BTreeMap;
+
+use ombre_release::duration::Moment;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use strum::{IntoStaticStr, VariantArray};
+use utoipa::{IntoParams, ToSchema};
+
+use crate::sql::{Parameter, Row, SqlResult, Transaction};
+use crate::tables::audit::{self, AuditEntry, AuditOutcome, NewAudit};
+use crate::tables::columns::{moment, signed, text, to_json, unsigned};
+use crate::{Store, StoreError};
+
+/// The newest entries of each kind are kept for each service: a year of three transitions a day. They are counted by
+/// kind, so that a refused command that is repeated does not drive out what led to a fail-back. With its evidence a
+/// transition takes about 2 KiB.
+const KEPT: i64 = 1_000;
+/// The newest entries of each kind are kept over all services: 100 MiB of transitions. Without this bound commands for
+/// services that do not exist would fill the disk, a thousand for each name.
+const KEPT_IN_ALL: i64 = 50_000;
+
+/// The field of an entry's detail that tells a repeated command or override from a new one.
+pub const REQUEST_KEY: &str = "request";
+
+/// Something that happened and is to be stored.
+#[derive(Clone, Debug)]
+pub struct NewEntry {
+    /// When it happened.
+    pub at: Moment,
+    /// The kind of event.
+    pub kind: EntryKind,
+    /// The person who did it, and why.
+    pub by: Option<(String, String)>,
+    /// Everything about it.
+    pub detail: Value,
+}
+
+/// An entry of the history.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct HistoryEntry {
+    /// Its number, rising; 0 for one that could not be stored yet.
+    pub id: u64,
+    /// When it happened.
+    #[schema(value_type = u64)]
+    pub at: Moment,
+    /// The service.
+    pub service: String,
+    /// The kind of event.
+    pub kind: String,
+    /// The person who did it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub actor: Option<String>,
+    /// The reason for the command.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// All details.
+    #[schema(value_type = Object)]
+    pub detail: Value,
+}
+
+/// The kinds of events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub enum EntryKind {
+    /// A release began.
+    Begun,
+    /// A release moved to another phase or share.
+    Transition,
+    /// A candidate has all users, and keeps them.
+    Promoted,
+    /// A gate gave another answer.
+    Gate,
+    /// A person should know of it.
+    Alert,
+    /// A command was followed.
+    Command,
+    /// A command was refused.
+    Refused,
+    /// The policy's weight was edited.
+    Edit,
+    /// An override was changed.
+    Override,
+    /// The policy was edited, and the service works otherwise.
+    Policy,
+    /// A fail-back does not wait any more for Envoys that have confirmed nothing.
+    NotAwaited,
+}
+
+/// Selects entries.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct HistoryQuery {
+    /// Only entries of this service.
+    pub service: Option<String>,
+    /// Only entries of this kind, such as `transition`.
+    pub kind: Option<String>,
+    /// Only entries with a smaller id.
+    pub before: Option<u64>,
+    /// The largest number of entries: 100 by default, 1000 at most.
+    #[serde(default = "usual_limit")]
+    pub limit: u32,
+}
+
+impl NewEntry {
+    /// The entry as it is read back.
+    pub fn numbered(&self, service: &str, id: u64) -> HistoryEntry {
+        let (actor, reason) = self.by.clone().unzip();
+        HistoryEntry {
+            id,
+            at: self.at,
+            service: service.to_owned(),
+            kind: self.kind.name().to_owned(),
+            actor,
+            reason,
+            detail: self.detail.clone(),
+        }
+    }
+}
+
+impl EntryKind {
+    /// The name in the database, the API and events.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+}
+
+impl Store {
+    /// Stores an entry for each of these services.
+    pub fn save_history(&self, entries: &BTreeMap<String, NewEntry>) -> Result<(), StoreError> {
+        self.write(|change| {
+            for (service, entry) in entries {
+                add(change, service, std::slice::from_ref(entry))?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Stores entries without a change.
+    #[cfg(any(test, feature = "test-hooks"))]
+    pub fn save_entries(
+        &self,
+        service: &str,
+        entries: &[NewEntry],
+    ) -> Result<Vec<HistoryEntry>, StoreError> {
+        self.write(|change| add(change, service, entries))
+    }
+
+    /// What happened, newest first.
+    pub fn history(&self, query: &HistoryQuery) -> Result<Vec<HistoryEntry>, StoreError> {
+        let sql = "SELECT id, at, service, kind, actor, reason, detail FROM history
+            WHERE (?1 IS NULL OR service = ?1) AND (?4 IS NULL OR kind = ?4) AND id < ?2 ORDER BY id DESC LIMIT ?3";
+        let before = query.before.map_or(i64::MAX, signed);
+        let limit = i64::from(query.limit);
+        let kind = query.kind.as_deref().map(text);
+        self.read(|db| db.query(sql, &[&query.service, &before, &limit, &kind], entry))
+    }
+
+    /// The oldest entries after this one, and those of at most 1,000.
+    pub fn history_after(&self, id: u64) -> Result<Vec<HistoryEntry>, StoreError> {
+        let sql = "SELECT id, at, service, kind, actor, reason, detail FROM history
+            WHERE id > ?1 ORDER BY id LIMIT 1000";
+        self.read(|db| db.query(sql, &[&signed(id)], entry))
+    }
+
+    /// When the command or the override with this key was carried out, if the history has it. A key is hexadecimal.
+    pub fn carried_out(&self, kind: EntryKind, key: &str) -> Result<Option<Moment>, StoreError> {
+        // No reason can contain this: JSON escapes its quotes.
+        let pattern = format!("%\"{REQUEST_KEY}\":\"{key}\"%");
+        let sql =
+            "SELECT at FROM history WHERE kind = ?1 AND detail LIKE ?2 ORDER BY id DESC LIMIT 1";
+        self.read(|db| db.query_first(sql, &[&kind.name(), &pattern], |row| moment(row, 0)))
+    }
+
+    /// When and how a service's release began or moved last; `None` when the history has forgotten it.
+    pub fn last_move(&self, service: &str) -> Result<Option<HistoryEntry>, StoreError> {
+        let sql = "SELECT id, at, service, kind, actor, reason, detail FROM history
+            WHERE service = ?1 AND kind IN (?2, ?3) ORDER BY id DESC LIMIT 1";
+        let (begun, moved) = (EntryKind::Begun.name(), EntryKind::Transition.name());
+        self.read(|db| db.query_first(sql, &[&service, &begun, &moved], entry))
+    }
+}
+
+/// Adds entries, and forgets the oldest of their kinds.
+pub(crate) fn add(
+    change: &Transaction<'_>,
+    service: &str,
+    entries: &[NewEntry],
+) -> SqlResult<Vec<HistoryEntry>> {
+    let sql = "INSERT INTO history (at, service, kind, actor, reason, detail) VALUES (?1, ?2, ?3, ?4, ?5, ?6)
+        RETURNING id";
+    let added = entries.iter().map(|new| {
+        let by = new.by.as_ref();
+        let (actor, reason) = by
+            .map(|(actor, reason)| (text(actor), text(reason)))
+            .unzip();
+        let (at, kind) = (signed(new.at.unix_millis()), new.kind.name());
+        let detail = to_json(&new.detail)?;
+        let row: [&dyn Parameter; 6] = [&at, &service, &kind, &actor, &reason, &detail];
+        let id = change.query_first(sql, &row, |row| row.get(0))?;
+        audit(change, service, new)?;
+        Ok(new.numbered(service, unsigned(id.unwrap_or_default())))
+    });
+    let added = added.collect::<SqlResult<Vec<HistoryEntry>>>()?;
+    if !added.is_empty() {
+        change.announce()?;
+    }
+    let sql = "DELETE FROM history WHERE service = ?1 AND kind = ?2 AND id <= (
+        SELECT id FROM history WHERE service = ?1 AND kind = ?2 ORDER BY id DESC LIMIT 1 OFFSET ?3)";
+    for &kind in EntryKind::VARIANTS {
+        if entries.iter().any(|new| new.kind == kind) {
+            change.execute(sql, &[&service, &kind.name(), &KEPT])?;
+        }
+    }
+    Ok(added)
+}
+
+/// Adds what people did to the audit log. Both are stored together or not at all.
+fn audit(change: &Transaction<'_>, service: &str, new: &NewEntry) -> SqlResult<()> {
+    let outcome = match new.kind {
+        EntryKind::Command | EntryKind::Override => AuditOutcome::Done,
+        EntryKind::Refused => AuditOutcome::Refused,
+        _ => return Ok(()),
+    };
+    let mut principal = None;
+    let mut detail = new.detail.clone();
+    if let (Value::Object(fields), Some((actor, reason))) = (&mut detail, &new.by) {
+        // The history names a principal and the person for whom it acts in one text. Only the first is proven.
+        let (name, person) = actor.split_once(" for ").unwrap_or((actor, ""));
+        principal = Some(name.to_owned());
+        fields.insert("reason".to_owned(), reason.as_str().into());
+        if !person.is_empty() {
+            fields.insert("for".to_owned(), person.into());
+        }
+    }
+    let entry = AuditEntry {
+        principal,
+        action: action(new),
+        service: Some(service.to_owned()),
+        detail,
+        outcome,
+    };
+    let (at, times) = (new.at, 1);
+    audit::add(change, &NewAudit { at, times, entry })
+}
+
+/// The name of a command, or `override`.
+fn action(new: &NewEntry) -> String {
+    let command = match new.detail.get("command") {
+        Some(Value::String(name)) => Some(name),
+        Some(Value::Object(fields)) => fields.keys().next(),
+        _ => None,
+    };
+    command.map_or_else(|| new.kind.name().to_owned(), Clone::clone)
+}
+
+/// Forgets the oldest entries of kinds that have too many over all services.
+pub(crate) fn forget_beyond_total(change: &Transaction<'_>) -> SqlResult<()> {
+    let sql = "DELETE FROM history WHERE kind = ?1 AND id <= (
+        SELECT id FROM history WHERE kind = ?1 ORDER BY id DESC LIMIT 1 OFFSET ?2)";
+    for &kind in EntryKind::VARIANTS {
+        change.execute(sql, &[&kind.name(), &KEPT_IN_ALL])?;
+    }
+    Ok(())
+}
+
+const fn usual_limit() -> u32 {
+    100
+}
+
+fn entry(row: &Row<'_>) -> SqlResult<HistoryEntry> {
+    let detail: String = row.get(6)?;
+    Ok(HistoryEntry {
+        id: unsigned(row.get(0)?),
+        at: moment(row, 1)?,
+        service: row.get(2)?,
+        kind: row.get(3)?,
+        actor: row.get(4)?,
+        reason: row.get(5)?,
+        detail: serde_json::from_str(&detail).unwrap_or(Value::String(detail)),
+    })
+}
