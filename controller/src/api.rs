@@ -30,6 +30,7 @@ pub mod routes;
 mod series;
 pub mod services;
 pub mod status;
+mod store_queue;
 pub mod sync_log;
 
 use std::sync::Arc;

@@ -104,8 +104,7 @@ impl Sessions {
         let done = spawn_blocking(move || {
             // The thread keeps the turn, also when the client disconnects.
             let _turn = turn;
-            // Not `write`: what becomes of a session does not say whether releases can be stored.
-            store.read(work)
+            store.write_as_peer(work)
         });
         done.await
             .map_err(|error| StoreUnavailable(error.to_string()))?

@@ -88,8 +88,9 @@ impl SharedAccess {
     fn exchange(&mut self) -> Result<(), StoreUnavailable> {
         self.read()?;
         while let Some(text) = self.pending.front() {
-            self.store
-                .read(|store| store.propose_access(text, self.proposed.as_deref(), wall()))?;
+            self.store.write_as_peer(|store| {
+                store.propose_access(text, self.proposed.as_deref(), wall())
+            })?;
             if let Err(error) = AccessVersion::write_proposed(self.store.dir(), text) {
                 warn!(%error, "after a restart an edit of the access file may be refused");
             }
@@ -104,7 +105,7 @@ impl SharedAccess {
     fn read(&mut self) -> Result<(), StoreUnavailable> {
         if let Some(newer) = self
             .store
-            .read(|store| store.newer_access(self.in_force.as_ref()))?
+            .write_as_peer(|store| store.newer_access(self.in_force.as_ref()))?
         {
             if let Err(error) = newer.write_copy(self.store.dir()) {
                 warn!(%error, "the copy of the access file cannot be written");

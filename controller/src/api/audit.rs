@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 
 use super::App;
 use super::errors::{ApiError, Invalid, Unavailable};
-use super::services::ask_store;
+use super::store_queue::QUERIES;
 use crate::access::Principal;
 use crate::audit::{AuditEntry, AuditOutcome};
 use crate::store::{AuditQuery, AuditRecord};
@@ -55,7 +55,7 @@ pub async fn get(
     let Query(mut query) = query.map_err(|error| ApiError::bad_request(error.body_text()))?;
     let limit = query.limit.unwrap_or(USUAL_ENTRIES);
     query.limit = Some(limit.min(MOST_ENTRIES));
-    let entries = ask_store(&app, move |store| store.read(|store| store.audit(&query)));
+    let entries = QUERIES.run(&app, move |store| store.read(|store| store.audit(&query)));
     let entries = entries.await?;
     Ok(Json(AuditLog { entries }))
 }

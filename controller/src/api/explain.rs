@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 use super::errors::{ApiError, Conflict, Invalid, TooLarge, Unavailable};
 use super::explain_past::Past;
 use super::explain_request::ExplainRequest;
-use super::services::ask_store;
+use super::store_queue::QUERIES;
 use super::{App, body};
 use crate::access::Principal;
 use crate::schemas;
@@ -104,7 +104,7 @@ async fn decisions_at(
     let active = active.ok_or_else(ApiError::no_policy)?;
     let mut releases = active.compiled.policy.releases();
     let attempt = releases.remove(&service).map(|spec| spec.attempt);
-    let past = ask_store(app, move |store| {
+    let past = QUERIES.run(app, move |store| {
         store.read(|store| Past::of(store, &service, attempt, at))
     });
     let Past {

@@ -11,7 +11,8 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::errors::{ApiError, Invalid, NotFound, Unavailable};
-use super::services::{NO_POLICY, ask_store, services_of, unknown_service};
+use super::services::{NO_POLICY, services_of, unknown_service};
+use super::store_queue::QUERIES;
 use super::{App, deprecated};
 use crate::access::Principal;
 use crate::releases::add_sentences;
@@ -41,7 +42,7 @@ pub async fn get(
     }
     let asked = query.service.clone().filter(|_| query.before.is_none());
     let reader = Arc::clone(&principal);
-    let entries = ask_store(&app, move |store| {
+    let entries = QUERIES.run(&app, move |store| {
         store.read(|store| {
             let mut entries = visible_to(&reader, store, query)?;
             add_sentences(store, &mut entries)?;

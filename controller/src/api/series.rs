@@ -11,7 +11,8 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::App;
 use super::errors::{ApiError, Invalid, NotFound, Unavailable};
-use super::services::{ask_store, find};
+use super::services::find;
+use super::store_queue::QUERIES;
 use crate::access::Principal;
 use crate::releases::series::{Point, RECENT, SeriesLimits};
 use crate::store::SERIES_RETENTION;
@@ -56,10 +57,11 @@ pub(super) async fn get(
     let after = now.before(span.min(SERIES_RETENTION));
     let (mut recent, limits) = app.releases.series.recent(&name);
     recent.retain(|point| span <= RECENT && point.at > after.unix_millis());
-    let stored = ask_store(&app, move |store| {
-        store.read(|store| store.series(&name, after))
-    })
-    .await?;
+    let stored = QUERIES
+        .run(&app, move |store| {
+            store.read(|store| store.series(&name, after))
+        })
+        .await?;
     let first_recent = recent.first().map_or(u64::MAX, |point| point.at);
     let stored = stored.iter().filter_map(|bytes| Point::decode(bytes));
     let points = stored.filter(|point| point.at < first_recent).chain(recent);

@@ -8,18 +8,16 @@ use axum::{Extension, Json};
 use ombre_language::similar::similar;
 use serde::Serialize;
 use serde_json::Value;
-use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
 
 use super::errors::{ApiError, NotFound, Unavailable};
+use super::store_queue::SYNC_LOGS;
 use super::{App, deprecated};
 use crate::access::Principal;
 use crate::envoys::AppliedDecisions;
 use crate::policies::publish::ActivePolicy;
 use crate::releases::{BreakerView, ReleaseSnapshot, Running, ServiceView};
 use crate::store::Backlog;
-use crate::store::access::{StoreAccess, StoreUnavailable};
 
 /// Why no service is known.
 pub(super) const NO_POLICY: &str =
@@ -152,22 +150,7 @@ pub(super) fn unknown_service(name: &str, names: &[&str]) -> String {
 
 /// How far the sync log of this service is applied.
 pub(super) async fn backlog(app: &App, name: String) -> Result<Backlog, ApiError> {
-    ask_store(app, move |store| store.read(|store| store.backlog(&name))).await
-}
-
-/// Reads or writes the store in a thread that may block.
-pub(super) async fn ask_store<T: Send + 'static>(
-    app: &App,
-    work: impl FnOnce(&StoreAccess) -> Result<T, StoreUnavailable> + Send + 'static,
-) -> Result<T, ApiError> {
-    let store = Arc::clone(&app.store);
-    // A fail-back needs the same connection, and must not queue behind all clients of the API.
-    static TURNS: Semaphore = Semaphore::const_new(2);
-    let turn = TURNS.acquire().await;
-    let done = spawn_blocking(move || {
-        // The thread keeps the turn, also when the client disconnects.
-        let _turn = turn;
-        work(&store)
-    });
-    Ok(done.await??)
+    SYNC_LOGS
+        .run(app, move |store| store.read(|store| store.backlog(&name)))
+        .await
 }

@@ -12,7 +12,8 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::errors::{ApiError, Full, Invalid, NotFound, TooLarge, Unavailable};
-use super::services::{ask_store, backlog, find};
+use super::services::{backlog, find};
+use super::store_queue::SYNC_LOGS;
 use super::{App, body};
 use crate::access::Principal;
 use crate::clock::wall;
@@ -70,7 +71,7 @@ pub async fn post(
         }
     }
     let received = batch.len();
-    let logged = ask_store(&app, move |store| {
+    let logged = SYNC_LOGS.run(&app, move |store| {
         store.write(|store| match store.log(&name, &batch, wall()) {
             Err(full @ StoreError::SyncLogFull { .. }) => Ok(Err(full)),
             logged => logged.map(Ok),

@@ -145,7 +145,7 @@ impl Publisher {
     pub(super) fn hold_back(&self, file: &PolicyFile) {
         let note = |store: &Store| store.note_policy_version(&file.path, &file.hash());
         // Without it the file may be taken for an edit after a restart.
-        let _ = self.store.read(note);
+        let _ = self.store.write_as_peer(note);
     }
 
     /// Whether this controller decides what is published. The others follow.

@@ -118,7 +118,8 @@ impl Reports {
             let mut parts = STATISTICS.iter().cycle().skip(known.part);
             known.part = (known.part + 1) % STATISTICS.len();
             let part = parts.next().copied().unwrap_or_default();
-            self.store.read(|store| store.report(part, &news))?;
+            self.store
+                .write_as_peer(|store| store.report(part, &news))?;
         }
         let report = self.envoys.report();
         let is_same = report.content == known.told;
@@ -127,9 +128,13 @@ impl Reports {
             return Ok(());
         }
         // The database forgets reports when it crashes.
-        if !is_same || !self.store.read(|store| store.keep_report(ENVOYS))? {
+        if !is_same
+            || !self
+                .store
+                .write_as_peer(|store| store.keep_report(ENVOYS))?
+        {
             self.store
-                .read(|store| store.report(ENVOYS, &report.body))?;
+                .write_as_peer(|store| store.report(ENVOYS, &report.body))?;
         }
         (known.told, known.told_at) = (report.content, Some(Instant::now()));
         Ok(())
@@ -140,7 +145,8 @@ impl Reports {
         if !known.has_led {
             // The next leader must not take its old reports for new ones.
             let own = Store::controller_name();
-            self.store.read(|store| store.forget_reports(&own))?;
+            self.store
+                .write_as_peer(|store| store.forget_reports(&own))?;
             *known = Known {
                 has_led: true,
                 ..Known::default()
@@ -173,7 +179,8 @@ impl Reports {
             known.heard.retain(|key, _| key.controller != controller);
             known.read.retain(|key| key.controller != controller);
             self.envoys.forget_controller(&controller);
-            self.store.read(|store| store.forget_reports(&controller))?;
+            self.store
+                .write_as_peer(|store| store.forget_reports(&controller))?;
         }
         Ok(())
     }

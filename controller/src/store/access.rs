@@ -274,11 +274,16 @@ impl StoreAccess {
         &self,
         work: impl FnOnce(&Store) -> Result<T, StoreError>,
     ) -> Result<T, StoreUnavailable> {
-        let store = self.opened()?;
-        work(store).map_err(|error| {
-            self.metrics.store_errors.inc();
-            StoreUnavailable(error.to_string())
-        })
+        work(self.opened()?).map_err(|error| self.counted(&error))
+    }
+
+    /// Writes what every controller may write, whichever leads: reports, sessions, proposals. The result says nothing
+    /// about whether releases can be stored. Blocks.
+    pub fn write_as_peer<T>(
+        &self,
+        work: impl FnOnce(&Store) -> Result<T, StoreError>,
+    ) -> Result<T, StoreUnavailable> {
+        work(self.opened()?).map_err(|error| self.counted(&error))
     }
 
     /// Writes to the store, and notes whether that is possible. Blocks.
@@ -300,6 +305,11 @@ impl StoreAccess {
     #[cfg(test)]
     pub(crate) fn faults(&self) -> &super::fault::Faults {
         &self.store.get().expect("an open store").faults
+    }
+
+    fn counted(&self, error: &StoreError) -> StoreUnavailable {
+        self.metrics.store_errors.inc();
+        StoreUnavailable(error.to_string())
     }
 
     fn touch(&self) {

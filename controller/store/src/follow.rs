@@ -213,7 +213,7 @@ impl Store {
     ) -> Result<Vec<T>, StoreError> {
         match &self.database {
             Database::Sqlite(_) => Ok(Vec::new()),
-            Database::Postgres(database) => database.read(|db| db.query(sql, values, row)),
+            Database::Postgres(database) => database.coordinate(|db| db.query(sql, values, row)),
         }
     }
 }

@@ -54,6 +54,9 @@ pub use tables::sessions::{SessionKind, StoredSession};
 pub use tables::sync_log::{Backlog, Change, Logged, PendingChange};
 pub use take_over::state_file::{FAR_AWAY, REASON as IMPORT_REASON};
 
+/// The most connections for reads, beside the one for writes.
+const READERS: usize = 6;
+
 /// The store.
 #[derive(Debug)]
 pub struct Store {
@@ -70,7 +73,7 @@ pub struct Store {
 
 #[derive(Debug)]
 enum Database {
-    Sqlite(Sqlite),
+    Sqlite(Box<Sqlite>),
     Postgres(Box<Postgres>),
 }
 
@@ -83,13 +86,16 @@ impl Store {
     /// Opens the database with these settings.
     pub fn open_with(dir: &Path, settings: StoreSettings) -> Result<Self, StoreError> {
         let database = Sqlite::open(dir, &settings)?;
-        Self::new(Database::Sqlite(database), settings)
+        Self::new(Database::Sqlite(Box::new(database)), settings)
     }
 
     /// Opens the database for reading, also while a controller runs.
     pub fn open_read_only(dir: &Path) -> Result<Self, StoreError> {
         let database = Sqlite::open_read_only(dir)?;
-        Self::new(Database::Sqlite(database), StoreSettings::default())
+        Self::new(
+            Database::Sqlite(Box::new(database)),
+            StoreSettings::default(),
+        )
     }
 
     /// Opens a database of PostgreSQL. The state directory is locked too. Only reading is possible until [`Store::lead`].
@@ -219,7 +225,7 @@ impl Store {
 
     fn version(&self) -> Result<i64, StoreError> {
         match &self.database {
-            Database::Sqlite(database) => database.read(connection::version),
+            Database::Sqlite(database) => database.read_at_once(connection::version),
             Database::Postgres(database) => Ok(database.epoch()),
         }
     }

@@ -4,6 +4,7 @@
 pub(crate) mod behind;
 pub(crate) mod leader;
 mod migrations;
+mod readers;
 mod server;
 pub(crate) mod session;
 pub(crate) mod transfer;
@@ -23,6 +24,7 @@ use crate::freshness::Lease;
 use crate::sql::{Db, SqlError, SqlResult, Transaction};
 use crate::sqlite::schema;
 use leader::Rival;
+use readers::Readers;
 pub use server::{PostgresAddressError, PostgresServer};
 use session::Session;
 
@@ -43,7 +45,9 @@ const INQUIRY: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct Postgres {
     server: PostgresServer,
+    /// For the lease, for writes, and for what controllers tell each other.
     connection: Mutex<Connection>,
+    readers: Readers,
     /// The epoch in which this controller leads; 0 while it does not.
     epoch: AtomicI64,
     /// For how long what this controller knows is the newest. Not held during calls.
@@ -79,6 +83,7 @@ impl Postgres {
     /// Connects to a database with the tables of this release.
     pub(crate) fn open(server: PostgresServer, lock: Lock) -> Result<Self, StoreError> {
         let database = Self {
+            readers: Readers::new(server.clone()).map_err(|error| failure(&server, error))?,
             server,
             connection: Mutex::default(),
             epoch: AtomicI64::new(0),
@@ -89,13 +94,21 @@ impl Postgres {
             published: AtomicI64::new(0),
             _lock: lock,
         };
-        let found = database.read(migrations::version)?;
+        let found = database.coordinate(migrations::version)?;
         migrations::require_current(found, database.server.address())?;
         Ok(database)
     }
 
     /// Reads. Each statement sees what was committed before it.
     pub(crate) fn read<T>(
+        &self,
+        work: impl FnOnce(&Db<'_>) -> SqlResult<T>,
+    ) -> Result<T, StoreError> {
+        self.readers.read(work).map_err(|error| self.failed(error))
+    }
+
+    /// Runs short statements on the lease's connection, outside a transaction and whichever controller leads.
+    pub(crate) fn coordinate<T>(
         &self,
         work: impl FnOnce(&Db<'_>) -> SqlResult<T>,
     ) -> Result<T, StoreError> {
@@ -202,8 +215,8 @@ impl Postgres {
         let sql = "SELECT pg_xact_status(CAST(?1 AS xid8))";
         let until = Instant::now() + INQUIRY;
         loop {
-            let status =
-                self.read(|db| db.query_first(sql, &[&id], |row| row.get::<Option<String>>(0)));
+            let status = self
+                .coordinate(|db| db.query_first(sql, &[&id], |row| row.get::<Option<String>>(0)));
             match status.ok().flatten().flatten().as_deref() {
                 Some("committed") => return Some(true),
                 Some("aborted") => return Some(false),
@@ -256,19 +269,18 @@ impl Postgres {
     }
 
     fn failed(&self, source: SqlError) -> StoreError {
-        StoreError::Postgres {
-            address: self.server.address().to_owned(),
-            source,
-        }
+        failure(&self.server, source)
     }
+}
+
+fn failure(server: &PostgresServer, source: SqlError) -> StoreError {
+    let address = server.address().to_owned();
+    StoreError::Postgres { address, source }
 }
 
 /// Brings the tables up to date, and returns the schema before and after.
 pub(crate) fn migrate(server: &PostgresServer) -> Result<(i64, i64), StoreError> {
-    let failed = |source| StoreError::Postgres {
-        address: server.address().to_owned(),
-        source,
-    };
+    let failed = |source| failure(server, source);
     let session = Session::open(server).map_err(failed)?;
     let found = migrations::version(&Db::Postgres(&session)).map_err(failed)?;
     migrations::require_known(found, server.address())?;
@@ -300,10 +312,7 @@ fn with_tables(
     begin: &str,
     work: impl FnOnce(&Session) -> SqlResult<()>,
 ) -> Result<(), StoreError> {
-    let failed = |source| StoreError::Postgres {
-        address: server.address().to_owned(),
-        source,
-    };
+    let failed = |source| failure(server, source);
     let session = Session::open(server).map_err(failed)?;
     let found = migrations::version(&Db::Postgres(&session)).map_err(failed)?;
     migrations::require_current(found, server.address())?;

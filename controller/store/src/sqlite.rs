@@ -13,7 +13,7 @@ use rusqlite::{Connection, TransactionBehavior};
 use crate::directory::{self, Lock};
 use crate::sql::{Db, SqlError, SqlResult, Transaction};
 use crate::tables::{audit, history};
-use crate::{StoreError, StoreSettings, sealed, take_over};
+use crate::{READERS, StoreError, StoreSettings, sealed, take_over};
 use reserve::Reserve;
 
 /// The database's name in the state directory.
@@ -23,6 +23,8 @@ pub(crate) const FILE: &str = "ombre.db";
 #[derive(Debug)]
 pub(crate) struct Sqlite {
     path: PathBuf,
+    /// Closed before `db`: only a connection that may write checkpoints the log.
+    readers: Vec<Mutex<Connection>>,
     db: Mutex<Connection>,
     reserve: Reserve,
     _lock: Option<Lock>,
@@ -55,7 +57,11 @@ impl Sqlite {
         })?;
         take_over::put_aside(dir);
         directory::protect(dir);
-        let database = Self::new(path, db, Some(lock));
+        let readers = (0..READERS).filter_map(|_| reader(&path));
+        let database = Self {
+            readers: readers.map(Mutex::new).collect(),
+            ..Self::new(path, db, Some(lock))
+        };
         // A full disk is reported by the first check.
         let _ = database.reserve.fill();
         Ok(database)
@@ -74,6 +80,7 @@ impl Sqlite {
         let reserve = Reserve::new(path.parent().unwrap_or(Path::new("")));
         Self {
             path,
+            readers: Vec::new(),
             db: Mutex::new(db),
             reserve,
             _lock: lock,
@@ -90,7 +97,9 @@ impl Sqlite {
         &self,
         work: impl FnOnce(&Db<'_>) -> SqlResult<T>,
     ) -> Result<T, StoreError> {
-        work(&Db::Sqlite(&self.db())).map_err(|error| self.failed(error))
+        let idle = self.readers.iter().find_map(|it| it.try_lock().ok());
+        let db = idle.unwrap_or_else(|| self.db());
+        work(&Db::Sqlite(&db)).map_err(|error| self.failed(error))
     }
 
     /// Reads the contents as they were at one time.
@@ -161,4 +170,10 @@ impl Sqlite {
         };
         write().map_err(|error: SqlError| self.failed(error))
     }
+}
+
+/// A connection for reads. Its first query opens the log, so that it needs no file descriptor later.
+fn reader(path: &Path) -> Option<Connection> {
+    let db = connection::open_read_only(path, "").ok()?;
+    schema::require_current(&db, path).ok().map(|()| db)
 }

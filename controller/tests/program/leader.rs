@@ -46,12 +46,16 @@ fn leads(controller: &Stored) -> bool {
     metrics.lines().any(|line| line == "ombre_standby 0")
 }
 
-fn wait_for_lead(controller: &Stored) {
+fn wait_until(what: &str, holds: impl Fn() -> bool) {
     let start = Instant::now();
-    while !leads(controller) {
-        assert!(start.elapsed() < SOON, "it does not lead");
+    while !holds() {
+        assert!(start.elapsed() < SOON, "not in time: {what}");
         sleep(Duration::from_millis(20));
     }
+}
+
+fn wait_for_lead(controller: &Stored) {
+    wait_until("it leads", || leads(controller));
 }
 
 fn signal(controller: &Stored, name: &str) {
@@ -235,6 +239,44 @@ fn stopped_leader_writes_nothing_when_it_goes_on() {
     second.ready(200);
     let answer = shown(&second);
     assert!(answer.contains("\"share\":30"), "{answer}");
+}
+
+#[test]
+fn slow_query_costs_neither_the_lease_nor_a_command() {
+    let database = database();
+    let dirs = [folder(), folder()];
+    let first = start(dirs[0].path(), &database);
+    first.ready(200);
+    first.begun();
+    let second = start(dirs[1].path(), &database);
+    second.ready(200);
+    let number = |sql: &str| database.number(sql).unwrap();
+    let locks = |kind: &str| {
+        number(&format!(
+            "SELECT COUNT(*) FROM pg_locks WHERE relation = 'series'::regclass AND {kind}"
+        ))
+    };
+    let epoch = number("SELECT epoch FROM leader");
+    std::thread::scope(|scope| {
+        scope.spawn(|| database.number("BEGIN; LOCK TABLE series; SELECT pg_sleep(60)"));
+        wait_until("the table is locked", || {
+            locks("granted AND mode = 'AccessExclusiveLock'") > 0.0
+        });
+        let chart = || first.ask("GET", "/v1/services/shop/series?seconds=86400", "");
+        // Two at a time, so that together they outlast the lease.
+        let charts = [(); 4].map(|()| scope.spawn(chart));
+        wait_until("the charts wait", || locks("NOT granted") > 0.0);
+        first.command(&["set-weight", "shop", "20"]);
+        assert!(charts.iter().any(|chart| !chart.is_finished()));
+        for (status, answer) in charts.map(|chart| chart.join().unwrap()) {
+            assert!(status == 503 && answer.contains("timeout"), "{answer}");
+        }
+        number(
+            "SELECT COUNT(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'PgSleep'",
+        );
+    });
+    assert_eq!(number("SELECT epoch FROM leader"), epoch);
+    assert!(leads(&first) && !leads(&second));
 }
 
 /// Waits until the policy in force has this text, or `needs_person` of the status.

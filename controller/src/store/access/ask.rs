@@ -103,7 +103,7 @@ impl StoreAccess {
         work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreUnavailable> {
         let store = Arc::clone(self);
-        let done = spawn_blocking(move || store.read(work)).await;
+        let done = spawn_blocking(move || store.write_as_peer(work)).await;
         done.unwrap_or_else(|error| Err(StoreUnavailable(error.to_string())))
     }
 }
@@ -135,7 +135,7 @@ impl Drop for Asked {
         }
         let (store, id) = (Arc::clone(&self.store), std::mem::take(&mut self.id));
         if let Ok(runtime) = Handle::try_current() {
-            runtime.spawn_blocking(move || store.read(|store| store.withdraw(&id)));
+            runtime.spawn_blocking(move || store.write_as_peer(|store| store.withdraw(&id)));
         }
     }
 }

@@ -28,7 +28,7 @@ impl Postgres {
     /// Lets no controller lead: this one has published a newer revision than the database has.
     pub(super) fn stop_all(&self, published: i64) -> Result<(), StoreError> {
         let sql = "UPDATE leader SET newest = ?1 WHERE newest < ?1 RETURNING 1";
-        self.read(|db| db.query(sql, &[&published], |_| Ok(())))
+        self.coordinate(|db| db.query(sql, &[&published], |_| Ok(())))
             .map(drop)
     }
 }

@@ -70,7 +70,7 @@ impl Postgres {
             let leader = (row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?);
             Ok((leader, (row.get(4)?, row.get(5)?)))
         };
-        let found = self.read(|db| db.query_first(sql, &[], row));
+        let found = self.coordinate(|db| db.query_first(sql, &[], row));
         // While the database is away, a leader that lives cannot show it.
         if found.is_err() || asked.elapsed() > SLOW {
             rival.seen = None;

@@ -17,7 +17,7 @@ use super::server::PostgresServer;
 use crate::sql::parameter::{Parameter, SqlError, SqlResult};
 
 /// How long connecting may take, with all hosts of the address.
-const CONNECTING: Duration = Duration::from_secs(5);
+pub(super) const CONNECTING: Duration = Duration::from_secs(5);
 /// How long a statement may take. The server ends those of a change after a second.
 const ANSWER: Duration = Duration::from_secs(5);
 /// How long new tables may take.
@@ -42,14 +42,13 @@ pub(crate) struct Session {
 impl Session {
     /// Connects.
     pub(super) fn open(server: &PostgresServer) -> SqlResult<Self> {
-        let config = server.config()?;
-        let tls = server.tls();
-        let client = wait(CONNECTING, async {
-            let (client, connection) = config.connect(tls).await?;
-            // It ends with the client, whose next call returns its errors.
-            tokio::spawn(connection);
-            Ok(client)
-        })?;
+        wait(CONNECTING, Self::connect(server))
+    }
+
+    pub(super) async fn connect(server: &PostgresServer) -> SqlResult<Self> {
+        let (client, connection) = server.config()?.connect(server.tls()).await?;
+        // It ends with the client, whose next call returns its errors.
+        tokio::spawn(connection);
         Ok(Self {
             client,
             is_late: Cell::new(false),
@@ -123,15 +122,15 @@ fn typed<'a>(values: &'a [&'a dyn Parameter]) -> Vec<(&'a (dyn ToSql + Sync), Ty
 }
 
 /// Blocks. A thread of the controller's own runtime gives its tasks to another one meanwhile.
-fn wait<T>(
+pub(super) fn wait<T, E: Into<SqlError>>(
     limit: Duration,
-    work: impl Future<Output = Result<T, tokio_postgres::Error>>,
+    work: impl Future<Output = Result<T, E>>,
 ) -> SqlResult<T> {
     let runtime = RUNTIME.as_ref();
     let runtime = runtime.map_err(|error| io::Error::new(error.kind(), error.to_string()))?;
     let answer = async { timeout(limit, work).await };
     match block_in_place(|| runtime.block_on(answer)) {
-        Ok(answer) => Ok(answer?),
+        Ok(answer) => answer.map_err(Into::into),
         Err(_) => Err(SqlError::NoAnswer(limit)),
     }
 }

@@ -1,0 +1,58 @@
+//! The pool of connections for reads. A slow query holds one of these, never the connection that renews the lease.
+
+use std::io;
+
+use deadpool::managed::{Manager, Metrics, Pool, PoolError, RecycleError, RecycleResult};
+
+use super::server::PostgresServer;
+use super::session::{CONNECTING, Session, wait};
+use crate::READERS;
+use crate::sql::{Db, SqlError, SqlResult};
+
+/// `SET LOCAL`, because a transaction pooler gives each transaction another connection.
+const BEGIN: &str = "BEGIN READ ONLY; SET LOCAL statement_timeout = '3s'";
+
+/// Connections are opened when they are first needed.
+#[derive(Debug)]
+pub(crate) struct Readers(Pool<Connector>);
+
+#[derive(Debug)]
+struct Connector(PostgresServer);
+
+impl Readers {
+    pub(super) fn new(server: PostgresServer) -> SqlResult<Self> {
+        let pool = Pool::builder(Connector(server)).max_size(READERS).build();
+        Ok(Self(pool.map_err(io::Error::other)?))
+    }
+
+    pub(super) fn read<T>(&self, work: impl FnOnce(&Db<'_>) -> SqlResult<T>) -> SqlResult<T> {
+        let session = wait(CONNECTING, async {
+            self.0.get().await.map_err(|error| match error {
+                PoolError::Backend(error) => error,
+                other => io::Error::other(other).into(),
+            })
+        })?;
+        session.run(BEGIN)?;
+        let found = work(&Db::Postgres(&session));
+        if !session.is_broken() {
+            session.run("ROLLBACK")?;
+        }
+        found
+    }
+}
+
+impl Manager for Connector {
+    type Type = Session;
+    type Error = SqlError;
+
+    async fn create(&self) -> SqlResult<Session> {
+        Session::connect(&self.0).await
+    }
+
+    async fn recycle(&self, session: &mut Session, _: &Metrics) -> RecycleResult<SqlError> {
+        match session.is_broken() {
+            true => Err(RecycleError::message("the connection is broken")),
+            false => Ok(()),
+        }
+    }
+}
