@@ -4,10 +4,10 @@
 //! Folders import in one direction:
 //!
 //! ```text
-//! cli -> api -> releases -> envoys -> access -> policies -> audit -> store
+//! cli -> server -> api -> ha -> releases -> evidence, notify -> envoys -> access, policies -> audit, files -> store
 //! ```
 //!
-//! The files beside them (`clock`, `http_clients`, `logging`, `metrics`, `schemas`, `terminal`, `timestamp`) may be imported by all
+//! The files beside them (`clock`, `http_clients`, `logging`, `metrics`, `terminal`, `timestamp`) may be imported by all
 //! folders and import none.
 
 pub mod access;
@@ -18,12 +18,14 @@ pub mod clock;
 pub mod envoys;
 pub mod evidence;
 pub mod files;
+pub mod ha;
 pub mod http_clients;
 pub mod logging;
 pub mod metrics;
 pub mod notify;
 pub mod policies;
 pub mod releases;
+mod server;
 pub mod store;
 pub mod terminal;
 #[cfg(test)]

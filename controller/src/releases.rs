@@ -7,13 +7,12 @@ mod commands;
 mod confirmations;
 mod envoys;
 mod fail_back;
-mod follow;
 pub mod gates;
+mod handle;
 mod preview;
 mod reconcile;
 pub mod recording;
 mod release_metrics;
-pub mod reports;
 mod runtime;
 mod sampler;
 mod sentences;
@@ -33,7 +32,7 @@ use ombre_release::duration::Moment;
 use ombre_release::fleet::Fleet;
 use ombre_release::machine::CommandRequest;
 use reqwest::Client;
-use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::error;
@@ -45,15 +44,17 @@ use crate::evidence::collector::{Collected, SourceStatus};
 use crate::evidence::guardrails::{GuardrailStore, Guardrails};
 use crate::evidence::samples::ClusterSamples;
 pub use crate::evidence::{collector, guardrails, pushed, pushed_filter, serving_clusters};
+pub use crate::ha::reports;
 use crate::http_clients::Clients;
 use crate::metrics::Metrics;
 pub use crate::notify::{BusEvent, EventBus, webhooks};
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
-use crate::store::{EnvoyName, Store, StoreError};
+use crate::store::{EnvoyName, Role, Store, StoreError};
 pub use commands::CommandError;
 use gates::{GateAnswered, GateClient, Gates};
-use recording::{Input, Line, RecordedRelease};
+pub use handle::Handle;
+pub(crate) use handle::Inbox;
 pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
 use sampler::Sampler;
@@ -66,18 +67,6 @@ use sync_log_applier::Applied;
 
 /// The time between two checks whether every Envoy is prepared for a switch.
 const SWITCH_CHECK: Duration = Duration::from_millis(50);
-
-/// The API's access to the release loop.
-#[derive(Clone)]
-pub struct Handle {
-    messages: mpsc::Sender<Message>,
-    snapshot: watch::Receiver<Arc<ReleaseSnapshot>>,
-    /// Everything that happens.
-    pub events: EventBus,
-    /// The evidence over time.
-    pub series: Arc<SeriesRecorder>,
-    clock: Clock,
-}
 
 /// What the loop receives.
 pub(crate) enum Message {
@@ -103,7 +92,7 @@ pub(crate) enum Message {
     Cluster(String),
 }
 
-/// The release loop.
+/// The release loop of one term as leader.
 pub struct Engine {
     publisher: Arc<Publisher>,
     envoys: Arc<Envoys>,
@@ -159,98 +148,8 @@ pub struct EngineParts {
     pub clock: Clock,
 }
 
-impl Handle {
-    /// A handle without a loop.
-    #[cfg(test)]
-    pub(crate) fn none() -> Self {
-        Self::showing(ReleaseSnapshot {
-            has_begun: true,
-            ..ReleaseSnapshot::default()
-        })
-    }
-
-    /// A handle without a loop that shows these releases.
-    #[cfg(test)]
-    pub(crate) fn showing(releases: ReleaseSnapshot) -> Self {
-        let (messages, _) = mpsc::channel(1);
-        let (_, snapshot) = watch::channel(Arc::new(releases));
-        Self {
-            messages,
-            snapshot,
-            events: EventBus::with_capacity(1),
-            series: Arc::default(),
-            clock: Clock::start(),
-        }
-    }
-
-    /// All releases as they are now.
-    pub fn snapshot(&self) -> Arc<ReleaseSnapshot> {
-        self.snapshot.borrow().clone()
-    }
-
-    /// The time of the loop.
-    pub fn now(&self) -> Moment {
-        self.clock.now()
-    }
-
-    /// The first line of a recording: the releases as they are now.
-    pub fn first_line(&self) -> BusEvent {
-        let snapshot = self.snapshot();
-        let releases = snapshot.services.iter().map(|view| {
-            let release = RecordedRelease {
-                attempt: view.attempt(),
-                release: view.state.clone(),
-                judged_at: view.judgement.as_ref().map(|judgement| judgement.at),
-            };
-            (view.service.clone(), release)
-        });
-        let line = Line {
-            at: self.now(),
-            input: Input::Releases(releases.collect()),
-        };
-        BusEvent::recording(serde_json::to_value(line).unwrap_or_default())
-    }
-
-    /// Gives a command and waits until it is carried out and stored.
-    ///
-    /// # Errors
-    /// Why it was not carried out.
-    pub async fn command(
-        &self,
-        service: String,
-        request: CommandRequest,
-    ) -> Result<(), CommandError> {
-        let (reply, answer) = oneshot::channel();
-        let message = Message::Command {
-            service,
-            request,
-            reply,
-        };
-        let sent = self.messages.send(message).await;
-        sent.map_err(|_| CommandError::Stopped)?;
-        answer.await.unwrap_or(Err(CommandError::Stopped))
-    }
-
-    /// Forwards every accepted configuration of a cluster to the loop, until there are no more.
-    pub async fn follow_clusters(self, mut accepted: broadcast::Receiver<String>) {
-        loop {
-            match accepted.recv().await {
-                Ok(accepted) => {
-                    let message = Message::Cluster(accepted);
-                    if self.messages.send(message).await.is_err() {
-                        return;
-                    }
-                }
-                // The breakers of missed clusters continue with the samples that they have.
-                Err(broadcast::error::RecvError::Lagged(_)) => {}
-                Err(broadcast::error::RecvError::Closed) => return,
-            }
-        }
-    }
-}
-
 impl Engine {
-    /// Works until `stop` becomes true. A sync log that is being applied continues after the next start.
+    /// Works until `stop` becomes true, or the lease is lost. A sync log that is being applied continues after the next start.
     async fn work(mut self, mut stop: watch::Receiver<bool>) {
         let mut policies = self.publisher.changes();
         let mut next = Instant::now();
@@ -261,6 +160,11 @@ impl Engine {
             // Not `biased`: clients that always have one more command would hold up every tick, and so every fail-back.
             tokio::select! {
                 () = stopped(&mut stop) => break,
+                () = self.store.becomes(Role::Follower) => {
+                    // Its metrics must not report releases that another controller moves.
+                    self.snapshot.send_replace(Arc::default());
+                    break;
+                }
                 Some(message) = self.inbox.recv() => {
                     if let Some(pause) = self.receive(message).await {
                         // After a tick that took too long the next one is not earlier.

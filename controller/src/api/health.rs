@@ -11,7 +11,7 @@ use super::metrics_page::MetricsPage;
 use super::{App, deprecated};
 use crate::envoys::EnvoyCounts;
 use crate::policies::publish::PublisherStatus;
-use crate::store::Freshness;
+use crate::store::{Freshness, Role};
 
 /// `GET /healthz`: the process answers.
 #[utoipa::path(get, path = "/healthz", operation_id = "alive", tag = "health",
@@ -54,7 +54,7 @@ pub async fn metrics(State(app): State<App>) -> Response {
     let page = MetricsPage {
         at: app.releases.now(),
         ready: not_ready(&app, &status).is_none(),
-        standby: app.store.waits(),
+        standby: app.store.role() == Role::Follower,
         rejected: status.rejected.len(),
         store_writable: app.store.problem().is_none(),
         polls_waiting: documents.waiting(),

@@ -2,61 +2,26 @@
 //! controller, and get the same answer. Who asks is proven where the request arrives.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tokio::time::sleep;
-use tower::ServiceExt;
-use tracing::error;
 
 use super::errors::ApiError;
 use super::{App, body, routes};
 use crate::access::Principal;
-use crate::store::Question;
+use crate::ha::relay::{Answer, Asked, serve, stored};
+use crate::store::{Question, Role};
 
-/// The time between two looks of the leader at what is asked.
-const LOOK: Duration = Duration::from_millis(200);
 /// The headers that handlers read.
 const HEADERS: [HeaderName; 2] = [header::CONTENT_TYPE, header::ACCEPT];
 
-/// A request as it is stored.
-#[derive(Debug, Serialize, Deserialize)]
-struct Asked {
-    method: String,
-    uri: String,
-    headers: Vec<(String, Vec<u8>)>,
-    body: Vec<u8>,
-    principal: Option<Principal>,
-}
-
-impl Asked {
-    /// Whether it has to be done after what was asked before. Reading and sync logs need no order, and may take long.
-    fn is_ordered(&self) -> bool {
-        let is_late = ["/sync-log", "/preview"]
-            .iter()
-            .any(|end| self.uri.ends_with(end));
-        !["GET", "HEAD"].contains(&self.method.as_str()) && !is_late
-    }
-}
-
-/// A response as it is stored.
-#[derive(Debug, Serialize, Deserialize)]
-struct Answer {
-    status: u16,
-    headers: Vec<(String, Vec<u8>)>,
-    body: Vec<u8>,
-}
-
 /// Handles a request here if this controller leads. Otherwise the leader does.
 pub(super) async fn pass(State(app): State<App>, request: Request, next: Next) -> Response {
-    if !app.store.waits() {
+    if app.store.role() != Role::Follower {
         return next.run(request).await;
     }
     let answered = ask(&app, request).await;
@@ -73,87 +38,35 @@ async fn ask(app: &App, request: Request) -> Result<Response, ApiError> {
         )
     })?;
     let principal = parts.extensions.get::<Arc<Principal>>();
-    let asked = encode(&Asked {
+    let asked = postcard::to_allocvec(&Asked {
         method: parts.method.to_string(),
         uri: parts.uri.to_string(),
         headers: stored(&parts.headers, |name| HEADERS.contains(name)),
         body: body.into(),
         principal: principal.map(|principal| Principal::clone(principal)),
-    })?;
+    });
+    let asked = asked.map_err(|error| ApiError::internal(&error))?;
     let answer = app.store.ask_leader(Question::Api, asked).await;
     response(&answer.map_err(|error| ApiError::unavailable(error.to_string()))?)
 }
 
-/// Answers what others ask while this controller leads, until `stop` becomes true. Commands and
-/// overrides are carried out in the order in which they were given.
+/// Answers what others ask while this controller leads, until `stop` becomes true.
 pub async fn answer_others(app: App, mut stop: watch::Receiver<bool>) {
-    if !app.store.is_shared() {
+    if app.store.role() == Role::Standalone {
         return;
     }
-    let (router, _) = routes::all().of_leader.split_for_parts();
-    let router = router.with_state(app.clone());
-    let work = async {
-        loop {
-            sleep(LOOK).await;
-            for (id, asked) in app.store.questions(Question::Api).await {
-                let Ok(asked) = postcard::from_bytes::<Asked>(&asked) else {
-                    error!(
-                        "a request to another controller cannot be read: it may be of another release"
-                    );
-                    continue;
-                };
-                let is_ordered = asked.is_ordered();
-                let answering = answer(app.clone(), router.clone(), id, asked);
-                match is_ordered {
-                    true => answering.await,
-                    false => drop(tokio::spawn(answering)),
-                }
-            }
-        }
-    };
+    // Followers of earlier releases relay more routes than `of_leader` has.
+    let routes = routes::all();
+    let (router, _) = routes.router.merge(routes.of_leader).split_for_parts();
     tokio::select! {
-        () = work => {}
+        () = serve(Arc::clone(&app.store), router.with_state(app)) => {}
         _ = stop.wait_for(|stop| *stop) => {}
     }
 }
 
-async fn answer(app: App, router: Router, id: String, asked: Asked) {
-    let answer = match request(asked) {
-        Ok(request) => {
-            let answered = router.oneshot(request).await;
-            answered.unwrap_or_else(|never| match never {})
-        }
-        Err(error) => error.into_response(),
-    };
-    let (parts, body) = answer.into_parts();
-    let answer = encode(&Answer {
-        status: parts.status.as_u16(),
-        headers: stored(&parts.headers, |_| true),
-        body: to_bytes(body, usize::MAX).await.unwrap_or_default().into(),
-    });
-    let Ok(answer) = answer else {
-        return;
-    };
-    app.store.answer(id, answer).await;
-}
-
-fn request(asked: Asked) -> Result<Request, ApiError> {
-    let unreadable = |error: axum::http::Error| ApiError::bad_request(error.to_string());
-    let method = Method::from_bytes(asked.method.as_bytes());
-    let method = method.map_err(|error| unreadable(error.into()))?;
-    let mut request = Request::builder().method(method).uri(asked.uri);
-    for (name, value) in asked.headers {
-        request = request.header(name, value);
-    }
-    let mut request = request.body(Body::from(asked.body)).map_err(unreadable)?;
-    if let Some(principal) = asked.principal {
-        request.extensions_mut().insert(Arc::new(principal));
-    }
-    Ok(request)
-}
-
 fn response(answer: &[u8]) -> Result<Response, ApiError> {
-    let unreadable = || ApiError::unavailable("the leader is of another release: ask it itself");
+    let unreadable =
+        || ApiError::unavailable("the leader runs a different ombre version; contact it directly");
     let answer: Answer = postcard::from_bytes(answer).map_err(|_| unreadable())?;
     let mut response = Response::new(Body::from(answer.body));
     *response.status_mut() = StatusCode::from_u16(answer.status).map_err(|_| unreadable())?;
@@ -164,14 +77,4 @@ fn response(answer: &[u8]) -> Result<Response, ApiError> {
         }
     }
     Ok(response)
-}
-
-fn stored(headers: &HeaderMap, is_kept: impl Fn(&HeaderName) -> bool) -> Vec<(String, Vec<u8>)> {
-    let kept = headers.iter().filter(|(name, _)| is_kept(name));
-    kept.map(|(name, value)| (name.to_string(), value.as_bytes().to_vec()))
-        .collect()
-}
-
-fn encode(message: &impl Serialize) -> Result<Vec<u8>, ApiError> {
-    postcard::to_allocvec(message).map_err(|error| ApiError::internal(&error))
 }

@@ -18,15 +18,12 @@ impl Handle {
         request: CommandRequest,
     ) -> Result<ServiceView, CommandError> {
         let (reply, answer) = oneshot::channel();
-        let sent = self
-            .messages
-            .send(Message::Preview {
-                service,
-                request,
-                reply,
-            })
-            .await;
-        sent.map_err(|_| CommandError::Stopped)?;
+        self.send(Message::Preview {
+            service,
+            request,
+            reply,
+        })
+        .await?;
         answer.await.unwrap_or(Err(CommandError::Stopped))
     }
 }

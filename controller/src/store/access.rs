@@ -5,7 +5,7 @@ mod ask;
 
 use std::future::pending;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
@@ -13,9 +13,9 @@ use ombre_plan::document::Revision;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
-use super::{Freshness, PostgresServer, Store, StoreError, StoreSettings, Stored};
+use super::{Freshness, PostgresServer, Role, Store, StoreError, StoreSettings, Stored};
 use crate::metrics::Metrics;
 pub use ask::AskError;
 
@@ -30,8 +30,7 @@ pub struct StoreAccess {
     settings: StoreSettings,
     store: OnceLock<Store>,
     error: RwLock<Option<String>>,
-    /// Whether that is only because another controller leads.
-    waits: AtomicBool,
+    role: watch::Sender<Role>,
     /// Set while the disk is full and releases live on the reserve.
     no_space: RwLock<Option<String>>,
     /// The newest revision that Envoys may have.
@@ -40,8 +39,6 @@ pub struct StoreAccess {
     followed: watch::Sender<Option<Instant>>,
     /// When this controller last told the leader which Envoys it serves.
     reported: watch::Sender<Option<Instant>>,
-    /// Wakes when another controller has taken over.
-    replaced: Notify,
     /// Wakes when Envoys should ask another controller.
     dismissed: Notify,
     metrics: Arc<Metrics>,
@@ -67,16 +64,15 @@ impl StoreAccess {
     ) -> Self {
         Self {
             dir: dir.to_owned(),
+            role: watch::Sender::new(server.as_ref().map_or(Role::Standalone, |_| Role::Isolated)),
             server,
             settings,
             store: OnceLock::new(),
             error: RwLock::new(Some("the store is being opened".to_owned())),
-            waits: AtomicBool::new(false),
             no_space: RwLock::default(),
             published: AtomicU64::new(0),
             followed: watch::Sender::default(),
             reported: watch::Sender::default(),
-            replaced: Notify::new(),
             dismissed: Notify::new(),
             metrics,
         }
@@ -127,12 +123,19 @@ impl StoreAccess {
         }
     }
 
+    /// What this controller is now.
+    pub fn role(&self) -> Role {
+        *self.role.borrow()
+    }
+
+    /// Returns when this controller has the role.
+    pub async fn becomes(&self, role: Role) {
+        let _ = self.role.subscribe().wait_for(|now| *now == role).await;
+    }
+
     /// Whether this controller decides, as far as it knows. The others follow.
     pub fn leads(&self) -> bool {
-        match self.store.get() {
-            Some(store) => store.leads(),
-            None => !self.is_shared(),
-        }
+        self.role().decides()
     }
 
     /// Whether this controller led last, also if it cannot write now. The others follow.
@@ -179,13 +182,12 @@ impl StoreAccess {
         self.dismissed.notified().await;
     }
 
-    /// Shows other controllers that this one lives. Returns when one of them has taken over all the same.
+    /// Renews the lease whenever this controller has it, and sends Envoys away while it is in doubt. Never returns.
     pub async fn keep_leading(self: &Arc<Self>) {
         if !self.is_shared() {
             return pending().await;
         }
         tokio::select! {
-            () = self.replaced.notified() => {}
             () = self.send_heartbeats() => {}
             // Beside them: a heartbeat may wait long for a database that hangs.
             () = self.dismiss_envoys() => {}
@@ -235,7 +237,7 @@ impl StoreAccess {
 
     /// Whether nothing can be stored here only because another controller leads: nobody has to do anything.
     pub fn waits(&self) -> bool {
-        self.waits.load(Ordering::Relaxed)
+        self.role() == Role::Follower
     }
 
     /// What a person has to know of the store, if anything: that nothing can be stored, or that the disk is full. One that
@@ -345,7 +347,8 @@ impl StoreAccess {
         let is_news = known.as_ref() != text.as_ref();
         match error {
             Some(error @ StoreError::Standby(_)) if is_news => info!("{error}"),
-            Some(StoreError::Standby(_)) => {}
+            Some(error @ StoreError::Replaced) if is_news => warn!("{error}"),
+            Some(StoreError::Standby(_) | StoreError::Replaced) => {}
             Some(error) => {
                 self.metrics.store_errors.inc();
                 if is_news {
@@ -355,11 +358,15 @@ impl StoreAccess {
             None if known.is_some() => info!("the store can be written"),
             None => {}
         }
-        let waits = matches!(error, Some(StoreError::Standby(_)));
-        self.waits.store(waits, Ordering::Relaxed);
-        if matches!(error, Some(StoreError::Replaced)) {
-            self.replaced.notify_one();
-        }
+        let role = match error {
+            _ if !self.is_shared() => Role::Standalone,
+            Some(StoreError::Replaced) => Role::Follower,
+            _ if self.store.get().is_some_and(Store::leads) => Role::Leader,
+            Some(StoreError::Standby(_)) => Role::Follower,
+            _ => Role::Isolated,
+        };
+        self.role
+            .send_if_modified(|known| std::mem::replace(known, role) != role);
         *known = text;
     }
 }
@@ -378,3 +385,6 @@ fn load(store: &Store) -> Result<Stored, StoreError> {
     store.lead()?;
     store.load().inspect_err(|_| store.resign())
 }
+
+#[cfg(test)]
+mod tests;

@@ -83,7 +83,7 @@ pub enum StoreError {
     Standby(String),
     /// Another controller has taken over while this one was believed to be gone.
     #[error(
-        "another controller leads since this one did not reach the database in time; start it again, and it waits for its turn"
+        "this controller lost its lease: another controller leads, or the database was restored; try again"
     )]
     Replaced,
     /// The file to restore is none that ombre wrote.

@@ -1,6 +1,5 @@
 //! Controllers with their store in PostgreSQL: what they say without it, which of them leads, and that all answer.
 
-use std::process::ExitStatus;
 use std::thread::sleep;
 
 use ombre_tests::postgres::Postgres;
@@ -62,17 +61,6 @@ fn signal(controller: &Stored, name: &str) {
     let pid = controller.serving.child.id().to_string();
     let sent = Command::new("kill").args([name, &pid]).status().unwrap();
     assert!(sent.success());
-}
-
-fn ended(controller: &mut Stored) -> ExitStatus {
-    let start = Instant::now();
-    loop {
-        if let Some(status) = controller.serving.child.try_wait().unwrap() {
-            return status;
-        }
-        assert!(start.elapsed() < SOON, "it does not end");
-        sleep(Duration::from_millis(20));
-    }
 }
 
 #[test]
@@ -230,15 +218,75 @@ fn stopped_leader_writes_nothing_when_it_goes_on() {
     second.command(&["set-weight", "shop", "30"]);
 
     signal(&first, "-CONT");
-    // It ends by itself, since what it knows is old.
-    assert_eq!(ended(&mut first).code(), Some(1));
+    wait_until("it follows", || !leads(&first));
+    for controller in [&first, &second] {
+        controller.ready(200);
+        let answer = shown(controller);
+        assert!(answer.contains("\"share\":30"), "{answer}");
+    }
+    let (_, metrics) = first.ask("GET", "/metrics", "");
+    assert!(!metrics.contains("ombre_release_held{"), "{metrics}");
+
+    // Its next term begins from the store, not from what it knew.
+    first.command(&["set-weight", "shop", "40"]);
+    drop(second);
+    wait_for_lead(&first);
+    first.begun();
+    assert!(shown(&first).contains("\"share\":40"));
+    first.command(&["rollback", "shop"]);
+    assert_eq!(first.serving.terminate().code(), Some(0));
     let mut log = String::new();
     first.serving.log.read_to_string(&mut log).unwrap();
     assert!(log.contains("another controller leads"), "{log}");
-    assert!(!log.contains("the store can be written"), "{log}");
+    assert_eq!(log.matches("the store can be written").count(), 1, "{log}");
+}
+
+#[test]
+fn controllers_go_on_from_a_restored_backup() {
+    for count in [1, 2] {
+        let database = database();
+        let dirs: Vec<_> = (0..count).map(|_| folder()).collect();
+        let controllers: Vec<_> = dirs
+            .iter()
+            .map(|dir| start(dir.path(), &database))
+            .collect();
+        let on_store = |command| {
+            let output = run(
+                dirs[0].path(),
+                &[command, "--store", &database.url(), "backup.db"],
+            );
+            assert!(output.status.success(), "{}", text(&output.stderr));
+        };
+        controllers[0].ready(200);
+        controllers[0].begun();
+        controllers[0].command(&["set-weight", "shop", "20"]);
+        on_store("backup");
+        controllers[0].command(&["set-weight", "shop", "60"]);
+        on_store("restore");
+        for controller in &controllers {
+            wait_for(controller, "/v1/decisions", "\"share\":20");
+            controller.ready(200);
+        }
+        controllers[0].command(&["set-weight", "shop", "30"]);
+    }
+}
+
+#[test]
+fn follower_reads_history_and_audit_without_the_leader() {
+    let database = database();
+    let dirs = [folder(), folder()];
+    let first = start(dirs[0].path(), &database);
+    first.ready(200);
+    first.begun();
+    let second = start(dirs[1].path(), &database);
     second.ready(200);
-    let answer = shown(&second);
-    assert!(answer.contains("\"share\":30"), "{answer}");
+    first.command(&["set-weight", "shop", "20"]);
+    // No request can be relayed without this table.
+    drop(database.number("DROP TABLE requests"));
+    assert_eq!(second.ask("GET", "/v1/services/shop", "").0, 503);
+    wait_for(&second, "/v1/history", "20%");
+    wait_for(&second, "/v1/audit", "shop");
+    assert!(!leads(&second));
 }
 
 #[test]
@@ -332,7 +380,7 @@ fn edit_on_any_machine_becomes_active_on_all() {
 fn nothing_old_comes_back_with_the_database() {
     let mut database = database();
     let dir = folder();
-    let mut first = start(dir.path(), &database);
+    let first = start(dir.path(), &database);
     first.ready(200);
     first.begun();
     first.command(&["set-weight", "shop", "20"]);
@@ -357,14 +405,10 @@ fn nothing_old_comes_back_with_the_database() {
     assert!(!answer.contains("shop_v2"), "{answer}");
     let accepted = accept(&["--stable", "shop"]);
     assert!(accepted.status.success(), "{}", text(&accepted.stderr));
-    // What it knows is old.
-    assert_eq!(ended(&mut first).code(), Some(1));
-    drop(first);
-    let again = start(dir.path(), &database);
-    again.ready(200);
-    wait_for_lead(&again);
-    again.begun();
-    let answer = shown(&again);
+    first.ready(200);
+    wait_for_lead(&first);
+    first.begun();
+    let answer = shown(&first);
     assert!(answer.contains("\"failed_back\""), "{answer}");
     let refused = text(&accept(&["--stable", "shop"]).stderr);
     assert!(refused.contains("nothing to accept"), "{refused}");

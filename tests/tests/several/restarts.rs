@@ -58,14 +58,8 @@ pub(crate) async fn restarts(number: u32) -> Result<()> {
             let accept = [&accept[..], &["--reason", "test"]].concat();
             let accepted = Command::new(binaries::ombre()?).args(accept).output()?;
             ensure!(accepted.status.success(), "{accepted:?}");
-            eventually(LONG, "the controller ends", async || {
-                let ended = stack.controller.process().ended()?;
-                ensure!(ended.is_some(), "it runs");
-                Ok(())
-            })
-            .await?;
-            stack.controller.restart()?;
             eventually(LONG, "the release stays failed back", async || {
+                ensure!(stack.controller.text("/readyz").await?.0 == 200);
                 let now = stack.controller.json("/v1/services/shop").await?;
                 ensure!(text(&now, "/phase") == "failed_back", "{now:#}");
                 Ok(())

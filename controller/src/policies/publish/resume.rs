@@ -12,9 +12,33 @@ use crate::policies::compiled::{Compiled, Deciders};
 use crate::policies::earlier_plan::EarlierPlan;
 use crate::policies::overrides;
 use crate::store::access::StoreUnavailable;
-use crate::store::{Documents, StoreError, Stored};
+use crate::store::{Documents, StoreError, Stored, sealed};
 
 impl Publisher {
+    /// The first [`Publisher::open`]. `None` while another controller leads, or the store has a problem that may pass, such
+    /// as a full disk: then the sealed copies are served.
+    ///
+    /// # Errors
+    /// What an operator has to fix: another process uses the directory, or the schema is not that of this release.
+    pub fn start(&self) -> Result<Option<Stored>, StoreError> {
+        let copies = sealed::read(self.store.dir());
+        if let Some(revision) = copies.as_ref().and_then(Documents::newest) {
+            self.store.note_published(revision);
+        }
+        match self.open() {
+            Ok(stored) => return Ok(Some(stored)),
+            Err(
+                error @ (StoreError::InUse(_)
+                | StoreError::Later { .. }
+                | StoreError::NotMigrated(_)),
+            ) => return Err(error),
+            // The copies on this machine may be older than what Envoys have from the leader.
+            Err(StoreError::Standby(_)) => {}
+            Err(_) => copies.iter().for_each(|copies| self.serve_copies(copies)),
+        }
+        Ok(None)
+    }
+
     /// Opens the store, and goes on from what is there: the last good policy is active at once, with the
     /// decisions that held.
     ///

@@ -443,7 +443,7 @@ impl Round {
                 None => None,
             };
             let (stop, stopped) = watch::channel(false);
-            let snapshot = handle.snapshot.clone();
+            let snapshot = handle.snapshot.subscribe();
             let app = router(App {
                 configurations: Default::default(),
                 certificates: Arc::default(),

@@ -110,6 +110,10 @@ impl Reports {
 
     fn tell(&self, known: &mut Known) -> Result<(), StoreUnavailable> {
         known.has_led = false;
+        // What it heard as a leader would be stale in its next term.
+        for key in std::mem::take(&mut known.heard).keys() {
+            self.envoys.forget_controller(&key.controller);
+        }
         if let Some(active) = self.publisher.status().active {
             self.pushed.want(wanted_statistics(&active.compiled.policy));
         }

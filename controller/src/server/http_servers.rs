@@ -5,8 +5,7 @@ use std::path::Path;
 use axum::Router;
 use ombre_listen::http::{self, HttpLimits};
 use ombre_listen::{BoundListener, ListenerKind, SocketFolder};
-use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio_util::task::TaskTracker;
 use tracing::warn;
 
 use crate::api::{self, App};
@@ -15,19 +14,19 @@ use crate::api::{self, App};
 const ADMIN_SOCKET: &str = "admin.sock";
 
 /// The bound listeners.
-pub(super) struct HttpServers {
+pub(crate) struct HttpServers {
     /// The API.
-    pub(super) api: BoundListener,
+    pub(crate) api: BoundListener,
     /// Delivery to Envoys on other machines.
-    pub(super) delivery: Option<BoundListener>,
+    pub(crate) delivery: Option<BoundListener>,
     /// Delivery to Envoys on this machine.
-    pub(super) local: BoundListener,
+    pub(crate) local: BoundListener,
     /// The API for the owner of the state directory.
-    pub(super) admin: Option<BoundListener>,
+    pub(crate) admin: Option<BoundListener>,
 }
 
 /// Binds the admin socket. Without it everything else goes on.
-pub(super) fn admin_socket(state_dir: &Path) -> Option<BoundListener> {
+pub(crate) fn admin_socket(state_dir: &Path) -> Option<BoundListener> {
     let folder = SocketFolder::for_owner(state_dir);
     let name = Path::new(ADMIN_SOCKET);
     let bound = folder.and_then(|folder| BoundListener::local(ListenerKind::Admin, &folder, name));
@@ -37,15 +36,10 @@ pub(super) fn admin_socket(state_dir: &Path) -> Option<BoundListener> {
 }
 
 impl HttpServers {
-    /// Serves at all of them until `stop` becomes true. `statistics` is served where Envoys get their documents.
-    pub(super) fn start(
-        self,
-        app: &App,
-        statistics: &Router,
-        stop: &watch::Receiver<bool>,
-    ) -> JoinSet<()> {
-        let mut servers = JoinSet::new();
-        let mut serve = |listener: BoundListener, router: &dyn Fn(App) -> Router| {
+    /// Serves at all of them until the controller stops. `statistics` is served where Envoys get their documents.
+    pub(crate) fn start(self, app: &App, statistics: &Router, servers: &TaskTracker) {
+        let stop = &app.stop;
+        let serve = |listener: BoundListener, router: &dyn Fn(App) -> Router| {
             let app = App {
                 loopback: is_loopback(&listener),
                 ..app.clone()
@@ -62,7 +56,6 @@ impl HttpServers {
         if let Some(admin) = self.admin {
             serve(admin, &api::router);
         }
-        servers
     }
 }
 

@@ -1,0 +1,135 @@
+//! The way to the release loop. It outlives the loop, which runs only while this controller leads.
+
+use std::sync::Arc;
+
+use ombre_release::duration::Moment;
+use ombre_release::machine::CommandRequest;
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
+
+use super::recording::{Input, Line, RecordedRelease};
+use super::series::SeriesRecorder;
+use super::{CommandError, Message, ReleaseSnapshot};
+use crate::clock::Clock;
+use crate::notify::{BusEvent, EventBus};
+
+/// Messages that can wait for the loop.
+const INBOX: usize = 256;
+
+/// The messages of one term. None reaches the next.
+pub(crate) type Inbox = (mpsc::Sender<Message>, mpsc::Receiver<Message>);
+
+/// The API's access to the release loop.
+#[derive(Clone)]
+pub struct Handle {
+    messages: watch::Sender<mpsc::Sender<Message>>,
+    pub(super) snapshot: watch::Sender<Arc<ReleaseSnapshot>>,
+    /// Everything that happens.
+    pub events: EventBus,
+    /// The evidence over time.
+    pub series: Arc<SeriesRecorder>,
+    clock: Clock,
+}
+
+impl Handle {
+    /// A handle whose commands fail until an inbox is open.
+    pub(crate) fn new(clock: Clock) -> Self {
+        Self {
+            messages: watch::Sender::new(mpsc::channel(1).0),
+            snapshot: watch::Sender::default(),
+            events: EventBus::default(),
+            series: Arc::default(),
+            clock,
+        }
+    }
+
+    /// Directs all messages to a new inbox.
+    pub(crate) fn open_inbox(&self) -> Inbox {
+        let (sender, receiver) = mpsc::channel(INBOX);
+        self.messages.send_replace(sender.clone());
+        (sender, receiver)
+    }
+
+    pub(super) async fn send(&self, message: Message) -> Result<(), CommandError> {
+        let inbox = self.messages.borrow().clone();
+        inbox.send(message).await.map_err(|_| CommandError::Stopped)
+    }
+
+    /// A handle without a loop.
+    #[cfg(test)]
+    pub(crate) fn none() -> Self {
+        Self::showing(ReleaseSnapshot {
+            has_begun: true,
+            ..ReleaseSnapshot::default()
+        })
+    }
+
+    /// A handle without a loop that shows these releases.
+    #[cfg(test)]
+    pub(crate) fn showing(releases: ReleaseSnapshot) -> Self {
+        Self {
+            snapshot: watch::Sender::new(Arc::new(releases)),
+            events: EventBus::with_capacity(1),
+            ..Self::new(Clock::start())
+        }
+    }
+
+    /// All releases as they are now.
+    pub fn snapshot(&self) -> Arc<ReleaseSnapshot> {
+        self.snapshot.borrow().clone()
+    }
+
+    /// The time of the loop.
+    pub fn now(&self) -> Moment {
+        self.clock.now()
+    }
+
+    /// The first line of a recording: the releases as they are now.
+    pub fn first_line(&self) -> BusEvent {
+        let snapshot = self.snapshot();
+        let releases = snapshot.services.iter().map(|view| {
+            let release = RecordedRelease {
+                attempt: view.attempt(),
+                release: view.state.clone(),
+                judged_at: view.judgement.as_ref().map(|judgement| judgement.at),
+            };
+            (view.service.clone(), release)
+        });
+        let line = Line {
+            at: self.now(),
+            input: Input::Releases(releases.collect()),
+        };
+        BusEvent::recording(serde_json::to_value(line).unwrap_or_default())
+    }
+
+    /// Gives a command and waits until it is carried out and stored.
+    ///
+    /// # Errors
+    /// Why it was not carried out.
+    pub async fn command(
+        &self,
+        service: String,
+        request: CommandRequest,
+    ) -> Result<(), CommandError> {
+        let (reply, answer) = oneshot::channel();
+        let message = Message::Command {
+            service,
+            request,
+            reply,
+        };
+        self.send(message).await?;
+        answer.await.unwrap_or(Err(CommandError::Stopped))
+    }
+
+    /// Forwards every accepted configuration of a cluster to the loop, until there are no more.
+    pub async fn follow_clusters(self, mut accepted: broadcast::Receiver<String>) {
+        loop {
+            match accepted.recv().await {
+                // A follower has no breakers.
+                Ok(accepted) => drop(self.send(Message::Cluster(accepted)).await),
+                // The breakers of missed clusters continue with the samples that they have.
+                Err(broadcast::error::RecvError::Lagged(_)) => {}
+                Err(broadcast::error::RecvError::Closed) => return,
+            }
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! The running controller: connects its parts, starts their tasks, and stops them in order.
+
+pub(crate) mod http_servers;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use reqwest::Url;
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_util::task::TaskTracker;
+use tracing::info;
+
+use crate::access::Access;
+use crate::api::{App, SignIn, relay};
+use crate::audit::Audit;
+use crate::clock::Clock;
+use crate::envoys::cluster_check::ClusterCheck;
+use crate::envoys::config_watch::ConfigWatch;
+use crate::envoys::grpc_access::GrpcAccess;
+use crate::envoys::xds::Xds;
+use crate::envoys::{Envoys, long_poll};
+use crate::evidence::collector::Collector;
+use crate::evidence::guardrails::GuardrailStore;
+use crate::evidence::pushed::{PushedStatistics, Receiver};
+use crate::ha::Elector;
+use crate::ha::reports::Reports;
+use crate::http_clients::Clients;
+use crate::metrics::Metrics;
+use crate::notify::audit_export::AuditExport;
+use crate::notify::webhooks::Webhook;
+use crate::policies::load::Loader;
+use crate::policies::publish::Publisher;
+use crate::policies::selection::PolicySet;
+use crate::releases::gates::GateClient;
+use crate::releases::{EngineParts, Handle};
+use crate::store::Stored;
+use http_servers::HttpServers;
+
+/// How long pending requests may take after the controller was asked to stop.
+const SHUTDOWN: Duration = Duration::from_secs(5);
+
+/// Builds the collector of one term as leader.
+pub(crate) type NewCollector =
+    Box<dyn Fn(&Clients, Arc<PushedStatistics>) -> reqwest::Result<Collector> + Send>;
+
+/// A controller whose addresses are bound, and which serves nothing yet.
+pub(crate) struct Server {
+    pub(crate) publisher: Arc<Publisher>,
+    /// The contents of the store, if this controller may write it already.
+    pub(crate) stored: Option<Stored>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) clients: Clients,
+    pub(crate) http: HttpServers,
+    pub(crate) xds: Option<Xds>,
+    pub(crate) sign_in: SignIn,
+    pub(crate) access_file: Option<PathBuf>,
+    pub(crate) policies: Vec<PathBuf>,
+    pub(crate) policy_set: PolicySet,
+    pub(crate) envoy_admins: Vec<Url>,
+    pub(crate) collector: NewCollector,
+    pub(crate) guardrails: Option<GuardrailStore>,
+    pub(crate) gates: GateClient,
+    pub(crate) webhooks: Vec<Webhook>,
+    pub(crate) exports: Vec<AuditExport>,
+    pub(crate) stop: watch::Sender<bool>,
+}
+
+impl Server {
+    /// Serves until `signal` returns its name, or the release loop fails.
+    pub(crate) async fn run(
+        self,
+        signal: impl Future<Output = &'static str>,
+    ) -> anyhow::Result<()> {
+        let (store, stop) = (Arc::clone(self.publisher.store()), self.stop.subscribe());
+        let (clock, audit, pushed) = (Clock::start(), Audit::default(), Arc::default());
+        let registry = self.xds.as_ref().map(Xds::registry);
+        let listeners = self.xds.iter().flat_map(Xds::listeners);
+        let listeners = listeners.chain(&self.http.delivery).chain([&self.http.api]);
+        let app = App {
+            envoys: Arc::new(Envoys::new(
+                Arc::clone(self.publisher.documents()),
+                registry,
+            )),
+            publisher: self.publisher,
+            configurations: ConfigWatch::start(&self.clients, &self.envoy_admins)?,
+            certificates: listeners.filter_map(|it| it.tls.clone()).collect(),
+            releases: Handle::new(clock.clone()),
+            store: Arc::clone(&store),
+            access: Access::open(self.access_file, &store, &audit, stop.clone()),
+            sign_in: Arc::new(self.sign_in),
+            audit: audit.clone(),
+            metrics: self.metrics,
+            patience: long_poll::PATIENCE,
+            loopback: false,
+            started: Instant::now(),
+            stop: stop.clone(),
+        };
+        let first_term = self.stored.map(|it| (it, app.releases.open_inbox()));
+        start_notifiers(&app, self.webhooks, self.exports);
+        start_peers(&app, &pushed, &clock);
+
+        // These finish what they write before the lease is given up.
+        let writers = TaskTracker::new();
+        let check = ClusterCheck::new(&self.clients, self.envoy_admins)?;
+        let (publisher, metrics) = (Arc::clone(&app.publisher), Arc::clone(&app.metrics));
+        let loader = Loader::new(self.policies, self.policy_set, publisher, metrics, check);
+        writers.spawn(loader.run(stop.clone()));
+        writers.spawn(audit.run(Arc::clone(&store), stop.clone()));
+        info!(address = %self.http.api.address()?, version = env!("CARGO_PKG_VERSION"), "listening");
+        let servers = start_servers(&app, self.http, self.xds, &pushed, &clock);
+        let elector = Elector {
+            publisher: Arc::clone(&app.publisher),
+            handle: app.releases.clone(),
+            stop,
+            parts: move || {
+                Ok(EngineParts {
+                    store: Arc::clone(&app.store),
+                    publisher: Arc::clone(&app.publisher),
+                    envoys: Arc::clone(&app.envoys),
+                    collector: (self.collector)(&self.clients, Arc::clone(&pushed))?,
+                    metrics: Arc::clone(&app.metrics),
+                    clients: self.clients.clone(),
+                    guardrails: self.guardrails.clone(),
+                    gates: self.gates.clone(),
+                    clock: clock.clone(),
+                })
+            },
+        };
+        tokio::select! {
+            signal = signal => info!(signal, "stopping"),
+            failed = writers.spawn(elector.run(first_term)) => failed??,
+            () = store.keep_leading() => {}
+        }
+        self.stop.send_replace(true);
+        // Pending polls are answered and streams are ended at once. Clients that are slower than this are cut off.
+        let _ = timeout(SHUTDOWN, servers.wait()).await;
+        writers.close();
+        writers.wait().await;
+        store.resign();
+        Ok(())
+    }
+}
+
+fn start_notifiers(app: &App, webhooks: Vec<Webhook>, exports: Vec<AuditExport>) {
+    for webhook in webhooks {
+        tokio::spawn(webhook.run(app.releases.events.subscribe(), app.stop.clone()));
+    }
+    for export in exports {
+        tokio::spawn(export.run(Arc::clone(&app.store), app.stop.clone()));
+    }
+    tokio::spawn(Arc::clone(&app.releases.series).write(Arc::clone(&app.store)));
+}
+
+/// Starts the exchange with other controllers.
+fn start_peers(app: &App, pushed: &Arc<PushedStatistics>, clock: &Clock) {
+    let reports = Reports {
+        store: Arc::clone(&app.store),
+        publisher: Arc::clone(&app.publisher),
+        envoys: Arc::clone(&app.envoys),
+        pushed: Arc::clone(pushed),
+        clock: clock.clone(),
+    };
+    tokio::spawn(reports.run(app.stop.clone()));
+    tokio::spawn(relay::answer_others(app.clone(), app.stop.clone()));
+}
+
+fn start_servers(
+    app: &App,
+    http: HttpServers,
+    xds: Option<Xds>,
+    pushed: &Arc<PushedStatistics>,
+    clock: &Clock,
+) -> TaskTracker {
+    let access = |action| GrpcAccess {
+        store: Arc::clone(&app.store),
+        access: Arc::clone(&app.access),
+        audit: app.audit.clone(),
+        action,
+    };
+    let receiver = Receiver {
+        statistics: Arc::clone(pushed),
+        access: access("push of statistics"),
+        clock: clock.clone(),
+    };
+    let (servers, statistics) = (TaskTracker::new(), receiver.router());
+    http.start(app, &statistics, &servers);
+    if let Some(xds) = xds {
+        tokio::spawn(app.releases.clone().follow_clusters(xds.clusters()));
+        let (app, access) = (app.clone(), access("xds stream"));
+        let (store, metrics, stop) = (app.store, app.metrics, app.stop);
+        servers.spawn(async move {
+            xds.run(&store, app.publisher, metrics, access, statistics, stop)
+                .await
+        });
+    }
+    servers.close();
+    servers
+}
