@@ -7,12 +7,12 @@ pub mod earlier_plan;
 mod edits;
 pub mod load;
 pub mod overrides;
-mod own_files;
 pub mod preview;
 mod propose;
 pub mod provisional;
 pub mod publish;
 pub mod published;
 pub mod selection;
+pub mod source;
 
 pub use crate::files::{self, watch};

@@ -1,7 +1,7 @@
-//! Keeps the active policy in step with its files: reads them when they change, publishes what is valid,
+//! Keeps the active policy in step with its source: reads it when it changes, publishes what is valid,
 //! and says why the rest is not.
 
-mod shared;
+mod proposals;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,15 +16,11 @@ use tokio::time::{MissedTickBehavior, interval};
 use tracing::{error, info, warn};
 
 use super::compiled::Compiled;
-use super::own_files::OwnFiles;
 use super::publish::{PublishOutcome, Publisher, RejectedFile};
-use super::selection::{Candidates, PolicySet, Selection};
-use crate::clock::wall;
-use crate::files::watch::{Hint, Watch};
-use crate::files::{Inventory, Reader};
+use super::selection::{PolicySet, Selection};
+use super::source::{FileSource, PolicySource, Selector};
 use crate::logging::LogLimit;
 use crate::metrics::{LoadResult, Metrics};
-use crate::store::PolicyFile;
 
 /// The time between two looks at the files without a notification.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -40,29 +36,23 @@ pub trait PolicyCheck: Send + Sync + 'static {
     fn check(&self, policy: &Policy) -> impl Future<Output = Result<(), Problems>> + Send;
 }
 
-/// Loads the policy files of one controller.
-pub struct Loader<C> {
-    paths: Vec<PathBuf>,
+/// Loads the policies of one controller.
+pub struct Loader<C, S = FileSource> {
+    source: S,
     set: PolicySet,
     publisher: Arc<Publisher>,
     metrics: Arc<Metrics>,
     check: C,
-    inventory: Inventory,
-    watch: Watch,
     /// A policy that the check refuses: it is checked again, since an Envoy may get what is missing.
     refused: Option<(Policy, Problems)>,
     /// Whether the newest policy could not be stored.
     unstored: bool,
     /// How often the contents of the store had been read when the last loading began.
     reloads: u32,
-    /// Which files were edited here, where other controllers have their own.
-    own: OwnFiles,
-    /// Identifies the files in force with which they were compared.
-    compared: u64,
 }
 
 impl<C: PolicyCheck> Loader<C> {
-    /// A loader that has read nothing yet.
+    /// A loader of these files and directories.
     pub fn new(
         paths: Vec<PathBuf>,
         set: PolicySet,
@@ -70,19 +60,29 @@ impl<C: PolicyCheck> Loader<C> {
         metrics: Arc<Metrics>,
         check: C,
     ) -> Self {
+        let source = FileSource::new(paths, Arc::clone(&publisher));
+        Self::with_source(source, set, publisher, metrics, check)
+    }
+}
+
+impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
+    /// A loader that has read nothing yet.
+    pub const fn with_source(
+        source: S,
+        set: PolicySet,
+        publisher: Arc<Publisher>,
+        metrics: Arc<Metrics>,
+        check: C,
+    ) -> Self {
         Self {
-            inventory: Inventory::unread(&paths),
-            paths,
+            source,
             set,
             publisher,
             metrics,
             check,
-            watch: Watch::default(),
             refused: None,
             unstored: false,
             reloads: 0,
-            own: OwnFiles::default(),
-            compared: 0,
         }
     }
 
@@ -103,47 +103,29 @@ impl<C: PolicyCheck> Loader<C> {
             if let Err(error) = done {
                 error!(%error, "loading failed unexpectedly: the last good policy stays active");
             }
-            self.watch.follow(&self.inventory);
             done = tokio::select! {
-                hint = self.watch.changed() => self.look(hint).await,
+                () = self.source.notified() => self.look().await,
                 _ = look.tick() => self.look_again().await,
-                () = self.proposed() => self.answer().await,
+                () = proposals::proposed(&self.publisher) => self.answer().await,
             };
         }
     }
 
-    /// Loads if the contents of the files have changed. A file that is being written is read when it is
-    /// closed.
-    async fn look(&mut self, hint: Hint) -> Result<(), JoinError> {
-        if self.watch.is_being_written() {
-            return Ok(());
+    async fn look(&mut self) -> Result<(), JoinError> {
+        match self.source.has_changed().await? {
+            true => self.load().await,
+            false => Ok(()),
         }
-        let before = self.inventory.clone();
-        let looked = spawn_blocking(move || {
-            if hint == Hint::Nearby && !before.may_have_changed() {
-                return (before, true);
-            }
-            let now = before.again();
-            let is_same = now.same_content(&before);
-            (now, is_same)
-        });
-        let (now, is_same) = looked.await?;
-        if !is_same {
-            return self.load().await;
-        }
-        self.inventory = now;
-        Ok(())
     }
 
     /// Loads again what could not be stored, what an Envoy was not ready for, or what the store has replaced.
     async fn look_again(&mut self) -> Result<(), JoinError> {
-        self.look(Hint::Nearby).await?;
+        self.look().await?;
         let has_changed = match &self.refused {
             Some((policy, problems)) => self.check(policy).await.err().as_ref() != Some(problems),
             None => false,
         };
-        let is_outdated =
-            self.publisher.status().reloads != self.reloads || self.has_missed_an_edit();
+        let is_outdated = self.publisher.status().reloads != self.reloads;
         if has_changed || self.unstored || is_outdated {
             return self.load().await;
         }
@@ -157,19 +139,12 @@ impl<C: PolicyCheck> Loader<C> {
         }
         let reloads = self.publisher.status().reloads;
         let started = Instant::now();
-        let (mut selection, inventory) = self.select(None).await?;
-        if self.watch.is_being_written() {
-            // It may have been read in the middle. Its content will differ from now, so that it is read again.
+        let Some(selection) = self.select(None).await? else {
             return Ok(());
-        }
-        (self.inventory, self.reloads) = (inventory, reloads);
+        };
+        self.reloads = reloads;
         let seconds = started.elapsed().as_secs_f64();
         self.metrics.policy_load_seconds.observe(seconds);
-        let outdated = self.outdated(&selection).await?;
-        if !outdated.is_empty() {
-            let held = Problems::none_of(outdated.clone()).err();
-            (selection, _) = self.select(held).await?;
-        }
         let checked = match &selection.loaded {
             Some(loaded) => self.check(&loaded.policy).await,
             None => Ok(()),
@@ -178,8 +153,9 @@ impl<C: PolicyCheck> Loader<C> {
             self.refused = None;
             return self.publish(selection).await;
         };
-        let all = outdated.into_iter().chain(problems.iter().cloned());
-        let (rest, _) = self.select(Problems::none_of(all.collect()).err()).await?;
+        let Some(rest) = self.select(Some(problems.clone())).await? else {
+            return Ok(());
+        };
         let refused = selection.loaded.map(|loaded| loaded.policy);
         self.refused = refused.map(|policy| (policy, problems));
         self.publish(rest).await
@@ -197,33 +173,20 @@ impl<C: PolicyCheck> Loader<C> {
         Problems::none_of(problems)
     }
 
-    /// Reads the files and chooses the version of each that can become active.
-    async fn select(&self, refused: Option<Problems>) -> Result<(Selection, Inventory), JoinError> {
-        let (paths, set) = (self.paths.clone(), self.set);
-        let (status, is_shared) = (self.publisher.status(), self.publisher.is_shared());
-        spawn_blocking(move || {
-            let unreadable: &[PolicyFile] = &status.unreadable;
-            let active = status.active.as_ref();
-            let reader = Reader::default();
-            let mut newest = reader.newest(&paths);
-            if let Some(active) = active.filter(|_| is_shared) {
-                shared::add_missing(&mut newest, &active.files);
-            }
-            let candidates = Candidates {
-                newest: &newest,
-                files: &reader,
-                last_good: active.map_or(unreadable, |active| &active.files),
-                refused,
-                now: wall(),
-            };
-            (candidates.select(set), reader.inventory())
-        })
-        .await
+    async fn select(&mut self, refused: Option<Problems>) -> Result<Option<Selection>, JoinError> {
+        let selector = Selector {
+            set: self.set,
+            status: self.publisher.status(),
+            refused,
+        };
+        self.source.select(selector).await
     }
 
-    async fn publish(&mut self, selection: Selection) -> Result<(), JoinError> {
+    async fn publish(&mut self, mut selection: Selection) -> Result<(), JoinError> {
         if !self.publisher.leads() {
-            return self.propose(selection).await;
+            self.unstored = self.source.forward(&mut selection).await;
+            self.report(selection.rejected);
+            return Ok(());
         }
         if !selection.rejected.is_empty() {
             self.metrics.loads(LoadResult::Refused).inc();

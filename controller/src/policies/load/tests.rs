@@ -1,9 +1,11 @@
 use super::*;
 use crate::api::metrics_page::MetricsPage;
+use crate::clock::wall;
 use crate::envoys::cluster_check::ClusterCheck;
-use crate::files::LARGEST_FILE;
+use crate::files::{LARGEST_FILE, NewestFile, StoredFiles};
 use crate::http_clients::Clients;
 use crate::policies::publish::PublisherStatus;
+use crate::store::PolicyFile;
 use crate::testing::policies::{compiled_of, served, start, start_with, text};
 use axum::http::StatusCode;
 use axum::{Router, routing::get};
@@ -210,7 +212,7 @@ async fn same_broken_content_is_reported_once() {
     );
     for (text, refusals) in [("services: [", 1), ("services: [", 1), ("services: [ ", 2)] {
         replace(&path, text.as_bytes());
-        loader.look(Hint::Written).await.unwrap();
+        loader.look().await.unwrap();
         let line = format!("ombre_policy_loads_total{{result=\"refused\"}} {refusals}\n");
         let found = MetricsPage::nothing().text(&metrics);
         assert!(found.contains(&line), "{line} in\n{found}");
@@ -349,4 +351,58 @@ async fn service_stays_while_its_stored_file_cannot_be_read() {
     fs::write(&shop, text("a")).unwrap();
     loader.load().await.unwrap();
     assert!(is_good(&publisher.status()));
+}
+
+/// Documents that are no files: the name of each service and its cluster. `None` is a list that cannot be read.
+struct Listed(Option<Vec<(&'static str, &'static str)>>);
+
+impl PolicySource for Listed {
+    async fn notified(&mut self) {}
+
+    async fn has_changed(&mut self) -> Result<bool, JoinError> {
+        Ok(true)
+    }
+
+    async fn select(&mut self, selector: Selector) -> Result<Option<Selection>, JoinError> {
+        let document = |&(name, cluster): &(&str, &str)| NewestFile {
+            path: name.to_owned(),
+            text: Ok(text(cluster).replace("shop", name)),
+        };
+        let newest = self
+            .0
+            .as_ref()
+            .map(|it| it.iter().map(document).collect::<Vec<_>>());
+        Ok(newest.map(|newest| selector.select(&newest, &StoredFiles(&[]))))
+    }
+}
+
+#[tokio::test]
+async fn another_source_keeps_last_good_versions_and_deletes() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_, publisher, _) = start(dir.path());
+    let check = ClusterCheck::new(&Clients::new(None).unwrap(), Vec::new()).unwrap();
+    let set = PolicySet::default();
+    let mut loader = Loader::with_source(
+        Listed(None),
+        set,
+        Arc::clone(&publisher),
+        Arc::default(),
+        check,
+    );
+    for (name, listed, services, refused) in [
+        ("two", Some(vec![("a", "x"), ("b", "x")]), 2, 0),
+        ("one is invalid", Some(vec![("a", "x"), ("b", "[")]), 2, 1),
+        ("unreadable", None, 2, 1),
+        ("one is deleted", Some(vec![("a", "x")]), 1, 0),
+    ] {
+        loader.source.0 = listed;
+        loader.look().await.unwrap();
+        let status = publisher.status();
+        let found = status.active.unwrap().compiled.policy.services().count();
+        assert_eq!(
+            (found, status.rejected.len()),
+            (services, refused),
+            "{name}"
+        );
+    }
 }

@@ -1,0 +1,60 @@
+//! Where policies come from. A source reads documents; the loader checks and publishes them, and the publisher's status
+//! says which were refused.
+
+mod files;
+mod own_files;
+
+use ombre_language::load::Files;
+use ombre_language::problem::Problems;
+use tokio::task::JoinError;
+
+use super::publish::PublisherStatus;
+use super::selection::{Candidates, PolicySet, Selection};
+use crate::clock::wall;
+use crate::files::NewestFile;
+pub use files::FileSource;
+
+/// A set of named policy documents that changes over time.
+pub trait PolicySource: Send + Sync + 'static {
+    /// Waits until the documents may have changed. Cancel safe.
+    fn notified(&mut self) -> impl Future<Output = ()> + Send;
+
+    /// Whether they differ from those of the last selection. Asked after each notification, and periodically.
+    fn has_changed(&mut self) -> impl Future<Output = Result<bool, JoinError>> + Send;
+
+    /// Hands all documents to the selector: one that is left out is deleted. `None` while they cannot be read completely,
+    /// which changes nothing.
+    fn select(
+        &mut self,
+        selector: Selector,
+    ) -> impl Future<Output = Result<Option<Selection>, JoinError>> + Send;
+
+    /// On a follower: sends the leader the edits that it cannot see itself. Returns whether to try again.
+    fn forward(&mut self, _: &mut Selection) -> impl Future<Output = bool> + Send {
+        async { false }
+    }
+}
+
+/// Chooses between the newest and the last good version of each document.
+#[derive(Clone)]
+pub struct Selector {
+    pub(super) set: PolicySet,
+    pub(super) status: PublisherStatus,
+    /// Problems that were found beside validation.
+    pub(super) refused: Option<Problems>,
+}
+
+impl Selector {
+    /// Parses and validates. `files` resolves what the documents include. Blocks.
+    pub fn select(self, newest: &[NewestFile], files: &dyn Files) -> Selection {
+        let active = self.status.active.as_ref();
+        let candidates = Candidates {
+            newest,
+            files,
+            last_good: active.map_or(&self.status.unreadable, |active| &active.files),
+            refused: self.refused,
+            now: wall(),
+        };
+        candidates.select(self.set)
+    }
+}
