@@ -49,8 +49,16 @@ pub async fn upgrade_only_the_controller(stack: &mut Stack, feed: Feed) -> Resul
 
 fn unpack(name: &str, to: &Path) -> Result<()> {
     let packed = binaries::workspace().join(format!("tests/previous/{name}.gz"));
+    gunzip(&packed, to)
+}
+
+/// Decompresses a fixture.
+///
+/// # Errors
+/// When `gzip` fails.
+pub fn gunzip(packed: &Path, to: &Path) -> Result<()> {
     let mut command = Command::new("gzip");
-    command.args(["--decompress", "--stdout"]).arg(&packed);
+    command.args(["--decompress", "--stdout"]).arg(packed);
     let done = command.stdout(File::create(to)?).status();
     let done = done.context("`gzip` cannot be run")?;
     ensure!(done.success(), "`{}` cannot be unpacked", packed.display());

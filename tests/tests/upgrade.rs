@@ -1,13 +1,20 @@
 //! Envoys whose filter is of the release before, under a controller of this one: decisions reach them.
 
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+use std::{env, fs};
+
 use anyhow::{Result, ensure};
+use ombre_tests::binaries;
 use ombre_tests::client::{Answer, Ask};
+use ombre_tests::envoy::Example;
 use ombre_tests::feed::Feed;
-use ombre_tests::load::Load;
+use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::eventually;
-use ombre_tests::previous::{POLICY, upgrade_only_the_controller};
+use ombre_tests::previous::{POLICY, gunzip, upgrade_only_the_controller};
 use ombre_tests::release::{
-    CONNECTIONS, FAR, LONG, PACE, command, decisions_arrive, phase, text, transitions, users,
+    CONNECTIONS, FAR, LONG, PACE, command, decisions_arrive, loaded, phase, text, transitions,
+    users,
 };
 use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::Faults;
@@ -160,6 +167,67 @@ async fn old_filter_confirms_a_coordinated_fail_back(feed: Feed) -> Result<()> {
         Ok(())
     })
     .await
+}
+
+/// The Envoy keeps the filter and the configuration of 2144a06 throughout. `OMBRE_RELEASE_BIN` names the controller that runs
+/// before the upgrade; without it, that is this build too.
+#[tokio::test(flavor = "multi_thread")]
+async fn released_envoy_loses_no_request_in_an_upgrade() -> Result<()> {
+    let (fixtures, dir) = (
+        binaries::workspace().join("tests/compat/2144a06"),
+        tempfile::tempdir()?,
+    );
+    let [wasm, program] = ["released.wasm", "ombre"].map(|name| dir.path().join(name));
+    gunzip(&fixtures.join("ombre.wasm.gz"), &wasm)?;
+    let config = fs::read_to_string(fixtures.join("envoy/envoy.yaml"))?;
+    let config = config.replace("target/ombre.wasm", &wasm.display().to_string());
+    let released = env::var_os("OMBRE_RELEASE_BIN").map(PathBuf::from);
+    symlink(released.map_or_else(binaries::ombre, Ok)?, &program)?;
+    let policy =
+        policy("    colors: { canary: v2 }\n").replace("weight: 0", "weight: 37, ramp: manual");
+    let setup = Setup::new(&policy)
+        .feed(Feed::File)
+        .program(program.clone());
+    setup
+        .edit(&Example::Full.template()?, &config)
+        .run(async |stack| {
+            let mut pinned = Vec::new();
+            for user in users() {
+                let version = stack.ask(&user.ask).await?.echo()?.version;
+                pinned.push(Shot {
+                    version: Some(version),
+                    ..user
+                });
+            }
+            let throughout = loaded(stack).await?;
+            let upgrading = Load::start(stack.envoy.address(), CONNECTIONS, PACE, pinned)?;
+            fs::remove_file(&program)?;
+            symlink(binaries::ombre()?, &program)?;
+            stack.controller.restart()?;
+            stack.controller.healthy().await?;
+            // This filter also reads the policies of the new controller.
+            stack.change_policy(&policy).await?;
+            loaded(stack).await?.stop().await?.check()?;
+            upgrading.stop().await?.check()?;
+
+            stack.v2.set_faults(Faults {
+                fail: 1.0,
+                ..Faults::default()
+            });
+            phase(stack, "failed_back").await?;
+            decisions_arrive(stack).await?;
+            for user in users() {
+                served_by("v1")(&stack.ask(&user.ask).await?)?;
+            }
+            let report = throughout.stop().await?;
+            println!("{}", report.line());
+            ensure!(
+                report.lost == 0 && report.statuses.keys().eq(&[200, 500]),
+                "{report:#?}"
+            );
+            Ok(())
+        })
+        .await
 }
 
 with_every_feed!(
