@@ -159,5 +159,5 @@ impl Subscription {
 fn sse(event: &BusEvent) -> Event {
     Event::default()
         .event(&event.kind)
-        .data(event.text(deprecated::event_text))
+        .data(event.rendered(deprecated::event_text))
 }

@@ -50,8 +50,13 @@ impl BusEvent {
         Self::new("recording", data)
     }
 
-    /// `data` as JSON. It is rendered once, however many thousand clients get it.
-    pub fn text(&self, render: fn(&Value) -> String) -> &str {
+    /// `data` as JSON.
+    pub fn text(&self) -> &str {
+        self.rendered(Value::to_string)
+    }
+
+    /// The first call renders it, however many thousand clients get it.
+    pub(crate) fn rendered(&self, render: fn(&Value) -> String) -> &str {
         self.text.get_or_init(|| render(&self.data))
     }
 
