@@ -18,7 +18,7 @@ export default defineConfig({
   },
   // As the profiles in .config/nextest.toml.
   projects: [
-    { name: "default", testIgnore: "long/**", retries: 1, timeout: 180_000 },
+    { name: "default", testIgnore: "long/**", timeout: 180_000 },
     { name: "all", timeout: 900_000 },
   ],
 });

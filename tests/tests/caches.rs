@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::cache::Cache;
@@ -67,50 +68,54 @@ async fn visitors_get_own_cookies(cache: SocketAddr, path: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn shared_caches_mix_neither_versions_nor_cookies() -> Result<()> {
+async fn nginx_mixes_neither_versions_nor_cookies() -> Result<()> {
+    mixes_nothing("nginx", Cache::nginx).await
+}
+
+mod long {
+    #[tokio::test]
+    async fn apache_mixes_neither_versions_nor_cookies() -> anyhow::Result<()> {
+        super::mixes_nothing("apache", super::Cache::apache).await
+    }
+}
+
+async fn mixes_nothing(name: &str, start: fn(SocketAddr, &Path) -> Result<Cache>) -> Result<()> {
     Stack::with(&policy(50.0, "vary"), async |stack| {
         for version in [&stack.v1, &stack.v2] {
             version.set_caching("public, max-age=60");
         }
-        let dir = stack.dir().to_owned();
-        let address = stack.envoy.address();
-        let caches = [
-            ("nginx", Cache::nginx(address, &dir)?),
-            ("apache", Cache::apache(address, &dir)?),
-        ];
-        for (name, mut cache) in caches {
-            cache.ready().await?;
-            let cache = cache.address();
-            for (weight, caching) in [(50.0, "vary"), (50.0, "private"), (0.0, "vary")] {
-                stack.change_policy(&policy(weight, caching)).await?;
-                follows_weight(stack, weight as u32).await?;
-                let path = format!("/{weight}/{caching}");
-                let (asked, sent) = asked_upstreams(stack, cache, &path).await?;
-                println!(
-                    "{name}, {weight} %, {caching}: {} of {sent} from the cache",
-                    sent - asked
-                );
-                let expected = match (weight, caching) {
-                    // One answer serves everybody.
-                    (0.0, _) => 1,
-                    // One for each user.
-                    (_, "vary") => USERS as u64,
-                    _ => sent,
-                };
-                ensure!(asked == expected, "{name}, {weight}, {caching}: {asked}");
-                if weight > 0.0 {
-                    visitors_get_own_cookies(cache, &format!("{path}/new")).await?;
-                }
+        let mut cache = start(stack.envoy.address(), stack.dir())?;
+        cache.ready().await?;
+        let cache = cache.address();
+        for (weight, caching) in [(50.0, "vary"), (50.0, "private"), (0.0, "vary")] {
+            stack.change_policy(&policy(weight, caching)).await?;
+            follows_weight(stack, weight as u32).await?;
+            let path = format!("/{weight}/{caching}");
+            let (asked, sent) = asked_upstreams(stack, cache, &path).await?;
+            println!(
+                "{name}, {weight} %, {caching}: {} of {sent} from the cache",
+                sent - asked
+            );
+            let expected = match (weight, caching) {
+                // One answer serves everybody.
+                (0.0, _) => 1,
+                // One for each user.
+                (_, "vary") => USERS as u64,
+                _ => sent,
+            };
+            ensure!(asked == expected, "{name}, {weight}, {caching}: {asked}");
+            if weight > 0.0 {
+                visitors_get_own_cookies(cache, &format!("{path}/new")).await?;
             }
-            // What is the same in both versions stays as fast as it was.
-            let before = stack.v1.counts().total;
-            for _ in 0..USERS {
-                let answer = ask(cache, &Ask::get("/static/app.js")).await?;
-                ensure!(answer.header("set-cookie").is_none(), "{}", answer.seen());
-            }
-            let asked = stack.v1.counts().total - before;
-            ensure!(asked == 1, "{name}: {asked} of {USERS} for a static file");
         }
+        // What is the same in both versions stays as fast as it was.
+        let before = stack.v1.counts().total;
+        for _ in 0..USERS {
+            let answer = ask(cache, &Ask::get("/static/app.js")).await?;
+            ensure!(answer.header("set-cookie").is_none(), "{}", answer.seen());
+        }
+        let asked = stack.v1.counts().total - before;
+        ensure!(asked == 1, "{name}: {asked} of {USERS} for a static file");
         Ok(())
     })
     .await

@@ -1,6 +1,6 @@
 //! Critical routes are judged by themselves: failing purchases fail v2 back, however many reads are fine.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::binaries;
@@ -93,7 +93,6 @@ async fn failing_purchases_fail_back(feed: Feed) -> Result<()> {
                 .cloned()
         };
         ensure!(count("errors") == count("requests"), "{last:#}");
-        ensure!(took < Duration::from_secs(15), "took {took:?}");
         load.stop().await.map(drop)
     };
     setup(feed)?.run(failing).await

@@ -94,7 +94,8 @@ async fn doctor_names_every_missing_place() -> Result<()> {
                 let config = without(&config, from, to)?.replace("*ombre_vm", &vm);
                 stack.envoy.restart_with(&config)?;
                 stack.envoy.ready().await?;
-                // For a moment the controller has the statistics of the process before.
+                // A running controller remembers the statistics of the process before for a minute.
+                stack.controller.restart()?;
                 eventually(LONG, "it is named", async || {
                     let found = doctor(stack, &[])?;
                     ensure!(found.contains(expected), "{from:?}: {found}");

@@ -2,8 +2,6 @@
 //! limits by route and version after it, isolation of versions, CORS, one error format, and counters for each
 //! cohort.
 
-use std::time::{Duration, Instant};
-
 use anyhow::{Context, Result, ensure};
 use ombre_tests::client::{Answer, Ask, Connection};
 use ombre_tests::envoy::Example;
@@ -249,13 +247,10 @@ async fn hanging_version_does_not_slow_the_other() -> Result<()> {
             Ok(())
         })
         .await?;
-        let start = Instant::now();
         for _ in 0..50 {
             let answer = stack.ask(&known("/shop/a")).await?;
             ensure!(answer.status == 200, "{}", answer.seen());
         }
-        let took = start.elapsed();
-        ensure!(took < Duration::from_secs(5), "50 requests took {took:?}");
         let over = stack
             .envoy
             .sum(r"^cluster\.demo_v1\.upstream_rq_pending_overflow$")

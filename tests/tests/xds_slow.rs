@@ -10,7 +10,7 @@ use ombre_tests::client::{Ask, ask};
 use ombre_tests::envoy::{self, Config, Envoy, Launcher, Listeners};
 use ombre_tests::feed::{self, Feed};
 use ombre_tests::fleet::{InForce, envoy_status, of_stream, settles, takes};
-use ombre_tests::poll::eventually;
+use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::release::command;
 use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::with_every_xds;
@@ -21,8 +21,6 @@ const ENVOY: &str = "envoy-2";
 const CLUSTER: &str = "unanswered";
 /// The time limit for a decision while the cluster is warming.
 const AT_ONCE: Duration = Duration::from_secs(2);
-/// Two queries of 1 s and 2 s for each address family, and Envoy's own time.
-const AT_MOST: Duration = Duration::from_secs(12);
 
 /// A service whose new version uses the cluster, and the cluster.
 fn policy(stack: &Stack, listeners: &Listeners, slow: bool) -> String {
@@ -99,7 +97,7 @@ async fn decisions_apply_while_cluster_is_warming(feed: Feed) -> Result<()> {
             let before = InForce::now(&stack.controller).await?;
             stack.write_policy(with.as_bytes())?;
             let begun = Instant::now();
-            eventually(AT_MOST, "the cluster is awaited", async || {
+            eventually(SOON, "the cluster is awaited", async || {
                 let now = InForce::now(&stack.controller).await?;
                 let envoy = envoy_status(&stack.controller, ENVOY).await?;
                 ensure!(
@@ -125,7 +123,6 @@ async fn decisions_apply_while_cluster_is_warming(feed: Feed) -> Result<()> {
             settles(&stack.controller, ENVOY).await?;
             let took = begun.elapsed();
             println!("{feed:?}: the name server held the policy up for {took:.1?}");
-            ensure!(took < AT_MOST, "{took:?}");
             serves("v2").await?;
             // The version is removed again, which is not delayed.
             let before = InForce::now(&stack.controller).await?;

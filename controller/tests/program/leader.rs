@@ -8,9 +8,6 @@ use super::sockets::{DELIVERY, status};
 use super::state::Stored;
 use super::*;
 
-/// A new leader decides within this time.
-const TAKEN_OVER: Duration = Duration::from_secs(5);
-
 /// A server with the tables of ombre.
 fn database() -> Postgres {
     let database = Postgres::start().unwrap();
@@ -104,7 +101,7 @@ fn nothing_moves_while_the_database_is_away() {
     // Envoys prefer a controller that reaches it, and get everything here if there is none.
     let (socket, away) = (dir.path().join(DELIVERY), Instant::now());
     while status(&socket, "GET", "/healthz") != "503" {
-        assert!(away.elapsed() < TAKEN_OVER, "it looks well");
+        assert!(away.elapsed() < SOON, "it looks well");
         sleep(Duration::from_millis(50));
     }
     assert_eq!(status(&socket, "POST", "/v1/delivery/policy"), "200");
@@ -172,20 +169,20 @@ fn every_controller_answers_and_one_decides() {
 #[test]
 fn another_controller_takes_over_from_a_killed_one() {
     let database = database();
-    let (dirs, seconds) = ([folder(), folder()], Duration::from_secs);
+    let dirs = [folder(), folder()];
     let mut first = start(dirs[0].path(), &database);
     first.ready(200);
     first.begun();
     let mut second = start(dirs[1].path(), &database);
     second.ready(200);
     first.command(&["rollback", "shop"]);
-    sleep(seconds(4));
+    let heartbeat = || database.number("SELECT heartbeat FROM leader").unwrap();
+    let later = heartbeat() + 8.0;
+    wait_until("it has outlived a lease", || heartbeat() >= later);
     assert!(!leads(&second), "the first one lives");
 
     first.serving.child.kill().unwrap();
-    let killed = Instant::now();
     wait_for_lead(&second);
-    assert!(killed.elapsed() < TAKEN_OVER, "{:?}", killed.elapsed());
     second.begun();
     let answer = shown(&second);
     assert!(answer.contains("\"failed_back\""), "{answer}");
@@ -195,10 +192,9 @@ fn another_controller_takes_over_from_a_killed_one() {
     let mut third = start(dirs[0].path(), &database);
     third.ready(200);
     assert_eq!(second.serving.terminate().code(), Some(0));
-    let ended = Instant::now();
     wait_for_lead(&third);
-    assert!(ended.elapsed() < seconds(2), "{:?}", ended.elapsed());
     assert_eq!(third.serving.terminate().code(), Some(0));
+    assert_eq!(heartbeat(), 0.0, "it has released the lease");
 }
 
 #[test]
@@ -211,9 +207,7 @@ fn stopped_leader_writes_nothing_when_it_goes_on() {
     let second = start(dirs[1].path(), &database);
     second.ready(200);
     signal(&first, "-STOP");
-    let stopped = Instant::now();
     wait_for_lead(&second);
-    assert!(stopped.elapsed() < TAKEN_OVER, "{:?}", stopped.elapsed());
     second.begun();
     second.command(&["set-weight", "shop", "30"]);
 

@@ -10,8 +10,6 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// How soon a full disk is reported, and that it has room again.
-const NOTICED: Duration = Duration::from_secs(5);
 /// Between two questions.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -145,7 +143,7 @@ impl Stored {
             if status == expected {
                 return text;
             }
-            assert!(start.elapsed() < NOTICED, "{status} after 5 s: {text}");
+            assert!(start.elapsed() < SOON, "{status}: {text}");
             sleep(PAUSE);
         }
     }
@@ -165,7 +163,7 @@ fn full_disk_is_reported_while_nothing_happens() {
     let file = disk.fill();
     assert!(stored.ready(503).contains("is full"));
     let start = Instant::now();
-    while start.elapsed() < NOTICED {
+    while start.elapsed() < SOON {
         assert_eq!(stored.ask("GET", "/readyz", "").0, 503, "it is still full");
         sleep(PAUSE);
     }

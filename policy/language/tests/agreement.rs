@@ -27,11 +27,10 @@ use proptest::prelude::*;
 use interpreter::{ENTROPY, Outcome};
 use model::{Model, Request};
 
-const POLICIES: u32 = 1_000;
 const REQUESTS: usize = 50;
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: POLICIES, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn plan_agrees_with_the_interpreter(

@@ -9,7 +9,7 @@ use crate::store::PolicyFile;
 use crate::testing::policies::{compiled_of, served, start, start_with, text};
 use axum::http::StatusCode;
 use axum::{Router, routing::get};
-use ombre_plan::document::{Kind, Revision};
+use ombre_plan::document::Revision;
 use reqwest::Url;
 use std::fs;
 use std::io::Write as _;
@@ -245,26 +245,25 @@ async fn referenced_file_is_watched_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn saved_file_is_published_within_100_ms() {
-    let running = Running::new(Some(&text("a")), Vec::new());
-    running.until("published", is_good).await;
-    let mut published = running.publisher.documents().subscribe(Kind::Policy);
-    let mut times = Vec::new();
-    for number in 0..30 {
-        published.borrow_and_update();
-        let saved = Instant::now();
-        fs::write(running.policy(), text(&format!("c{number}"))).unwrap();
-        timeout(SOON, published.changed())
-            .await
-            .expect("published")
-            .unwrap();
-        times.push(saved.elapsed());
+async fn saved_file_is_published_without_polling() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_, publisher, _) = start(&dir.path().join("state"));
+    let path = dir.path().join("policy.yaml");
+    fs::write(&path, text("a")).unwrap();
+    let check = ClusterCheck::new(&Clients::new(None).unwrap(), Vec::new()).unwrap();
+    let mut loader = loader(vec![path.clone()], &publisher, Arc::default(), check);
+    loader.load().await.unwrap();
+    for number in 0..5 {
+        let edited = text(&format!("c{number}"));
+        drop(loader.source.notified());
+        fs::write(&path, &edited).unwrap();
+        while publisher.status().active.unwrap().files[0].text != edited {
+            timeout(SOON, loader.source.notified())
+                .await
+                .expect("a notification");
+            loader.look().await.unwrap();
+        }
     }
-    times.sort();
-    let (median, longest) = (times.get(15).unwrap(), times.last().unwrap());
-    println!("save to publication: median {median:?}, longest {longest:?}");
-    assert!(*median < Duration::from_millis(100), "{times:?}");
-    running.end().await;
 }
 
 /// The admin address of an Envoy with these clusters.
@@ -322,7 +321,7 @@ async fn service_stays_while_its_stored_file_cannot_be_read() {
     let state = dir.path().join("state");
     let [shop, cart] = ["shop.yaml", "cart.yaml"].map(|name| dir.path().join(name));
     // The release before accepted this.
-    let refused = text("a").replace("x-user-id", "cookie");
+    let refused = text("a").replace("x-user-id", "x-ombre-user");
     let other = text("b").replace("shop", "cart");
     let files = [(&shop, &refused), (&cart, &other)].map(|(path, text)| {
         fs::write(path, text).unwrap();

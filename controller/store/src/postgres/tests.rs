@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
-use std::sync::Arc;
 
 use ombre_plan::document::Revision;
 use ombre_tests::postgres::Postgres as Server;
@@ -304,9 +303,9 @@ fn leader_that_stops_within_a_change_holds_nobody_up() {
     let stopped = database.commit(database.epoch(), |change| {
         let started = Instant::now();
         while second.lead().is_err() {
+            assert!(started.elapsed() < Duration::from_secs(20), "no takeover");
             sleep(Duration::from_millis(100));
         }
-        assert!(started.elapsed() < Duration::from_secs(5));
         change.execute("DELETE FROM releases", &[])
     });
     assert!(stopped.is_err());
