@@ -5,58 +5,15 @@ pub(super) mod decisions;
 pub mod evidence;
 pub mod fields;
 pub(super) mod metrics;
+pub(super) mod routes;
 
-use std::sync::Arc;
-
-use axum::body::Bytes;
-use axum::extract::rejection::BytesRejection;
-use axum::extract::{Path, State};
-use axum::{Extension, Json};
-use serde::Serialize;
 use serde_json::{Value, json};
-use utoipa::ToSchema;
 
 use super::App;
-use super::commands::{self, CommandRequest, CommandResponse};
-use super::envoy_views::EnvoyView;
-use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable};
-use crate::access::Principal;
 use crate::releases::{BusEvent, ReleaseSnapshot};
 
 /// The OpenAPI tag of the routes of this module.
 const TAG: &str = "deprecated";
-
-/// All known Envoys.
-#[derive(Serialize, ToSchema)]
-pub(super) struct NodeList {
-    nodes: Vec<EnvoyView>,
-}
-
-/// `GET /v1/nodes`: use `GET /v1/envoys`.
-#[utoipa::path(get, path = "/v1/nodes", operation_id = "nodes", tag = TAG,
-    responses((status = 200, description = "what each Envoy runs", body = NodeList)))]
-pub(super) async fn nodes(
-    State(app): State<App>,
-    Extension(principal): Extension<Arc<Principal>>,
-) -> Json<NodeList> {
-    let nodes = EnvoyView::all(&app, &principal);
-    Json(NodeList { nodes })
-}
-
-/// `POST /v1/services/{service}/orders`: use `POST /v1/services/{service}/commands`.
-#[utoipa::path(post, path = "/v1/services/{service}/orders", operation_id = "order", tag = TAG,
-    params(("service" = String, Path, description = "the service")),
-    request_body = CommandRequest,
-    responses((status = 200, description = "carried out: the release as it is now", body = CommandResponse), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
-pub(super) async fn order(
-    app: State<App>,
-    service: Path<String>,
-    principal: Extension<Arc<Principal>>,
-    body: Result<Bytes, BytesRejection>,
-) -> Result<Json<Value>, ApiError> {
-    let Json(answer) = commands::post(app, service, principal, body).await?;
-    Ok(Json(fields::RELEASE.added_to(&answer)))
-}
 
 /// The answer of `GET /v1/services`.
 pub(super) fn releases(app: &App, releases: &ReleaseSnapshot) -> Value {

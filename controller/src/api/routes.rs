@@ -75,8 +75,8 @@ pub(super) fn all() -> Routes {
         .add(Readiness, Any, routes!(health::ready))
         .add(Metrics, All, routes!(health::metrics))
         .add(Read, Any, routes!(openapi::document))
-        .add_to_leader(Read, Any, routes!(deprecated::nodes))
-        .add_to_leader(Operate, Path, routes!(deprecated::order))
+        .add_to_leader(Read, Any, routes!(deprecated::routes::nodes))
+        .add_to_leader(Operate, Path, routes!(deprecated::routes::order))
         .add_to_leader(Operate, Any, routes!(deprecated::decisions::put))
 }
 
