@@ -1,3 +1,7 @@
 //! The types of the controller's HTTP API.
 
+pub mod error;
+pub mod messages;
+pub mod records;
 pub mod schemas;
+pub mod views;

@@ -5,8 +5,7 @@ mod envoys;
 mod installation;
 mod traffic;
 
-use serde::Serialize;
-use utoipa::ToSchema;
+pub(super) use ombre_api::messages::Attention;
 
 use super::App;
 use super::auth::scoped::service_of;
@@ -16,24 +15,6 @@ use crate::policies::publish::{PublisherStatus, RejectedFile};
 use crate::releases::ReleaseSnapshot;
 use crate::timestamp;
 pub(super) use traffic::ServiceRequests;
-
-/// Something that a person should look at.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub(super) struct Attention {
-    /// The service, Envoy or file that it is about. `null` for the controller itself.
-    about: Option<String>,
-    /// What is wrong, and what to do.
-    text: String,
-}
-
-impl Attention {
-    fn new(about: &str, text: impl Into<String>) -> Self {
-        Self {
-            about: Some(about.to_owned()),
-            text: text.into(),
-        }
-    }
-}
 
 /// Everything that needs a person, the most urgent first.
 pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec<Attention> {

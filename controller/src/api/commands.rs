@@ -6,9 +6,10 @@ use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
-use ombre_plan::share::Share;
-use ombre_release::machine::{Command, CommandRequest as ReleaseCommand, Expected, PhaseName};
-use serde::{Deserialize, Serialize};
+use ombre_api::error::ErrorCode;
+pub use ombre_api::messages::CommandRequest;
+use ombre_release::machine::{Command, CommandRequest as ReleaseCommand, Expected};
+use serde::Serialize;
 use utoipa::ToSchema;
 use xxhash_rust::xxh64::xxh64;
 
@@ -19,46 +20,18 @@ use super::{App, body};
 use crate::access::Principal;
 use crate::metrics::CommandResult;
 use crate::releases::{CommandError, ServiceView, command_sentence};
-use crate::schemas;
 use crate::terminal::is_invisible;
 
 const LONGEST_ACTOR: usize = 200;
 const LONGEST_REASON: usize = 2000;
-
-/// A command to a release.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct CommandRequest {
-    /// What to do: `"promote"`, `"pause"`, `{"unguard": "1h"}`, `"resume"`, `{"rollback": {"force": false}}`,
-    /// `{"set_weight": 0.5}`, `"follow_policy"`, `"unlock"`.
-    #[schema(value_type = schemas::Command)]
-    pub command: Command,
-    /// The person who gives the command, when that is another one than the principal.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub actor: Option<String>,
-    /// The reason.
-    pub reason: String,
-    /// The phase in which the release must be. In another one the answer is 409.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<schemas::PhaseName>)]
-    pub if_phase: Option<PhaseName>,
-    /// The candidate's share in percent that the release must have.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<f64>)]
-    pub if_weight: Option<Share>,
-    /// With `"approve"`: open this gate by hand.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub gate: Option<String>,
-    /// Any text that the caller draws. The same command with the same id is carried out once, however often it is sent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub id: Option<String>,
-}
 
 /// A release after a command.
 #[derive(Serialize, ToSchema)]
 pub struct CommandResponse {
     /// What the command did.
     done: String,
+    /// Whether the phase or the share changed.
+    moved: bool,
     #[serde(flatten)]
     release: ServiceView,
 }
@@ -107,13 +80,20 @@ pub async fn post(
     app.metrics.commands(command.into(), result(&done)).inc();
     if let Err(repeated @ CommandError::Repeated(_)) = &done {
         let (done, release) = (repeated.to_string(), found(&app, &principal, &name)?);
-        return Ok(Json(CommandResponse { done, release }));
+        return Ok(Json(CommandResponse {
+            done,
+            moved: false,
+            release,
+        }));
     }
     if let Err(error) = done {
         // The store has the refusals of a release.
         let is_recorded = matches!(error, CommandError::Refused(_));
         let error = match error {
             CommandError::NoRelease(_) => no_release(&app, &principal, &name),
+            CommandError::Refused(refusal) if command.refusal_when_done() == Some(refusal) => {
+                ApiError::from(error).with_code(ErrorCode::AlreadyDone)
+            }
             other => other.into(),
         };
         if !is_recorded {
@@ -127,7 +107,11 @@ pub async fn post(
         true => release.why.clone(),
         false => command_sentence(&given, &release.candidate),
     };
-    Ok(Json(CommandResponse { done, release }))
+    Ok(Json(CommandResponse {
+        done,
+        moved: has_moved,
+        release,
+    }))
 }
 
 /// Equal for a request and its repetitions. Another principal or another `content` may use the same id.

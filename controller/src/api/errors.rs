@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use ombre_api::error::ErrorCode;
 use ombre_language::problem::{Problem, Problems};
 use serde::Serialize;
 use tokio::task::JoinError;
@@ -20,7 +21,9 @@ use crate::store::access::StoreUnavailable;
 #[schema(as = Error)]
 pub struct ApiError {
     #[serde(skip)]
-    code: StatusCode,
+    http: StatusCode,
+    /// The kind of the error, for programs.
+    code: ErrorCode,
     /// The status in words.
     title: &'static str,
     /// The status.
@@ -37,7 +40,8 @@ impl ApiError {
     /// An error with one sentence that says what to do.
     pub fn new(code: StatusCode, detail: impl Into<String>) -> Self {
         Self {
-            code,
+            http: code,
+            code: ErrorCode::of_status(code.as_u16()),
             title: code.canonical_reason().unwrap_or("error"),
             status: code.as_u16(),
             detail: detail.into(),
@@ -68,6 +72,12 @@ impl ApiError {
         Self::new(StatusCode::NOT_FOUND, "there is nothing at this path")
     }
 
+    /// The same with a more specific code.
+    #[must_use]
+    pub fn with_code(self, code: ErrorCode) -> Self {
+        Self { code, ..self }
+    }
+
     /// The status code.
     pub const fn status(&self) -> u16 {
         self.status
@@ -89,6 +99,7 @@ impl ApiError {
             StatusCode::CONFLICT,
             "there is no valid policy yet; see /v1/status for the reason",
         )
+        .with_code(ErrorCode::NoPolicy)
     }
 
     /// An unexpected failure. Its cause is logged, not answered.
@@ -170,8 +181,8 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let kind = [(header::CONTENT_TYPE, "application/problem+json")];
         let proof = [(header::WWW_AUTHENTICATE, "Bearer")];
-        let proof = (self.code == StatusCode::UNAUTHORIZED).then_some(proof);
-        (self.code, kind, proof, Json(self)).into_response()
+        let proof = (self.http == StatusCode::UNAUTHORIZED).then_some(proof);
+        (self.http, kind, proof, Json(self)).into_response()
     }
 }
 

@@ -8,11 +8,10 @@ use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::http::StatusCode;
 use axum::{Extension, Json};
+pub use ombre_api::messages::OverridesResponse;
 use ombre_language::decisions::{self, OverridesPatch, RouteOverride, ServicePatch, TimedOverride};
-use ombre_language::problem::Problem;
 use ombre_language::similar::similar;
-use ombre_plan::document::Revision;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 use tracing::info;
@@ -28,18 +27,6 @@ use crate::clock::wall;
 use crate::policies::overrides;
 use crate::schemas;
 use crate::store::OverrideEntry;
-
-/// All overrides.
-#[derive(Serialize, ToSchema)]
-pub struct OverridesResponse {
-    /// The revision under which they hold.
-    #[schema(value_type = u64)]
-    revision: Revision,
-    overrides: Vec<OverrideEntry>,
-    /// Overrides that change nothing now, each with the reason.
-    #[schema(value_type = Vec<schemas::Problem>)]
-    without_effect: Vec<Problem>,
-}
 
 /// A change of overrides.
 #[derive(Deserialize, ToSchema)]

@@ -6,34 +6,17 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::{Extension, Json};
+pub use ombre_api::messages::{RecoverRequest, RecoverResponse};
 use ombre_plan::document::Revision;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::task::spawn_blocking;
 use tracing::warn;
-use utoipa::ToSchema;
 
 use super::errors::{ApiError, Conflict, Invalid, TooLarge, Unavailable};
 use super::{App, body};
 use crate::access::Principal;
 use crate::audit::{AuditEntry, AuditOutcome};
 use crate::policies::publish::RecoverError;
-
-/// Which revisions to publish above.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct RecoverRequest {
-    /// The largest revision that an Envoy has.
-    pub above: u64,
-}
-
-/// The policy and the decisions are published above it.
-#[derive(Serialize, ToSchema)]
-pub struct RecoverResponse {
-    /// The policy's new revision.
-    #[schema(value_type = u64)]
-    revision: Revision,
-}
 
 /// `POST /v1/recover`: answered when both documents are stored and published.
 #[utoipa::path(post, path = "/v1/recover", operation_id = "recover", tag = "delivery",

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::{Extension, Json};
+use ombre_api::messages::{PolicyStatus, Service, Traffic};
 use ombre_language::problem::Problem;
 use ombre_plan::document::Revision;
-use ombre_plan::share::Share;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -39,43 +39,6 @@ pub struct Status {
     /// Why nothing can be stored, or that the disk is full, if that is so.
     store_error: Option<String>,
     envoys: Vec<EnvoyView>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct PolicyStatus {
-    files: Vec<String>,
-    #[schema(value_type = u64)]
-    revision: Revision,
-    loaded_at: String,
-    routes: usize,
-    services: Vec<Service>,
-    #[schema(value_type = Vec<schemas::Problem>)]
-    warnings: Vec<Problem>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct Service {
-    name: String,
-    /// The policy file that defines it.
-    file: String,
-    versions: Vec<String>,
-    /// The versions that get users who ask for none, and the candidate.
-    traffic: Vec<Traffic>,
-    /// What people decided beside the release, in sentences.
-    overrides: Vec<String>,
-    /// Since when no request has come, in words. `null` when some do, or when that is not known.
-    silence: Option<String>,
-}
-
-/// The part of the users that a version gets.
-#[derive(Serialize, ToSchema)]
-struct Traffic {
-    version: String,
-    /// In percent.
-    #[schema(value_type = f64)]
-    share: Share,
-    /// What gives it to the version: `default`, `rollout`, an override or an experiment.
-    by: Vec<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -121,7 +84,7 @@ pub async fn status(
         policy: status
             .active
             .as_ref()
-            .map(|active| PolicyStatus::new(active, &snapshot, &principal)),
+            .map(|active| policy_status(active, &snapshot, &principal)),
         decisions: status.active.as_ref().map(|active| DecisionsStatus {
             revision: active.decisions_revision,
             without_effect: principal.without_effect(&active.decided),
@@ -148,44 +111,46 @@ pub async fn envoys(
     Json(EnvoyList { envoys })
 }
 
-impl PolicyStatus {
-    fn new(active: &ActivePolicy, snapshot: &ReleaseSnapshot, principal: &Principal) -> Self {
-        let policy = &active.compiled.policy;
-        let requests = ServiceRequests::new(policy, snapshot);
-        let now = wall();
-        let files: BTreeMap<&str, &str> = policy.files_of_services().collect();
-        let services = policy
-            .services()
-            .zip(policy.traffic(&active.decided.decisions))
-            .filter(|((name, _), _)| principal.services.contain(name));
-        let services = services.map(|((name, versions), (_, traffic))| {
-            let set = active.overrides.iter().filter(|it| it.service == name);
-            let set = set.filter(|it| overrides::holds(it, now));
-            let traffic = traffic.into_iter().map(|part| Traffic {
-                version: part.version,
-                share: part.share,
-                by: part.by,
-            });
-            Service {
-                name: name.to_owned(),
-                file: files.get(name).copied().unwrap_or_default().to_owned(),
-                versions: versions.into_iter().map(str::to_owned).collect(),
-                traffic: traffic.collect(),
-                overrides: set
-                    .map(|entry| overrides::sentence(entry, &active.decided.without_effect))
-                    .collect(),
-                silence: requests.none_since(name),
-            }
+fn policy_status(
+    active: &ActivePolicy,
+    snapshot: &ReleaseSnapshot,
+    principal: &Principal,
+) -> PolicyStatus {
+    let policy = &active.compiled.policy;
+    let requests = ServiceRequests::new(policy, snapshot);
+    let now = wall();
+    let files: BTreeMap<&str, &str> = policy.files_of_services().collect();
+    let services = policy
+        .services()
+        .zip(policy.traffic(&active.decided.decisions))
+        .filter(|((name, _), _)| principal.services.contain(name));
+    let services = services.map(|((name, versions), (_, traffic))| {
+        let set = active.overrides.iter().filter(|it| it.service == name);
+        let set = set.filter(|it| overrides::holds(it, now));
+        let traffic = traffic.into_iter().map(|part| Traffic {
+            version: part.version,
+            share: part.share,
+            by: part.by,
         });
-        let loaded = active.files.iter();
-        Self {
-            files: loaded.map(|file| file.path.clone()).collect(),
-            revision: active.revision,
-            loaded_at: timestamp::text(active.loaded_at),
-            routes: policy.size().2,
-            services: services.collect(),
-            warnings: principal.problems(&active.compiled.warnings),
+        Service {
+            name: name.to_owned(),
+            file: files.get(name).copied().unwrap_or_default().to_owned(),
+            versions: versions.into_iter().map(str::to_owned).collect(),
+            traffic: traffic.collect(),
+            overrides: set
+                .map(|entry| overrides::sentence(entry, &active.decided.without_effect))
+                .collect(),
+            silence: requests.none_since(name),
         }
+    });
+    let loaded = active.files.iter();
+    PolicyStatus {
+        files: loaded.map(|file| file.path.clone()).collect(),
+        revision: active.revision,
+        loaded_at: timestamp::text(active.loaded_at),
+        routes: policy.size().2,
+        services: services.collect(),
+        warnings: principal.problems(&active.compiled.warnings),
     }
 }
 

@@ -1,12 +1,15 @@
 //! `ombre audit`: who changed something, and who tried to.
 
+use ombre_api::records::AuditRecord;
+use ombre_api::views::{Page, Whole};
 use ombre_release::duration::Moment;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::controller_client::{ControllerArgs, ControllerClient, service_name};
+use super::controller_client::{ControllerArgs, ControllerClient, service_name, typed};
 use super::output::OutputFormat;
-use super::table::{field, items, table, time};
+use super::table::{optional, plain, table};
 use super::values::since;
+use crate::timestamp::short;
 
 /// Entries that are asked for at once.
 const PAGE: usize = 1000;
@@ -35,36 +38,40 @@ pub fn run(args: &AuditArgs, output: OutputFormat) -> anyhow::Result<()> {
         query.push_str("&service=");
         query.push_str(service_name(service)?);
     }
-    let mut entries: Vec<Value> = Vec::new();
+    let mut entries: Vec<Whole<AuditRecord>> = Vec::new();
     loop {
-        let before = entries.last().and_then(|entry| entry.get("id"));
+        let before = entries.last().map(|entry| entry.id);
         let before = before.map_or_else(String::new, |id| format!("&before={id}"));
-        let page = client.get(&format!("{query}{before}"))?;
+        let page: Page<_> = typed(client.get(&format!("{query}{before}")))?;
         let known = entries.len();
-        entries.extend(items(&page, "entries").cloned());
+        entries.extend(page.entries);
         if entries.len() < known + PAGE {
             break;
         }
     }
     let answer = json!({ "entries": entries });
-    output.print(&answer, audit_text(&answer))
+    output.print(&answer, audit_text(&entries))
 }
 
-fn audit_text(answer: &Value) -> String {
+fn audit_text(records: &[Whole<AuditRecord>]) -> String {
     let head = ["TIME", "WHO", "WHAT", "SERVICE", "OUTCOME", "DETAIL"];
     let mut rows = vec![head.map(str::to_owned)];
-    for entry in items(answer, "entries") {
-        let outcome = match entry.get("times").and_then(Value::as_u64) {
-            None | Some(1) => field(entry, "/outcome"),
-            Some(times) => format!("{} {times} times", field(entry, "/outcome")),
+    for AuditRecord {
+        at, times, entry, ..
+    } in records.iter().map(|it| &it.view)
+    {
+        let outcome: &str = entry.outcome.into();
+        let outcome = match times {
+            1 => outcome.to_owned(),
+            times => format!("{outcome} {times} times"),
         };
         rows.push([
-            time(entry),
-            field(entry, "/principal"),
-            field(entry, "/action"),
-            field(entry, "/service"),
+            short(*at),
+            optional(entry.principal.as_ref()),
+            entry.action.clone(),
+            optional(entry.service.as_ref()),
             outcome,
-            field(entry, "/detail"),
+            plain(&entry.detail),
         ]);
     }
     table(&rows).trim_end().to_owned()
@@ -77,10 +84,11 @@ mod tests {
     #[test]
     fn control_characters_forge_no_row() {
         let answer = json!({ "entries": [{
-            "at": 1000, "times": 3, "principal": "eve\n1970-01-01T00:00:02.000Z  ann", "outcome": "refused",
+            "id": 1, "at": 1000, "times": 3, "principal": "eve\n1970-01-01T00:00:02.000Z  ann", "outcome": "refused",
             "action": "\u{1b}[2Jpause", "detail": { "reason": "a\r\nb\u{9b}2J\u{202e}" },
         }] });
-        let text = audit_text(&answer);
+        let page: Page<_> = serde_json::from_value(answer).unwrap();
+        let text = audit_text(&page.entries);
         assert_eq!(text.lines().count(), 2, "{text}");
         assert!(text.contains("refused 3 times"), "{text}");
         assert!(

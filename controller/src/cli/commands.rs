@@ -1,25 +1,29 @@
 //! The commands to a release: `ombre promote`, `approve`, `pause`, `resume`, `rollback`, `set-weight`, `follow-policy` and `unlock`.
 
-use std::slice;
+use std::collections::BTreeMap;
 
 use anyhow::bail;
+use ombre_api::error::ErrorCode;
+use ombre_api::messages::{CommandRequest, Running};
+use ombre_api::records::Backlog;
+use ombre_api::views::{CommandOutcome, Whole};
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
-use ombre_release::machine::{Command, CommandRefusal, PhaseName};
+use ombre_release::machine::{Command, PhaseName};
 use serde_json::{Value, json};
 
 use super::actor::ActorArgs;
-use super::controller_client::{ControllerArgs, ControllerClient, Refused, service_path};
+use super::controller_client::{ControllerArgs, ControllerClient, Refused, service_path, typed};
 use super::exit::Ended;
 use super::output::OutputFormat;
 use super::propagation::wait_until;
-use super::table::{field, items};
 use super::values::{duration, share};
 use super::wait::{self, Standing, WaitFor, Wanted};
 use crate::access::ServicePatterns;
-use crate::api::commands::CommandRequest;
+use crate::terminal::escaped;
 
-const SERVICES: &str = "/v1/services";
+/// What a command did to one release.
+type Outcome = Whole<CommandOutcome>;
 
 /// A command to a release.
 #[derive(Clone, Debug, clap::Args)]
@@ -163,7 +167,7 @@ pub fn run(args: &CommandArgs, command: Command, output: OutputFormat) -> anyhow
     let client = ControllerClient::new(&args.at)?;
     if !args.service.contains('*') {
         let mut release = carry_out(&client, args, &args.service, command, output)?;
-        confirm(&client, slice::from_mut(&mut release));
+        confirm(&client, vec![&mut release]);
         output.print(&release, answer_text(&release))?;
         return Ok(Ended::Done);
     }
@@ -172,52 +176,58 @@ pub fn run(args: &CommandArgs, command: Command, output: OutputFormat) -> anyhow
     // In an emergency one refusal must not stop the rest, and no service waits for the Envoys of another.
     for service in matching(&client, &args.service)? {
         let answer = carry_out(&client, args, &service, command, output);
-        answers.push(answer.unwrap_or_else(|error| {
+        answers.push(answer.map_err(|error| {
             if !is_done_already(command, &error) {
                 ended = Ended::Failed;
             }
-            json!({ "service": service, "error": format!("{error:#}") })
+            (service, format!("{error:#}"))
         }));
     }
-    confirm(&client, &mut answers);
-    let lines: Vec<String> = answers.iter().map(answer_text).collect();
+    confirm(&client, answers.iter_mut().flatten().collect());
+    let shown = answers.iter().map(|answer| match answer {
+        Ok(outcome) => (json!(outcome), answer_text(outcome)),
+        Err((service, error)) => (
+            json!({ "service": service, "error": error }),
+            format!("{service}: {}", escaped(error)),
+        ),
+    });
+    let (answers, lines): (Vec<_>, Vec<_>) = shown.unzip();
     output.print(&json!({ "services": answers }), lines.join("\n"))?;
     Ok(ended)
 }
 
 /// Whether a service refuses the command because it is already as the command would make it.
 fn is_done_already(command: Command, error: &anyhow::Error) -> bool {
-    let refusal = match command {
-        Command::Rollback { .. } => CommandRefusal::FailedBack,
-        Command::Promote => CommandRefusal::AtTarget,
-        Command::Approve => CommandRefusal::Approved,
-        Command::Resume | Command::Unlock => CommandRefusal::Nothing,
-        Command::Pause | Command::Unguard(_) | Command::SetWeight(_) | Command::FollowPolicy => {
-            return false;
-        }
-    };
-    let refused = error.downcast_ref::<Refused>();
-    refused.is_some_and(|it| it.status == 409 && it.detail.ends_with(&refusal.to_string()))
+    match (error.downcast_ref(), command.refusal_when_done()) {
+        (
+            Some(Refused {
+                code: Some(code), ..
+            }),
+            _,
+        ) => *code == ErrorCode::AlreadyDone,
+        // Release 2144a06 sends no code.
+        (Some(refused), Some(refusal)) => refused.detail.ends_with(&refusal.to_string()),
+        _ => false,
+    }
 }
 
 /// The services with a release whose names match.
 fn matching(client: &ControllerClient, pattern: &str) -> anyhow::Result<Vec<String>> {
     let wanted = ServicePatterns::new(vec![pattern.to_owned()]);
-    let mut answer = client.get(SERVICES)?;
-    let begins = |answer: &Value| answer.get("has_begun") == Some(&Value::Bool(false));
+    let mut answer = client.services()?;
     // A controller that has just started does not know its releases yet.
     wait_until(|| {
-        if begins(&answer)
-            && let Ok(next) = client.get(SERVICES)
+        if !answer.has_begun
+            && let Ok(next) = client.services()
         {
             answer = next;
         }
-        !begins(&answer)
+        answer.has_begun
     });
-    if begins(&answer) {
+    if !answer.has_begun {
         bail!("the controller is starting, and does not know its releases yet: try again");
     }
-    let names = items(&answer, "services").map(|release| field(release, "/service"));
+    let names = answer.view.services.into_iter().map(|it| it.service);
     let names: Vec<String> = names.filter(|name| wanted.contain(name)).collect();
     if names.is_empty() {
         bail!("no service with a `rollout` matches `{pattern}`");
@@ -232,49 +242,38 @@ fn carry_out(
     service: &str,
     command: Command,
     output: OutputFormat,
-) -> anyhow::Result<Value> {
+) -> anyhow::Result<Outcome> {
     if !matches!(command, Command::Rollback { force: true }) {
         return send(client, args, service, command);
     }
-    let backlog = client.get(&service_path(service, "/sync-log")?)?;
-    let waiting = backlog.get("waiting").and_then(Value::as_u64).unwrap_or(0);
+    let Backlog { waiting, .. } = typed(client.get(&service_path(service, "/sync-log")?))?;
     output.remark(format_args!(
         "given up: {waiting} changes of the sync log that the stable version does not have yet"
     ));
     let mut release = send(client, args, service, command)?;
-    if let Some(fields) = release.as_object_mut() {
-        fields.insert("given_up".to_owned(), waiting.into());
-    }
+    release.json.insert("given_up".to_owned(), waiting.into());
     Ok(release)
 }
 
 /// Waits a moment until every Envoy runs what was decided for these releases, and notes how many do: `null` when the
 /// controller does not answer any more. The commands are carried out in any case.
-fn confirm(client: &ControllerClient, releases: &mut [Value]) {
+fn confirm(client: &ControllerClient, mut open: Vec<&mut Outcome>) {
     wait_until(|| {
-        let open = releases.iter_mut().filter(|release| !is_running(release));
-        let open: Vec<&mut Value> = open.collect();
-        let path = match &open[..] {
+        open.retain(|outcome| !is_running(outcome));
+        let now = match &open[..] {
             [] => return true,
-            [release] => service_path(&field(release, "/service"), ""),
-            _ => Ok(SERVICES.to_owned()),
+            [one] => client.release(&one.service).map(|it| vec![it.view]),
+            _ => client.services().map(|it| it.view.services),
         };
-        let now = path.and_then(|path| client.get(&path)).unwrap_or_default();
-        for release in open {
-            note_envoys(release, &now);
-        }
-        releases.iter().all(is_running)
+        let now = now
+            .into_iter()
+            .flatten()
+            .map(|it| (it.service, it.envoys))
+            .collect();
+        open.iter_mut()
+            .for_each(|outcome| note_envoys(outcome, &now));
+        open.iter().all(|outcome| is_running(outcome))
     });
-}
-
-/// Takes over how many Envoys run a release. `now` has this release, or all.
-fn note_envoys(release: &mut Value, now: &Value) {
-    let mut known = items(now, "services").chain([now]);
-    let known = known.find(|known| known.get("service") == release.get("service"));
-    let envoys = known.and_then(|known| known.get("envoys")).cloned();
-    if let Some(fields) = release.as_object_mut() {
-        fields.insert("envoys".to_owned(), envoys.unwrap_or_default());
-    }
 }
 
 /// Sends the command, and returns the release as it is then. `promote` and `approve` mean only the step that is there now.
@@ -283,7 +282,7 @@ fn send(
     args: &CommandArgs,
     service: &str,
     command: Command,
-) -> anyhow::Result<Value> {
+) -> anyhow::Result<Outcome> {
     let found = match command {
         // A release that cannot be shown cannot be promoted either, and that answer has the reason.
         Command::Promote | Command::Approve => Standing::of(client, service).ok(),
@@ -298,40 +297,26 @@ fn send(
         gate: args.gate.clone(),
         id: args.id.clone(),
     };
-    client.post(&service_path(service, "/commands")?, &body)
+    typed(client.post(&service_path(service, "/commands")?, &body))
 }
 
-fn envoys(release: &Value) -> [u64; 2] {
-    ["/envoys/serving", "/envoys/running"].map(|path| {
-        let count = release.pointer(path).and_then(Value::as_u64);
-        count.unwrap_or_default()
-    })
+fn is_running(outcome: &CommandOutcome) -> bool {
+    outcome.envoys.is_some_and(|it| it.running >= it.serving)
 }
 
-/// Whether it is not known how many Envoys run it.
-fn is_unknown(release: &Value) -> bool {
-    release.get("envoys").is_some_and(Value::is_null)
-}
-
-fn is_running(release: &Value) -> bool {
-    let [serving, running] = envoys(release);
-    running >= serving && !is_unknown(release)
+/// Updates how many Envoys run it. That is unknown when `now` lacks the service.
+fn note_envoys(outcome: &mut Outcome, now: &BTreeMap<String, Running>) {
+    let envoys = now.get(&outcome.service).copied();
+    outcome.view.envoys = envoys;
+    outcome.json.insert("envoys".to_owned(), json!(envoys));
 }
 
 /// What the command did, who runs it, and what comes next; or why it did nothing.
-fn answer_text(release: &Value) -> String {
-    if release.get("error").is_some() {
-        return format!(
-            "{}: {}",
-            field(release, "/service"),
-            field(release, "/error")
-        );
-    }
-    let [serving, running] = envoys(release);
-    let has_moved = release.get("done") == release.get("why");
+fn answer_text(outcome: &CommandOutcome) -> String {
+    let Running { serving, running } = outcome.envoys.unwrap_or_default();
     let envoys = match serving {
-        _ if !has_moved => String::new(),
-        _ if is_unknown(release) => {
+        _ if !outcome.has_moved() => String::new(),
+        _ if outcome.envoys.is_none() => {
             "; whether the Envoys run it is not known yet: `ombre envoys`".to_owned()
         }
         0 => "; no Envoy is connected that could run it".to_owned(),
@@ -343,11 +328,9 @@ fn answer_text(release: &Value) -> String {
             all.saturating_sub(running)
         ),
     };
-    let (service, done) = (field(release, "/service"), field(release, "/done"));
-    format!(
-        "{service}: {done}{envoys}\nnext: {}",
-        field(release, "/next")
-    )
+    let [service, done, next] =
+        [&outcome.service, &outcome.done, &outcome.next].map(|it| escaped(it));
+    format!("{service}: {done}{envoys}\nnext: {next}")
 }
 
 fn phase(text: &str) -> Result<PhaseName, String> {
@@ -359,6 +342,8 @@ fn phase(text: &str) -> Result<PhaseName, String> {
 
 #[cfg(test)]
 mod tests {
+    use ombre_release::machine::CommandRefusal;
+
     use super::*;
 
     #[test]
@@ -385,9 +370,25 @@ mod tests {
         ] {
             let error = Refused {
                 status: 409,
+                code: None,
                 detail: refusal.to_string(),
                 problems: Vec::new(),
             };
+            let code = if expected {
+                ErrorCode::AlreadyDone
+            } else {
+                ErrorCode::Conflict
+            };
+            let reworded = Refused {
+                code: Some(code),
+                detail: "no".to_owned(),
+                ..error.clone()
+            };
+            assert_eq!(
+                is_done_already(command, &reworded.into()),
+                expected,
+                "{name}"
+            );
             assert_eq!(is_done_already(command, &error.into()), expected, "{name}");
         }
         assert!(!is_done_already(rollback, &anyhow::anyhow!("no answer")));
@@ -399,22 +400,23 @@ mod tests {
         for (name, now, expected) in [
             (
                 "all",
-                json!({ "service": "shop", "envoys": envoys(2, 2) }),
+                json!({ "shop": envoys(2, 2) }),
                 "; all 2 Envoys run it",
             ),
             (
                 "of many",
-                json!({ "services": [{ "service": "other", "envoys": envoys(1, 1) }, { "service": "shop", "envoys": envoys(3, 1) }] }),
+                json!({ "other": envoys(1, 1), "shop": envoys(3, 1) }),
                 "; 2 of 3 Envoys do not run it yet",
             ),
             (
                 "no answer",
-                Value::Null,
+                json!({}),
                 "; whether the Envoys run it is not known yet",
             ),
         ] {
-            let mut release = json!({ "service": "shop", "done": "moved", "why": "moved", "next": "-", "envoys": envoys(2, 0) });
-            note_envoys(&mut release, &now);
+            let release = json!({ "service": "shop", "done": "moved", "why": "", "moved": true, "next": "-", "envoys": envoys(2, 0) });
+            let mut release = serde_json::from_value(release).unwrap();
+            note_envoys(&mut release, &serde_json::from_value(now).unwrap());
             let text = answer_text(&release);
             assert!(
                 text.starts_with(&format!("shop: moved{expected}")),
@@ -422,8 +424,5 @@ mod tests {
             );
             assert_eq!(is_running(&release), name == "all", "{name}");
         }
-        let refused = json!({ "service": "shop", "error": "it is locked" });
-        assert_eq!(answer_text(&refused), "shop: it is locked");
-        assert!(is_running(&refused), "nothing to wait for");
     }
 }

@@ -5,11 +5,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
+use ombre_api::error::{ErrorBody, ErrorCode};
+use ombre_api::views::{Envoys, Release, Services, Status, Whole};
 use ombre_language::policy::is_name;
 use ombre_language::problem::Problem;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
@@ -61,6 +64,8 @@ pub struct ControllerArgs {
 pub struct Refused {
     /// The HTTP status.
     pub status: u16,
+    /// The kind of the error. `None` from release 2144a06.
+    pub code: Option<ErrorCode>,
     /// Why, and what to do.
     pub detail: String,
     /// The problems of the policy files that were sent.
@@ -108,6 +113,26 @@ impl ControllerClient {
             client: builder.build()?,
             runtime,
         })
+    }
+
+    /// `GET /v1/status`.
+    pub fn status(&self) -> anyhow::Result<Whole<Status>> {
+        typed(self.get("/v1/status"))
+    }
+
+    /// `GET /v1/services`.
+    pub fn services(&self) -> anyhow::Result<Whole<Services>> {
+        typed(self.get("/v1/services"))
+    }
+
+    /// `GET /v1/envoys`.
+    pub fn envoys(&self) -> anyhow::Result<Whole<Envoys>> {
+        typed(self.get("/v1/envoys"))
+    }
+
+    /// `GET /v1/services/{service}`.
+    pub fn release(&self, service: &str) -> anyhow::Result<Whole<Release>> {
+        typed(self.get(&service_path(service, "")?))
     }
 
     /// Sends a GET request.
@@ -173,23 +198,39 @@ impl ControllerClient {
         if status.is_success() {
             return Ok(response);
         }
-        let mut answer: Value = response.json().await.unwrap_or_default();
-        let problems = answer.get_mut("problems").map(Value::take);
-        let detail = answer.get("detail").and_then(Value::as_str);
-        let mut detail = detail.map_or_else(
-            || format!("{controller} answered {status} without a reason; is this a controller of ombre?"),
-            str::to_owned,
-        );
+        let ErrorBody {
+            code,
+            detail,
+            problems,
+        } = response.json().await.unwrap_or_default();
+        let mut detail = detail.unwrap_or_else(|| {
+            format!(
+                "{controller} answered {status} without a reason; is this a controller of ombre?"
+            )
+        });
         if status == StatusCode::UNAUTHORIZED {
             detail = format!("{detail}; {}", self.credential.hint());
         }
         Err(Refused {
             status: status.as_u16(),
             detail,
-            problems: serde_json::from_value(problems.unwrap_or_default()).unwrap_or_default(),
+            code,
+            problems,
         }
         .into())
     }
+}
+
+/// Reads an answer as its type.
+pub(super) fn typed<T: DeserializeOwned>(answer: anyhow::Result<Value>) -> anyhow::Result<T> {
+    let hint =
+        "the controller's answer cannot be read; use the `ombre` of the controller's version";
+    serde_json::from_value(answer?).context(hint)
+}
+
+/// Whether the controller answered 404.
+pub(super) fn is_not_found(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(Refused { status: 404, .. }))
 }
 
 /// `/v1/services/<service><rest>`.

@@ -10,18 +10,17 @@ mod tests;
 
 use std::time::Duration;
 
+use ombre_api::views::{Presence, Release};
 use reqwest::Url;
 use serde::Serialize;
-use serde_json::Value;
 
 use super::controller_client::{ControllerArgs, ControllerClient};
 use super::exit::Ended;
 use super::output::OutputFormat;
-use super::table::{field, items};
 use super::values::address;
 use crate::http_clients::Clients;
 use crate::http_clients::address::shown;
-use crate::policies::automation::NOTHING;
+use crate::terminal::escaped;
 use configuration::Known;
 
 /// How long an Envoy has to answer.
@@ -104,10 +103,7 @@ fn text(checkup: &Checkup) -> String {
 /// Asks the controller what is wrong, and what it knows.
 fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
     let asked = ControllerClient::new(&args.at);
-    let asked = asked.and_then(|client| {
-        let status = client.get("/v1/status")?;
-        Ok((status, client.get("/v1/services")?))
-    });
+    let asked = asked.and_then(|client| Ok((client.status()?, client.services()?)));
     let (status, services) = match asked {
         Ok(answers) => answers,
         Err(error) => {
@@ -116,32 +112,40 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
         }
     };
     let before = checkup.mend.len();
-    let needs = items(&status, "needs_person").map(|found| field(found, "/text"));
+    let needs = status
+        .needs_person
+        .iter()
+        .map(|it| escaped(&it.text).into_owned());
     checkup.mend.extend(needs);
-    if status.get("policy").is_none_or(Value::is_null) {
+    if status.policy.is_none() {
         checkup.mend.push(
             "the controller has no policy yet: `ombre validate FILE` says why a file is refused"
                 .to_owned(),
         );
     }
-    let serving = items(&status, "envoys").filter(|envoy| field(envoy, "/presence") == "serving");
-    if serving.count() == 0 {
+    if !status
+        .envoys
+        .iter()
+        .any(|it| it.presence == Presence::Serving)
+    {
         checkup.mend.push("no Envoy is connected to the controller: each needs the poller and the cluster `ombre_controller`, places [2] and [7] in envoy/minimal.yaml".to_owned());
     }
     checkup.mend.extend(clock::of_controller(&status));
     if checkup.mend.len() == before {
-        let version = field(&status, "/version");
+        let version = escaped(&status.version);
         checkup.fine.push(format!(
             "the controller {version} answers, and all its Envoys follow"
         ));
     }
-    let clusters = items(&services, "clusters").map(|cluster| field(cluster, "/cluster_name"));
-    let mut releases = items(&services, "services");
-    let envoys = items(&status, "envoys");
-    let read = envoys.filter(|envoy| envoy["has_statistics"] == true);
+    let is_guarded = |it: &Release| it.guarded.unwrap_or(it.judgement.is_some());
+    let read = status.envoys.iter().filter(|envoy| envoy.has_statistics);
     Known {
-        serving: clusters.collect(),
-        is_unguarded: releases.all(|release| field(release, "/by_itself") == NOTHING),
-        read: read.map(|envoy| field(envoy, "/name")).collect(),
+        serving: services
+            .clusters
+            .iter()
+            .map(|it| it.cluster_name.clone())
+            .collect(),
+        is_unguarded: !services.services.iter().any(is_guarded),
+        read: read.map(|envoy| envoy.name.clone()).collect(),
     }
 }

@@ -1,11 +1,11 @@
 //! `ombre envoys`: what each Envoy does with the traffic, and whether it follows.
 
+use ombre_api::views::Envoys;
 use ombre_release::duration::Moment;
-use serde_json::Value;
 
 use super::controller_client::{ControllerArgs, ControllerClient};
 use super::output::OutputFormat;
-use super::table::{NOTHING, age, field, items, table};
+use super::table::{age, moment, optional, table};
 use crate::clock::wall;
 
 /// `ombre envoys`.
@@ -22,12 +22,12 @@ pub struct EnvoysArgs {
 /// Prints all Envoys.
 pub fn run(args: &EnvoysArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
-    let answer = client.get("/v1/envoys")?;
+    let answer = client.envoys()?;
     let verbose = args.verbose || output == OutputFormat::Wide;
     output.print(&answer, envoys_text(&answer, verbose, wall()))
 }
 
-fn envoys_text(answer: &Value, verbose: bool, now: Moment) -> String {
+fn envoys_text(answer: &Envoys, verbose: bool, now: Moment) -> String {
     let heads = ["ENVOY", "IS", "SEEN", "BEHIND FOR", "STATISTICS", "RUNS"];
     let mut rows = vec![heads.map(str::to_owned)];
     let heads = [
@@ -40,31 +40,32 @@ fn envoys_text(answer: &Value, verbose: bool, now: Moment) -> String {
         "FILTER",
     ];
     let mut internals = vec![heads.map(str::to_owned)];
-    for envoy in items(answer, "envoys") {
-        let name = match field(envoy, "/instance") {
-            instance if instance == NOTHING => field(envoy, "/name"),
-            instance => format!("{} ({instance})", field(envoy, "/name")),
+    for envoy in &answer.envoys {
+        let name = match &envoy.instance {
+            None => envoy.name.clone(),
+            Some(instance) => format!("{} ({instance})", envoy.name),
         };
-        let statistics = match envoy.get("has_statistics").and_then(Value::as_bool) {
-            Some(true) => "read",
-            _ => "missing",
+        let statistics = match envoy.has_statistics {
+            true => "read",
+            false => "missing",
         };
         rows.push([
             name,
-            field(envoy, "/presence"),
-            format!("{} ago", age(envoy.get("last_seen"), now)),
-            age(envoy.get("behind_since"), now),
+            envoy.presence.to_string(),
+            format!("{} ago", age(moment(&envoy.last_seen), now)),
+            age(envoy.behind_since.as_deref().and_then(moment), now),
             statistics.to_owned(),
-            field(envoy, "/runs"),
+            envoy.runs.clone(),
         ]);
+        let stream = envoy.xds.as_ref().and_then(|xds| xds.streams.first());
         internals.push([
-            field(envoy, "/applied/policy"),
-            field(envoy, "/applied/decisions"),
-            field(envoy, "/workers"),
-            field(envoy, "/reads"),
-            field(envoy, "/rejected"),
-            field(envoy, "/xds/streams/0/stage"),
-            field(envoy, "/filter"),
+            optional(envoy.applied.policy),
+            optional(envoy.applied.decisions),
+            optional(envoy.workers),
+            envoy.reads.clone(),
+            optional(envoy.rejected),
+            optional(stream.map(|stream| &stream.stage)),
+            optional(envoy.filter.as_ref()),
         ]);
     }
     if rows.len() == 1 {
@@ -95,9 +96,10 @@ mod tests {
         let answer = json!({ "envoys": [
             { "name": "edge-1", "presence": "serving", "last_seen": "2026-01-01T00:00:00.000Z", "behind_since": null,
                 "has_statistics": true, "runs": "what was decided last", "applied": { "policy": 5, "decisions": 6 }, "reads": "all" },
-            { "name": "edge-2", "instance": "a", "presence": "silent", "behind_since": "2026-01-01T00:00:00.000Z",
+            { "name": "edge-2", "instance": "a", "last_seen": "", "applied": {}, "reads": "all", "presence": "silent", "behind_since": "2026-01-01T00:00:00.000Z",
                 "has_statistics": false, "runs": "shop with 10% for the candidate, not 20%" },
         ] });
+        let answer = serde_json::from_value(answer).unwrap();
         let text = envoys_text(&answer, false, now);
         let lines: Vec<&str> = text.lines().collect();
         let [head, first, second] = lines[..] else {
@@ -118,7 +120,7 @@ mod tests {
         );
         let wide = envoys_text(&answer, true, now);
         assert!(wide.contains("5       6          -        all"), "{wide}");
-        let none = envoys_text(&json!({ "envoys": [] }), false, now);
+        let none = envoys_text(&Envoys { envoys: Vec::new() }, false, now);
         assert!(none.starts_with("no Envoy has connected"), "{none}");
     }
 }

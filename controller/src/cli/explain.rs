@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::Context;
+use ombre_api::views::Described;
 use ombre_language::explain::{explain_visitor, read_trace};
 use ombre_language::policy::SlotTables;
 use ombre_plan::active::ActivePlan;
@@ -14,7 +14,7 @@ use ombre_release::duration::Moment;
 use reqwest::Url;
 use serde_json::Value;
 
-use super::controller_client::{CONTROLLER, ControllerArgs, ControllerClient, TrustArgs};
+use super::controller_client::{CONTROLLER, ControllerArgs, ControllerClient, TrustArgs, typed};
 use super::credentials::CredentialArgs;
 use super::output::OutputFormat;
 use super::values::{address, since};
@@ -84,12 +84,8 @@ pub fn run(args: &ExplainArgs, output: OutputFormat) -> anyhow::Result<()> {
             credentials: args.credentials.clone(),
             trust: args.trust.clone(),
         })?;
-        let answer = answer.post("/v1/explain", &request)?;
-        let text = answer.get("text").and_then(Value::as_str);
-        let text = text.context("no `text` in the answer")?;
-        let explanation = answer.get("explanation");
-        let explanation = explanation.context("no `explanation` in the answer")?;
-        return output.print(explanation, text);
+        let answer: Described<Value> = typed(answer.post("/v1/explain", &request))?;
+        return output.print(&answer.subject, answer.text);
     }
     let slots = match &args.state_dir {
         Some(dir) => Store::open_read_only(dir)?.load()?.slots,

@@ -2,12 +2,14 @@
 
 use std::collections::VecDeque;
 
+use ombre_api::records::HistoryEntry;
+use ombre_api::views::{Page, Whole};
 use ombre_release::duration::Moment;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::controller_client::{ControllerArgs, ControllerClient, service_name};
+use super::controller_client::{ControllerArgs, ControllerClient, service_name, typed};
 use super::output::OutputFormat;
-use super::table::{field, items, moment, table, time};
+use super::table::table;
 use super::values::since;
 use crate::timestamp::short;
 
@@ -37,9 +39,9 @@ pub struct HistoryArgs {
 pub(super) struct Entries<'c> {
     client: &'c ControllerClient,
     query: String,
-    page: VecDeque<Value>,
+    page: VecDeque<Whole<HistoryEntry>>,
     /// The last entry of the page before; `None` at the beginning.
-    last: Option<String>,
+    last: Option<u64>,
     is_over: bool,
 }
 
@@ -55,12 +57,12 @@ pub fn run(args: &HistoryArgs, output: OutputFormat) -> anyhow::Result<()> {
     let mut found = Vec::new();
     while found.len() < limit
         && let Some(entry) = entries.next()?
-        && moment(entry.get("at")) >= args.since
+        && Some(entry.at) >= args.since
     {
         found.push(entry);
     }
     let answer = json!({ "entries": found });
-    output.print(&answer, history_text(&answer, args.since))
+    output.print(&answer, history_text(&found, args.since))
 }
 
 impl<'c> Entries<'c> {
@@ -81,42 +83,39 @@ impl<'c> Entries<'c> {
     }
 
     /// The next entry; `None` after the oldest one.
-    pub(super) fn next(&mut self) -> anyhow::Result<Option<Value>> {
+    pub(super) fn next(&mut self) -> anyhow::Result<Option<Whole<HistoryEntry>>> {
         if self.page.is_empty() && !self.is_over {
             let before = self.last.take();
             let before = before.map_or_else(String::new, |id| format!("&before={id}"));
-            let answer = self.client.get(&format!("{}{before}", self.query))?;
-            self.page = items(&answer, "entries").cloned().collect();
+            let page: Page<_> = typed(self.client.get(&format!("{}{before}", self.query)))?;
+            self.page = page.entries.into();
             self.is_over = self.page.len() < PAGE;
-            self.last = self.page.back().map(|entry| field(entry, "/id"));
+            self.last = self.page.back().map(|entry| entry.id);
         }
         Ok(self.page.pop_front())
     }
 }
 
-/// What happened. An entry whose detail cannot be read has no sentence.
-pub(super) fn sentence(entry: &Value) -> String {
-    match entry.pointer("/detail/text") {
-        Some(_) => field(entry, "/detail/text"),
-        None => field(entry, "/kind"),
-    }
-}
-
 /// Whether a command has moved the release at once: the move names who asked for it, and why.
-fn is_told_by(entry: &Value, newer: &Value) -> bool {
-    let is = |entry: &Value, kind: &str| field(entry, "/kind") == kind;
-    let is_same = ["at", "service"].map(|name| entry.get(name) == newer.get(name));
-    is(entry, "command") && is(newer, "transition") && is_same == [true; 2]
+fn is_told_by(entry: &HistoryEntry, newer: &HistoryEntry) -> bool {
+    let is_same = (entry.at, &entry.service) == (newer.at, &newer.service);
+    entry.kind == "command" && newer.kind == "transition" && is_same
 }
 
-fn history_text(answer: &Value, since: Option<Moment>) -> String {
+fn history_text(entries: &[Whole<HistoryEntry>], since: Option<Moment>) -> String {
     let mut rows = vec![["TIME", "SERVICE", "WHAT HAPPENED"].map(str::to_owned)];
-    let mut newer = &Value::Null;
-    for entry in items(answer, "entries") {
-        if !is_told_by(entry, newer) {
-            rows.push([time(entry), field(entry, "/service"), sentence(entry)]);
+    let mut newer = None;
+    for entry in entries {
+        if !newer
+            .replace(&entry.view)
+            .is_some_and(|newer| is_told_by(entry, newer))
+        {
+            rows.push([
+                short(entry.at),
+                entry.service.clone(),
+                entry.sentence().to_owned(),
+            ]);
         }
-        newer = entry;
     }
     match (rows.len(), since) {
         (1, Some(since)) => format!("nothing has happened since {}", short(since)),
@@ -131,7 +130,9 @@ mod tests {
 
     #[test]
     fn entry_is_one_line_with_its_sentence() {
-        let entry = |detail| json!({ "entries": [{ "id": 1, "at": 1000, "service": "shop", "kind": "transition", "detail": detail }] });
+        let entry = |detail| {
+            [serde_json::from_value(json!({ "id": 1, "at": 1000, "service": "shop", "kind": "transition", "detail": detail })).unwrap()]
+        };
         let text = history_text(
             &entry(json!({ "text": "v2 failed back from 5%\u{1b}" })),
             None,
@@ -140,7 +141,7 @@ mod tests {
         assert_eq!(text.lines().next_back(), Some(expected));
         let old = history_text(&entry(json!({})), None);
         assert!(old.ends_with("shop     transition"), "{old}");
-        let quiet = history_text(&json!({}), Some(Moment::from_unix_millis(1000)));
+        let quiet = history_text(&[], Some(Moment::from_unix_millis(1000)));
         assert_eq!(quiet, "nothing has happened since 1970-01-01T00:00:01Z");
     }
 }

@@ -257,6 +257,7 @@ mod tests {
     fn errors_for_programs_have_status_and_problems() {
         let problem = Problem::of_file("a.yaml", "is\nwrong");
         let refused = Refused {
+            code: None,
             status: 400,
             detail: "refused".to_owned(),
             problems: vec![problem.clone()],

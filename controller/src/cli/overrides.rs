@@ -2,16 +2,20 @@
 //! others as they are.
 
 use anyhow::bail;
+use ombre_api::messages::OverridesResponse;
+use ombre_api::views::Whole;
 use ombre_release::duration::Moment;
 use serde_json::{Value, json};
 
 use super::actor::ActorArgs;
-use super::controller_client::{ControllerArgs, ControllerClient, service_name};
+use super::controller_client::{ControllerArgs, ControllerClient, service_name, typed};
 use super::output::OutputFormat;
 use super::propagation::Followers;
-use super::table::{field, items, table, time};
+use super::table::table;
 use super::values::until;
 use crate::policies::overrides::{FLEET, place, sentence_in_force, sentence_of};
+use crate::terminal::escaped;
+use crate::timestamp::short;
 
 /// `ombre override`.
 #[derive(Clone, Debug, clap::Args)]
@@ -184,7 +188,8 @@ pub fn run(args: &OverrideArgs, output: OutputFormat) -> anyhow::Result<()> {
     let (at, by, change) = match &args.subcommand {
         OverrideSubcommand::List(args) => {
             let client = ControllerClient::new(&args.at)?;
-            return print(&client.get("/v1/overrides")?, output);
+            let answer: Whole<OverridesResponse> = typed(client.get("/v1/overrides"))?;
+            return output.print(&answer, overrides_text(&answer));
         }
         OverrideSubcommand::Send(args) => {
             let SendArgs { version, to, .. } = args;
@@ -236,31 +241,31 @@ fn patch(
         fields.insert("reason".to_owned(), by.reason.as_str().into());
     }
     let client = ControllerClient::new(at)?;
-    let mut answer = client.patch("/v1/overrides", &change)?;
+    let mut answer: Whole<OverridesResponse> = typed(client.patch("/v1/overrides", &change))?;
     if let Some(text) = useless(&change, &answer) {
         bail!(text);
     }
     let followers = Followers::wait(&client);
-    if let Some(fields) = answer.as_object_mut() {
-        fields.insert("envoys_behind".to_owned(), followers.behind());
-    }
+    answer
+        .json
+        .insert("envoys_behind".to_owned(), followers.behind());
     let text = format!("{}\n\n{}", overrides_text(&answer), followers.text());
     output.print(&answer, text)
 }
 
 /// Why an override that this change sets does nothing, and what the person can do.
-fn useless(change: &Value, answer: &Value) -> Option<String> {
+fn useless(change: &Value, answer: &OverridesResponse) -> Option<String> {
     let services = change.get("services").and_then(Value::as_object);
     for (service, fields) in services.into_iter().flatten() {
         for (kind, names) in fields.as_object().into_iter().flatten() {
             let names = names.as_object().into_iter().flatten();
             for (name, _) in names.filter(|(_, value)| !value.is_null()) {
                 let place = place(service, kind, name);
-                let mut idle = items(answer, "without_effect");
-                if let Some(problem) = idle.find(|problem| field(problem, "/path") == place) {
+                let mut idle = answer.without_effect.iter();
+                if let Some(problem) = idle.find(|problem| problem.path == place) {
                     return Some(format!(
                         "the override is kept and has no effect now: {}. `ombre override end {service} {name} --reason WHY` ends it",
-                        field(problem, "/message")
+                        escaped(&problem.message)
                     ));
                 }
             }
@@ -269,28 +274,23 @@ fn useless(change: &Value, answer: &Value) -> Option<String> {
     None
 }
 
-fn print(answer: &Value, output: OutputFormat) -> anyhow::Result<()> {
-    output.print(answer, overrides_text(answer))
-}
-
-fn overrides_text(answer: &Value) -> String {
+fn overrides_text(answer: &OverridesResponse) -> String {
     let mut rows = vec![["SERVICE", "SINCE", "WHO", "WHAT HOLDS", "REASON"].map(str::to_owned)];
-    for entry in items(answer, "overrides") {
-        let since = json!({ "at": entry.get("since") });
-        let (kind, name) = (field(entry, "/field"), field(entry, "/name"));
-        let value = entry.get("value").unwrap_or(&Value::Null);
-        let place = place(&field(entry, "/service"), &kind, &name);
-        let mut idle = items(answer, "without_effect");
-        let has_effect = idle.all(|problem| field(problem, "/path") != place);
+    for entry in &answer.overrides {
+        let place = place(&entry.service, &entry.field, &entry.name);
+        let has_effect = answer.without_effect.iter().all(|it| it.path != place);
         rows.push([
-            match field(entry, "/service").as_str() {
+            match entry.service.as_str() {
                 FLEET => "all".to_owned(),
                 service => service.to_owned(),
             },
-            time(&since),
-            field(entry, "/actor"),
-            sentence_in_force(has_effect, sentence_of(&kind, &name, value)),
-            field(entry, "/reason"),
+            short(entry.since),
+            entry.actor.clone(),
+            sentence_in_force(
+                has_effect,
+                sentence_of(&entry.field, &entry.name, &entry.value),
+            ),
+            entry.reason.clone(),
         ]);
     }
     match rows.len() {
@@ -301,11 +301,20 @@ fn overrides_text(answer: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use ombre_language::problem::Problem;
+
     use super::*;
 
     #[test]
     fn override_without_effect_is_no_success() {
-        let problem = |path: &str| json!({ "without_effect": [{ "path": path, "message": "v1 has taken over" }] });
+        let problem = |path: &str| OverridesResponse {
+            revision: Default::default(),
+            overrides: Vec::new(),
+            without_effect: vec![Problem {
+                path: path.to_owned(),
+                ..Problem::of_file("overrides", "v1 has taken over")
+            }],
+        };
         let send =
             json!({ "services": { "shop": { "degraded": { "v1": "v2" } } }, "reason": "slow" });
         let end = json!({ "services": { "shop": { "degraded": { "v1": null } } } });
@@ -325,9 +334,9 @@ mod tests {
             let found = useless(change, answer);
             assert_eq!(found.is_some(), expected, "{name}: {found:?}");
         }
-        let entry = json!({ "service": "shop", "field": "degraded", "name": "v1", "value": "v2" });
+        let entry = json!({ "service": "shop", "field": "degraded", "name": "v1", "value": "v2", "actor": "", "reason": "", "since": 0 });
         let mut answer = own;
-        answer["overrides"] = json!([entry]);
+        answer.overrides = vec![serde_json::from_value(entry).unwrap()];
         let text = overrides_text(&answer);
         assert!(
             text.contains("without effect now: the requests of v1 go to v2"),

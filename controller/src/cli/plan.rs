@@ -4,12 +4,12 @@ mod files;
 
 use std::path::PathBuf;
 
-use anyhow::Context;
+use ombre_api::views::{Described, Preview, Whole};
 use ombre_language::decisions::Overrides;
 use ombre_language::policy::SlotTables;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::controller_client::{ControllerArgs, ControllerClient};
+use super::controller_client::{ControllerArgs, ControllerClient, typed};
 use super::exit::Ended;
 use super::output::OutputFormat;
 use crate::api::preview::PreviewRequest;
@@ -36,16 +36,14 @@ pub struct PlanArgs {
 /// Prints what would change.
 pub fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let given = files::read(&args.files)?;
-    let (text, answer) = if args.against.is_empty() {
+    let changes = if args.against.is_empty() {
         let client = ControllerClient::new(&args.at)?;
         let request = PreviewRequest {
             files: given.into_iter().map(Into::into).collect(),
         };
-        let mut answer = client.post("/v1/policy/preview", &request)?;
-        let text = answer.get("text").and_then(Value::as_str);
-        let text = text.context("no `text` in the answer")?.to_owned();
-        let preview = answer.get_mut("preview").map(Value::take);
-        (text, preview.unwrap_or_default())
+        let answer: Described<Whole<Preview>> = typed(client.post("/v1/policy/preview", &request))?;
+        output.print(&answer.subject, answer.text)?;
+        answer.subject.changes
     } else {
         let files = files::read(&args.against)?;
         let compiled = Compiled::new(StoredFiles(&files).load()?, &SlotTables::default());
@@ -56,11 +54,9 @@ pub fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended> {
             overrides: Overrides::default(),
         };
         let preview = preview(&in_force, &given, wall())?;
-        (preview.to_string(), json!(preview))
+        output.print(&json!(preview), &preview)?;
+        preview.changes
     };
-    let changes = answer.get("changes").and_then(Value::as_bool);
-    let changes = changes.context("no `changes` in the answer")?;
-    output.print(&answer, text)?;
     Ok(match changes {
         true => Ended::Otherwise,
         false => Ended::Done,

@@ -3,10 +3,11 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ombre_api::views::{Envoy, Envoys, Presence};
 use serde_json::Value;
 
 use super::controller_client::ControllerClient;
-use super::table::{field, items};
+use crate::terminal::escaped;
 
 /// The longest time, for everything that one command line does together.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -39,7 +40,7 @@ impl Followers {
     pub(super) fn wait(client: &ControllerClient) -> Self {
         let mut found = Self::Unknown;
         wait_until(|| {
-            let answer = client.get("/v1/envoys");
+            let answer = client.envoys();
             let is_done;
             (found, is_done) = answer.map_or((Self::Unknown, false), |it| Self::of(&it));
             is_done
@@ -48,23 +49,25 @@ impl Followers {
     }
 
     /// Those in an answer, and whether there is nobody to wait for.
-    fn of(answer: &Value) -> (Self, bool) {
-        let of_presence = |presence: &'static str| {
-            let envoys = items(answer, "envoys");
-            envoys.filter(move |envoy| field(envoy, "/presence") == presence)
+    fn of(answer: &Envoys) -> (Self, bool) {
+        let of_presence = |presence| {
+            answer
+                .envoys
+                .iter()
+                .filter(move |it| it.presence == presence)
         };
-        let is_behind = |envoy: &&Value| !envoy["behind_since"].is_null();
-        let names = |envoy: &Value| field(envoy, "/name");
-        let late: Vec<String> = of_presence("serving")
+        let is_behind = |envoy: &&Envoy| envoy.behind_since.is_some();
+        let names = |envoy: &Envoy| escaped(&envoy.name).into_owned();
+        let late: Vec<String> = of_presence(Presence::Serving)
             .filter(is_behind)
             .map(names)
             .collect();
-        let cut_off = of_presence("silent").filter(is_behind).map(names);
+        let cut_off = of_presence(Presence::Silent).filter(is_behind).map(names);
         let is_done = late.is_empty();
         let behind: Vec<String> = late.into_iter().chain(cut_off).collect();
         let followers = match behind.is_empty() {
             false => Self::AllBut(behind),
-            true if of_presence("serving").next().is_none() => Self::None,
+            true if of_presence(Presence::Serving).next().is_none() => Self::None,
             true => Self::All,
         };
         (followers, is_done)
@@ -103,7 +106,8 @@ mod tests {
     fn envoys_that_do_not_follow_are_named() {
         let envoy = |name: &str, presence: &str, is_behind: bool| {
             let since = is_behind.then_some("2026-01-01T00:00:00Z");
-            json!({ "name": name, "presence": presence, "behind_since": since })
+            json!({ "name": name, "presence": presence, "behind_since": since,
+                "last_seen": "", "has_statistics": true, "runs": "", "applied": {}, "reads": "all" })
         };
         let fine = envoy("a", "serving", false);
         let behind =
@@ -128,7 +132,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                Followers::of(&json!({ "envoys": envoys })),
+                Followers::of(&serde_json::from_value(json!({ "envoys": envoys })).unwrap()),
                 expected,
                 "{name}"
             );

@@ -1,10 +1,9 @@
 //! `ombre recover`: brings back Envoys that are ahead of the controller and ignore what it publishes.
 
-use serde_json::Value;
+use ombre_api::messages::{RecoverRequest, RecoverResponse};
 
-use super::controller_client::{ControllerArgs, ControllerClient};
+use super::controller_client::{ControllerArgs, ControllerClient, typed};
 use super::output::OutputFormat;
-use crate::api::recover::RecoverRequest;
 
 /// `ombre recover`.
 #[derive(Clone, Debug, clap::Args)]
@@ -20,11 +19,11 @@ pub struct RecoverArgs {
 /// Publishes above the revision.
 pub fn run(args: &RecoverArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
-    let answer = client.post("/v1/recover", &RecoverRequest { above: args.above })?;
-    let revision = answer.get("revision").and_then(Value::as_u64);
+    let answer: RecoverResponse =
+        typed(client.post("/v1/recover", &RecoverRequest { above: args.above }))?;
     let text = format!(
         "published revision {}: Envoys take it within seconds",
-        revision.unwrap_or_default()
+        answer.revision
     );
     output.print(&answer, text)
 }

@@ -7,13 +7,14 @@ mod tests;
 
 use std::time::Duration;
 
-use anyhow::anyhow;
+use ombre_api::messages::{Attention, Running, Traffic};
+use ombre_api::views::Status;
 use serde_json::{Value, json};
 
-use super::controller_client::{ControllerArgs, ControllerClient, Refused, service_path};
-use super::output::OutputFormat;
-use super::table::{field, items};
+use super::controller_client::{ControllerArgs, ControllerClient, is_not_found};
+use super::output::{OutputFormat, URGENT};
 use crate::clock::wall;
+use crate::terminal::escaped;
 
 /// How often `--watch` asks.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
@@ -59,88 +60,79 @@ fn status(
     verbose: bool,
     client: &ControllerClient,
 ) -> anyhow::Result<(Value, String)> {
-    let controller = client.get("/v1/status")?;
+    let controller = client.status()?;
     if let Some(service) = &args.service {
-        let answer = of_service(service, &controller, client)?;
-        let text = service::text(&answer, verbose, wall());
-        return Ok((answer, text));
+        return of_service(service, verbose, &controller, client);
     }
-    let mut answer = client.get("/v1/services")?;
-    if let (Some(all), Value::Object(more)) = (answer.as_object_mut(), controller) {
-        all.extend(more);
-    }
-    let text = overview::text(&answer, verbose, wall());
-    Ok((answer, text))
+    let mut releases = client.services()?;
+    let text = overview::text(&controller, &releases, verbose, wall());
+    releases.json.extend(controller.json);
+    Ok((releases.json.into(), text))
 }
 
 /// A service with its release, if it has one, and the Envoys that do not follow.
-fn of_service(name: &str, controller: &Value, client: &ControllerClient) -> anyhow::Result<Value> {
-    let mut services = controller
-        .pointer("/policy/services")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten();
-    let service = services.find(|service| field(service, "/name") == name);
-    let release = client.get(&service_path(name, "")?);
-    let mut answer = match (release, service) {
-        (Ok(release), _) => release,
+fn of_service(
+    name: &str,
+    verbose: bool,
+    controller: &Status,
+    client: &ControllerClient,
+) -> anyhow::Result<(Value, String)> {
+    let mut services = controller.policy.iter().flat_map(|it| &it.services);
+    let service = services.find(|service| service.name == name);
+    let release = match client.release(name) {
+        Ok(release) => Some(release),
         // It has no release, and its traffic is known.
-        (Err(error), Some(_))
-            if error
-                .downcast_ref::<Refused>()
-                .is_some_and(|it| it.status == 404) =>
-        {
-            json!({ "service": name })
-        }
-        (Err(error), _) => return Err(error),
+        Err(error) if service.is_some() && is_not_found(&error) => None,
+        Err(error) => return Err(error),
     };
-    let behind = items(controller, "envoys").filter(|envoy| !envoy["behind_since"].is_null());
-    let behind: Vec<Value> = behind.cloned().collect();
-    let fields = answer
-        .as_object_mut()
-        .ok_or_else(|| anyhow!("the controller did not answer with a release"))?;
-    for part in ["versions", "traffic", "overrides", "silence"] {
-        let value = service.and_then(|service| service.get(part));
-        fields.insert(part.to_owned(), value.cloned().unwrap_or_default());
-    }
-    fields.insert("envoys_behind".to_owned(), behind.into());
-    let needs = needs_person(controller, name, service);
-    fields.insert("needs_person".to_owned(), needs.into());
-    Ok(answer)
+    let behind = controller
+        .envoys
+        .iter()
+        .filter(|it| it.behind_since.is_some());
+    let report = service::Report {
+        release,
+        service: name,
+        versions: service.map(|it| &*it.versions),
+        traffic: service.map(|it| &*it.traffic),
+        overrides: service.map(|it| &*it.overrides),
+        silence: service.and_then(|it| it.silence.as_deref()),
+        envoys_behind: behind.collect(),
+        needs_person: needs_person(&controller.needs_person, name, service.map(|it| &*it.file)),
+    };
+    Ok((json!(report), service::text(&report, verbose, wall())))
 }
 
 /// What needs a person and concerns this service: its release, its overrides, the file that defines it, or the controller
 /// itself. The Envoys that are behind have lines of their own.
-fn needs_person(controller: &Value, name: &str, service: Option<&Value>) -> Vec<String> {
-    let file = service.map(|service| field(service, "/file"));
-    let needs = items(controller, "needs_person").filter(|found| {
-        let about = found.get("about").and_then(Value::as_str);
-        about.is_none_or(|about| about == name || Some(about) == file.as_deref())
-    });
+fn needs_person(all: &[Attention], name: &str, file: Option<&str>) -> Vec<String> {
+    let concerns = |about: &str| about == name || Some(about) == file;
+    let needs = all
+        .iter()
+        .filter(|it| it.about.as_deref().is_none_or(concerns));
     let own = format!("{name}: ");
-    let texts = needs.map(|found| {
-        let text = field(found, "/text");
-        text.strip_prefix(&own).unwrap_or(&text).to_owned()
-    });
-    texts.collect()
+    let texts = needs.map(|it| it.text.strip_prefix(&own).unwrap_or(&it.text));
+    texts.map(str::to_owned).collect()
+}
+
+/// The lines that need a person, under their heading.
+fn urgent<'a>(lines: impl Iterator<Item = &'a String>) -> String {
+    let lines: String = lines.map(|it| format!("  {}\n", escaped(it))).collect();
+    match lines.is_empty() {
+        true => lines,
+        false => format!("{URGENT}\n{lines}\n"),
+    }
 }
 
 /// Where the users of a service go: `v1 80%, v2 20%`.
-fn traffic(service: &Value) -> String {
-    let parts = items(service, "traffic").map(|part| {
-        let (version, share) = (field(part, "/version"), field(part, "/share"));
-        format!("{version} {share}%")
-    });
+fn traffic(parts: &[Traffic]) -> String {
+    let parts = parts
+        .iter()
+        .map(|it| format!("{} {}", it.version, it.share));
     parts.collect::<Vec<_>>().join(", ")
 }
 
 /// How many Envoys do not run the newest decision; empty when all do.
-fn not_running(release: &Value) -> Option<String> {
-    let count = |name: &str| {
-        let count = release.pointer(&format!("/envoys/{name}"));
-        count.and_then(Value::as_u64).unwrap_or_default()
-    };
-    let (serving, running) = (count("serving"), count("running"));
+fn not_running(Running { serving, running }: Running) -> Option<String> {
     match serving.saturating_sub(running) {
         0 => None,
         1 => Some(format!("1 of {serving} Envoys does not run this")),

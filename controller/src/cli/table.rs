@@ -7,7 +7,7 @@ use ombre_release::duration::Moment;
 use serde_json::Value;
 
 use crate::terminal::escaped;
-use crate::timestamp::{short, span};
+use crate::timestamp::span;
 
 /// Stands for a value that is absent.
 pub(super) const NOTHING: &str = "-";
@@ -48,27 +48,23 @@ pub(super) fn plain(value: &Value) -> String {
     }
 }
 
-/// The time `at` of an entry.
-pub(super) fn time(entry: &Value) -> String {
-    short(moment(entry.get("at")).unwrap_or_default())
+/// A value that may be missing.
+pub(super) fn optional(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| NOTHING.to_owned(), |value| value.to_string())
 }
 
-/// A time of the API: Unix milliseconds, or RFC 3339.
-pub(super) fn moment(value: Option<&Value>) -> Option<Moment> {
-    let millis = match value? {
-        Value::String(text) => {
-            let time = humantime::parse_rfc3339(text).ok()?;
-            u64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()?
-        }
-        number => number.as_u64()?,
-    };
-    Some(Moment::from_unix_millis(millis))
+/// A time in RFC 3339.
+pub(super) fn moment(text: &str) -> Option<Moment> {
+    let since = humantime::parse_rfc3339(text)
+        .ok()?
+        .duration_since(UNIX_EPOCH)
+        .ok()?;
+    Some(Moment::from_unix_millis(since.as_millis().try_into().ok()?))
 }
 
 /// How long ago something was.
-pub(super) fn age(value: Option<&Value>, now: Moment) -> String {
-    let since = moment(value).map(|at| now.since(at));
-    since.map_or_else(|| NOTHING.to_owned(), span)
+pub(super) fn age(since: Option<Moment>, now: Moment) -> String {
+    optional(since.map(|at| span(now.since(at))))
 }
 
 /// Rows with columns as wide as their widest field.
@@ -76,14 +72,14 @@ pub(super) fn table<const N: usize>(rows: &[[String; N]]) -> String {
     let mut widths = [0; N];
     for row in rows {
         for (width, field) in widths.iter_mut().zip(row) {
-            *width = (*width).max(field.chars().count());
+            *width = (*width).max(escaped(field).chars().count());
         }
     }
     let mut text = String::new();
     for row in rows {
         let mut line = String::new();
         for (width, field) in widths.iter().zip(row) {
-            let _ = write!(line, "{field:width$}  ");
+            let _ = write!(line, "{:width$}  ", escaped(field));
         }
         text.push_str(line.trim_end());
         text.push('\n');

@@ -1,19 +1,21 @@
 //! `ombre why`: the last moves of a release with their evidence, and what comes next.
 
-use serde_json::{Value, json};
+use ombre_api::records::HistoryEntry;
+use ombre_api::views::{Release, Whole};
+use serde_json::json;
 
-use super::controller_client::{ControllerArgs, ControllerClient, Refused, service_path};
-use super::history::{Entries, sentence};
+use super::controller_client::{ControllerArgs, ControllerClient, is_not_found};
+use super::history::Entries;
 use super::output::OutputFormat;
-use super::table::{field, items, time};
+use crate::terminal::escaped;
+use crate::timestamp::short;
 
 /// What moves a release, or asks for a person.
 const MOVES: [&str; 5] = ["begun", "transition", "promoted", "alert", "override"];
 
 /// Whether an entry belongs to the moves. An edit of the policy does when it gave users another version.
-fn is_move(entry: &Value) -> bool {
-    let moved = entry.pointer("/detail/change/users/other_version");
-    MOVES.contains(&&*field(entry, "/kind")) || moved.and_then(Value::as_f64) > Some(0.0)
+fn is_move(entry: &HistoryEntry) -> bool {
+    MOVES.contains(&&*entry.kind) || entry.moved_users() > Some(0.0)
 }
 
 /// `ombre why`.
@@ -32,16 +34,10 @@ pub struct WhyArgs {
 /// Prints the last moves, newest first.
 pub fn run(args: &WhyArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
-    let release = match client.get(&service_path(&args.service, "")?) {
-        Ok(release) => release,
+    let release = match client.release(&args.service) {
+        Ok(release) => Some(release),
         // People may have decided something about a service without a release.
-        Err(error)
-            if error
-                .downcast_ref::<Refused>()
-                .is_some_and(|it| it.status == 404) =>
-        {
-            Value::Null
-        }
+        Err(error) if is_not_found(&error) => None,
         Err(error) => return Err(error),
     };
     let mut entries = Entries::of(&client, Some(&args.service))?;
@@ -54,25 +50,25 @@ pub fn run(args: &WhyArgs, output: OutputFormat) -> anyhow::Result<()> {
         }
     }
     let answer = json!({ "moves": moves, "release": release });
-    output.print(&answer, why(&answer))
+    output.print(&answer, why(&moves, release.as_deref()))
 }
 
-fn why(answer: &Value) -> String {
-    let moves = items(answer, "moves");
-    let moves = moves.map(|entry| format!("{} {}", time(entry), sentence(entry)));
+fn why(moves: &[Whole<HistoryEntry>], release: Option<&Release>) -> String {
+    let moves = moves
+        .iter()
+        .map(|entry| format!("{} {}", short(entry.at), escaped(entry.sentence())));
     let mut lines: Vec<String> = moves.collect();
     if lines.is_empty() {
         lines.push("nothing has moved its traffic yet".to_owned());
     }
-    let release = answer.get("release").filter(|release| !release.is_null());
-    if let Some(release) = release {
-        lines.push(format!("next: {}", field(release, "/next")));
-    }
+    lines.extend(release.map(|release| format!("next: {}", escaped(&release.next))));
     lines.join("\n")
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
     use super::*;
 
     #[test]
@@ -94,6 +90,8 @@ mod tests {
             ),
             ("an edit of a weight", edit(Value::Null), false),
         ] {
+            let entry = json!({ "id": 1, "at": 0, "service": "shop", "kind": entry["kind"], "detail": entry["detail"] });
+            let entry = serde_json::from_value(entry).unwrap();
             assert_eq!(is_move(&entry), expected, "{name}");
         }
     }

@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn only_the_leader_exports() {
+    async fn only_the_postgres_leader_exports() {
         let database = ombre_tests::postgres::Postgres::start().unwrap();
         let clients = Clients::new(None).unwrap();
         let server = PostgresServer::new(&database.url(), None, clients.tls().clone()).unwrap();

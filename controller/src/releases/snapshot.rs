@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+pub use ombre_api::messages::Running;
 use ombre_plan::document::Revision;
 use ombre_plan::share::Share;
 use ombre_release::breaker::{Circuit, CircuitState};
@@ -77,6 +78,8 @@ pub struct ServiceView {
     pub next: String,
     /// What ombre does with it without a person.
     pub by_itself: String,
+    /// Whether its policy has `degrade`, so that the candidate is judged.
+    pub guarded: bool,
     /// An edit of the policy's weight that is not followed.
     #[schema(value_type = Option<Object>)]
     pub pending_edit: Option<PendingEdit>,
@@ -100,15 +103,6 @@ pub struct ServiceView {
     /// The revision under which filters have its newest decision.
     #[serde(skip)]
     pub published: Option<Revision>,
-}
-
-/// How many Envoys run something.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Running {
-    /// Those that serve.
-    pub serving: usize,
-    /// Those of them that run it.
-    pub running: usize,
 }
 
 /// The breaker of one cluster.
@@ -237,6 +231,7 @@ impl ServiceView {
             holds,
             next: next(member, &held_by, runtime.confirmed, around),
             by_itself: by_itself_now(member),
+            guarded: member.is_judged(),
             pending_edit: release.pending_edit,
             unconfirmed: Vec::new(),
             judgement: member.judgement.clone(),

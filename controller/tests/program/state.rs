@@ -338,3 +338,22 @@ fn empty_database_and_damaged_copy_are_reported() {
     serving.until("ombre.db` is damaged: it is empty");
     assert_eq!(serving.terminate().code(), Some(0));
 }
+
+#[test]
+fn repeated_rollback_has_a_code_and_fails_no_pattern() {
+    let dir = dir_with(&[("policy.yaml", &format!("{POLICY}{RELEASED}"))]);
+    let controller = Stored::start(dir.path());
+    controller.ready(200);
+    controller.begun();
+    controller.command(&["rollback", "shop"]);
+    let body = r#"{ "command": { "rollback": { "force": false } }, "reason": "again" }"#;
+    let (status, answer) = controller.ask("POST", "/v1/services/shop/commands", body);
+    assert!(
+        status == 409 && answer.contains(r#""code":"already_done""#),
+        "{answer}"
+    );
+    let output = controller.ombre(&["rollback", "*", "--reason", "again"]);
+    let refusal = ombre_release::machine::CommandRefusal::FailedBack;
+    assert_eq!(text(&output.stdout).trim(), format!("shop: {refusal}"));
+    assert!(output.status.success());
+}

@@ -39,7 +39,7 @@ pub struct CircuitState {
 }
 
 /// Whether traffic may be moved to a cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, serde::Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Circuit {
     /// It may.

@@ -1,6 +1,6 @@
 //! Judge and state machine under simulated traffic: no false fail-backs, faults are detected in time, and a fault
 //! that comes and goes locks automatic moves. Prints its results. For the table of detection times:
-//! `cargo test -p ombre-release --test release_simulation detected -- --nocapture`
+//! `cargo test -p ombre-release --test simulations detected -- --nocapture`
 
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};

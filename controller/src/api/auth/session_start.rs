@@ -7,6 +7,7 @@ use axum::extract::{Query, State};
 use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 use axum::{Extension, Json};
+use ombre_api::messages::SignInLink;
 use ombre_release::duration::Millis;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -22,13 +23,6 @@ use crate::store::SessionKind;
 
 /// How long a link waits for its use.
 const LINK_LIFETIME: Millis = Millis::from_secs(15 * 60);
-
-/// A link that signs in once.
-#[derive(Serialize, ToSchema)]
-pub(in crate::api) struct SignInLink {
-    /// Relative to the controller's address, unless it has a `--console-url`.
-    url: String,
-}
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]

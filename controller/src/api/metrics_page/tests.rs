@@ -32,6 +32,7 @@ fn release(service: &str, held_by: &[&'static str], metrics: ReleaseMetrics) -> 
         why: String::new(),
         needs_person: Vec::new(),
         envoys: Running::default(),
+        guarded: true,
         held_by: held_by.to_vec(),
         holds: Vec::new(),
         next: String::new(),

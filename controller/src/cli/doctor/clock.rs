@@ -2,10 +2,10 @@
 
 use std::time::SystemTime;
 
+use ombre_api::views::Status;
 use ombre_release::duration::{Millis, Moment};
 use reqwest::header::DATE;
 use reqwest::{Client, Url};
-use serde_json::Value;
 
 use crate::cli::table::moment;
 use crate::clock::wall;
@@ -15,12 +15,11 @@ use crate::timestamp::span;
 const TOLERANCE: Millis = Millis::from_secs(5);
 
 /// What to mend, by the controller's status.
-pub(super) fn of_controller(status: &Value) -> Option<String> {
-    let started = moment(status.get("started_at"))?;
-    let uptime = status.get("uptime_seconds").and_then(Value::as_u64)?;
+pub(super) fn of_controller(status: &Status) -> Option<String> {
+    let started = moment(&status.started_at)?;
     compare(
         "the clock of the controller",
-        started.after(Millis::from_secs(uptime)),
+        started.after(Millis::from_secs(status.uptime_seconds)),
     )
 }
 

@@ -3,40 +3,30 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use ombre_api::messages::Service;
+use ombre_api::views::{Presence, Release, Services, Status};
+use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
-use serde_json::Value;
 
-use super::{not_running, traffic};
-use crate::cli::output::URGENT;
-use crate::cli::table::{NOTHING, age, field, items, plain, table};
+use super::{not_running, traffic, urgent};
+use crate::cli::table::{age, optional, table};
+use crate::terminal::escaped;
 
 /// What needs a person comes first: at night an operator needs nothing else.
-pub(super) fn text(answer: &Value, verbose: bool, now: Moment) -> String {
+pub(super) fn text(status: &Status, all: &Services, verbose: bool, now: Moment) -> String {
     let parts = [
-        needs_person(answer),
-        services(answer, verbose, now),
-        breakers(answer),
-        envoys(answer),
+        urgent(status.needs_person.iter().map(|it| &it.text)),
+        services(status, all, verbose, now),
+        breakers(all),
+        envoys(status),
     ];
     let parts = parts.iter().map(|part| part.trim_end());
     let parts = parts.filter(|part| !part.is_empty());
     parts.collect::<Vec<_>>().join("\n\n")
 }
 
-fn needs_person(answer: &Value) -> String {
-    let mut text = String::new();
-    for found in items(answer, "needs_person") {
-        if text.is_empty() {
-            let _ = writeln!(text, "{URGENT}");
-        }
-        let _ = writeln!(text, "  {}", field(found, "/text"));
-    }
-    text
-}
-
-fn services(answer: &Value, verbose: bool, now: Moment) -> String {
-    let services = answer.pointer("/policy/services").and_then(Value::as_array);
-    let Some(services) = services else {
+fn services(status: &Status, all: &Services, verbose: bool, now: Moment) -> String {
+    let Some(policy) = &status.policy else {
         return "there is no policy yet: all requests go to Envoy's default cluster".to_owned();
     };
     let heads = [
@@ -47,18 +37,14 @@ fn services(answer: &Value, verbose: bool, now: Moment) -> String {
         "WHY, AND WHAT COMES NEXT",
     ];
     let mut rows = vec![heads.map(str::to_owned)];
-    let releases = items(answer, "services").map(|it| (field(it, "/service"), it));
-    let releases: BTreeMap<String, &Value> = releases.collect();
-    for service in services {
-        let name = field(service, "/name");
-        let release = releases.get(&name).copied();
-        let since = release.and_then(|release| release.get("since"));
-        let phase = release.map_or_else(|| NOTHING.to_owned(), |it| field(it, "/phase"));
+    let releases: BTreeMap<_, _> = all.services.iter().map(|it| (&it.service, it)).collect();
+    for service in &policy.services {
+        let release = releases.get(&service.name).copied();
         rows.push([
-            name,
-            traffic(service),
-            age(since, now),
-            phase,
+            service.name.clone(),
+            traffic(&service.traffic),
+            age(release.map(|it| it.since), now),
+            optional(release.map(|it| <&str>::from(it.phase))),
             line(service, release),
         ]);
     }
@@ -76,35 +62,34 @@ fn services(answer: &Value, verbose: bool, now: Moment) -> String {
 }
 
 /// Why the traffic is where it is, and what comes next.
-fn line(service: &Value, release: Option<&Value>) -> String {
+fn line(service: &Service, release: Option<&Release>) -> String {
     let mut parts = match release {
         Some(release) => {
-            let next = format!("next: {}", field(release, "/next"));
-            let why = field(release, "/why");
-            let why = Some(why).filter(|why| !why.is_empty());
-            why.into_iter()
-                .chain([next])
-                .chain(not_running(release))
+            let why = Some(release.why.clone()).filter(|why| !why.is_empty());
+            let next = Some(format!("next: {}", release.next));
+            [why, next, not_running(release.envoys)]
+                .into_iter()
+                .flatten()
                 .collect()
         }
         None => {
-            let by = items(service, "traffic").flat_map(|part| items(part, "by"));
-            let by: Vec<String> = by.map(plain).collect();
+            let by: Vec<_> = service
+                .traffic
+                .iter()
+                .flat_map(|it| it.by.clone())
+                .collect();
             vec![format!("by {}", by.join(" and "))]
         }
     };
-    parts.extend(items(service, "overrides").map(plain));
-    let silence = service.get("silence").filter(|silence| !silence.is_null());
-    parts.extend(silence.map(plain));
+    parts.extend(service.overrides.iter().chain(&service.silence).cloned());
     parts.join("; ")
 }
 
-fn breakers(answer: &Value) -> String {
+fn breakers(all: &Services) -> String {
     let mut text = String::new();
-    for cluster in items(answer, "clusters") {
-        let state = field(cluster, "/state");
-        if state != "closed" {
-            let name = field(cluster, "/cluster_name");
+    for cluster in &all.clusters {
+        if cluster.state != Circuit::Closed {
+            let name = escaped(&cluster.cluster_name);
             let _ = writeln!(
                 text,
                 "most requests to the cluster {name} have just failed: no release gives it more traffic by itself until some succeed"
@@ -114,12 +99,14 @@ fn breakers(answer: &Value) -> String {
     text
 }
 
-fn envoys(answer: &Value) -> String {
-    let serving = items(answer, "envoys").filter(|envoy| field(envoy, "/presence") == "serving");
-    let (behind, following): (Vec<&Value>, Vec<&Value>) =
-        serving.partition(|envoy| !envoy["behind_since"].is_null());
+fn envoys(status: &Status) -> String {
+    let serving = status
+        .envoys
+        .iter()
+        .filter(|it| it.presence == Presence::Serving);
+    let (behind, following): (Vec<_>, Vec<_>) = serving.partition(|it| it.behind_since.is_some());
     let all = behind.iter().chain(&following);
-    let modules = all.filter(|envoy| field(envoy, "/filter") == "module");
+    let modules = all.filter(|envoy| envoy.filter.as_deref() == Some("module"));
     let text = match (behind.len(), following.len()) {
         (0, 0) => "no Envoy is connected".to_owned(),
         (0, 1) => "1 Envoy serves, and runs what was decided last".to_owned(),

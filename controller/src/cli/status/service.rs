@@ -1,17 +1,17 @@
 //! One service in full.
 
-use std::fmt::Write as _;
-
+use ombre_api::messages::Traffic;
+use ombre_api::views::{Envoy, Line, Release, Whole};
 use ombre_release::duration::Moment;
-use serde_json::Value;
+use serde::Serialize;
 
-use super::{not_running, traffic};
-use crate::cli::output::URGENT;
-use crate::cli::table::{age, field, items, moment, plain, table};
+use super::{not_running, traffic, urgent};
+use crate::cli::table::{age, plain, table};
 use crate::timestamp::short;
 
 /// The parts of a judgement that only `--verbose` shows.
-const INTERNALS: [&str; 7] = [
+const INTERNALS: [&str; 8] = [
+    "assessment",
     "score",
     "drift",
     "breach",
@@ -21,100 +21,84 @@ const INTERNALS: [&str; 7] = [
     "trial",
 ];
 
+/// One service in full. As JSON, the fields after `release` replace its own.
+#[derive(Default, Serialize)]
+pub(super) struct Report<'a> {
+    #[serde(flatten)]
+    pub(super) release: Option<Whole<Release>>,
+    pub(super) service: &'a str,
+    pub(super) versions: Option<&'a [String]>,
+    pub(super) traffic: Option<&'a [Traffic]>,
+    pub(super) overrides: Option<&'a [String]>,
+    pub(super) silence: Option<&'a str>,
+    pub(super) envoys_behind: Vec<&'a Whole<Envoy>>,
+    pub(super) needs_person: Vec<String>,
+}
+
 /// What needs a person, then where the traffic is and why, then what that is based on.
-pub(super) fn text(service: &Value, verbose: bool, now: Moment) -> String {
-    let mut text = String::new();
-    for found in items(service, "needs_person") {
-        if text.is_empty() {
-            let _ = writeln!(text, "{URGENT}");
-        }
-        let _ = writeln!(text, "  {}", plain(found));
-    }
-    if !text.is_empty() {
-        text.push('\n');
-    }
-    text.push_str(&table(&rows(service, verbose, now)));
+pub(super) fn text(report: &Report<'_>, verbose: bool, now: Moment) -> String {
+    let text = urgent(report.needs_person.iter()) + &table(&rows(report, verbose, now));
     text.trim_end().to_owned()
 }
 
-fn rows(service: &Value, verbose: bool, now: Moment) -> Vec<[String; 2]> {
-    let at = |path: &str| field(service, path);
+fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
     let mut rows = Vec::new();
-    let mut row = |name: &str, value: String| rows.push([name.to_owned(), value]);
-    row("service", at("/service"));
-    row("traffic", traffic(service));
-    for part in items(service, "traffic") {
-        let by: Vec<String> = items(part, "by").map(plain).collect();
-        if !by.is_empty() {
-            row(
-                &format!("  {}", field(part, "/version")),
-                format!("by {}", by.join(" and ")),
-            );
-        }
+    let mut row = |name: &str, value: &str| rows.push([name, value].map(str::to_owned));
+    let parts = report.traffic.unwrap_or_default();
+    row("service", report.service);
+    row("traffic", &traffic(parts));
+    for Traffic { version, by, .. } in parts.iter().filter(|it| !it.by.is_empty()) {
+        row(&format!("  {version}"), &format!("by {}", by.join(" and ")));
     }
-    for found in items(service, "overrides") {
-        row("override", plain(found));
+    for found in report.overrides.unwrap_or_default() {
+        row("override", found);
     }
-    if let Some(silence) = service.get("silence").filter(|silence| !silence.is_null()) {
-        row("requests", plain(silence));
+    if let Some(silence) = report.silence {
+        row("requests", silence);
     }
-    if service.get("phase").is_none() {
-        row("release", "none: the service has no `rollout`".to_owned());
+    let Some(release) = &report.release else {
+        row("release", "none: the service has no `rollout`");
         return rows;
+    };
+    let (since, age) = (short(release.since), age(Some(release.since), now));
+    row("since", &format!("{since}, for {age}"));
+    row("why", &release.why);
+    row("next", &release.next);
+    row("by itself", &release.by_itself);
+    match not_running(release.envoys) {
+        Some(text) => row("Envoys", &text),
+        None if release.envoys.serving > 0 => row("Envoys", "all run this"),
+        None => row("Envoys", "none is connected"),
     }
-    let since = moment(service.get("since")).unwrap_or_default();
-    row(
-        "since",
-        format!("{}, for {}", short(since), age(service.get("since"), now)),
-    );
-    row("why", at("/why"));
-    row("next", at("/next"));
-    row("by itself", at("/by_itself"));
-    let envoys = not_running(service).unwrap_or_else(|| match service.pointer("/envoys/serving") {
-        Some(Value::Number(count)) if count.as_u64() > Some(0) => "all run this".to_owned(),
-        _ => "none is connected".to_owned(),
-    });
-    row("Envoys", envoys);
-    for envoy in items(service, "envoys_behind") {
+    for Envoy { name, runs, .. } in report.envoys_behind.iter().map(|it| &it.view) {
+        row(&format!("  {name}"), &format!("runs {runs}"));
+    }
+    for Line { name, text } in &release.holds {
+        row("held by", &format!("{name}: {text}"));
+    }
+    if !release.unconfirmed.is_empty() {
+        row("waits for", &release.unconfirmed.join(", "));
+    }
+    if let Some(log) = release.sync_log.as_ref().filter(|log| log.top > 0) {
         row(
-            &format!("  {}", field(envoy, "/name")),
-            format!("runs {}", field(envoy, "/runs")),
+            "sync log",
+            &format!("{} of {} writes wait", log.waiting, log.top),
         );
     }
-    for hold in items(service, "holds") {
-        row(
-            "held by",
-            format!("{}: {}", field(hold, "/by"), field(hold, "/text")),
-        );
+    for Line { name, text } in &release.guardrails {
+        row("guardrail", &format!("{name} {text}"));
     }
-    if let Some(open) = service.get("unconfirmed") {
-        row("waits for", plain(open));
-    }
-    if service.pointer("/sync_log/top").and_then(Value::as_u64) > Some(0) {
-        let (waiting, top) = (at("/sync_log/waiting"), at("/sync_log/top"));
-        row("sync log", format!("{waiting} of {top} writes wait"));
-    }
-    for guardrail in items(service, "guardrails") {
-        row(
-            "guardrail",
-            format!(
-                "{} {}",
-                field(guardrail, "/name"),
-                field(guardrail, "/text")
-            ),
-        );
-    }
-    evidence(service, &mut row);
+    evidence(release, &mut row);
     if verbose {
-        row(
-            "phase",
-            format!("{}, writes: {}", at("/phase"), at("/writes")),
-        );
-        row("assessment", at("/judgement/assessment"));
+        let phase: &str = release.phase.into();
+        row("phase", &format!("{phase}, writes: {}", release.writes));
         for part in INTERNALS {
-            let value = service.pointer(&format!("/judgement/{part}"));
+            let value = release
+                .judgement
+                .as_ref()
+                .and_then(|it| it.internals.get(part));
             if let Some(value) = value.filter(|value| !value.is_null()) {
-                row(part, plain(value));
+                row(part, &plain(value));
             }
         }
     }
@@ -122,20 +106,23 @@ fn rows(service: &Value, verbose: bool, now: Moment) -> Vec<[String; 2]> {
 }
 
 /// What both versions did, and how far each trigger is from a fail-back.
-fn evidence(service: &Value, row: &mut impl FnMut(&str, String)) {
-    let at = |path: &str| field(service, path);
-    if service.pointer("/judgement/candidate/requests").is_none() {
+fn evidence(release: &Release, row: &mut impl FnMut(&str, &str)) {
+    let Some(judged) = &release.judgement else {
         return;
-    }
-    let route = service.pointer("/judgement/route").map(plain);
-    let route = route.map_or_else(String::new, |route| format!(" on the route {route}"));
-    for (side, version) in [("candidate", at("/candidate")), ("stable", at("/stable"))] {
-        let [requests, errors, slow, timed] = ["requests", "errors", "slow", "timed"]
-            .map(|sum| at(&format!("/judgement/{side}/{sum}")));
+    };
+    let route = judged
+        .route
+        .as_ref()
+        .map_or_else(String::new, |route| format!(" on the route {route}"));
+    for (sum, version) in [
+        (judged.candidate, &release.candidate),
+        (judged.stable, &release.stable),
+    ] {
+        let (requests, errors, slow, timed) = (sum.requests, sum.errors, sum.slow, sum.timed);
         let counts = format!("{requests} requests{route}, {errors} failed, {slow} of {timed} slow");
-        row(&version, format!("{counts} in {}", at("/judgement/span")));
+        row(version, &format!("{counts} in {}", judged.span));
     }
-    for trigger in items(service, "triggers") {
-        row(&field(trigger, "/trigger"), field(trigger, "/text"));
+    for Line { name, text } in &release.triggers {
+        row(name, text);
     }
 }

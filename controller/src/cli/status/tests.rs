@@ -11,7 +11,7 @@ use ombre_release::machine::{
 };
 use ombre_release::ppm::Ppm;
 use ombre_release::triggers::Trigger;
-use serde_json::{Value, json};
+use serde_json::{Value, from_value, json};
 
 use super::{needs_person, overview, service};
 use crate::releases::testing::{BEGUN, Story};
@@ -189,17 +189,32 @@ fn shown(story: &Story, change: impl FnOnce(&mut Release), in_full: bool) -> Str
         { "version": "v1", "share": rest, "by": ["default"] },
         { "version": "v2", "share": view.share, "by": ["rollout"] },
     ]);
-    let mut release = json!(view);
-    let of_policy = json!({ "name": "shop", "traffic": traffic });
-    let needs = release["needs_person"].as_array().unwrap().iter();
-    let needs = needs.map(|text| json!({ "text": format!("shop: {}", text.as_str().unwrap()) }));
-    let answer = json!({
+    let of_policy =
+        json!({ "name": "shop", "file": "", "versions": [], "traffic": traffic, "overrides": [] });
+    let needs = view
+        .needs_person
+        .iter()
+        .map(|text| json!({ "text": format!("shop: {text}") }));
+    let status = json!({
+        "version": "", "started_at": "", "uptime_seconds": 0, "envoys": [],
         "needs_person": needs.collect::<Vec<Value>>(),
-        "policy": { "services": [of_policy] },
-        "services": [release],
+        "policy": { "files": [], "revision": 0, "loaded_at": "", "routes": 1, "services": [of_policy], "warnings": [] },
     });
-    let line = overview::text(&answer, false, NOW);
-    release["traffic"] = traffic;
+    let all = json!({ "has_begun": true, "services": [view], "clusters": [] });
+    let line = overview::text(
+        &from_value(status).unwrap(),
+        &from_value(all).unwrap(),
+        false,
+        NOW,
+    );
+    let traffic: Vec<_> = from_value(traffic).unwrap();
+    let release = service::Report {
+        release: from_value(json!(view)).unwrap(),
+        service: "shop",
+        traffic: Some(&traffic),
+        needs_person: view.needs_person,
+        ..service::Report::default()
+    };
     match in_full {
         true => format!("{line}\n\n{}", service::text(&release, false, NOW)),
         false => line,
@@ -275,14 +290,14 @@ fn service_shows_what_needs_a_person_for_it() {
         found(Some("other.yaml"), "warning: other.yaml:3: services[0]"),
         found(Some("edge-1"), "edge-1 has not followed for 30s"),
     ] });
-    let service = json!({ "name": "shop", "file": "shop.yaml" });
+    let all: Vec<_> = from_value(controller["needs_person"].clone()).unwrap();
     let expected = [
         "the disk is full",
         "v2 failed back too often",
         "v2 has 10% of the users and got none of 900 requests",
         "shop.yaml:3: services[0]: refused",
     ];
-    assert_eq!(needs_person(&controller, "shop", Some(&service)), expected);
+    assert_eq!(needs_person(&all, "shop", Some("shop.yaml")), expected);
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! The audit log: who changed something, and who tried to. Rows are only ever added. Triggers of the database refuse to
 //! change them, and to delete those that the retention keeps (`schema.rs`, `postgres/migrations.rs`).
 
+pub use ombre_api::records::{AuditEntry, AuditOutcome, AuditRecord};
 use ombre_release::duration::{Millis, Moment};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
-use strum::{EnumString, IntoStaticStr, VariantArray};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 use crate::sql::{Parameter, Row, SqlResult, Transaction};
 use crate::tables::columns::{moment, signed, text, to_json, unsigned};
@@ -20,64 +20,6 @@ const BATCH: i64 = 1000;
 /// An outcome may have so many bytes more than the database keeps for certain: more than [`BATCH`] rows of the largest
 /// size, so that deleting them never meets one that is to be kept.
 const SLACK: u64 = 8 << 20;
-
-/// Something that was done or refused.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct AuditEntry {
-    /// The principal. Absent when the request had no valid proof.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub principal: Option<String>,
-    /// What was asked: a command, or the method and route of a refused request, never its path.
-    pub action: String,
-    /// The service, when it is about one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub service: Option<String>,
-    /// Everything else, such as `reason` and the client's `address` without its port.
-    #[schema(value_type = Object)]
-    pub detail: Value,
-    /// What became of it.
-    pub outcome: AuditOutcome,
-}
-
-/// What became of a request.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    Serialize,
-    Deserialize,
-    ToSchema,
-    EnumString,
-    IntoStaticStr,
-    VariantArray,
-)]
-#[serde(rename_all = "snake_case")]
-#[strum(serialize_all = "snake_case")]
-pub enum AuditOutcome {
-    /// It was carried out.
-    Done,
-    /// It was not allowed, or not possible.
-    Refused,
-    /// It failed, such as by a full disk.
-    Failed,
-}
-
-/// An entry as it is stored.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct AuditRecord {
-    /// Its number, rising.
-    pub id: u64,
-    /// When it was recorded, in Unix milliseconds.
-    #[schema(value_type = u64)]
-    pub at: Moment,
-    /// How often it happened: equal refusals are counted together.
-    pub times: u64,
-    /// What happened.
-    #[serde(flatten)]
-    pub entry: AuditEntry,
-}
 
 /// Selects entries of the audit log.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+pub use ombre_api::records::HistoryEntry;
 use ombre_release::duration::Moment;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 use strum::{IntoStaticStr, VariantArray};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 use crate::sql::{Parameter, Row, SqlResult, Transaction};
 use crate::tables::audit::{self, AuditEntry, AuditOutcome, NewAudit};
@@ -34,29 +35,6 @@ pub struct NewEntry {
     /// The person who did it, and why.
     pub by: Option<(String, String)>,
     /// Everything about it.
-    pub detail: Value,
-}
-
-/// An entry of the history.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct HistoryEntry {
-    /// Its number, rising; 0 for one that could not be stored yet.
-    pub id: u64,
-    /// When it happened.
-    #[schema(value_type = u64)]
-    pub at: Moment,
-    /// The service.
-    pub service: String,
-    /// The kind of event.
-    pub kind: String,
-    /// The person who did it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub actor: Option<String>,
-    /// The reason for the command.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
-    /// All details.
-    #[schema(value_type = Object)]
     pub detail: Value,
 }
 

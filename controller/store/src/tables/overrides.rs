@@ -2,36 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ombre_release::duration::Moment;
-use serde::Serialize;
-use serde_json::Value;
-use utoipa::ToSchema;
+pub use ombre_api::records::OverrideEntry;
 
 use crate::sql::{Db, Parameter, SqlResult, Transaction};
 use crate::tables::columns::{json, moment, signed, text, to_json};
 use crate::tables::history::NewEntry;
-use ombre_api::schemas;
-
-/// One override, with who set it and why.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct OverrideEntry {
-    /// The service; `*` for all.
-    pub service: String,
-    /// What is overridden: `degraded`, `frozen` or `disabled_routes`; `blackout` for all services.
-    pub field: String,
-    /// The version or route.
-    pub name: String,
-    /// As it was set.
-    #[schema(schema_with = schemas::any)]
-    pub value: Value,
-    /// The person who set it.
-    pub actor: String,
-    /// Why.
-    pub reason: String,
-    /// Unix milliseconds.
-    #[schema(value_type = u64)]
-    pub since: Moment,
-}
 
 /// Overrides that are about to be published.
 #[derive(Clone, Copy, Debug)]

@@ -7,6 +7,7 @@ mod apply;
 mod order;
 mod quota;
 
+pub use ombre_api::records::Backlog;
 use ombre_release::duration::Moment;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -53,20 +54,6 @@ pub struct PendingChange {
     pub seq: u64,
     /// The change.
     pub change: Change,
-}
-
-/// How far a service's log is applied.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Backlog {
-    /// The newest sequence number.
-    pub top: u64,
-    /// The last applied sequence number.
-    pub applied: u64,
-    /// The number of changes that wait.
-    pub waiting: u64,
-    /// When the oldest waiting change arrived.
-    #[schema(value_type = Option<u64>)]
-    pub oldest: Option<Moment>,
 }
 
 /// The state of a log.

@@ -74,6 +74,20 @@ pub enum Command {
     Unlock,
 }
 
+impl Command {
+    /// The refusal of a release that already is where this command would bring it.
+    #[must_use]
+    pub const fn refusal_when_done(self) -> Option<CommandRefusal> {
+        match self {
+            Self::Rollback { .. } => Some(CommandRefusal::FailedBack),
+            Self::Promote => Some(CommandRefusal::AtTarget),
+            Self::Approve => Some(CommandRefusal::Approved),
+            Self::Resume | Self::Unlock => Some(CommandRefusal::Nothing),
+            Self::Pause | Self::Unguard(_) | Self::SetWeight(_) | Self::FollowPolicy => None,
+        }
+    }
+}
+
 impl Step<'_> {
     pub(super) fn command(&mut self, request: &CommandRequest) {
         if let Err(refusal) = self.expect(&request.expected) {
