@@ -2,7 +2,7 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help run test test-all test-envoys soak check bench bench-quick build release console wasm module envoy clean
+.PHONY: help run test test-unit test-all test-envoys soak check bench bench-quick build release console wasm module envoy clean
 
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -17,8 +17,12 @@ run: ## build everything and start the demo: two versions, the controller and En
 test: ## run the tests that the CI runs: unit, property, wasm in Node, HTTP, real Envoy
 	@.ci/test
 
+test-unit: ## run the tests beside the code, which need only cargo
+	@PROPTEST_RNG_SEED=20261217 PROPTEST_CASES=64 cargo test --quiet --locked --workspace --lib -- --test-threads=4 $(addprefix --skip=,long:: postgres killed_at_any_write a_hundred_thousand)
+
 test-all: ## run every test: also the long ones, and routing on every supported Envoy
 	@.ci/test all
+	@.ci/same-wasm
 	@module/sanitize 60
 	@.ci/test-envoys
 

@@ -23,7 +23,7 @@ apt_install() {
     [ ${#missing[@]} -gt 0 ] || return 0
     command -v apt-get >/dev/null || fail "\`${missing[*]}\` missing and there is no apt-get here: install them with your system's package manager"
     may_install || fail "\`${missing[*]}\` missing: run \`sudo apt-get install ${missing[*]}\` and start again"
-    say "installing ${missing[*]} (apt-get)"
+    say "installing ${missing[*]} system-wide (apt-get, as root)"
     local log lock
     log=$(mktemp)
     # Parallel steps install one after the other: apt-get fails while another one runs.

@@ -218,7 +218,12 @@ fn spawn(dir: &Path, settings: &[String]) -> Result<Process> {
     let known = fs::read_to_string(&log).unwrap_or_default().len();
     let mut command = program("postgres", dir)?;
     command.arg("-k").arg(dir);
-    let small = ["fsync=off", "shared_buffers=16MB", "max_connections=20"];
+    let small = [
+        "fsync=off",
+        "jit=off",
+        "shared_buffers=16MB",
+        "max_connections=20",
+    ];
     for setting in settings.iter().map(String::as_str).chain(small) {
         command.args(["-c", setting]);
     }
