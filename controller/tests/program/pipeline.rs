@@ -341,10 +341,10 @@ fn promote_is_for_the_release_that_was_there() {
 
 #[test]
 fn glossary_for_users_is_short() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/architecture.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/glossary.md");
     let text = std::fs::read_to_string(path).unwrap();
-    let (_, glossary) = text.split_once("## Glossary").unwrap();
-    let (glossary, _) = glossary.split_once("### Words of the code").unwrap();
+    let (_, glossary) = text.split_once("# Glossary").unwrap();
+    let (glossary, _) = glossary.split_once("## Words of the code").unwrap();
     let rows = glossary.lines().filter_map(|line| line.strip_prefix("| "));
     let words = rows.filter_map(|row| row.split(" | ").next()).skip(2);
     let words: Vec<&str> = words.flat_map(|words| words.split(", ")).collect();
