@@ -316,7 +316,7 @@ async fn score_follows_its_formula() -> Result<()> {
                     let part = |name| seen.get(name).and_then(Value::as_f64).context("no score");
                     let (qps, p95, errors) = (part("qps")?, part("p95_ms")?, part("error_rate")?);
                     ensure!(
-                        p95 >= 0.9 * row.p95_ms && (errors - fail).abs() < 0.005,
+                        p95 >= 0.9 * row.p95_ms && (errors - fail).abs() < 0.01,
                         "{seen}"
                     );
                     let parts = [

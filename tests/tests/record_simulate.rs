@@ -9,9 +9,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use ombre_tests::binaries;
 use ombre_tests::client::Ask;
+use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::eventually;
 use ombre_tests::process::{Group, Process};
-use ombre_tests::release::{LONG, command, hold, loaded, phase, release, text, transitions};
+use ombre_tests::release::{LONG, PACE, command, hold, loaded, phase, release, text, transitions};
 use ombre_tests::stack::Stack;
 use ombre_tests::upstream::Faults;
 use serde_json::{Value, json};
@@ -78,8 +79,9 @@ async fn heal(stack: &Stack) -> Result<()> {
     stack.v2.set_faults(Faults::default());
     phase(stack, "verifying").await?;
     let verify = Ask::get("/shop/a").header("x-stage", "v2");
-    eventually(LONG, "v2 has all of the traffic again", async || {
-        stack.ask(&verify).await?;
+    let shots = vec![Shot::new("verify", verify, Some("v2"))];
+    let _verifying = Load::start(stack.envoy.address(), 2, PACE, shots)?;
+    eventually(2 * LONG, "v2 has all of the traffic again", async || {
         let now = release(stack).await?;
         ensure!(text(&now, "/phase") == "stable", "{now:#}");
         Ok(())

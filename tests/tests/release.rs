@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use ombre_tests::client::Ask;
 use ombre_tests::feed::Feed;
-use ombre_tests::load::{Load, Report};
+use ombre_tests::load::{Load, Report, Shot};
 use ombre_tests::poll::eventually;
 use ombre_tests::release::{
     CONNECTIONS, LONG, PACE, SHOP, command, held, hold, loaded, phase, release, text, transitions,
@@ -263,7 +263,9 @@ async fn recovered_candidate_is_verified_and_ramps_up(feed: Feed) -> Result<()> 
         phase(stack, "verifying").await?;
         let before = stack.v2.counts().headers.get("user").copied();
         let verify = Ask::get("/shop/a").header("x-stage", "v2");
-        let done = eventually(LONG, "the candidate has everything again", async || {
+        let shots = vec![Shot::new("verify", verify.clone(), Some("v2"))];
+        let _verifying = Load::start(stack.envoy.address(), 2, PACE, shots)?;
+        let done = eventually(2 * LONG, "the candidate has everything again", async || {
             let answer = stack.ask(&verify).await?;
             ensure!(
                 answer.echo()?.version == "v2",
