@@ -8,11 +8,10 @@ use ombre_language::decisions::Decisions;
 use ombre_language::problem::Problem;
 use ombre_plan::document::Revision;
 use serde::Serialize;
-use serde_json::Value;
 use utoipa::ToSchema;
 
+use super::App;
 use super::errors::{ApiError, Conflict};
-use super::{App, deprecated};
 use crate::access::Principal;
 use crate::schemas;
 
@@ -37,25 +36,16 @@ pub struct DecisionsResponse {
 pub async fn get(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
-) -> Result<Json<Value>, ApiError> {
-    let response = DecisionsResponse::of(&app, &principal)?;
-    let answer = deprecated::decisions::answer(&app, &principal, &response);
-    Ok(Json(answer))
-}
-
-impl DecisionsResponse {
-    /// What holds now for the principal's services.
-    pub(super) fn of(app: &App, principal: &Principal) -> Result<Self, ApiError> {
-        let active = app.publisher.status().active;
-        let active = active.ok_or_else(ApiError::no_policy)?;
-        let mut decisions = active.decided.decisions.clone();
-        let services = &mut decisions.services;
-        services.retain(|service, _| principal.services.contain(service));
-        Ok(Self {
-            revision: active.decisions_revision,
-            policy_revision: active.revision,
-            decisions,
-            without_effect: principal.without_effect(&active.decided),
-        })
-    }
+) -> Result<Json<DecisionsResponse>, ApiError> {
+    let active = app.publisher.status().active;
+    let active = active.ok_or_else(ApiError::no_policy)?;
+    let mut decisions = active.decided.decisions.clone();
+    let services = &mut decisions.services;
+    services.retain(|service, _| principal.services.contain(service));
+    Ok(Json(DecisionsResponse {
+        revision: active.decisions_revision,
+        policy_revision: active.revision,
+        decisions,
+        without_effect: principal.without_effect(&active.decided),
+    }))
 }

@@ -1,6 +1,7 @@
 //! Everything that release 2df4c3a offered under another name: routes, JSON fields, events, metrics and recordings. Each
 //! alias is computed from its replacement, so no other module knows the old names. `docs/upgrading.md` lists them.
 
+pub(super) mod answers;
 pub(super) mod decisions;
 pub mod evidence;
 pub mod fields;
@@ -9,18 +10,10 @@ pub(super) mod routes;
 
 use serde_json::{Value, json};
 
-use super::App;
-use crate::releases::{BusEvent, ReleaseSnapshot};
+use crate::releases::BusEvent;
 
 /// The OpenAPI tag of the routes of this module.
 const TAG: &str = "deprecated";
-
-/// The answer of `GET /v1/services`.
-pub(super) fn releases(app: &App, releases: &ReleaseSnapshot) -> Value {
-    let mut answer = fields::RELEASES.added_to(releases);
-    fields::set(&mut answer, "store_error", json!(app.store.problem()));
-    answer
-}
 
 /// The data of an event, for streams and webhooks.
 pub fn event_text(data: &Value) -> String {
@@ -33,7 +26,7 @@ pub(super) fn renamed_event(event: &BusEvent) -> Option<BusEvent> {
 }
 
 /// Marks the deprecated routes in the OpenAPI document, and adds the deprecated fields.
-pub(super) fn document(document: &mut Value) {
+fn document(document: &mut Value) {
     let paths = document.get_mut("paths").into_iter().flat_map(values);
     for operation in paths.flat_map(values) {
         if operation.get("tags") == Some(&json!([TAG])) {

@@ -7,13 +7,12 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use serde::Serialize;
-use serde_json::Value;
 use utoipa::ToSchema;
 
+use super::App;
 use super::errors::{ApiError, Invalid, NotFound, Unavailable};
 use super::services::{NO_POLICY, services_of, unknown_service};
 use super::store_queue::QUERIES;
-use super::{App, deprecated};
 use crate::access::Principal;
 use crate::releases::add_sentences;
 use crate::store::{HistoryEntry, HistoryQuery, Store, StoreError};
@@ -34,7 +33,7 @@ pub async fn get(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     query: Result<Query<HistoryQuery>, QueryRejection>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<History>, ApiError> {
     let Query(mut query) = query.map_err(|error| ApiError::bad_request(error.body_text()))?;
     query.limit = query.limit.min(MOST_ENTRIES);
     if let Some(service) = &query.service {
@@ -61,8 +60,7 @@ pub async fn get(
             return Err(ApiError::new(StatusCode::NOT_FOUND, detail));
         }
     }
-    let history = History { entries };
-    Ok(Json(deprecated::fields::HISTORY.added_to(&history)))
+    Ok(Json(History { entries }))
 }
 
 /// The newest entries of the principal's services.

@@ -3,12 +3,10 @@
 use std::sync::Arc;
 
 use axum::{Extension, Json};
-use serde_json::{Value, json};
 use utoipa::OpenApi as _;
 use utoipa::openapi::OpenApi;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 
-use super::deprecated;
 use super::errors::ApiError;
 use crate::schemas;
 
@@ -50,10 +48,8 @@ pub(super) fn head() -> OpenApi {
 /// `GET /v1/openapi.json`.
 #[utoipa::path(get, path = "/v1/openapi.json", operation_id = "openapi", tag = "health",
     responses((status = 200, description = "OpenAPI 3.1", body = Object)))]
-pub async fn document(Extension(document): Extension<Arc<OpenApi>>) -> Json<Value> {
-    let mut document = json!(*document);
-    deprecated::document(&mut document);
-    Json(document)
+pub async fn document(Extension(document): Extension<Arc<OpenApi>>) -> Json<OpenApi> {
+    Json(OpenApi::clone(&document))
 }
 
 #[cfg(test)]

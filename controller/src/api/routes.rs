@@ -3,10 +3,12 @@
 
 mod permissions;
 
+use axum::routing::{MethodRouter, get};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
 use super::auth::{session, session_start};
+use super::deprecated::answers;
 use super::{
     App, audit, command_preview, commands, console, decisions, delivery, deprecated, events,
     explain, fleet, health, history, openapi, overrides, policy, preview, recover, series,
@@ -41,26 +43,32 @@ pub(super) struct Routes {
 /// All routes.
 pub(super) fn all() -> Routes {
     use Scope::{All, Any, Path};
+    let status = served_by(routes!(status::status), get(answers::status));
+    let releases = served_by(routes!(services::list), get(answers::releases));
+    let release = served_by(routes!(services::one), get(answers::release));
+    let history = served_by(routes!(history::get), get(answers::history));
+    let decisions = served_by(routes!(decisions::get), get(answers::decisions));
+    let document = served_by(routes!(openapi::document), get(answers::openapi));
     Routes::new(OpenApiRouter::with_openapi(openapi::head()))
         .add(Deliver, All, routes!(delivery::poll))
         .add_to_leader(Administer, All, routes!(recover::post))
-        .add_to_leader(Read, Any, routes!(status::status))
+        .add_to_leader(Read, Any, status)
         .add_to_leader(Read, Any, routes!(status::envoys))
         .add_to_leader(Read, All, routes!(policy::get))
         .add_to_leader(Read, Any, routes!(preview::post))
-        .add_to_leader(Read, Any, routes!(decisions::get))
+        .add_to_leader(Read, Any, decisions)
         .add_to_leader(Read, Any, routes!(overrides::get))
         .add_to_leader(Operate, Any, routes!(overrides::patch))
-        .add_to_leader(Read, Any, routes!(services::list))
+        .add_to_leader(Read, Any, releases)
         .add_to_leader(Read, All, routes!(services::clusters))
-        .add_to_leader(Read, Path, routes!(services::one))
+        .add_to_leader(Read, Path, release)
         .add_to_leader(Read, Any, routes!(fleet::get))
         .add_to_leader(Read, Path, routes!(series::get))
         .add_to_leader(Operate, Path, routes!(commands::post))
         .add_to_leader(Operate, Path, routes!(command_preview::post))
         .add_to_leader(ReadSyncLog, Path, routes!(sync_log::get))
         .add_to_leader(WriteSyncLog, Path, routes!(sync_log::post))
-        .add(Read, Any, routes!(history::get))
+        .add(Read, Any, history)
         .add(Administer, All, routes!(audit::get))
         .add(Read, Any, routes!(events::stream))
         .add_to_leader(Read, Any, routes!(explain::explain))
@@ -74,10 +82,18 @@ pub(super) fn all() -> Routes {
         .add(Open, Any, routes!(health::alive))
         .add(Readiness, Any, routes!(health::ready))
         .add(Metrics, All, routes!(health::metrics))
-        .add(Read, Any, routes!(openapi::document))
+        .add(Read, Any, document)
         .add_to_leader(Read, Any, routes!(deprecated::routes::nodes))
         .add_to_leader(Operate, Path, routes!(deprecated::routes::order))
         .add_to_leader(Operate, Any, routes!(deprecated::decisions::put))
+}
+
+/// A documented route with a handler that wraps its own.
+fn served_by(
+    route: UtoipaMethodRouter<App>,
+    handler: MethodRouter<App>,
+) -> UtoipaMethodRouter<App> {
+    (route.0, route.1, handler)
 }
 
 /// The routes for Envoys.

@@ -7,12 +7,11 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 use ombre_language::similar::similar;
 use serde::Serialize;
-use serde_json::Value;
 use utoipa::ToSchema;
 
+use super::App;
 use super::errors::{ApiError, NotFound, Unavailable};
 use super::store_queue::SYNC_LOGS;
-use super::{App, deprecated};
 use crate::access::Principal;
 use crate::envoys::AppliedDecisions;
 use crate::policies::publish::ActivePolicy;
@@ -43,7 +42,7 @@ pub struct ClusterList {
 pub async fn list(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
-) -> Json<Value> {
+) -> Json<ReleaseSnapshot> {
     let mut releases = (*app.releases.snapshot()).clone();
     let applied = AppliedDecisions::of(&app.envoys.list());
     for view in &mut releases.services {
@@ -57,7 +56,7 @@ pub async fn list(
         // A breaker can be that of several services.
         releases.clusters.clear();
     }
-    Json(deprecated::releases(&app, &releases))
+    Json(releases)
 }
 
 /// `GET /v1/clusters`.
@@ -76,11 +75,10 @@ pub async fn one(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     Path(name): Path<String>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<ServiceDetail>, ApiError> {
     let release = found(&app, &principal, &name)?;
     let sync_log = backlog(&app, name).await?;
-    let detail = ServiceDetail { release, sync_log };
-    Ok(Json(deprecated::fields::RELEASE.added_to(&detail)))
+    Ok(Json(ServiceDetail { release, sync_log }))
 }
 
 /// The release of this service, and how many Envoys run it.

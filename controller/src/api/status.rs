@@ -9,12 +9,11 @@ use ombre_api::messages::{PolicyStatus, Service, Traffic};
 use ombre_language::problem::Problem;
 use ombre_plan::document::Revision;
 use serde::Serialize;
-use serde_json::Value;
 use utoipa::ToSchema;
 
+use super::App;
 use super::attention::{self, Attention, ServiceRequests};
 use super::envoy_views::EnvoyView;
-use super::{App, deprecated};
 use crate::access::Principal;
 use crate::clock::wall;
 use crate::policies::overrides;
@@ -72,10 +71,10 @@ pub struct EnvoyList {
 pub async fn status(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
-) -> Json<Value> {
+) -> Json<Status> {
     let (status, snapshot) = (app.publisher.status(), app.releases.snapshot());
     let envoys = EnvoyView::all(&app, &principal);
-    let status = Status {
+    Json(Status {
         version: env!("CARGO_PKG_VERSION"),
         started_at: timestamp::text_of(app.started),
         uptime_seconds: app.started.elapsed().as_secs(),
@@ -96,8 +95,7 @@ pub async fn status(
             .collect(),
         store_error: app.store.problem(),
         envoys,
-    };
-    Json(deprecated::fields::STATUS.added_to(&status))
+    })
 }
 
 /// `GET /v1/envoys`.

@@ -5,6 +5,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use anyhow::Context;
+use clap::builder::ArgPredicate::IsPresent;
 use serde_json::json;
 
 use super::controller_client::{ControllerArgs, ControllerClient};
@@ -18,44 +19,35 @@ pub struct RecordArgs {
     #[command(flatten)]
     pub at: ControllerArgs,
     /// The file to append to.
-    #[command(flatten)]
-    pub file: RecordingArgs,
-}
-
-/// The file of `ombre record` and `ombre simulate`.
-#[derive(Clone, Debug, clap::Args)]
-#[group(required = true, multiple = false)]
-pub struct RecordingArgs {
-    /// The recording: one JSON object a line, ordered by time. `ombre record` appends to it.
-    #[arg(long, value_name = "FILE")]
-    recording: Option<PathBuf>,
+    #[arg(
+        long,
+        value_name = "FILE",
+        required = false,
+        required_unless_present = "evidence"
+    )]
+    #[arg(default_value_if("evidence", IsPresent, "-"))]
+    pub recording: PathBuf,
     /// Deprecated: use `--recording`. This file has only the statistics of each release, and no commands.
-    #[arg(long, value_name = "FILE")]
-    evidence: Option<PathBuf>,
-}
-
-impl RecordingArgs {
-    pub(super) fn path(&self) -> PathBuf {
-        let given = self.recording.as_ref().or(self.evidence.as_ref());
-        given.cloned().unwrap_or_default()
-    }
+    #[arg(long, value_name = "FILE", conflicts_with = "recording")]
+    pub evidence: Option<PathBuf>,
 }
 
 /// Appends the recording line by line until the controller stops or the command is interrupted.
 pub fn run(args: &RecordArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
-    let path = args.file.path().display().to_string();
+    let target = args.evidence.as_ref().unwrap_or(&args.recording);
+    let path = target.display().to_string();
     let mut file = fs::OpenOptions::new()
         .append(true)
         .create(true)
-        .open(args.file.path())
+        .open(target)
         .with_context(|| format!("`{path}` cannot be written"))?;
     output.remark(format_args!("recording to `{path}`; Ctrl-C ends it"));
     let mut events = RecordingEvents::default();
     let mut lines: u64 = 0;
     client.follow("/v1/events?recording=true", |part| {
         for recorded in events.read(part) {
-            let converted = match args.file.evidence {
+            let converted = match args.evidence {
                 Some(_) => evidence::lines(&recorded)?,
                 None => vec![recorded],
             };

@@ -9,11 +9,11 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use clap::builder::ArgPredicate::IsPresent;
 use ombre_language::policy::SlotTables;
 use ombre_release::fleet::ReleaseSpec;
 
 use super::output::OutputFormat;
-use super::record::RecordingArgs;
 use crate::api::deprecated::{evidence, fields};
 use crate::policies::compiled::Compiled;
 use crate::releases::recording::Line;
@@ -26,17 +26,27 @@ pub struct SimulateArgs {
     /// A policy file. Repeat it for several files, which together make one policy.
     #[arg(long = "policy", value_name = "FILE", required = true)]
     pub policies: Vec<PathBuf>,
-    /// The recording.
-    #[command(flatten)]
-    pub file: RecordingArgs,
+    /// The recording: one JSON object a line, ordered by time, as `ombre record` writes it.
+    #[arg(
+        long,
+        value_name = "FILE",
+        required = false,
+        required_unless_present = "evidence"
+    )]
+    #[arg(default_value_if("evidence", IsPresent, "-"))]
+    pub recording: PathBuf,
+    /// Deprecated: use `--recording`.
+    #[arg(long, value_name = "FILE", conflicts_with = "recording")]
+    pub evidence: Option<PathBuf>,
 }
 
 /// Prints what would have happened.
 pub fn run(args: &SimulateArgs, output: OutputFormat) -> anyhow::Result<()> {
     let compiled = Compiled::from_files(&args.policies, &SlotTables::default())?;
     let mut simulation = Simulation::new(&compiled.policy);
-    let (path, releases) = (args.file.path(), compiled.policy.releases());
-    let recording = || lines(&path, &releases);
+    let path = args.evidence.as_ref().unwrap_or(&args.recording);
+    let releases = compiled.policy.releases();
+    let recording = || lines(path, &releases);
     for line in recording()? {
         simulation.expect(&line?);
     }

@@ -150,7 +150,7 @@ impl Engine {
         }
         let name = service.clone();
         let moved = self.read_store(move |store| {
-            let mut entry = store.last_move(&name)?;
+            let mut entry = store.last_move_entry(&name)?;
             add_sentences(store, entry.as_mut_slice())?;
             Ok(entry)
         });

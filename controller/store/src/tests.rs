@@ -6,7 +6,6 @@ mod sync_log;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::sync::MutexGuard;
 
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
@@ -14,6 +13,7 @@ use ombre_release::fleet::Attempt;
 use ombre_release::machine::{MovePolicy, Release};
 use ombre_release::settings::Settings;
 use ombre_tests::postgres::Postgres as Server;
+use parking_lot::MutexGuard;
 use rusqlite::Connection;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -186,7 +186,7 @@ fn releases_and_history_survive_a_restart(place: &Place) {
     assert_eq!(kinds(query("shop", None)), ["alert", "transition"]);
     assert_eq!(kinds(query("shop", Some(2))), ["begun"]);
     assert_eq!(
-        store.last_move("shop").unwrap().map(|entry| entry.at),
+        store.last_move("shop").unwrap().map(|(at, _)| at),
         Some(NOW)
     );
     assert!(store.last_move("other").unwrap().is_none());
@@ -196,7 +196,7 @@ fn releases_and_history_survive_a_restart(place: &Place) {
     };
     store.save_release(&record(2), &[command]).unwrap();
     assert_eq!(
-        store.last_move("shop").unwrap().map(|entry| entry.at),
+        store.last_move("shop").unwrap().map(|(at, _)| at),
         Some(NOW)
     );
     assert!(kinds(query("other", None)).is_empty());

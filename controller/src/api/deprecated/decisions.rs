@@ -21,7 +21,7 @@ use super::TAG;
 use super::fields::set;
 use crate::access::Principal;
 use crate::api::audit::record_unstored;
-use crate::api::decisions::DecisionsResponse;
+use crate::api::decisions::{self, DecisionsResponse};
 use crate::api::errors::{ApiError, Conflict, Invalid, TooLarge, Unavailable};
 use crate::api::{App, body, commands, overrides};
 use crate::clock::wall;
@@ -134,17 +134,13 @@ pub(in crate::api) async fn put(
             done => drop(done?),
         }
     }
-    let mut response = DecisionsResponse::of(&app, &principal)?;
+    let Json(mut response) = decisions::get(State(app.clone()), caller()).await?;
     response.without_effect.extend(ignored);
     Ok(Json(answer(&app, &principal, &response)))
 }
 
 /// The answer of `GET` and `PUT`, with `released` and the weights that `PUT` has set.
-pub(in crate::api) fn answer(
-    app: &App,
-    principal: &Principal,
-    response: &DecisionsResponse,
-) -> Value {
+pub(super) fn answer(app: &App, principal: &Principal, response: &DecisionsResponse) -> Value {
     let mut answer = json!(response);
     let active = app.publisher.status().active;
     let mut released = active.as_ref().map(released).unwrap_or_default();

@@ -153,7 +153,12 @@ impl Store {
     }
 
     /// When and how a service's release began or moved last; `None` when the history has forgotten it.
-    pub fn last_move(&self, service: &str) -> Result<Option<HistoryEntry>, StoreError> {
+    pub fn last_move(&self, service: &str) -> Result<Option<(Moment, Value)>, StoreError> {
+        Ok(self.last_move_entry(service)?.map(|it| (it.at, it.detail)))
+    }
+
+    /// The whole entry of that move.
+    pub fn last_move_entry(&self, service: &str) -> Result<Option<HistoryEntry>, StoreError> {
         let sql = "SELECT id, at, service, kind, actor, reason, detail FROM history
             WHERE service = ?1 AND kind IN (?2, ?3) ORDER BY id DESC LIMIT 1";
         let (begun, moved) = (EntryKind::Begun.name(), EntryKind::Transition.name());
