@@ -65,6 +65,9 @@ pub struct ServiceView {
     pub since: Moment,
     /// What happened then, and why.
     pub why: String,
+    /// The `reason` of the command that moved it then, if one did.
+    #[serde(skip)]
+    pub command_reason: Option<String>,
     /// What a person should do. Empty while it goes on by itself.
     pub needs_person: Vec<String>,
     /// How many of the Envoys that serve run its newest decision.
@@ -222,6 +225,7 @@ impl ServiceView {
             writes: release.phase.owner(),
             since: runtime.metrics.moved,
             why: runtime.last_move.text.clone(),
+            command_reason: runtime.last_move.reason.clone(),
             needs_person: sentences::asks(service, member)
                 .into_iter()
                 .chain(needs)

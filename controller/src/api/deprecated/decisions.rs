@@ -190,7 +190,7 @@ fn released(active: &ActivePolicy) -> BTreeMap<String, Value> {
 
 /// Whether this route made the last move of a release. A weight that it set in 2df4c3a has no move in the history.
 fn has_own_weight(release: &ServiceView) -> bool {
-    let is_own = release.why.is_empty() || release.why.contains(&format!("({REASON})"));
+    let is_own = release.why.is_empty() || release.command_reason.as_deref() == Some(REASON);
     is_own && release.phase == PhaseName::Stable && release.state.moved_by == MovedBy::Command
 }
 

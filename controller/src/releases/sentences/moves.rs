@@ -21,6 +21,8 @@ pub(in crate::releases) struct LastMove {
     pub(in crate::releases) text: String,
     /// The reason alone. A fail-back of several steps keeps that of the first one.
     pub(in crate::releases) because: Option<String>,
+    /// The `reason` of the command that caused it, if one did.
+    pub(in crate::releases) reason: Option<String>,
 }
 
 /// What is known when a release moves.
@@ -38,10 +40,12 @@ impl LastMove {
     /// The move in this detail of a history entry.
     pub(in crate::releases) fn of(at: Moment, detail: &Value) -> Self {
         let text = |name| detail.get(name).and_then(Value::as_str);
+        let reason = detail.pointer("/event/command/reason");
         Self {
             at,
             text: text("text").unwrap_or_default().to_owned(),
             because: text("because").map(str::to_owned),
+            reason: reason.and_then(Value::as_str).map(str::to_owned),
         }
     }
 }
