@@ -6,10 +6,11 @@
 
 use std::collections::HashMap;
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ombre_release::duration::Moment;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -52,7 +53,7 @@ impl Audit {
     /// Records something that was done, refused or has failed. Returns at once.
     pub fn record(&self, entry: AuditEntry) {
         let now = wall();
-        if self.0.lock().add(entry, now) {
+        if self.0.pending.lock().add(entry, now) {
             self.0.news.notify_one();
         }
     }
@@ -68,7 +69,7 @@ impl Audit {
                 () = sleep_until(window) => {}
             }
             if stops || window <= Instant::now() {
-                self.0.lock().end_window(wall());
+                self.0.pending.lock().end_window(wall());
                 window = Instant::now() + WINDOW;
             }
             if !self.write(&store).await && !stops {
@@ -80,7 +81,7 @@ impl Audit {
 
     /// Writes what waits. Whether that succeeded.
     async fn write(&self, store: &Arc<StoreAccess>) -> bool {
-        let entries = Arc::new(mem::take(&mut self.0.lock().entries));
+        let entries = Arc::new(mem::take(&mut self.0.pending.lock().entries));
         if entries.is_empty() {
             return true;
         }
@@ -89,18 +90,12 @@ impl Audit {
         if matches!(done.await, Ok(Ok(()))) {
             return true;
         }
-        let mut pending = self.0.lock();
+        let mut pending = self.0.pending.lock();
         let newer = mem::take(&mut pending.entries);
         for entry in entries.iter().cloned().chain(newer) {
             pending.push(entry);
         }
         false
-    }
-}
-
-impl Queue {
-    fn lock(&self) -> MutexGuard<'_, Pending> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -16,8 +16,8 @@ pub mod xds;
 mod xds_status;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
@@ -25,6 +25,7 @@ use ombre_listen::Hangup;
 use ombre_plan::document::{Kind, Revision};
 use ombre_plan::filter_kind::FilterKind;
 use ombre_xds::registry::Registry;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 use utoipa::ToSchema;
@@ -166,7 +167,7 @@ impl Envoys {
             }
             return poll;
         };
-        let mut table = self.table();
+        let mut table = self.table.lock();
         if !table.contains_key(&id) {
             if table.len() >= MOST_ENVOYS {
                 remove_oldest(&mut table);
@@ -196,7 +197,7 @@ impl Envoys {
     /// Registers the Envoys that served when the last run ended, unless they have come back already. One that does not
     /// come back may be cut off and still serve traffic.
     pub fn expect(&self, known: &[EnvoyName], now: Instant) {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let back: BTreeSet<String> = table.keys().map(|id| id.name.clone()).collect();
         let missing = known.iter().filter(|(name, _)| !back.contains(name));
         for (name, instance) in missing.take(MOST_ENVOYS) {
@@ -221,7 +222,7 @@ impl Envoys {
     /// Those that this controller serves, with its polls and streams.
     fn own(&self, now: Instant) -> Vec<Envoy> {
         let mut polled: Vec<Envoy> = {
-            let mut table = self.table();
+            let mut table = self.table.lock();
             table.retain(|_, envoy| envoy.waiting > 0 || envoy.is_listed(now));
             table.values().cloned().collect()
         };
@@ -279,10 +280,6 @@ impl Envoys {
             Readable::Decisions if runs > Revision::default() => Readable::Nothing,
             _ => readable,
         }
-    }
-
-    fn table(&self) -> MutexGuard<'_, BTreeMap<EnvoyId, Envoy>> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,6 +1,5 @@
 //! Binds addresses. One that other machines reach needs TLS, unless it is configured to be insecure.
 
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -50,8 +49,9 @@ pub struct ListenConfig {
     pub insecure: bool,
 }
 
-/// What a listener serves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What a listener serves. It is displayed as in logs and in the names of options.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "snake_case")]
 pub enum ListenerKind {
     /// The HTTP API.
     Api,
@@ -166,18 +166,6 @@ impl ListenerKind {
             Self::Delivery => &[HTTP1, HTTP2],
             Self::Xds => &[HTTP2],
         }
-    }
-}
-
-/// As in logs and in the names of options.
-impl fmt::Display for ListenerKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Api => "api",
-            Self::Delivery => "delivery",
-            Self::Xds => "xds",
-            Self::Admin => "admin",
-        })
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::mem;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tracing::info;
 
 /// Messages are counted for this long.
@@ -41,7 +41,7 @@ impl LogLimit {
     }
 
     fn pass_at(&self, kind: &str, now: Instant) -> bool {
-        let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut window = self.0.lock();
         let Window { begun, kinds } = &mut *window;
         if begun.is_none_or(|begun| now.duration_since(begun) >= WINDOW) {
             *begun = Some(now);

@@ -3,9 +3,10 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use parking_lot::RwLock;
 use rustls::RootCertStore;
 use rustls::ServerConfig;
 use rustls::crypto::{CryptoProvider, ring};
@@ -138,11 +139,7 @@ impl Tls {
 
     /// The end of the certificate that is in use.
     pub fn end(&self) -> Option<CertificateEnd> {
-        self.0
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .end
-            .clone()
+        self.0.read().end.clone()
     }
 
     /// Runs the server's side of the handshake. It has no time limit: the caller sets one.
@@ -154,7 +151,7 @@ impl Tls {
         &self,
         stream: TcpStream,
     ) -> io::Result<(Box<TlsStream<TcpStream>>, Option<CertificateNames>)> {
-        let config = Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner).config);
+        let config = Arc::clone(&self.0.read().config);
         let stream = TlsAcceptor::from(config).accept(stream).await?;
         let (_, session) = stream.get_ref();
         let certificate = session.peer_certificates().and_then(<[_]>::first);
@@ -185,7 +182,7 @@ impl Tls {
             let config = read.and_then(|read| Ok((read.config(&files, alpn)?, read)));
             match config {
                 Ok((config, read)) => {
-                    *self.0.write().unwrap_or_else(PoisonError::into_inner) = config;
+                    *self.0.write() = config;
                     used = read;
                     reported = None;
                     info!(cert = %files.cert.display(), "certificates reloaded");

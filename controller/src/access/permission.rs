@@ -1,7 +1,5 @@
 //! What each role may do. Every route of the API names the permission that it needs.
 
-use std::fmt;
-
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
@@ -17,6 +15,7 @@ use strum::{IntoStaticStr, VariantArray};
     Serialize,
     Deserialize,
     IntoStaticStr,
+    strum::Display,
     VariantArray,
     ValueEnum,
 )]
@@ -78,11 +77,5 @@ impl Role {
     /// Whether this role has the permission.
     pub fn may(self, permission: Permission) -> bool {
         permission.roles().contains(&self)
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.into())
     }
 }

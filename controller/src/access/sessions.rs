@@ -2,9 +2,10 @@
 //! with the release loop for the database.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -59,7 +60,7 @@ impl Sessions {
     /// What the session of a browser proves, unless it has ended. While the database is away, sessions that this controller
     /// knows go on for a while: the console is where people learn of that.
     pub async fn find(&self, hash: TokenHash) -> Result<Option<Proven>, StoreUnavailable> {
-        let cached = self.cache().get(&hash).cloned();
+        let cached = self.cache.lock().get(&hash).cloned();
         let cached = cached
             .filter(|(proven, asked)| proven.expires > wall() && asked.elapsed() < UNCONFIRMED);
         if let Some((proven, asked)) = &cached
@@ -76,7 +77,7 @@ impl Sessions {
             },
         };
         let found = stored.and_then(valid);
-        let (mut cache, now) = (self.cache(), wall());
+        let (mut cache, now) = (self.cache.lock(), wall());
         cache.retain(|known, (proven, _)| *known != hash && proven.expires > now);
         cache.extend(found.clone().map(|proven| (hash, (proven, Instant::now()))));
         Ok(found)
@@ -91,7 +92,7 @@ impl Sessions {
         let taken = self
             .ask(move |store| store.take_session(kind, &hash.to_string()))
             .await;
-        self.cache().remove(&hash);
+        self.cache.lock().remove(&hash);
         Ok(taken?.and_then(valid))
     }
 
@@ -108,10 +109,6 @@ impl Sessions {
         });
         done.await
             .map_err(|error| StoreUnavailable(error.to_string()))?
-    }
-
-    fn cache(&self) -> MutexGuard<'_, BTreeMap<TokenHash, (Proven, Instant)>> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -146,7 +143,10 @@ mod tests {
             let confirmed = Instant::now()
                 .checked_sub(Duration::from_secs(seconds))
                 .unwrap();
-            sessions.cache().insert(hash, (proven.clone(), confirmed));
+            sessions
+                .cache
+                .lock()
+                .insert(hash, (proven.clone(), confirmed));
             let found = sessions.find(hash).await;
             assert_eq!(matches!(found, Ok(Some(_))), holds, "{seconds} s");
         }

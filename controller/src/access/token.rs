@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use hex::FromHex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
@@ -25,7 +26,7 @@ impl Token {
     pub fn create() -> Result<Self, getrandom::Error> {
         let mut bits = [0; 32];
         getrandom::fill(&mut bits)?;
-        Ok(Self(format!("{PREFIX}{}", hex(&bits))))
+        Ok(Self(format!("{PREFIX}{}", hex::encode(bits))))
     }
 
     /// The secret itself.
@@ -47,18 +48,8 @@ impl TokenHash {
 
     /// Reads `sha256:<hex>`. `None` for any other text.
     pub fn parse(text: &str) -> Option<Self> {
-        let digits = text.strip_prefix(ALGORITHM)?.as_bytes();
-        let mut hash = [0; 32];
-        if digits.len() != hash.len() * 2 {
-            return None;
-        }
-        for (byte, pair) in hash.iter_mut().zip(digits.chunks(2)) {
-            for digit in pair {
-                let digit = char::from(*digit).to_digit(16)?;
-                *byte = *byte << 4 | u8::try_from(digit).ok()?;
-            }
-        }
-        Some(Self(hash))
+        let hash = FromHex::from_hex(text.strip_prefix(ALGORITHM)?);
+        hash.ok().map(Self)
     }
 
     /// Compares in constant time, so that the time reveals no part of a hash.
@@ -70,12 +61,8 @@ impl TokenHash {
 /// As in the access file.
 impl fmt::Display for TokenHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{ALGORITHM}{}", hex(&self.0))
+        write!(f, "{ALGORITHM}{}", hex::encode(self.0))
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

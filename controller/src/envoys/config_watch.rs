@@ -2,9 +2,10 @@
 //! the policy. A dump keeps Envoy's main thread busy, and so it is read after a restart of that Envoy, and rarely otherwise.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use reqwest::{Client, Url};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
@@ -42,7 +43,7 @@ impl ConfigWatch {
 
     /// Admin addresses, each with something to mend there. `serving` are the clusters of the policy's versions.
     pub fn problems(&self, serving: &[String]) -> Vec<(String, String)> {
-        let summaries = self.summaries();
+        let summaries = self.0.lock();
         let problems = summaries.iter().flat_map(|(admin, summary)| {
             let texts = summary.unknown_defaults(serving).into_iter();
             texts
@@ -67,12 +68,8 @@ impl ConfigWatch {
             read_at = Some(Instant::now());
             let dump = config_dump::read(&client, &admin).await.unwrap_or_default();
             let summary = ConfigSummary::of(&dump);
-            self.summaries().insert(shown(&admin), summary);
+            self.0.lock().insert(shown(&admin), summary);
         }
-    }
-
-    fn summaries(&self) -> MutexGuard<'_, BTreeMap<String, ConfigSummary>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

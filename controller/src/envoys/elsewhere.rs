@@ -1,7 +1,6 @@
 //! Envoys that other controllers serve. Each controller reports its own ones to the leader, which waits for all of them.
 
 use std::collections::BTreeMap;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use ombre_plan::filter_kind::FilterKind;
@@ -85,31 +84,28 @@ impl Envoys {
             received: now,
             heard: now,
         };
-        self.elsewhere().0.insert(controller.to_owned(), report);
+        self.elsewhere
+            .lock()
+            .0
+            .insert(controller.to_owned(), report);
         true
     }
 
     /// A controller lives, and has nothing else to report.
     pub(crate) fn heard(&self, controller: &str, now: Instant) {
-        if let Some(report) = self.elsewhere().0.get_mut(controller) {
+        if let Some(report) = self.elsewhere.lock().0.get_mut(controller) {
             report.heard = now;
         }
     }
 
     /// Forgets the Envoys of a controller that has ended. They have found another one, or have ended too.
     pub(crate) fn forget_controller(&self, controller: &str) {
-        self.elsewhere().0.remove(controller);
-    }
-
-    fn elsewhere(&self) -> MutexGuard<'_, Elsewhere> {
-        self.elsewhere
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.elsewhere.lock().0.remove(controller);
     }
 
     /// Adds the Envoys of other controllers. One that polls several of them is one Envoy.
     pub(super) fn join(&self, envoys: Vec<Envoy>, now: Instant) -> Vec<Envoy> {
-        let reports = self.elsewhere();
+        let reports = self.elsewhere.lock();
         if reports.0.is_empty() {
             return envoys;
         }

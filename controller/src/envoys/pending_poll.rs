@@ -19,7 +19,7 @@ impl PendingPoll {
     /// Registers a poll that [`Envoys::polled`] has seen. `None` if it has no `node.id`.
     pub fn begin(envoys: &Arc<Envoys>, headers: &HeaderMap) -> Option<Self> {
         let id = EnvoyId::of(headers)?;
-        envoys.table().get_mut(&id)?.waiting += 1;
+        envoys.table.lock().get_mut(&id)?.waiting += 1;
         Some(Self {
             envoys: Arc::clone(envoys),
             id,
@@ -30,7 +30,7 @@ impl PendingPoll {
     /// The same with what is known of its connection.
     #[must_use]
     pub fn over(self, connection: Option<Hangup>) -> Self {
-        if let Some(envoy) = self.envoys.table().get_mut(&self.id) {
+        if let Some(envoy) = self.envoys.table.lock().get_mut(&self.id) {
             envoy.hangup = connection;
         }
         self
@@ -51,7 +51,7 @@ impl Drop for PendingPoll {
 impl Envoys {
     /// Ends a poll. The Envoy has left if that was its last one and the client closed it.
     pub(crate) fn waited(&self, id: &EnvoyId, answered: bool, now: Instant) {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         // It may have been removed from the table meanwhile.
         let Some(envoy) = table.get_mut(id) else {
             return;

@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use notify::event::{AccessKind, AccessMode, ModifyKind};
 use notify::{Event, EventKind, RecommendedWatcher, RecursiveMode, Watcher};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tracing::{debug, warn};
@@ -79,7 +80,7 @@ impl Watch {
             .map(|file| directory(file))
             .map(|directory| (directory.clone(), identity(&directory)))
             .collect();
-        let mut known = self.signal.files();
+        let mut known = self.signal.files.lock();
         let files = files.into_iter().map(|file| {
             let open = known.remove(&file).flatten();
             (file, open)
@@ -146,7 +147,7 @@ impl Signal {
 
     /// Whether the event is about a watched file. A write opens it; closing, removing or replacing it ends that.
     fn note(&self, event: &Event) -> bool {
-        let mut files = self.files();
+        let mut files = self.files.lock();
         let mut is_watched = false;
         for path in &event.paths {
             let Some(open) = files.get_mut(path) else {
@@ -165,13 +166,9 @@ impl Signal {
     /// How long the open files are waited for. `None`: no file is open.
     fn open_until(&self) -> Option<Instant> {
         let now = Instant::now();
-        let files = self.files();
+        let files = self.files.lock();
         let until = files.values().flatten().map(|since| *since + OPEN_LIMIT);
         until.filter(|until| *until > now).max()
-    }
-
-    fn files(&self) -> MutexGuard<'_, BTreeMap<PathBuf, Option<Instant>>> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

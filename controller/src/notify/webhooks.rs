@@ -231,9 +231,7 @@ fn signature(secret: &[u8], timestamp: &str, body: &str) -> String {
         mac.update(timestamp.as_bytes());
         mac.update(b".");
         mac.update(body.as_bytes());
-        for byte in mac.finalize().into_bytes() {
-            signature.push_str(&format!("{byte:02x}"));
-        }
+        signature += &hex::encode(mac.finalize().into_bytes());
     }
     signature
 }

@@ -3,12 +3,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use ombre_language::policy::Policy;
 use ombre_plan::decisions::{DecisionTable, Freeze, FreezeEnd};
 use ombre_plan::document::{Kind, Revision, open};
 use ombre_plan::plan::Plan;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
@@ -93,25 +93,21 @@ impl ProvisionalPolicy {
     /// Notes the policy that is published. Blocks.
     pub fn follow(&self, revision: Revision, policy: &Policy) {
         let synced = Some((revision, SyncedServices::of(policy)));
-        if self.cache().synced == synced {
+        if self.cache.lock().synced == synced {
             return;
         }
         // Half a file is no JSON, and counts as none.
         if let Err(error) = fs::write(&self.path, serde_json::to_vec(&synced).unwrap_or_default()) {
             warn!(%error, path = %self.path.display(), "after a start without the database, new Envoys get no policy here");
         }
-        *self.cache() = Cache { synced, made: None };
+        *self.cache.lock() = Cache { synced, made: None };
     }
 
     /// What an Envoy gets of these documents.
     pub fn first(&self, documents: &PublishedDocuments) -> FirstPolicy {
         let published = documents.subscribe(Kind::Policy).borrow().clone();
-        let first = published.and_then(|published| self.cache().first(published));
+        let first = published.and_then(|published| self.cache.lock().first(published));
         first.unwrap_or(FirstPolicy::Unknown)
-    }
-
-    fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

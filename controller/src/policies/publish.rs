@@ -9,7 +9,7 @@ mod resume;
 mod status;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use ombre_language::decisions::{CandidateDecision, OverridesPatch};
@@ -17,6 +17,7 @@ use ombre_language::policy::SlotTables;
 use ombre_language::problem::Problems;
 use ombre_plan::document::Revision;
 use ombre_release::duration::Moment;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
 use super::compiled::{Compiled, Deciders};
@@ -111,8 +112,7 @@ impl Publisher {
 
     /// What is active now.
     pub fn status(&self) -> PublisherStatus {
-        let status = self.status.read();
-        status.unwrap_or_else(PoisonError::into_inner).clone()
+        self.status.read().clone()
     }
 
     /// Wakes when the status changes.
@@ -122,7 +122,7 @@ impl Publisher {
 
     /// The slots from which the next policy is planned.
     pub fn slots(&self) -> SlotTables {
-        self.lock().slots.clone()
+        self.state.lock().slots.clone()
     }
 
     /// Where everything is kept.
@@ -163,7 +163,7 @@ impl Publisher {
         files: Vec<PolicyFile>,
         reloads: u32,
     ) -> Result<PublishOutcome, StoreUnavailable> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let status = self.status();
         if status.reloads != reloads {
             return Ok(PublishOutcome::Outdated);
@@ -191,7 +191,7 @@ impl Publisher {
         releases: BTreeMap<String, CandidateDecision>,
         urgent: bool,
     ) -> Option<Revision> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let active = self.status().active?;
         let now = wall();
         let ended = state.deciders.overrides.some_end(state.decided_at, now);
@@ -209,7 +209,7 @@ impl Publisher {
     /// Whether there is something to publish although no release decided anew: an override has ended, or a
     /// decision could not be stored.
     pub fn is_due(&self) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         let overrides = &state.deciders.overrides;
         state.is_unstored || overrides.some_end(state.decided_at, wall())
     }
@@ -238,7 +238,7 @@ impl Publisher {
         reason: &str,
         key: Option<&str>,
     ) -> Result<Revision, OverridesError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let active = self.status().active.ok_or(OverridesError::NoPolicy)?;
         if self.has_patched(key)? {
             return Ok(active.decisions_revision);
@@ -336,14 +336,8 @@ impl Publisher {
         Ok(revisions.decisions)
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn change_status(&self, change: impl FnOnce(&mut PublisherStatus)) {
-        let mut status = self.status.write().unwrap_or_else(PoisonError::into_inner);
-        change(&mut status);
-        drop(status);
+        change(&mut self.status.write());
         self.changes.send_replace(());
     }
 }

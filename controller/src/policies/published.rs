@@ -2,13 +2,13 @@
 //! how long an Envoy has been behind.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError, RwLock};
 use std::time::Instant;
 
 use axum::body::Bytes;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{FORMAT, Kind, Revision, seal};
 use ombre_plan::plan::Plan;
+use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 use tokio::sync::watch;
 use utoipa::ToSchema;
@@ -112,7 +112,7 @@ impl PublishedDocuments {
         let is_new = self.revision(kind) != Some(document.revision);
         let history = self.history(kind);
         if is_new {
-            let mut times = history.times.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut times = history.times.lock();
             times.push_back((document.revision, Instant::now()));
             if times.len() > MOST_TIMES {
                 times.pop_front();
@@ -127,8 +127,7 @@ impl PublishedDocuments {
     /// Since when there has been a newer document than the one that an Envoy runs. `None` if it runs the
     /// newest.
     pub fn newer_since(&self, kind: Kind, run: Option<Revision>) -> Option<Instant> {
-        let times = &self.history(kind).times;
-        let times = times.lock().unwrap_or_else(PoisonError::into_inner);
+        let times = self.history(kind).times.lock();
         let first = times.partition_point(|(revision, _)| Some(*revision) <= run);
         times.get(first).map(|(_, since)| *since)
     }
@@ -147,14 +146,12 @@ impl PublishedDocuments {
     /// Replaces what filters of another release get. Their polls wake when the current decisions are published, which
     /// come after this.
     pub fn set_earlier(&self, documents: EarlierDocuments) {
-        let mut earlier = self.earlier.write().unwrap_or_else(PoisonError::into_inner);
-        *earlier = Some(documents);
+        *self.earlier.write() = Some(documents);
     }
 
     /// What filters of another release get.
     pub fn earlier(&self) -> Option<EarlierDocuments> {
-        let earlier = self.earlier.read();
-        earlier.unwrap_or_else(PoisonError::into_inner).clone()
+        self.earlier.read().clone()
     }
 
     /// What a filter can read that says this format. Those of the release that introduced [`EarlierDocuments`], and later

@@ -6,10 +6,11 @@ mod ask;
 use std::future::pending;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use ombre_plan::document::Revision;
+use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -231,8 +232,7 @@ impl StoreAccess {
 
     /// Why nothing can be stored, if that is so.
     pub fn error(&self) -> Option<String> {
-        let error = self.error.read();
-        error.unwrap_or_else(PoisonError::into_inner).clone()
+        self.error.read().clone()
     }
 
     /// Whether nothing can be stored here only because another controller leads: nobody has to do anything.
@@ -250,8 +250,7 @@ impl StoreAccess {
         }
         let error = self.error();
         let error = error.map(|error| format!("nothing can be stored, and nothing moves: {error}"));
-        let no_space = self.no_space.read();
-        error.or_else(|| no_space.unwrap_or_else(PoisonError::into_inner).clone())
+        error.or_else(|| self.no_space.read().clone())
     }
 
     /// Learns whether there is room for everything. Only this ends the report of a full disk: a small change may still
@@ -330,8 +329,7 @@ impl StoreAccess {
     /// Notes whether the disk is full, and logs when that changes.
     fn note_space(&self, full: Option<&StoreError>) {
         let full = full.map(ToString::to_string);
-        let known = self.no_space.write();
-        let mut known = known.unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.no_space.write();
         match (&full, &*known) {
             (Some(error), None) => error!("{error}"),
             (None, Some(_)) => info!("the disk has room again"),
@@ -343,7 +341,7 @@ impl StoreAccess {
     /// Notes the newest result, and logs when it differs from the one before.
     fn note(&self, error: Option<&StoreError>) {
         let text = error.map(ToString::to_string);
-        let mut known = self.error.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.error.write();
         let is_news = known.as_ref() != text.as_ref();
         match error {
             Some(error @ StoreError::Standby(_)) if is_news => info!("{error}"),

@@ -2,8 +2,8 @@
 //! a chosen step of an upgrade.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
 
 /// Names the step at which a process ends, counted from 0.
@@ -57,7 +57,7 @@ impl Faults {
     /// thread until the returned sender is used or dropped. Later writes fail.
     pub fn plan(&self, at: usize, side: Side, reached: UnboundedSender<()>) -> Sender<()> {
         let (sender, release) = channel();
-        self.state().planned = Some(Planned {
+        self.0.lock().planned = Some(Planned {
             at,
             side,
             reached,
@@ -68,13 +68,13 @@ impl Faults {
 
     /// The number of writes.
     pub fn written(&self) -> usize {
-        self.state().written
+        self.0.lock().written
     }
 
     /// Whether the write may go on.
     pub(crate) fn reach(&self, side: Side) -> bool {
         let due = {
-            let mut state = self.state();
+            let mut state = self.0.lock();
             let written = state.written;
             if side == Side::After {
                 state.written += 1;
@@ -88,10 +88,6 @@ impl Faults {
             let _ = planned.reached.send(());
             let _ = planned.release.recv();
         }
-        !self.state().dead
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        !self.0.lock().dead
     }
 }

@@ -1,7 +1,6 @@
 //! Several controllers with one PostgreSQL: those that do not lead read what the leader stores, tell it what they see, and
 //! ask it what their clients ask.
 
-use std::sync::PoisonError;
 use std::time::Instant;
 
 use strum::IntoStaticStr;
@@ -80,8 +79,7 @@ impl Store {
         let Some((asked, news)) = database.news() else {
             return Ok(false);
         };
-        let followed = self.followed.lock();
-        let mut followed = followed.unwrap_or_else(PoisonError::into_inner);
+        let mut followed = self.followed.lock();
         let is_new = *followed != Some(news);
         // It may see later changes too, which are read again next time.
         if is_new && !publish(database.read_at_once(published::read)?) {

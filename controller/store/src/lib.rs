@@ -21,11 +21,11 @@ mod take_over;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use ombre_plan::document::Revision;
 use ombre_release::duration::Moment;
+use parking_lot::Mutex;
 
 use postgres::Postgres;
 use postgres::leader::News;

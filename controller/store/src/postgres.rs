@@ -11,10 +11,10 @@ pub(crate) mod transfer;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rusqlite::Connection as SqliteConnection;
 use tracing::warn;
 
@@ -232,8 +232,7 @@ impl Postgres {
         &self,
         work: impl FnOnce(&Session) -> SqlResult<T>,
     ) -> Result<T, StoreError> {
-        let connection = self.connection.lock();
-        let mut connection = connection.unwrap_or_else(PoisonError::into_inner);
+        let mut connection = self.connection.lock();
         let session = connection.session.take();
         let session = match session.filter(|session| !session.is_broken()) {
             Some(session) => session,

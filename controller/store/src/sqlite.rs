@@ -6,8 +6,8 @@ pub(crate) mod reserve;
 pub(crate) mod schema;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use rusqlite::{Connection, TransactionBehavior};
 
 use crate::directory::{self, Lock};
@@ -97,7 +97,7 @@ impl Sqlite {
         &self,
         work: impl FnOnce(&Db<'_>) -> SqlResult<T>,
     ) -> Result<T, StoreError> {
-        let idle = self.readers.iter().find_map(|it| it.try_lock().ok());
+        let idle = self.readers.iter().find_map(|it| it.try_lock());
         let db = idle.unwrap_or_else(|| self.db());
         work(&Db::Sqlite(&db)).map_err(|error| self.failed(error))
     }
@@ -149,7 +149,7 @@ impl Sqlite {
     }
 
     pub(crate) fn db(&self) -> MutexGuard<'_, Connection> {
-        self.db.lock().unwrap_or_else(PoisonError::into_inner)
+        self.db.lock()
     }
 
     pub(crate) fn failed(&self, source: impl Into<SqlError>) -> StoreError {

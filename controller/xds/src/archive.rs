@@ -3,10 +3,11 @@
 //! its routes refer to must therefore be known, also after a restart of the controller.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use envoy_types::pb::envoy::service::discovery::v3 as pb;
 use envoy_types::pb::google::protobuf::Any;
+use parking_lot::Mutex;
 use prost::Message;
 use tracing::warn;
 
@@ -47,7 +48,7 @@ impl Archive {
 
     /// The clusters of this version.
     pub fn find(&self, version: Version) -> Option<Resources> {
-        let states = self.states();
+        let states = self.states.lock();
         let state = states.iter().find(|state| state.version == version)?;
         let clusters = state.clusters.iter().cloned();
         Some(clusters.map(|one| (one.name().to_owned(), one)).collect())
@@ -55,7 +56,7 @@ impl Archive {
 
     /// Whether this version is stored. It becomes the last to be removed.
     pub(crate) fn has(&self, version: Version) -> bool {
-        let mut states = self.states();
+        let mut states = self.states.lock();
         let at = states.iter().position(|state| state.version == version);
         let found = at.and_then(|at| states.remove(at));
         let has = found.is_some();
@@ -65,7 +66,7 @@ impl Archive {
 
     /// Adds what is about to be sent. Blocks until it is saved.
     pub(crate) fn keep(&self, version: Version, clusters: Vec<Arc<Resource>>) {
-        let mut states = self.states();
+        let mut states = self.states.lock();
         states.retain(|state| state.version != version);
         states.push_back(State { version, clusters });
         while states.len() > MOST {
@@ -75,10 +76,6 @@ impl Archive {
         if let Some(save) = &self.save {
             save(&encode(&states));
         }
-    }
-
-    fn states(&self) -> MutexGuard<'_, VecDeque<State>> {
-        self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -141,11 +138,11 @@ mod tests {
     fn what_was_sent_is_found_by_its_version_also_after_a_restart() {
         let saved = Arc::new(Mutex::new(Vec::new()));
         let stored = Arc::clone(&saved);
-        let archive = Archive::new(&[], move |bytes| *stored.lock().unwrap() = bytes.to_vec());
+        let archive = Archive::new(&[], move |bytes| *stored.lock() = bytes.to_vec());
         let (one, clusters) = state(&["a", "b"]);
         let (other, _) = state(&["a"]);
         archive.keep(one, clusters);
-        let restarted = Archive::new(&saved.lock().unwrap(), |_| {});
+        let restarted = Archive::new(&saved.lock(), |_| {});
         for archive in [archive, restarted] {
             let found = archive.find(one).unwrap();
             assert_eq!(found.keys().collect::<Vec<_>>(), ["a", "b"]);

@@ -2,10 +2,11 @@
 //! node that has been gone longest. All times are monotonic: a system clock that is set changes no age.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use ombre_listen::Hangup;
+use parking_lot::Mutex;
 
 use crate::message::Flavor;
 use crate::node::Node;
@@ -150,7 +151,12 @@ impl Registry {
 
     /// All nodes, by `node.id`.
     pub fn list(&self) -> Vec<NodeEntry> {
-        self.table().nodes.values().map(KnownNode::seen).collect()
+        self.table
+            .lock()
+            .nodes
+            .values()
+            .map(KnownNode::seen)
+            .collect()
     }
 
     /// Reserves a place for a new stream.
@@ -161,7 +167,7 @@ impl Registry {
         hangup: Hangup,
     ) -> Result<StreamSlot, RegistryFull> {
         let now = Instant::now();
-        let mut table = self.table();
+        let mut table = self.table.lock();
         if !table.nodes.contains_key(node.id()) && table.nodes.len() >= self.most_nodes {
             let longest = table.gone_longest();
             let longest = longest.ok_or(RegistryFull::Nodes(self.most_nodes))?;
@@ -206,16 +212,12 @@ impl Registry {
             hangup,
         })
     }
-
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl StreamSlot {
     /// The Envoy subscribes to the filter. One that has none from an earlier stream is a new process.
     pub(crate) fn subscribes_filter(&self, has_one: bool) {
-        let mut table = self.registry.table();
+        let mut table = self.registry.table.lock();
         let Some(KnownNode { entry, .. }) = table.nodes.get_mut(&self.id) else {
             return;
         };
@@ -230,7 +232,7 @@ impl StreamSlot {
     /// an Envoy that refuses a listener still runs that.
     pub(crate) fn note(&self, session: &Session, filter: Option<Revisions>) {
         let now = Instant::now();
-        let mut table = self.registry.table();
+        let mut table = self.registry.table.lock();
         let Some(KnownNode { entry, .. }) = table.nodes.get_mut(&self.id) else {
             return;
         };
@@ -245,7 +247,7 @@ impl StreamSlot {
 
 impl Drop for StreamSlot {
     fn drop(&mut self) {
-        let mut table = self.registry.table();
+        let mut table = self.registry.table.lock();
         if let Some(KnownNode { entry, hangup }) = table.nodes.get_mut(&self.id) {
             let now = Instant::now();
             let mut ended = entry

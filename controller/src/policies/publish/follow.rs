@@ -37,7 +37,7 @@ impl Publisher {
             return true;
         }
         self.store.note_published(stored.revisions.last);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         self.take_up(&mut state, &stored);
         let Some(documents) = &stored.documents else {
             return true;

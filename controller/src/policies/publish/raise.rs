@@ -75,7 +75,7 @@ impl Publisher {
         ahead: Revision,
         now: Instant,
     ) -> Option<Duration> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let published = published(&self.documents)?;
         // One that follows has the same a moment later.
         if published >= ahead || state.raises.count > MOST_RAISES || !self.store.leads() {
@@ -110,7 +110,7 @@ impl Publisher {
         if above >= LARGEST {
             return Err(RecoverError::TooLarge);
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let revision = self.raise(&mut state, above, false)?;
         state.raises = Raises::default();
         Ok(revision)
@@ -118,7 +118,7 @@ impl Publisher {
 
     /// A number above all revisions so far, for something that is ordered among the documents.
     pub fn draw_revision(&self) -> Revision {
-        next(&mut self.lock().revisions)
+        next(&mut self.state.lock().revisions)
     }
 
     fn raise(

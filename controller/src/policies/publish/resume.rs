@@ -46,7 +46,7 @@ impl Publisher {
     /// When the store cannot be opened or read.
     pub fn open(&self) -> Result<Stored, StoreError> {
         // Nothing is published between the two.
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let stored = self.store.open()?;
         self.resume(&mut state, stored.clone());
         self.change_status(|status| status.reloads += 1);
@@ -58,7 +58,7 @@ impl Publisher {
     /// # Errors
     /// When they cannot be read.
     pub fn reload(&self) -> Result<Stored, StoreUnavailable> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let stored = self.store.read(|store| store.load())?;
         self.resume(&mut state, stored.clone());
         self.change_status(|status| status.reloads += 1);

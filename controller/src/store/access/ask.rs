@@ -144,5 +144,5 @@ fn id() -> String {
     let mut random = [0; 16];
     // Without it the id is that of another request, and the database refuses it.
     let _ = getrandom::fill(&mut random);
-    random.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(random)
 }

@@ -5,8 +5,8 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::process;
+use std::sync::LazyLock;
 use std::sync::atomic::Ordering;
-use std::sync::{LazyLock, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::system::uname;
@@ -52,7 +52,7 @@ impl Postgres {
         if self.epoch() != 0 {
             return Ok(());
         }
-        let mut rival = self.rival();
+        let mut rival = self.rival.lock();
         let done = self.try_to_lead(&mut rival);
         rival.looked = Some(Instant::now());
         done
@@ -116,7 +116,7 @@ impl Postgres {
         rival.own = raised;
         self.beat.store(1, Ordering::Relaxed);
         self.has_led.store(true, Ordering::Relaxed);
-        *self.lease() = Some(Lease::of_leader(begun));
+        *self.lease.lock() = Some(Lease::of_leader(begun));
         self.epoch.store(raised, Ordering::Release);
         Ok(())
     }
@@ -124,10 +124,10 @@ impl Postgres {
     /// Lets another controller take over at once.
     pub(crate) fn resign(&self) {
         let epoch = self.epoch.swap(0, Ordering::AcqRel);
-        *self.lease() = None;
+        *self.lease.lock() = None;
         // From now on it is one of those that follow.
         self.has_led.store(false, Ordering::Relaxed);
-        self.rival().own = 0;
+        self.rival.lock().own = 0;
         let sql = "UPDATE leader SET heartbeat = 0 WHERE epoch = ?1 RETURNING epoch";
         if epoch != 0 {
             // Without it the others wait a little.
@@ -142,12 +142,12 @@ impl Postgres {
 
     /// Whether what this controller knows is the newest.
     pub(crate) fn freshness(&self) -> Freshness {
-        Freshness::of(*self.lease(), Instant::now())
+        Freshness::of(*self.lease.lock(), Instant::now())
     }
 
     /// After a change that began at this time: others have seen a new heartbeat since then.
     pub(super) fn prolong(&self, begun: Instant) {
-        if let Some(lease) = &mut *self.lease() {
+        if let Some(lease) = &mut *self.lease.lock() {
             *lease = lease.or_later(Lease::of_leader(begun));
         }
     }
@@ -159,12 +159,12 @@ impl Postgres {
 
     /// What was read of the leader when this controller tried last to take over, and when it asked.
     pub(crate) fn news(&self) -> Option<(Instant, News)> {
-        self.rival().news
+        self.rival.lock().news
     }
 
     /// This controller has read everything that was stored by this time, and does not lead.
     pub(crate) fn follows_since(&self, read: Instant) {
-        *self.lease() = Some(Lease::of_follower(read));
+        *self.lease.lock() = Some(Lease::of_follower(read));
     }
 
     /// Changes the row of the leader, and returns the epoch that is there now. The server ends it when the row stays locked.
@@ -194,7 +194,7 @@ impl Postgres {
     /// Why a change in this epoch is refused.
     pub(super) fn refused(&self, epoch: i64) -> StoreError {
         match epoch {
-            0 if self.rival().own == 0 => StoreError::Standby(self.rival().name.clone()),
+            0 if self.rival.lock().own == 0 => StoreError::Standby(self.rival.lock().name.clone()),
             epoch if epoch != 0 && epoch == self.epoch() => StoreError::Replaced,
             _ => StoreError::ChangedElsewhere(self.server.address().into()),
         }
@@ -205,14 +205,6 @@ impl Postgres {
         let _ = self
             .epoch
             .compare_exchange(epoch, 0, Ordering::AcqRel, Ordering::Acquire);
-    }
-
-    fn lease(&self) -> MutexGuard<'_, Option<Lease>> {
-        self.lease.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn rival(&self) -> MutexGuard<'_, Rival> {
-        self.rival.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,7 +4,8 @@
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::StoreError;
 use crate::directory::append_private;
@@ -39,7 +40,7 @@ impl Reserve {
     /// Fills the reserve, and writes as much beside it as a large change needs: only writing shows whether there is
     /// room.
     pub(crate) fn fill(&self) -> Result<(), StoreError> {
-        let _changing = self.lock();
+        let _changing = self.changing.lock();
         let written = self.write();
         self.is_whole.store(written.is_ok(), Ordering::Relaxed);
         written.map_err(|error| match is_full(&error) {
@@ -73,7 +74,7 @@ impl Reserve {
         if !is_out_of_space(&done) {
             return done;
         }
-        let _changing = self.lock();
+        let _changing = self.changing.lock();
         let mut done = done;
         while is_out_of_space(&done) && self.give_back().is_ok_and(|given| given) {
             done = work();
@@ -99,10 +100,6 @@ impl Reserve {
         let size = file.metadata()?.len();
         file.set_len(size.saturating_sub(PART))?;
         Ok(size > 0)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ()> {
-        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

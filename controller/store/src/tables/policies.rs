@@ -63,7 +63,7 @@ impl PolicyFile {
             hash.update([0]);
             hash.update(&file.text);
         }
-        hex(&hash.finalize())
+        hex::encode(hash.finalize())
     }
 }
 
@@ -132,10 +132,6 @@ pub(crate) fn replace(change: &Transaction<'_>, files: &[PolicyFile]) -> SqlResu
     Ok(())
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// The files that are new, changed or gone, each with the SHA-256 of its text.
 fn changed(before: &[PolicyFile], after: &[PolicyFile]) -> Map<String, Value> {
     let find =
@@ -146,7 +142,7 @@ fn changed(before: &[PolicyFile], after: &[PolicyFile]) -> Map<String, Value> {
             .is_some_and(|before| (&before.text, &before.included) == (&file.text, &file.included))
     };
     let new = after.iter().filter(|file| !is_same(file)).map(|file| {
-        let hash = hex(&Sha256::digest(&file.text));
+        let hash = hex::encode(Sha256::digest(&file.text));
         (file.path.clone(), format!("sha256:{hash}").into())
     });
     let gone = before
