@@ -10,59 +10,52 @@ use crate::sqlite::Sqlite;
 use crate::sqlite::schema;
 use crate::{PostgresServer, Store, StoreError, postgres};
 
+const FIX: &str = "name a new file where there is space";
+
 impl Store {
     /// Copies the database of a state directory into a new file.
     /// When that fails, there is none.
     pub fn backup(dir: &Path, to: &Path) -> Result<(), StoreError> {
         Sqlite::open_read_only(dir)?.copy(to)
     }
-}
 
-impl Store {
     /// Copies a PostgreSQL database into a new file of SQLite, as [`Store::backup`] writes it.
     pub fn backup_postgres(server: &PostgresServer, to: &Path) -> Result<(), StoreError> {
-        let failed = StoreError::of_file(to, "name a new file where there is space");
-        create_private(to).map_err(failed)?;
-        let copied = copy_postgres(server, to);
-        if copied.is_err() {
-            // An incomplete copy must not be taken for a backup.
-            let _ = fs::remove_file(to);
-        }
-        copied
+        in_new_file(to, || copy_postgres(server, to))
     }
 }
 
 fn copy_postgres(server: &PostgresServer, to: &Path) -> Result<(), StoreError> {
-    let mut file = Connection::open(to).map_err(|error| StoreError::of_database(to, error))?;
+    let failed = |error| StoreError::of_database(to, error);
+    let mut file = Connection::open(to).map_err(failed)?;
     schema::upgrade(&mut file, to, Path::new(""))?;
-    let change = file.unchecked_transaction();
-    let change = change.map_err(|error| StoreError::of_database(to, error))?;
+    let change = file.unchecked_transaction().map_err(failed)?;
     postgres::copy_to(server, &change)?;
-    change
-        .commit()
-        .map_err(|error| StoreError::of_database(to, error))
+    change.commit().map_err(failed)
+}
+
+/// Creates a private file for `copy` to fill.
+fn in_new_file(to: &Path, copy: impl FnOnce() -> Result<(), StoreError>) -> Result<(), StoreError> {
+    create_private(to).map_err(StoreError::of_file(to, FIX))?;
+    // An incomplete copy must not be taken for a backup.
+    copy().inspect_err(|_| drop(fs::remove_file(to)))
 }
 
 impl Sqlite {
     /// Copies the database into a new file.
     pub(crate) fn copy(&self, to: &Path) -> Result<(), StoreError> {
-        let failed = StoreError::of_file(to, "name a new file where there is space");
-        create_private(to).map_err(&failed)?;
-        let copied = self.db().execute("VACUUM INTO ?1", [to.to_string_lossy()]);
-        let copied = copied.map_err(|error| match self.failed(error) {
-            StoreError::Database { source, .. } => StoreError::Database {
-                path: to.to_owned(),
-                source,
-            },
-            damaged => damaged,
-        });
-        // SQLite does not wait for the disk here.
-        let sync = || File::open(to)?.sync_all();
-        let copied = copied.and_then(|_| sync().map_err(failed));
-        if copied.is_err() {
-            // An incomplete copy must not be taken for a backup.
-            let _ = fs::remove_file(to);
-        }
-        copied
+        in_new_file(to, || {
+            let copied = self.db().execute("VACUUM INTO ?1", [to.to_string_lossy()]);
+            copied.map_err(|error| match self.failed(error) {
+                StoreError::Database { source, .. } => StoreError::Database {
+                    path: to.to_owned(),
+                    source,
+                },
+                damaged => damaged,
+            })?;
+            // SQLite does not wait for the disk here.
+            let synced = File::open(to).and_then(|file| file.sync_all());
+            synced.map_err(StoreError::of_file(to, FIX))
+        })
     }
 }

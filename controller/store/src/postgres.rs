@@ -120,13 +120,7 @@ impl Postgres {
         &self,
         work: impl FnOnce(&Db<'_>) -> SqlResult<T>,
     ) -> Result<T, StoreError> {
-        self.with_session(|session| {
-            session.run(BEGIN_READING)?;
-            let found = work(&Db::Postgres(session));
-            // Nothing was written.
-            session.run("ROLLBACK")?;
-            found
-        })
+        self.with_session(|session| transaction(session, BEGIN_READING, |db| work(db)))
     }
 
     /// Stores all of `work` or nothing, if this controller still leads in this epoch. When it returns, the change is
@@ -196,17 +190,10 @@ impl Postgres {
         work: impl FnOnce(&Transaction<'_>) -> SqlResult<T>,
     ) -> Result<T, StoreError> {
         self.with_session(|session| {
-            session.run(BEGIN)?;
-            let change = Transaction::new(Db::Postgres(session));
-            let lock = change.query("SELECT epoch FROM leader FOR UPDATE", &[], |_| Ok(()));
-            match lock.and_then(|_| work(&change)) {
-                Ok(done) => session.run("COMMIT").map(|()| done),
-                Err(error) => {
-                    // When even this fails, the server ends it with the connection.
-                    let _ = session.run("ROLLBACK");
-                    Err(error)
-                }
-            }
+            transaction(session, BEGIN, |change| {
+                change.query("SELECT epoch FROM leader FOR UPDATE", &[], |_| Ok(()))?;
+                work(change)
+            })
         })
     }
 
@@ -289,40 +276,44 @@ pub(crate) fn migrate(server: &PostgresServer) -> Result<(i64, i64), StoreError>
 
 /// Copies everything into an empty database of SQLite, as it is at one time.
 pub(crate) fn copy_to(server: &PostgresServer, file: &SqliteConnection) -> Result<(), StoreError> {
-    with_tables(server, BEGIN_READING, |session| {
-        transfer::to_sqlite(session, file)
-    })
+    with_tables(server, BEGIN_READING, |db| transfer::to_sqlite(db, file))
 }
 
 /// Replaces everything by what a database of SQLite has. The controllers go on from there.
 pub(crate) fn restore(server: &PostgresServer, file: &SqliteConnection) -> Result<(), StoreError> {
-    with_tables(server, "BEGIN", |session| {
-        let change = Transaction::new(Db::Postgres(session));
+    with_tables(server, "BEGIN", |change| {
         // The leader waits, and finds that it is replaced.
         let end = "UPDATE leader SET epoch = epoch + 1, heartbeat = 0, newest = 0";
         change.execute(end, &[])?;
-        transfer::from_sqlite(&change, file)
+        transfer::from_sqlite(change, file)
     })
 }
 
 /// Does all of `work` in one transaction or nothing, on a database with the tables of this release.
-fn with_tables(
+fn with_tables<T>(
     server: &PostgresServer,
     begin: &str,
-    work: impl FnOnce(&Session) -> SqlResult<()>,
-) -> Result<(), StoreError> {
+    work: impl FnOnce(&Transaction<'_>) -> SqlResult<T>,
+) -> Result<T, StoreError> {
     let failed = |source| failure(server, source);
     let session = Session::open(server).map_err(failed)?;
     let found = migrations::version(&Db::Postgres(&session)).map_err(failed)?;
     migrations::require_current(found, server.address())?;
-    session.run(begin).map_err(failed)?;
-    let worked = work(&session);
-    let end = match worked {
-        Ok(()) => "COMMIT",
-        Err(_) => "ROLLBACK",
-    };
-    let ended = session.run(end);
-    worked.and(ended).map_err(failed)
+    transaction(&session, begin, work).map_err(failed)
+}
+
+/// Commits all of `work` or nothing. `begin` has the statements that begin the transaction.
+fn transaction<T>(
+    session: &Session,
+    begin: &str,
+    work: impl FnOnce(&Transaction<'_>) -> SqlResult<T>,
+) -> SqlResult<T> {
+    session.run(begin)?;
+    let done = work(&Transaction::new(Db::Postgres(session))).inspect_err(|_| {
+        // When even this fails, the server ends it with the connection.
+        let _ = session.run("ROLLBACK");
+    })?;
+    session.run("COMMIT").map(|()| done)
 }
 
 #[cfg(test)]

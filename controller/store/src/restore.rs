@@ -10,7 +10,6 @@ use crate::directory::{beside, create};
 use crate::sql::{Db, SqlResult, Transaction};
 use crate::sqlite::{FILE, Sqlite};
 use crate::sqlite::{connection, schema};
-use crate::tables::revisions::Revisions;
 use crate::tables::{published, revisions};
 use crate::{PostgresServer, Store, StoreError, StoreSettings, postgres, take_over};
 
@@ -39,9 +38,7 @@ impl Store {
         let replaced = replace(&mut target.db(), &backup.0);
         replaced.map_err(|error| target.failed(error))
     }
-}
 
-impl Store {
     /// Replaces the contents of a PostgreSQL database by those of a backup. Its controllers go on from there.
     /// When that fails, nothing changes.
     pub fn restore_postgres(server: &PostgresServer, from: &Path) -> Result<(), StoreError> {
@@ -166,16 +163,7 @@ fn replace(db: &mut Connection, backup: &Path) -> SqlResult<()> {
     change.execute_batch(
         "INSERT INTO main.audit SELECT * FROM backup.audit WHERE id NOT IN (SELECT id FROM main.audit)",
     )?;
-    let restored = revisions::read(&shared)?;
-    if restored.last < before.last {
-        // Filters ignore revisions that are older than theirs: the policy is published under a new one.
-        let revisions = Revisions {
-            last: before.last,
-            policy: None,
-            ..restored
-        };
-        revisions::write(&shared, &revisions)?;
-    }
+    revisions::publish_above(&shared, before.last)?;
     #[cfg(test)]
     crate::fault::step();
     change.commit()?;

@@ -8,9 +8,8 @@ use ombre_plan::document::Revision;
 use ombre_release::duration::Moment;
 use ombre_release::machine::{Pause, Release};
 
-use super::transfer::publish_above;
 use super::{BEGIN_READING, Postgres, PostgresServer, with_tables};
-use crate::sql::{Db, SqlResult, Transaction};
+use crate::sql::{Db, SqlResult};
 use crate::tables::history::{self, EntryKind, NewEntry};
 use crate::tables::{releases, revisions};
 use crate::{StoreError, StoredRelease};
@@ -37,18 +36,10 @@ impl Postgres {
 pub(crate) fn find(
     server: &PostgresServer,
 ) -> Result<Option<BTreeMap<String, StoredRelease>>, StoreError> {
-    let mut found = None;
-    with_tables(server, BEGIN_READING, |session| {
-        let db = Db::Postgres(session);
-        let newest = "SELECT newest FROM leader";
-        let newest: Option<i64> = db.query_first(newest, &[], |row| row.get(0))?;
-        let newest = Revision::new(newest.unwrap_or_default().cast_unsigned());
-        if newest > revisions::read(&db)?.last {
-            found = Some(releases::read(&db)?);
-        }
-        Ok(())
-    })?;
-    Ok(found)
+    with_tables(server, BEGIN_READING, |db| {
+        let is_behind = newest(db, "")? > revisions::read(db)?.last;
+        is_behind.then(|| releases::read(db)).transpose()
+    })
 }
 
 /// Lets controllers lead again. Each release goes on with its new owner.
@@ -58,9 +49,8 @@ pub(crate) fn accept(
     by: (&str, &str),
     now: Moment,
 ) -> Result<(), StoreError> {
-    let accept = |change: &Transaction<'_>| -> SqlResult<()> {
-        let newest = "SELECT newest FROM leader FOR UPDATE";
-        let newest: Option<i64> = change.query_first(newest, &[], |row| row.get(0))?;
+    with_tables(server, "BEGIN", |change| {
+        let newest = newest(change, "FOR UPDATE")?;
         for mut record in releases::read(change)?.into_values() {
             let owner = owners.get(&record.service).copied();
             if owner == Some(Owner::Stable) {
@@ -77,16 +67,17 @@ pub(crate) fn accept(
                 history::add(change, &record.service, &[entry(&record.release, by, now)])?;
             }
         }
-        publish_above(
-            change,
-            Revision::new(newest.unwrap_or_default().cast_unsigned()),
-        )?;
+        revisions::publish_above(change, newest)?;
         let free = "UPDATE leader SET epoch = epoch + 1, heartbeat = 0, newest = 0";
         change.execute(free, &[]).map(drop)
-    };
-    with_tables(server, "BEGIN", |session| {
-        accept(&Transaction::new(Db::Postgres(session)))
     })
+}
+
+/// The newest revision that a controller has published and the database does not know.
+fn newest(db: &Db<'_>, lock: &str) -> SqlResult<Revision> {
+    let sql = format!("SELECT newest FROM leader {lock}");
+    let newest: Option<i64> = db.query_first(&sql, &[], |row| row.get(0))?;
+    Ok(Revision::new(newest.unwrap_or_default().cast_unsigned()))
 }
 
 fn entry(release: &Release, (actor, reason): (&str, &str), at: Moment) -> NewEntry {

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use rustix::system::uname;
 
-use super::{BEGIN, Postgres};
+use super::{BEGIN, Postgres, transaction};
 use crate::StoreError;
 use crate::freshness::{Freshness, Lease};
-use crate::sql::{Db, Parameter, Row, SqlResult, Transaction};
+use crate::sql::{Parameter, Row, SqlResult, Transaction};
 
 /// A leader whose heartbeat stands still for so long is gone.
 const STILL: Duration = Duration::from_secs(3);
@@ -169,18 +169,8 @@ impl Postgres {
 
     /// Changes the row of the leader, and returns the epoch that is there now. The server ends it when the row stays locked.
     fn update(&self, sql: &str, values: &[&dyn Parameter]) -> Result<Option<i64>, StoreError> {
-        self.with_session(|session| {
-            session.run(BEGIN)?;
-            let changed = Db::Postgres(session).query_first(sql, values, |row| row.get(0));
-            match changed {
-                Ok(epoch) => session.run("COMMIT").map(|()| epoch),
-                Err(error) => {
-                    // When even this fails, the server ends it with the connection.
-                    let _ = session.run("ROLLBACK");
-                    Err(error)
-                }
-            }
-        })
+        let update = |change: &Transaction<'_>| change.query_first(sql, values, |row| row.get(0));
+        self.with_session(|session| transaction(session, BEGIN, update))
     }
 
     /// Refuses what was decided in another epoch than this one.

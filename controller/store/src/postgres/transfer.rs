@@ -4,9 +4,8 @@
 use rusqlite::{Connection, params_from_iter};
 use tokio_postgres::types::Type;
 
-use super::session::Session;
 use crate::sql::{Db, Parameter, SqlResult, Transaction};
-use crate::tables::revisions::{self, Revisions};
+use crate::tables::revisions;
 
 /// Triggers count these rows, or they belong to one database.
 const LEFT_OUT: [&str; 7] = [
@@ -79,11 +78,11 @@ impl Table {
 }
 
 /// Copies everything into an empty database of SQLite with the tables of this release.
-pub(crate) fn to_sqlite(session: &Session, sqlite: &Connection) -> SqlResult<()> {
+pub(crate) fn to_sqlite(db: &Db<'_>, sqlite: &Connection) -> SqlResult<()> {
     for table in Table::all(sqlite)? {
         let (name, columns, places) = (&table.name, table.column_names(), table.places());
         let sql = format!("INSERT OR REPLACE INTO {name} ({columns}) VALUES ({places})");
-        for row in table.rows(&Db::Postgres(session))? {
+        for row in table.rows(db)? {
             let values = row.iter().map(|value| &**value as &dyn rusqlite::ToSql);
             sqlite
                 .prepare_cached(&sql)?
@@ -111,22 +110,5 @@ pub(crate) fn from_sqlite(change: &Transaction<'_>, sqlite: &Connection) -> SqlR
     let next = "SELECT setval(pg_get_serial_sequence('history', 'id'),
         (SELECT COALESCE(MAX(id), 0) + 1 FROM history), FALSE)";
     change.query(next, &[], |_| Ok(()))?;
-    publish_above(change, before.last)
-}
-
-/// Filters ignore revisions that are older than theirs: the policy will be published above this one.
-pub(crate) fn publish_above(
-    change: &Transaction<'_>,
-    known: ombre_plan::document::Revision,
-) -> SqlResult<()> {
-    let restored = revisions::read(change)?;
-    if restored.last >= known {
-        return Ok(());
-    }
-    let revisions = Revisions {
-        last: known,
-        policy: None,
-        ..restored
-    };
-    revisions::write(change, &revisions)
+    revisions::publish_above(change, before.last)
 }

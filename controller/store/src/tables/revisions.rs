@@ -47,6 +47,16 @@ pub(crate) fn read(db: &Db<'_>) -> SqlResult<Revisions> {
     Ok(found.unwrap_or_default())
 }
 
+/// Filters ignore revisions that are older than theirs: the policy will be published above this one.
+pub(crate) fn publish_above(change: &Transaction<'_>, known: Revision) -> SqlResult<()> {
+    let mut revisions = read(change)?;
+    if revisions.last >= known {
+        return Ok(());
+    }
+    (revisions.last, revisions.policy) = (known, None);
+    write(change, &revisions)
+}
+
 /// Stores revisions. All 64 bits count, so that a number is stored by its bits and not by its value.
 pub(crate) fn write(change: &Transaction<'_>, revisions: &Revisions) -> SqlResult<()> {
     let number = |revision: Revision| revision.get().cast_signed();
