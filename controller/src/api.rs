@@ -47,7 +47,7 @@ use crate::audit::Audit;
 use crate::envoys::Envoys;
 use crate::envoys::config_watch::ConfigWatch;
 use crate::metrics::Metrics;
-use crate::policies::publish::Publisher;
+use crate::policies::publish::{ActivePolicy, Publisher};
 use crate::releases::Handle;
 use crate::store::access::StoreAccess;
 use auth::guard::Guard;
@@ -87,6 +87,14 @@ pub struct App {
     pub started: Instant,
     /// Becomes true when pending polls have to end.
     pub stop: watch::Receiver<bool>,
+}
+
+impl App {
+    /// The active policy, for a handler that cannot answer without one.
+    fn active(&self) -> Result<ActivePolicy, ApiError> {
+        let active = self.publisher.status().active;
+        active.ok_or_else(ApiError::no_policy)
+    }
 }
 
 /// The whole API.

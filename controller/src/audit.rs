@@ -12,7 +12,6 @@ use std::time::Duration;
 use ombre_release::duration::Moment;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::warn;
 
@@ -85,9 +84,9 @@ impl Audit {
         if entries.is_empty() {
             return true;
         }
-        let (store, written) = (Arc::clone(store), Arc::clone(&entries));
-        let done = spawn_blocking(move || store.write(|store| store.save_audit(&written)));
-        if matches!(done.await, Ok(Ok(()))) {
+        let written = Arc::clone(&entries);
+        let done = store.run(move |store| store.write(|store| store.save_audit(&written)));
+        if done.await.is_ok() {
             return true;
         }
         let mut pending = self.0.pending.lock();

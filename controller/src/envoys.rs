@@ -38,8 +38,8 @@ use elsewhere::Elsewhere;
 pub use envoy_id::EnvoyId;
 use envoy_id::{LONGEST_NAME, text};
 use long_poll::Poll;
+pub use ombre_api::views::Presence;
 pub use pending_poll::PendingPoll;
-pub use presence::Presence;
 use xds_status::merged;
 pub use xds_status::{RefusedVersion, XdsStatus};
 
@@ -247,7 +247,7 @@ impl Envoys {
         for envoy in &mut envoys {
             envoy.ahead = newest.is_some() && envoy.applied.decisions > newest;
             envoy.reads = self.reads(envoy);
-            envoy.presence = Presence::of(envoy, now, published);
+            envoy.presence = envoy.presence_at(now, published);
         }
         envoys
     }

@@ -10,7 +10,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use ombre_language::load::{Files, Loaded, SourceFile, load};
+use ombre_language::load::{Fields, Files, Loaded, SourceFile, load};
 use ombre_language::problem::{Problem, Problems};
 use xxhash_rust::xxh64::xxh64;
 
@@ -117,11 +117,20 @@ impl StoredFiles<'_> {
     /// # Errors
     /// When this release cannot read what another one has stored.
     pub fn load(&self) -> Result<Loaded, Problems> {
+        load(&self.sources(), self)
+    }
+
+    /// The fields of the files, as they are written.
+    pub(crate) fn fields(&self) -> Fields {
+        Fields::read(&self.sources(), self)
+    }
+
+    fn sources(&self) -> Vec<SourceFile> {
         let sources = self.0.iter().map(|file| SourceFile {
             name: file.path.clone(),
             text: file.text.clone(),
         });
-        load(&sources.collect::<Vec<_>>(), self)
+        sources.collect()
     }
 }
 

@@ -10,6 +10,7 @@ use ombre_release::samples::Sum;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
+use utoipa::ToSchema;
 
 use crate::messages::{Attention, PolicyStatus, Running};
 use crate::records::Backlog;
@@ -125,14 +126,18 @@ pub struct Envoy {
     pub xds: Option<Xds>,
 }
 
-/// Whether fail-backs and steps wait for an Envoy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::Display)]
+/// Whether freezes and quorums wait for an Envoy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Presence {
+    /// Yes: it is connected, or was so until a moment ago.
     Serving,
+    /// No: it has never confirmed a document since it came.
     Unconfirmed,
+    /// It disappeared without closing its connections. Only freezes that began before wait for it.
     Silent,
+    /// No: it closed its connections and has not come back, or its process was replaced.
     Left,
 }
 

@@ -1,12 +1,13 @@
 //! The admin token of a controller without an access file. It lies in the state directory, where the command line finds
 //! it. A user who can read the directory has the database too.
 
-use std::fs::{self, OpenOptions, Permissions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::fs::{self, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use super::token::{Token, TokenHash};
+use crate::store::sealed;
 
 /// The name of the file in the state directory.
 pub const FILE: &str = "admin-token";
@@ -33,18 +34,7 @@ pub fn open(state_dir: &Path) -> io::Result<TokenHash> {
         _ => {}
     }
     let token = Token::create().map_err(io::Error::other)?;
-    let new = state_dir.join(format!("{FILE}.new"));
-    // One that is left of a start that was cut off may have other permissions.
-    match fs::remove_file(&new) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true).mode(OWNER_ONLY);
-    let mut file = options.open(&new)?;
-    writeln!(file, "{}", token.secret())?;
-    file.sync_all()?;
-    fs::rename(&new, &path)?;
+    sealed::replace(&path, format!("{}\n", token.secret()).as_bytes())?;
     Ok(token.hash())
 }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::identity::Proven;
@@ -101,14 +100,12 @@ impl Sessions {
         work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreUnavailable> {
         let turn = Arc::clone(&self.turn).lock_owned().await;
-        let store = Arc::clone(&self.store);
-        let done = spawn_blocking(move || {
+        let done = self.store.run(move |store| {
             // The thread keeps the turn, also when the client disconnects.
             let _turn = turn;
             store.write_as_peer(work)
         });
         done.await
-            .map_err(|error| StoreUnavailable(error.to_string()))?
     }
 }
 

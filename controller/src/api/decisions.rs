@@ -37,8 +37,7 @@ pub async fn get(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
 ) -> Result<Json<DecisionsResponse>, ApiError> {
-    let active = app.publisher.status().active;
-    let active = active.ok_or_else(ApiError::no_policy)?;
+    let active = app.active()?;
     let mut decisions = active.decided.decisions.clone();
     let services = &mut decisions.services;
     services.retain(|service, _| principal.services.contain(service));

@@ -100,8 +100,7 @@ async fn decisions_at(
     service: String,
     at: Moment,
 ) -> Result<(Vec<u8>, String, Vec<String>), ApiError> {
-    let active = app.publisher.status().active;
-    let active = active.ok_or_else(ApiError::no_policy)?;
+    let active = app.active()?;
     let mut releases = active.compiled.policy.releases();
     let attempt = releases.remove(&service).map(|spec| spec.attempt);
     let past = QUERIES.run(app, move |store| {

@@ -61,8 +61,7 @@ pub async fn get(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
 ) -> Result<Json<OverridesResponse>, ApiError> {
-    let active = app.publisher.status().active;
-    let active = active.ok_or_else(ApiError::no_policy)?;
+    let active = app.active()?;
     let now = wall();
     let visible = |entry: &&OverrideEntry| {
         entry.service == overrides::FLEET || principal.services.contain(&entry.service)
@@ -135,8 +134,7 @@ fn check_blackout(
     blackout: Option<TimedOverride>,
     expected: Option<u64>,
 ) -> Result<(), ApiError> {
-    let active = app.publisher.status().active;
-    let active = active.ok_or_else(ApiError::no_policy)?;
+    let active = app.active()?;
     let holds = overrides::blackout(&active.overrides, wall()).is_some();
     let current = active
         .overrides
@@ -162,8 +160,7 @@ fn check_ends(
     principal: &Principal,
     services: &BTreeMap<String, Option<ServicePatch>>,
 ) -> Result<(), ApiError> {
-    let active = app.publisher.status().active;
-    let active = active.ok_or_else(ApiError::no_policy)?;
+    let active = app.active()?;
     let not_found = |detail| Err(ApiError::new(StatusCode::NOT_FOUND, detail));
     for (service, patch) in services {
         let policy = &active.compiled.policy;
@@ -218,8 +215,7 @@ fn add_routes(
     if routes.is_empty() {
         return Ok(());
     }
-    let active = app.publisher.status().active;
-    let active = active.ok_or_else(ApiError::no_policy)?;
+    let active = app.active()?;
     let known: BTreeMap<&str, &str> = active.compiled.policy.routes().collect();
     for (route, change) in routes {
         let Some(service) = known.get(route.as_str()) else {

@@ -33,8 +33,7 @@ struct File {
 #[utoipa::path(get, path = "/v1/policy", operation_id = "policy", tag = "policy",
     responses((status = 200, description = "the files of the active policy", body = PolicyText), Conflict))]
 pub async fn get(State(app): State<App>) -> Result<Json<PolicyText>, ApiError> {
-    let active = app.publisher.status().active;
-    let active = active.ok_or_else(ApiError::no_policy)?;
+    let active = app.active()?;
     let (revision, loaded_at) = (active.revision, timestamp::text(active.loaded_at));
     // Reading a large policy takes a second.
     let files = spawn_blocking(move || active.files.iter().map(shown).collect());

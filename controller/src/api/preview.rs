@@ -7,7 +7,6 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::{Extension, Json};
-use ombre_language::load::{Fields, SourceFile};
 use ombre_language::problem::Problems;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
@@ -78,14 +77,13 @@ pub async fn post(
     let PreviewRequest { files } = body::json(body, "a list of policy files")?;
     let files: Vec<PolicyFile> = files.into_iter().map(PolicyFile::from).collect();
     let permit = ONE_AT_A_TIME.acquire().await;
-    let active = app.publisher.status().active;
-    let active = active.ok_or_else(ApiError::no_policy)?;
+    let active = app.active()?;
     let (store, asker) = (Arc::clone(&app.store), Arc::clone(&principal));
     let previewed = spawn_blocking(move || {
         // The work goes on when the client hangs up.
         let _permit = permit;
-        for service in services(&files) {
-            asker.check_service(&service)?;
+        for service in StoredFiles(&files).fields().services() {
+            asker.check_service(service)?;
         }
         let releases = store.read(|store| store.releases())?;
         let found = compare(&active, releases.into_values(), &files);
@@ -138,16 +136,6 @@ fn refused(problems: &Problems, files: &[PolicyFile], asker: &Principal) -> ApiE
         Err(own) => ApiError::invalid(message, &own),
         Ok(()) => ApiError::bad_request("the policy would be refused: it contradicts another file"),
     }
-}
-
-/// The services that the files have.
-fn services(files: &[PolicyFile]) -> Vec<String> {
-    let sources = files.iter().map(|file| SourceFile {
-        name: file.path.clone(),
-        text: file.text.clone(),
-    });
-    let fields = Fields::read(&sources.collect::<Vec<_>>(), &StoredFiles(files));
-    fields.services().into_iter().map(str::to_owned).collect()
 }
 
 impl From<GivenFile> for PolicyFile {

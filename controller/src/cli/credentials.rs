@@ -2,13 +2,13 @@
 
 use std::ffi::OsString;
 use std::fs;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use reqwest::Url;
 
 use crate::access::admin_token;
+use crate::http_clients::address::is_loopback;
 
 /// The state directory of `ombre serve` without options.
 const STATE_DIR: &str = "ombre-state";
@@ -103,12 +103,6 @@ impl Credential {
             Self::Missing(hint) => hint.clone(),
         }
     }
-}
-
-fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default();
-    let ip: Result<IpAddr, _> = host.trim_matches(['[', ']']).parse();
-    host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.is_loopback())
 }
 
 #[cfg(test)]

@@ -3,8 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
-use utoipa::ToSchema;
+use ombre_api::views::Presence;
 
 use super::Envoy;
 
@@ -21,40 +20,24 @@ const FIRST_POLICY: Duration = Duration::from_secs(15);
 /// The time in which an Envoy whose poll has ended sends the next one.
 const BETWEEN_POLLS: Duration = Duration::from_millis(500);
 
-/// Whether freezes and quorums wait for an Envoy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Presence {
-    /// Yes: it is connected, or was so until a moment ago.
-    Serving,
-    /// No: it has never confirmed a document since it came.
-    Unconfirmed,
-    /// It disappeared without closing its connections. Only freezes that began before wait for it.
-    Silent,
-    /// No: it closed its connections and has not come back, or its process was replaced.
-    Left,
-}
-
-impl Presence {
+impl Envoy {
     /// `published` is since when there has been a policy.
-    pub(super) fn of(envoy: &Envoy, now: Instant, published: Option<Instant>) -> Self {
-        let away = envoy.away(now);
-        let offered = published.map(|published| published.max(envoy.first_seen));
+    pub(super) fn presence_at(&self, now: Instant, published: Option<Instant>) -> Presence {
+        let away = self.away(now);
+        let offered = published.map(|published| published.max(self.first_seen));
         let is_late =
             offered.is_some_and(|offered| now.saturating_duration_since(offered) >= FIRST_POLICY);
-        if envoy.replaced || envoy.left && away >= AWAY {
-            Self::Left
-        } else if is_late && !envoy.confirmed {
-            Self::Unconfirmed
+        if self.replaced || self.left && away >= AWAY {
+            Presence::Left
+        } else if is_late && !self.confirmed {
+            Presence::Unconfirmed
         } else if away >= SILENT {
-            Self::Silent
+            Presence::Silent
         } else {
-            Self::Serving
+            Presence::Serving
         }
     }
-}
 
-impl Envoy {
     /// Whether it is served now, or was so within `grace`: it polls again at once. A ramp needs its counters.
     pub(crate) fn is_served(&self, grace: Duration) -> bool {
         let away = self.last_seen.elapsed();

@@ -1,5 +1,7 @@
 //! URLs for logs and the API, without their secrets.
 
+use std::net::IpAddr;
+
 use reqwest::Url;
 
 /// The URL without user, password, query and fragment, each of which may be a secret.
@@ -20,6 +22,12 @@ pub fn origin(url: &Url) -> String {
         Some(port) => format!("{scheme}://{host}:{port}"),
         None => format!("{scheme}://{host}"),
     }
+}
+
+/// Whether the address stays on this machine.
+pub(crate) fn is_loopback(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 #[cfg(test)]

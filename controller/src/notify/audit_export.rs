@@ -11,7 +11,6 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use reqwest::Url;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
 use xxhash_rust::xxh64::xxh64;
@@ -105,9 +104,9 @@ impl AuditExport {
             Target::Webhook(_) => 1,
         };
         loop {
-            let (reading, name) = (Arc::clone(store), self.name.clone());
-            let read = move || reading.read(|store| store.audit_to_export(&name, batch));
-            let records = spawn_blocking(read).await??;
+            let name = self.name.clone();
+            let records = store.run(move |it| it.read(|store| store.audit_to_export(&name, batch)));
+            let records = records.await?;
             let Some(last) = records.last().map(|record| record.id) else {
                 return Ok(());
             };
@@ -120,9 +119,9 @@ impl AuditExport {
                     ensure!(is_taken, "the webhook does not accept it");
                 }
             }
-            let (writing, name) = (Arc::clone(store), self.name.clone());
-            let note = move || writing.write(|store| store.set_exported(&name, last));
-            spawn_blocking(note).await??;
+            let name = self.name.clone();
+            let noted = store.run(move |it| it.write(|store| store.set_exported(&name, last)));
+            noted.await?;
         }
     }
 }

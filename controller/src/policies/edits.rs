@@ -11,7 +11,8 @@ use ombre_release::duration::Moment;
 use serde_json::json;
 
 use super::compiled::Compiled;
-use super::preview::{fields, moved_users};
+use super::preview::moved_users;
+use crate::files::StoredFiles;
 use crate::store::{EntryKind, NewEntry, PolicyFile};
 use crate::terminal::escaped;
 
@@ -34,7 +35,7 @@ pub(super) fn entries(
     after: Edition<'_>,
     now: Moment,
 ) -> BTreeMap<String, NewEntry> {
-    let (fields_before, fields_after) = (fields(before.files), fields(after.files));
+    let [fields_before, fields_after] = [before, after].map(|it| StoredFiles(it.files).fields());
     let sides = (before.side(&fields_before), after.side(&fields_after));
     let changed = changed_services(&sides.0, &sides.1, &BTreeSet::new());
     let entries = changed.into_iter().map(|mut change| {

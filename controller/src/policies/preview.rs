@@ -9,7 +9,6 @@ use std::path::Path;
 
 use ombre_language::changes::{FieldChange, ServiceChange, Side, changed_services, other_changes};
 use ombre_language::decisions::{CandidateDecision, Overrides};
-use ombre_language::load::{Fields, SourceFile};
 use ombre_language::problem::{Problem, Problems};
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Circumstances, Fleet, Reconciled};
@@ -92,7 +91,7 @@ pub fn preview(
     let reconciled = follow(&mut fleet, &after, outside, now);
     let decided_after = decide(&fleet, &after, &in_force.overrides, now);
     let releases = release::changes(&before, &fleet, &reconciled);
-    let fields = [in_force.files, &files].map(fields);
+    let fields = [in_force.files, &files].map(|files| StoredFiles(files).fields());
     let [fields_before, fields_after] = &fields;
     let sides = [
         Side {
@@ -146,9 +145,9 @@ fn replace(in_force: &[PolicyFile], given: &[PolicyFile]) -> (Vec<PolicyFile>, V
     let mut files: Vec<(bool, &PolicyFile)> = in_force.iter().map(|file| (false, file)).collect();
     let mut new = Vec::new();
     for file in given {
-        let own = fields(std::slice::from_ref(file));
+        let own = StoredFiles(std::slice::from_ref(file)).fields();
         let has_own = |other: &PolicyFile| {
-            let others = fields(std::slice::from_ref(other));
+            let others = StoredFiles(std::slice::from_ref(other)).fields();
             !others.services().is_disjoint(&own.services())
         };
         let name = Path::new(&file.path).file_name();
@@ -179,15 +178,6 @@ fn replace(in_force: &[PolicyFile], given: &[PolicyFile]) -> (Vec<PolicyFile>, V
 fn paths(files: &[PolicyFile], is_wanted: impl Fn(&PolicyFile) -> bool) -> BTreeSet<&str> {
     let wanted = files.iter().filter(|file| is_wanted(file));
     wanted.map(|file| file.path.as_str()).collect()
-}
-
-/// The fields of these files, as they are written.
-pub(super) fn fields(files: &[PolicyFile]) -> Fields {
-    let sources = files.iter().map(|file| SourceFile {
-        name: file.path.clone(),
-        text: file.text.clone(),
-    });
-    Fields::read(&sources.collect::<Vec<_>>(), &StoredFiles(files))
 }
 
 /// Lets the releases follow a policy, as the release loop does.

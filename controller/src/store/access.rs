@@ -302,6 +302,16 @@ impl StoreAccess {
         written.map_err(|error| StoreUnavailable(error.to_string()))
     }
 
+    /// Uses the store off the async threads.
+    pub(crate) async fn run<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> Result<T, StoreUnavailable> + Send + 'static,
+    ) -> Result<T, StoreUnavailable> {
+        let store = Arc::clone(self);
+        let done = spawn_blocking(move || work(&store)).await;
+        done.unwrap_or_else(|error| Err(StoreUnavailable(error.to_string())))
+    }
+
     /// The faults of the open store.
     #[cfg(test)]
     pub(crate) fn faults(&self) -> &super::fault::Faults {

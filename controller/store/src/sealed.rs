@@ -20,7 +20,7 @@ pub fn write(dir: &Path, kind: Kind, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Replaces a private file, whole or not at all.
-pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let next = path.with_extension("next");
     match fs::remove_file(&next) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

@@ -1,6 +1,5 @@
 //! The block `oidc` of the access file: the provider, and the roles of its groups.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 
 use reqwest::Url;
@@ -9,6 +8,7 @@ use serde::Deserialize;
 use crate::access::identity::OidcUser;
 use crate::access::permission::Role;
 use crate::access::principal::{Principal, ServicePatterns};
+use crate::http_clients::address::is_loopback;
 
 /// The provider, and what its users may do.
 #[derive(Clone, Debug, Deserialize)]
@@ -73,9 +73,7 @@ impl OidcSettings {
 /// The address, if it has TLS or stays on this machine.
 pub fn secure_url(text: &str) -> Option<Url> {
     let url = Url::parse(text).ok()?;
-    let host = url.host_str()?.trim_matches(['[', ']']);
-    let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    (url.scheme() == "https" || url.scheme() == "http" && is_local).then_some(url)
+    (url.scheme() == "https" || url.scheme() == "http" && is_loopback(&url)).then_some(url)
 }
 
 fn usual_scopes() -> Vec<String> {

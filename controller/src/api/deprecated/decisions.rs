@@ -82,8 +82,7 @@ pub(in crate::api) async fn put(
 ) -> Result<Json<Value>, ApiError> {
     let request: DecisionsRequest = body::json(body, "decisions")?;
     let _turn = TURN.lock().await;
-    let active = app.publisher.status().active;
-    let active = active.ok_or_else(ApiError::no_policy)?;
+    let active = app.active()?;
     let releases = app.releases.snapshot();
     let checked = request.check(&active, &releases.services, &principal);
     checked.inspect_err(|error| record_unstored(&app, &principal, REASON, None, error))?;

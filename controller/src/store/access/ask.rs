@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::{StoreAccess, StoreUnavailable};
@@ -102,9 +101,7 @@ impl StoreAccess {
         self: &Arc<Self>,
         work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreUnavailable> {
-        let store = Arc::clone(self);
-        let done = spawn_blocking(move || store.write_as_peer(work)).await;
-        done.unwrap_or_else(|error| Err(StoreUnavailable(error.to_string())))
+        self.run(|store| store.write_as_peer(work)).await
     }
 }
 
