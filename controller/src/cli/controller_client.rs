@@ -14,7 +14,7 @@ use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 
 use super::credentials::{Credential, CredentialArgs};
 use super::values::address;
@@ -83,9 +83,6 @@ pub struct ControllerClient {
 impl ControllerClient {
     /// A client with the credential that is found for this controller.
     pub fn new(args: &ControllerArgs) -> anyhow::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
         let (controller, state_dir) = (&args.controller, args.state_dir.as_deref());
         let credential = Credential::find(&args.credentials, controller, state_dir, |name| {
             env::var_os(name)
@@ -111,7 +108,7 @@ impl ControllerClient {
             controller,
             credential,
             client: builder.build()?,
-            runtime,
+            runtime: runtime()?,
         })
     }
 
@@ -219,6 +216,11 @@ impl ControllerClient {
         }
         .into())
     }
+}
+
+/// Runs the requests of a command on its own thread.
+pub(super) fn runtime() -> std::io::Result<Runtime> {
+    Builder::new_current_thread().enable_all().build()
 }
 
 /// Reads an answer as its type.

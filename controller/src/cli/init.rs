@@ -12,7 +12,7 @@ use anyhow::Context;
 use reqwest::Url;
 use serde_json::json;
 
-use super::controller_client::TrustArgs;
+use super::controller_client::{TrustArgs, runtime};
 use super::output::OutputFormat;
 use super::values::address;
 use crate::envoys::config_dump;
@@ -46,10 +46,7 @@ pub struct InitArgs {
 /// Writes both files.
 pub fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = Clients::new(args.trust.ca_file.as_deref())?.direct(TIME_LIMIT)?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    let dump = runtime.block_on(config_dump::read(&client, &args.envoy_admin));
+    let dump = runtime()?.block_on(config_dump::read(&client, &args.envoy_admin));
     let dump = dump.with_context(|| format!("nothing from {}", args.envoy_admin))?;
     let guess = Guess::of(&dump);
     let (policy, envoy) = (

@@ -9,7 +9,7 @@ use ombre_language::problem::{Problem, Problems};
 use reqwest::{Client, Url};
 use serde::Serialize;
 
-use super::controller_client::TrustArgs;
+use super::controller_client::{TrustArgs, runtime};
 use super::guardrail_args::GuardrailArgs;
 use super::output::OutputFormat;
 use super::values::address;
@@ -110,10 +110,7 @@ fn ask_envoys(args: &ValidateArgs, compiled: &Compiled) -> anyhow::Result<Vec<Pr
     }
     let clients = Clients::new(args.trust.ca_file.as_deref())?;
     let check = ClusterCheck::new(&clients, args.envoy_admins.clone())?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    runtime.block_on(async {
+    runtime()?.block_on(async {
         // First, because it fails for an Envoy that does not answer.
         let unchecked = check.without_health_checks(&compiled.policy).await?;
         check.check(&compiled.policy).await?;
@@ -129,10 +126,7 @@ fn ask_store(args: &ValidateArgs, compiled: &Compiled) -> anyhow::Result<Vec<Pro
     let Some(store) = args.guardrails.store(&clients)? else {
         return Ok(Vec::new());
     };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    let broken = runtime.block_on(store.broken(&compiled.policy.releases()));
+    let broken = runtime()?.block_on(store.broken(&compiled.policy.releases()));
     let file = args.policies.first().map(|path| path.display().to_string());
     let file = file.unwrap_or_default();
     let problems = broken.into_iter().map(|(service, name, error)| {

@@ -74,13 +74,14 @@ struct Time {
 impl Time {
     /// In UTC, or with an offset such as `+01:00`. Seconds may be left out, and so may the first zero of the hour.
     fn parse(text: &str, now: Moment) -> Result<Self, String> {
-        let (text, offset) = Offset::split(text.trim());
+        let (text, offset) = split_offset(text.trim());
         let (date, time) = match text.split_once(['T', ' ']) {
             Some((date, time)) => (Some(date), time),
             None if text.contains(':') => (None, text),
             None => (Some(text), "00:00"),
         };
-        let today = short(offset.local(now));
+        let local = now.unix_millis().saturating_add_signed(offset);
+        let today = short(Moment::from_unix_millis(local));
         let today = today.split_once('T').unwrap_or_default().0;
         let zero = match time.find(':') {
             Some(1) => "0",
@@ -99,59 +100,29 @@ impl Time {
             "write a span such as `7d`, or a time such as `2026-12-01T08:00:00Z` or `10:03`, in UTC or with an offset such as `+01:00`".to_owned()
         })?;
         Ok(Self {
-            at: offset.utc(Moment::from_unix_millis(millis)),
+            at: Moment::from_unix_millis(millis.saturating_add_signed(-offset)),
             is_of_day: date.is_none(),
         })
     }
 }
 
-/// How far the clocks of a place are from UTC.
-#[derive(Clone, Copy)]
-struct Offset {
-    is_ahead: bool,
-    span: Millis,
-}
-
-impl Offset {
-    /// Takes `Z`, `+01:00`, `+0100` or `+01` from the end of a time.
-    fn split(text: &str) -> (&str, Self) {
-        let utc = Self {
-            is_ahead: true,
-            span: Millis::ZERO,
+/// Takes `Z`, `+01:00`, `+0100` or `+01` from the end of a time, and returns it as milliseconds ahead of UTC.
+fn split_offset(text: &str) -> (&str, i64) {
+    let found = text.rsplit_once(['+', '-']).and_then(|(time, offset)| {
+        let digits = offset.replace(':', "");
+        let is_offset = matches!(digits.len(), 2 | 4)
+            && digits.bytes().all(|byte| byte.is_ascii_digit())
+            // What is before the last `-` of a date has no time.
+            && time.contains(':');
+        let number: i64 = digits.parse().ok().filter(|_| is_offset)?;
+        let minutes = match digits.len() {
+            2 => number * 60,
+            _ => number / 100 * 60 + number % 100,
         };
-        let found = text.rsplit_once(['+', '-']).and_then(|(time, offset)| {
-            let digits = offset.replace(':', "");
-            let is_offset = matches!(digits.len(), 2 | 4)
-                && digits.bytes().all(|byte| byte.is_ascii_digit())
-                // What is before the last `-` of a date has no time.
-                && time.contains(':');
-            let number: u64 = digits.parse().ok().filter(|_| is_offset)?;
-            let (hours, minutes) = match digits.len() {
-                2 => (number, 0),
-                _ => (number / 100, number % 100),
-            };
-            let offset = Self {
-                is_ahead: text.as_bytes().get(time.len()) == Some(&b'+'),
-                span: Millis::from_secs((hours * 60 + minutes) * 60),
-            };
-            Some((time, offset))
-        });
-        found.unwrap_or_else(|| (text.trim_end_matches('Z'), utc))
-    }
-
-    const fn local(self, utc: Moment) -> Moment {
-        match self.is_ahead {
-            true => utc.after(self.span),
-            false => utc.before(self.span),
-        }
-    }
-
-    const fn utc(self, local: Moment) -> Moment {
-        match self.is_ahead {
-            true => local.before(self.span),
-            false => local.after(self.span),
-        }
-    }
+        let is_ahead = text.as_bytes().get(time.len()) == Some(&b'+');
+        Some((time, minutes * if is_ahead { 60_000 } else { -60_000 }))
+    });
+    found.unwrap_or_else(|| (text.trim_end_matches('Z'), 0))
 }
 
 /// A percentage, with or without `%`.
