@@ -30,15 +30,12 @@ async fn hanging_store_of_two_hundred_guardrails_delays_no_tick() {
     };
     fixture.tick().await;
     let accepted = listener.accept().await.unwrap();
-    let start = Instant::now();
     for _ in 0..5 {
         fixture.tick().await;
     }
-    assert!(
-        start.elapsed() < Duration::from_secs(2),
-        "{:?}",
-        start.elapsed()
-    );
+    // A tick that waited for a query would have seen it time out.
+    let problems = fixture.engine.guardrails.problems();
+    assert!(problems.values().all(BTreeMap::is_empty), "{problems:?}");
     let view = fixture.view();
     assert_eq!(view.guardrails.len(), 200);
     assert!(view.held_by.contains(&"guardrail"), "{:?}", view.held_by);

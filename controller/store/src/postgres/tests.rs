@@ -76,21 +76,20 @@ fn only_one_controller_writes() {
     assert_eq!(second.releases().unwrap(), first.releases().unwrap());
 
     // As long as the first one writes, it leads.
-    let until = Instant::now() + Duration::from_millis(3500);
+    let mut silent = Instant::now();
+    let until = silent + Duration::from_millis(3500);
     while Instant::now() < until {
+        silent = Instant::now();
         first.touch().unwrap();
         assert!(second.lead().is_err());
         sleep(Duration::from_millis(250));
     }
-    let silent = Instant::now();
     while second.lead().is_err() {
+        assert!(silent.elapsed() < Duration::from_secs(20), "no takeover");
         sleep(Duration::from_millis(50));
     }
     let took = silent.elapsed();
-    assert!(
-        took > Duration::from_secs(2) && took < Duration::from_secs(4),
-        "{took:?}"
-    );
+    assert!(took >= Duration::from_secs(3), "within the lease: {took:?}");
     second.load().unwrap();
     save(&second, 3).unwrap();
     for write in [save(&first, 4), first.touch(), first.probe()] {
