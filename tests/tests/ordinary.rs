@@ -19,8 +19,6 @@ services:
     default: v1
     rollout: { candidate: v2, weight: 10 }
 "#;
-/// Each is sent so often, with other numbers.
-const ROUNDS: usize = 100;
 
 /// Method, path and headers. `#` is a number.
 type Request = (
@@ -387,6 +385,18 @@ fn seen(echo: Echo) -> (String, String, BTreeMap<String, String>) {
 
 #[tokio::test]
 async fn ordinary_requests_reach_the_upstream_unchanged() -> Result<()> {
+    compare(10).await
+}
+
+mod long {
+    #[tokio::test]
+    async fn five_thousand_ordinary_requests_are_unchanged() -> anyhow::Result<()> {
+        super::compare(100).await
+    }
+}
+
+/// Sends each request `rounds` times, with other numbers.
+async fn compare(rounds: usize) -> Result<()> {
     Stack::with(POLICY, async |stack| {
         let listeners = Listeners::free()?;
         let config = plain(&listeners, stack.v1.address().port());
@@ -399,7 +409,7 @@ async fn ordinary_requests_reach_the_upstream_unchanged() -> Result<()> {
             Connection::open(addresses[1]).await?,
         ];
         let mut sent = 0;
-        for round in 0..ROUNDS {
+        for round in 0..rounds {
             for (method, path, headers) in REQUESTS {
                 let number = (round * 7919 + sent).to_string();
                 let numbered = |text: &str| text.replace('#', &number);
@@ -429,7 +439,7 @@ async fn ordinary_requests_reach_the_upstream_unchanged() -> Result<()> {
             Wire::open(addresses[0]).await?,
             Wire::open(addresses[1]).await?,
         ];
-        for number in 0..4 * ROUNDS {
+        for number in 0..4 * rounds {
             let request = [
                 (":method", "POST".to_owned()),
                 (":authority", "a.example".to_owned()),
@@ -449,7 +459,7 @@ async fn ordinary_requests_reach_the_upstream_unchanged() -> Result<()> {
             ensure!(without == with, "{request:?}:\n{without:?}\n{with:?}");
         }
         println!("{sent} requests");
-        ensure!(sent >= 5000);
+        ensure!(sent >= 50 * rounds);
         let v2 = stack.v2.counts().total;
         ensure!(v2 > 0, "the candidate had none of them");
         Ok(())
