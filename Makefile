@@ -14,13 +14,13 @@ run: ## build everything and start the demo: two versions, the controller and En
 	@echo '[2/2] starting'
 	@export OMBRE_BIN=$(CURDIR)/target/debug/ombre OMBRE_WASM=$(CURDIR)/target/ombre.wasm ENVOY_PATH="$$(envoy/find-envoy 2>/dev/null)"; exec target/debug/ombre-demo
 
-test: ## run the tests that the CI runs: unit, property, wasm in Node, HTTP, real Envoy
+test: ## run the tests that the CI runs: unit, property, HTTP, real Envoy, the console
 	@.ci/test
 
 test-unit: ## run the tests beside the code, which need only cargo
 	@PROPTEST_RNG_SEED=20261217 PROPTEST_CASES=64 cargo test --quiet --locked --workspace --lib -- --test-threads=4 $(addprefix --skip=,long:: postgres killed_at_any_write a_hundred_thousand)
 
-test-all: ## run every test: also the long ones, and routing on every supported Envoy
+test-all: ## run every test: also the long ones, wasm in Node, and routing on every supported Envoy
 	@.ci/test all
 	@.ci/same-wasm
 	@module/sanitize 60
