@@ -13,6 +13,7 @@ pub mod document;
 pub mod filter_kind;
 pub mod hash;
 pub mod headers;
+pub mod outcomes;
 mod path;
 pub mod pattern;
 pub mod plan;

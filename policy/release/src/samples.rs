@@ -3,6 +3,7 @@
 
 mod coverage;
 mod histogram;
+mod outcomes;
 mod statuses;
 mod window;
 
@@ -12,6 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 pub use coverage::CoverageMerge;
 pub use histogram::{Bin, Histogram};
+pub use outcomes::{Ending, Outcomes, Row};
 pub use statuses::Statuses;
 pub use window::{Sum, Window};
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::duration::Millis;
 use crate::guardrail::Reading;
 use crate::machine::{Jitter, Outside};
-use crate::samples::Sample;
+use crate::samples::{Outcomes, Sample};
 
 /// The samples of one tick.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -17,6 +17,9 @@ pub struct Samples {
     /// By service, what both versions of its release did.
     #[serde(default)]
     pub releases: BTreeMap<String, ReleaseSamples>,
+    /// By service, the details of those requests that filters counted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub outcomes: BTreeMap<String, Outcomes>,
     /// By cluster, for each cluster that has a breaker.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clusters: BTreeMap<String, Sample>,
