@@ -1,5 +1,6 @@
 //! Compiles a policy to a plan: names become numbers, weights slot ranges, and metadata headers.
 
+mod counting;
 mod vary;
 
 use ombre_plan::hash::{Purpose, Seed};
@@ -38,6 +39,7 @@ pub fn compile(policy: &Policy, slots: &SlotTables) -> Plan {
                 add_route(&mut plan, host, route, id);
             }
         }
+        counting::add(&mut plan, item);
         plan.service(service(item, slots));
     }
     plan.finish()

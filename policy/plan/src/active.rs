@@ -2,6 +2,7 @@
 //! only when the document is newer and undamaged; until then it runs what it had.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use crate::classify::Scratch;
 use crate::classify::classify;
@@ -161,6 +162,11 @@ impl PlanSnapshot {
     pub fn may_refuse_write(&self, headers: HeaderMap<'_>) -> bool {
         let method = headers.single(b":method").value().unwrap_or_default();
         self.decisions.has_freezes() && is_unsafe_method(method)
+    }
+
+    /// The time between two reports of outcomes; `None` when no service is counted.
+    pub fn report_period(&self) -> Option<Duration> {
+        self.plan.as_ref()?.counting.period()
     }
 
     /// Whether a request has the token for a trace of its decision.

@@ -167,6 +167,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             request,
             unit: bucketed.unit,
             rollout: rollout.map(|rollout| rollout.slot),
+            fingerprint: self.fingerprint(),
             is_split: self.is_split(),
             is_staged: stage.is_some(),
             recolored_by: self.recolored_by(&color),

@@ -4,6 +4,8 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::{Xxh64, xxh64};
 
+use crate::outcomes::Fingerprint;
+
 /// The number of slots. The finest share is one slot: a thousandth of a percent.
 pub const SLOTS: u32 = 100_000;
 
@@ -53,6 +55,12 @@ impl Seed {
         let scaled = (xxh64(unit, self.0) >> 32).wrapping_mul(u64::from(SLOTS)) >> 32;
         // Lossless: the upper half times SLOTS, shifted down, stays below SLOTS.
         scaled as u32
+    }
+
+    /// The fingerprint of a unit, which is independent of its slot.
+    #[must_use]
+    pub fn fingerprint(&self, unit: &[u8]) -> Fingerprint {
+        Fingerprint::new(xxh64(unit, !self.0))
     }
 }
 

@@ -1,5 +1,19 @@
-//! How requests end. A filter counts that for each judged service, and reports it to the controller.
+//! How requests end. A filter counts that for each judged service in a [`Batch`], and sends it to the controller as a
+//! [`Report`]. Reports hold differences, not totals: they name only what happened, and neither side keeps a history.
 
+mod batch;
+mod counted;
 mod ending;
+mod latency;
+mod outcome;
+mod report;
+mod tally;
 
+pub use batch::Batch;
+pub(crate) use counted::CountingPlan;
+pub use counted::{CountedRequest, CountedService, CountedVersion, build_tag};
 pub use ending::Ending;
+pub use latency::Latency;
+pub use outcome::{Fingerprint, Outcome};
+pub use report::{Report, ReportError, ReportHead};
+pub use tally::{NamedUnits, Tally};

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::decisions::DecisionTable;
 use crate::document::DocumentError;
 use crate::headers::{HeaderMap, Single};
+use crate::outcomes::CountingPlan;
 use crate::request::{Field, RequestView};
 use crate::token::TokenPlan;
 use crate::vocabulary::{Caching, Methods, Writes};
@@ -38,6 +39,8 @@ pub struct Plan {
     /// The headers of all tokens, each once.
     #[serde(skip)]
     pub(crate) token_headers: Vec<String>,
+    #[serde(skip)]
+    pub(crate) counting: CountingPlan,
 }
 
 /// A route, without its path: that is in `paths`.
@@ -90,6 +93,9 @@ impl Plan {
         let extensions: Vec<_> = self.services.iter().map(|it| &it.extension).collect();
         let absent = ServiceExtension::default();
         let encoded = match extensions.iter().all(|it| **it == absent) {
+            _ if self.counting.period().is_some() => {
+                postcard::to_allocvec(&(base, extensions, &self.counting))
+            }
             true => postcard::to_allocvec(&base),
             false => postcard::to_allocvec(&(base, extensions)),
         };
@@ -111,10 +117,14 @@ impl Plan {
                 (plan.debug, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                let extensions: Vec<ServiceExtension> = postcard::from_bytes(rest)?;
+                let extensions: Vec<ServiceExtension>;
+                (extensions, rest) = postcard::take_from_bytes(rest)?;
                 for (service, extension) in plan.services.iter_mut().zip(extensions) {
                     service.extension = extension;
                 }
+            }
+            if !rest.is_empty() {
+                plan.counting = postcard::from_bytes(rest)?;
             }
             plan.collect_token_headers();
             Ok((plan, decisions))

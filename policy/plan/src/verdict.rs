@@ -4,9 +4,12 @@ mod caching;
 mod refusal;
 mod write;
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::color::Color;
+use crate::outcomes::{CountedRequest, Fingerprint};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan, VersionPlan};
 use crate::request::RequestView;
 use crate::switches::Switches;
@@ -60,6 +63,8 @@ pub(crate) struct Choice<'a> {
     pub(crate) request: Option<VersionRequest>,
     pub(crate) unit: ResolvedUnit<'a>,
     pub(crate) rollout: Option<RolloutSlot>,
+    /// Of the rollout's unit, if the service is counted.
+    pub(crate) fingerprint: Option<Fingerprint>,
     /// Whether the candidate has some of the users now.
     pub(crate) is_split: bool,
     /// Whether the request uses the verification channel, for a version or for a group.
@@ -170,6 +175,24 @@ impl<'a> Routed<'a> {
     /// The name of the version that serves the request.
     pub fn version(&self) -> &'a str {
         &self.choice.serving.name
+    }
+
+    /// What to remember until the request ends, if its service is counted.
+    pub fn counted(&self) -> Option<CountedRequest> {
+        let service = self.plan.counting.service(self.route.service)?;
+        let unit = self.choice.fingerprint;
+        let decided = match self.choice.reason {
+            Reason::Rollout => true,
+            Reason::Default | Reason::RouteVersion => unit.is_some(),
+            _ => false,
+        };
+        Some(CountedRequest {
+            service: Arc::clone(service),
+            version: self.choice.version,
+            route: self.plan.route_name(self.route).to_owned(),
+            decided,
+            unit,
+        })
     }
 
     /// The groups of the request, each as `experiment=group`.

@@ -167,6 +167,18 @@ pub struct Evidence {
     pub stale: Millis,
     /// The least share of the traffic that the Envoys that answered must carry.
     pub coverage: Share,
+    /// What counts the requests.
+    pub source: EvidenceSource,
+}
+
+/// What counts the requests of a service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum EvidenceSource {
+    /// The filter. Envoys whose filter does not report are judged by their statistics.
+    Filter,
+    /// Envoy's statistics of the versions' clusters. The filter counts nothing.
+    Statistics,
 }
 
 /// The way back of a candidate that still works for most. An outage goes back at once.

@@ -1,7 +1,7 @@
 //! The `degrade` block.
 
 use ombre_release::duration::Millis;
-use ombre_release::settings::IdleStable;
+use ombre_release::settings::{EvidenceSource, IdleStable};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -171,6 +171,8 @@ pub struct RawEvidence {
     pub stale: Option<Millis>,
     /// The percentage of the traffic that must be covered. Default: 80.
     pub coverage: Option<Percent>,
+    /// What counts the requests. Default: filter.
+    pub source: Option<EvidenceSource>,
 }
 
 /// The way back of a candidate that still works for most. An outage goes back at once.

@@ -4,6 +4,7 @@
 use super::Chooser;
 use crate::hash::is_unit;
 use crate::headers::Single;
+use crate::outcomes::Fingerprint;
 use crate::plan::{Cohort, RolloutPlan};
 use crate::request::Field;
 use crate::share::Share;
@@ -110,8 +111,32 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         self.decision.share.unwrap_or(plan.share)
     }
 
+    /// The fingerprint of the rollout's unit, if the service is counted. Counting mints no unit.
+    pub(super) fn fingerprint(&self) -> Option<Fingerprint> {
+        self.plan.counting.service(self.route.service)?;
+        let unit = match self.rollout.get().map(|rollout| rollout.unit) {
+            None | Some(ResolvedUnit::Unneeded) => self.first_unit(&self.service.units, || None),
+            Some(unit) => unit,
+        };
+        Some(
+            self.service
+                .rollout
+                .as_ref()?
+                .seed
+                .fingerprint(unit.bytes()?),
+        )
+    }
+
     /// The first unit that the sources have.
     fn find_unit(&self, sources: &'a [UnitSource]) -> ResolvedUnit<'a> {
+        self.first_unit(sources, || self.mint())
+    }
+
+    fn first_unit(
+        &self,
+        sources: &'a [UnitSource],
+        mint: impl Fn() -> Option<ResolvedUnit<'a>>,
+    ) -> ResolvedUnit<'a> {
         let cookie = |name: &'a str| {
             self.request.cookie(name, |value| {
                 is_unit(value).then_some(ResolvedUnit::Cookie(name, value))
@@ -124,7 +149,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
                 Some(ResolvedUnit::Header(name, value))
             }
             UnitSource::Cookie(name) => cookie(name),
-            UnitSource::Mint => cookie(&self.service.mint.cookie).or_else(|| self.mint()),
+            UnitSource::Mint => cookie(&self.service.mint.cookie).or_else(&mint),
         });
         found.unwrap_or(ResolvedUnit::Missing)
     }

@@ -1,10 +1,12 @@
 //! Builds a plan. The compiler adds each route segment by segment, as a path through a tree.
 
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 use super::paths::{End, FOLDED, PatternEdge};
 use super::table::{LabelTable, TextSpan};
 use super::{Plan, RouteOptions, RoutePlan, ServicePlan};
+use crate::outcomes::CountedService;
 use crate::path::folded;
 use crate::pattern::Pattern;
 use crate::token::TokenPlan;
@@ -46,6 +48,12 @@ impl PlanBuilder {
     /// Adds a service. Services are numbered from 0 in the order of these calls.
     pub fn service(&mut self, service: ServicePlan) {
         self.plan.services.push(service);
+    }
+
+    /// Lets filters count the requests of the service that is added next, and report at least once in `period`.
+    pub fn count(&mut self, service: CountedService, period: Duration) {
+        let number = self.plan.services.len();
+        self.plan.counting.add(number, service, period);
     }
 
     /// Sets the token of requests that get a trace of their decision.

@@ -3,8 +3,8 @@
 use ombre_plan::share::Share;
 
 use super::{
-    Drain, Drift, Evidence, FailBackSteps, Guards, IdleStable, Outage, RatioLimits, Relative,
-    Score, ScorePart, Settings, Sustained, Verify,
+    Drain, Drift, Evidence, EvidenceSource, FailBackSteps, Guards, IdleStable, Outage, RatioLimits,
+    Relative, Score, ScorePart, Settings, Sustained, Verify,
 };
 use crate::duration::Millis;
 
@@ -126,6 +126,7 @@ impl Default for Evidence {
             short: Millis::from_secs(10),
             stale: Millis::from_secs(15),
             coverage: Share::whole_percent(80),
+            source: EvidenceSource::Filter,
         }
     }
 }

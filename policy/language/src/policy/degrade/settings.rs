@@ -164,6 +164,7 @@ fn evidence(at: &Field<'_>, raw: RawEvidence) -> Evidence {
         short: at.span("short", raw.short, fill.short),
         stale: at.span("stale", raw.stale, fill.stale),
         coverage: at.share("coverage", raw.coverage, fill.coverage),
+        source: raw.source.unwrap_or(fill.source),
     };
     let ordered = [
         ("judge", found.judge, "interval", found.interval),

@@ -1,0 +1,33 @@
+//! Which services the filter counts: those that are judged by it.
+
+use std::time::Duration;
+
+use ombre_plan::outcomes::{CountedService, CountedVersion, build_tag};
+use ombre_plan::plan::PlanBuilder;
+use ombre_release::settings::EvidenceSource;
+
+use crate::policy::Service;
+
+/// The longest time between two reports, in milliseconds.
+const RAREST: u64 = 500;
+
+/// Lets filters count this service, if it is judged by them. Call it before the service is added.
+pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
+    let settings = service.degrade.as_ref().map(|degrade| &degrade.settings);
+    let Some(settings) = settings.filter(|it| it.evidence.source == EvidenceSource::Filter) else {
+        return;
+    };
+    let versions = service.versions.iter().map(|version| CountedVersion {
+        name: version.name.clone(),
+        build: build_tag(version.build_id.as_deref()),
+        cluster: version.cluster.clone(),
+    });
+    let counted = CountedService {
+        name: service.name.clone(),
+        limit: settings.limits.latency.get().saturating_mul(1000),
+        versions: versions.collect(),
+    };
+    // With two reports in a tick, no tick goes without one.
+    let period = (settings.evidence.interval.get() / 2).min(RAREST);
+    plan.count(counted, Duration::from_millis(period));
+}

@@ -1,0 +1,102 @@
+//! Which services a filter counts, and what it remembers of a request until it ends.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh64::xxh64;
+
+use super::{Batch, Ending, Fingerprint, Latency, Outcome};
+
+/// The counted services of a plan.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CountingPlan {
+    /// In the order of the plan's services, up to the last counted one.
+    services: Vec<Option<Arc<CountedService>>>,
+    /// The time between two reports.
+    period: Option<Duration>,
+}
+
+/// A service whose requests are counted. Requests in flight keep it when the policy changes.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountedService {
+    /// Its name.
+    pub name: String,
+    /// The latency from which a request is slow, in microseconds.
+    pub limit: u64,
+    /// In the order of the plan.
+    pub versions: Vec<CountedVersion>,
+}
+
+/// A version of a counted service.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountedVersion {
+    /// Its name.
+    pub name: String,
+    /// Its [`build_tag`].
+    pub build: u32,
+    /// The Envoy cluster that serves it.
+    pub cluster: String,
+}
+
+/// A request of a counted service that has not ended.
+#[derive(Debug)]
+pub struct CountedRequest {
+    pub(crate) service: Arc<CountedService>,
+    pub(crate) version: u8,
+    pub(crate) route: String,
+    pub(crate) decided: bool,
+    pub(crate) unit: Option<Fingerprint>,
+}
+
+/// Tells the builds of a version apart, so that the failures of one do not count for the next. A build id may be secret.
+pub fn build_tag(build_id: Option<&str>) -> u32 {
+    build_id.map_or(0, |id| xxh64(id.as_bytes(), 0) as u32)
+}
+
+impl CountingPlan {
+    pub(crate) fn add(&mut self, number: usize, service: CountedService, period: Duration) {
+        self.services.resize(number, None);
+        self.services.push(Some(Arc::new(service)));
+        self.period = Some(self.period.map_or(period, |other| other.min(period)));
+    }
+
+    pub(crate) fn service(&self, number: u32) -> Option<&Arc<CountedService>> {
+        self.services.get(number as usize)?.as_ref()
+    }
+
+    pub(crate) const fn period(&self) -> Option<Duration> {
+        self.period
+    }
+}
+
+impl CountedRequest {
+    /// Whether its own version is served by this cluster; `None` when no version of its service is.
+    pub fn is_served_by(&self, cluster: &[u8]) -> Option<bool> {
+        let serves = |version: &CountedVersion| version.cluster.as_bytes() == cluster;
+        match self.version().is_some_and(serves) {
+            true => Some(true),
+            false => self.service.versions.iter().any(serves).then_some(false),
+        }
+    }
+
+    /// Counts it. `micros` is its latency, which counts only if the version answered without a failure.
+    pub fn count(&self, batch: &mut Batch, ending: Ending, micros: u64) {
+        let Some(version) = self.version() else {
+            return;
+        };
+        let is_answer = ending.is_success() || ending.is_client_error();
+        let outcome = Outcome {
+            route: &self.route,
+            decided: self.decided,
+            unit: self.unit,
+            ending,
+            latency: is_answer.then(|| Latency::new(micros, self.service.limit)),
+        };
+        batch.add((&self.service.name, &version.name, version.build), &outcome);
+    }
+
+    fn version(&self) -> Option<&CountedVersion> {
+        self.service.versions.get(usize::from(self.version))
+    }
+}

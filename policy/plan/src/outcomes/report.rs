@@ -1,0 +1,122 @@
+//! The body of `POST /v1/delivery/outcomes`: `OMBO`, the format (u8), then in postcard the head and each version.
+
+use serde::{Deserialize, Serialize};
+
+use super::batch::VersionTally;
+use super::{Batch, NamedUnits};
+
+const MAGIC: &[u8] = b"OMBO";
+const FORMAT: u8 = 1;
+const MOST_VERSIONS: usize = 10_000;
+const LONGEST_NAME: usize = 1024;
+
+/// What one Envoy counted since its last report.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    /// Who sends it.
+    pub head: ReportHead,
+    /// The requests. An empty report says that the Envoy counts, and had none.
+    pub batch: Batch,
+}
+
+/// The sender of a report. A repeated report has the same head, and counts once.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportHead {
+    /// Envoy's `node.id`.
+    pub node: String,
+    /// Differs between processes with one `node.id`.
+    pub instance: u64,
+    /// Differs between the senders that a process has had.
+    pub epoch: u64,
+    /// The number of the report in its epoch.
+    pub sequence: u64,
+}
+
+/// Why bytes are not a report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReportError {
+    /// It does not begin like one.
+    #[error("not a report of outcomes")]
+    Magic,
+    /// A later release wrote it.
+    #[error("format {0} is not the format {FORMAT} that this build reads: upgrade the controller")]
+    Format(u8),
+    /// It exceeds a limit.
+    #[error(
+        "a report has at most {} bytes and {MOST_VERSIONS} versions",
+        Report::LARGEST
+    )]
+    TooLarge,
+    /// What begins at this byte is cut off, out of order or out of range.
+    #[error("the report is damaged from byte {0} on")]
+    Damaged(usize),
+}
+
+impl Report {
+    /// The path to which filters post it.
+    pub const PATH: &str = "/v1/delivery/outcomes";
+    /// The most bytes of a report.
+    pub const LARGEST: usize = 4 << 20;
+
+    /// Its bytes. It forgets the details that a report has no room for.
+    pub fn encode(mut self) -> Vec<u8> {
+        self.batch.trim(NamedUnits::REPORTED);
+        let mut bytes = [MAGIC, &[FORMAT]].concat();
+        // Writing plain data to memory cannot fail.
+        bytes.extend(postcard::to_allocvec(&self.head).unwrap_or_default());
+        let head = bytes.len();
+        self.batch.encode_into(&mut bytes);
+        if bytes.len() > Self::LARGEST {
+            let versions = self.batch.versions.iter_mut();
+            versions.for_each(|it| it.tally.coarsen());
+            bytes.truncate(head);
+            self.batch.encode_into(&mut bytes);
+        }
+        bytes
+    }
+
+    /// Reads a report whole or not at all.
+    ///
+    /// # Errors
+    /// When no filter can have written these bytes.
+    pub fn decode(bytes: &[u8]) -> Result<Self, ReportError> {
+        if bytes.len() > Self::LARGEST {
+            return Err(ReportError::TooLarge);
+        }
+        let body = match bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first) {
+            Some((&FORMAT, body)) => body,
+            Some((&format, _)) => return Err(ReportError::Format(format)),
+            None => return Err(ReportError::Magic),
+        };
+        let damaged = |rest: &[u8]| ReportError::Damaged(bytes.len() - rest.len());
+        let head = postcard::take_from_bytes::<ReportHead>(body).ok();
+        let head = head.filter(|(head, _)| is_name(&head.node));
+        let (head, mut rest) = head.ok_or(damaged(body))?;
+        let mut versions: Vec<VersionTally> = Vec::new();
+        while !rest.is_empty() {
+            if versions.len() == MOST_VERSIONS {
+                return Err(ReportError::TooLarge);
+            }
+            let next = postcard::take_from_bytes::<VersionTally>(rest).ok();
+            let next = next.filter(|(next, _)| {
+                versions.last().is_none_or(|last| last.id() < next.id())
+                    && is_name(&next.service)
+                    && is_name(&next.version)
+                    && next.tally.is_valid(is_name)
+            });
+            let (next, after) = next.ok_or(damaged(rest))?;
+            versions.push(next);
+            rest = after;
+        }
+        let batch = Batch { versions };
+        Ok(Self { head, batch })
+    }
+}
+
+/// Names reach logs and terminals.
+fn is_name(text: &str) -> bool {
+    text.len() <= LONGEST_NAME && !text.chars().any(char::is_control)
+}
+
+#[cfg(all(test, not(target_arch = "wasm32")))]
+mod tests;
