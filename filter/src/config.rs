@@ -6,7 +6,7 @@ use std::{env, fmt};
 use ombre_plan::active::ApplyError;
 use ombre_plan::document::DocumentError;
 use ombre_plan::switches::Switches;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// A worker's configuration: where its documents come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct PollerConfig {
 }
 
 /// A secret, which `Debug` does not show.
-#[derive(Clone, PartialEq, Eq, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token(pub String);
 
 impl fmt::Debug for Token {

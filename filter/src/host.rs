@@ -70,6 +70,46 @@ pub trait HttpCalls {
     ) -> Option<u32>;
 }
 
+/// HTTP calls with a binary body.
+pub trait Uploads: Clock {
+    /// As [`HttpCalls::send`].
+    fn upload(
+        &self,
+        cluster: &str,
+        headers: &[(&str, &str)],
+        body: &[u8],
+        timeout: Duration,
+    ) -> Option<u32>;
+}
+
+/// What Envoy knows of the current request once it is answered.
+pub trait Exchange: Clock {
+    /// Replaces the content of the buffer. It stays empty when there is no such text.
+    fn text(&self, text: ExchangeText, buffer: &mut Vec<u8>);
+    /// Zero when there is no such number.
+    fn number(&self, number: ExchangeNumber) -> u64;
+}
+
+/// A text of an [`Exchange`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExchangeText {
+    /// A header of the response.
+    Header(&'static str),
+    /// A trailer of the response.
+    Trailer(&'static str),
+    /// The cluster of the route that Envoy chose in the end.
+    Cluster,
+}
+
+/// A number of an [`Exchange`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExchangeNumber {
+    /// A bit for each of Envoy's response flags.
+    ResponseFlags,
+    /// How often the router has tried an upstream.
+    Attempts,
+}
+
 /// The current request and its response.
 pub trait HttpStream {
     /// Reads all request headers in the host's serialization into the buffer, replacing its content; it

@@ -3,12 +3,13 @@
 //! documents from the controller; every other root is a worker, which runs them on its requests.
 //! Only `root` and `host/wasm` need Envoy. Everything else compiles and is tested natively.
 //!
-//! The dynamic module (`module/`) uses [`config`], [`documents`], [`metrics`], [`poller`] and [`stream`] too.
+//! The dynamic module (`module/`) uses [`config`], [`documents`], [`metrics`], [`outcomes`], [`poller`] and [`stream`] too.
 
 pub mod config;
 pub mod documents;
 pub mod host;
 pub mod metrics;
+pub mod outcomes;
 pub mod poller;
 pub mod shared_documents;
 mod shared_turns;

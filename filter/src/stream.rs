@@ -1,8 +1,9 @@
-//! One request: reads its headers once, decides, and writes the result. The filter looks at nothing else
-//! of a request; Envoy does the rest.
+//! One request: reads its headers once, decides, and writes the result. [`crate::outcomes`] sees how
+//! it ends; Envoy does the rest.
 
 use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
+use ombre_plan::outcomes::CountedRequest;
 use ombre_plan::trace::TraceWriter;
 use ombre_plan::verdict::{Edit, Refusal, Routed, Verdict};
 
@@ -37,12 +38,18 @@ pub enum Edited {
 pub struct RequestBuffers {
     headers: Vec<u8>,
     scratch: Scratch,
+    counted: Option<CountedRequest>,
 }
 
 impl RequestBuffers {
     /// The headers of the last request, before the filter changed them.
     pub fn headers(&self) -> HeaderMap<'_> {
         HeaderMap::new(&self.headers)
+    }
+
+    /// The last request, if it went to a version of a counted service.
+    pub const fn take_counted(&mut self) -> Option<CountedRequest> {
+        self.counted.take()
     }
 }
 
@@ -53,7 +60,11 @@ pub fn decide(
     metrics: &FilterMetrics,
     buffers: &mut RequestBuffers,
 ) -> Flow {
-    let RequestBuffers { headers, scratch } = buffers;
+    let RequestBuffers {
+        headers,
+        scratch,
+        counted,
+    } = buffers;
     let meter = metrics.on(host);
     host.request_headers(headers);
     if headers.is_empty() {
@@ -70,7 +81,11 @@ pub fn decide(
     let mut trace = is_traced.then(|| TraceWriter::new(&verdict));
     let edited = match verdict {
         Verdict::Pass => remove_tokens(host, plan, headers),
-        Verdict::Route(ref mut routed) => write(host, routed, trace.as_mut()),
+        Verdict::Route(ref mut routed) => {
+            let edited = write(host, routed, trace.as_mut());
+            *counted = routed.counted();
+            edited
+        }
         Verdict::Refuse(refusal) => {
             remove_tokens(host, plan, headers);
             refuse(host, headers, &refusal, trace);

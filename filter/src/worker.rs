@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ombre_plan::active::ApplyError;
 use ombre_plan::document::{DocumentError, Kind, Revision, open};
+use ombre_plan::outcomes::CountedRequest;
 use ombre_plan::switches::Switches;
 
 use crate::documents::{ActiveDocuments, Inbox, LatestRevisions};
@@ -126,6 +127,16 @@ impl<H: EnvoyHost> Worker<H> {
     pub fn on_request_headers(&mut self) -> Flow {
         let plan = self.documents.active().snapshot();
         stream::decide(&self.host, plan, &self.metrics, &mut self.buffers)
+    }
+
+    /// As [`RequestBuffers::take_counted`].
+    pub const fn take_counted(&mut self) -> Option<CountedRequest> {
+        self.buffers.take_counted()
+    }
+
+    /// The time between two reports of outcomes; `None` when the policy counts no service.
+    pub fn report_period(&self) -> Option<Duration> {
+        self.documents.active().snapshot().report_period()
     }
 
     /// The poller has written a document.

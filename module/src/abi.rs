@@ -13,7 +13,10 @@ use std::marker::PhantomData;
 use std::time::Duration;
 use std::{ptr, slice};
 
-use ombre_filter::host::{Clock, Counters, Entropy, HttpCalls, HttpStream, Timer};
+use ombre_filter::host::{
+    Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpStream, Timer,
+    Uploads,
+};
 use ombre_filter::stream::Flow;
 use ombre_plan::headers::HeaderMap;
 
@@ -21,10 +24,15 @@ use crate::bootstrap::Bootstrap;
 use crate::config::ModuleConfigError;
 use crate::filter::ModuleFilter;
 use crate::host::{BootstrapHost, RequestHost, unix_us};
-use crate::panics;
+use crate::{outcomes, panics};
 
 const SUCCESS: u32 = 0;
 const REQUEST_HEADERS: u32 = 0;
+const RESPONSE_HEADERS: u32 = 2;
+const RESPONSE_TRAILERS: u32 = 3;
+/// The attributes `response.flags` and `upstream.request_attempt_count`.
+const RESPONSE_FLAGS: u32 = 17;
+const ATTEMPTS: u32 = 53;
 /// Far more than Envoy lets a request have.
 const MOST_HEADERS: usize = 1 << 20;
 /// The name that Envoy gives the trace of the wasm filter, so that both work with the same routes.
@@ -54,6 +62,8 @@ struct Host<K> {
 struct Request;
 struct MainThread {
     timer: Opaque,
+    /// Whether Envoy has the [`LATER`] callbacks.
+    is_later: bool,
 }
 struct EnvoyLog;
 
@@ -72,6 +82,9 @@ callbacks! {
     get_concurrency() -> u32;
     http_get_headers_size(Opaque, u32) -> usize;
     http_get_headers(Opaque, u32, *mut Header<'_>) -> bool;
+    http_get_header(Opaque, u32, Buffer<'_>, &mut Buffer<'_>, usize, Option<&mut usize>) -> bool;
+    http_get_cluster_name(Opaque, &mut Buffer<'_>) -> bool;
+    http_filter_get_attribute_int(Opaque, u32, &mut u64) -> bool;
     http_set_header(Opaque, u32, Buffer<'_>, Buffer<'_>) -> bool;
     http_set_filter_state_bytes(Opaque, Buffer<'_>, Buffer<'_>) -> bool;
     http_send_response(Opaque, u32, *const Header<'_>, usize, Buffer<'_>, Buffer<'_>);
@@ -98,6 +111,11 @@ const LATER: [&CStr; 2] = [
 
 unsafe extern "C" {
     fn dlsym(library: Opaque, name: *const c_char) -> Option<Record>;
+}
+
+fn later() -> [Option<Record>; 2] {
+    // SAFETY: null searches Envoy itself, where both have the type `Record`.
+    LATER.map(|name| unsafe { dlsym(ptr::null_mut(), name.as_ptr()) })
 }
 
 /// # Safety
@@ -210,14 +228,69 @@ impl RequestHost for Host<Request> {
     fn clear_route_cache(&self) {
         unsafe { http_clear_route_cache(self.envoy) };
     }
+
+    fn id(&self) -> u64 {
+        self.envoy.addr() as u64
+    }
+}
+
+impl Host<Request> {
+    const fn of_request(envoy: Opaque) -> Self {
+        Self {
+            envoy,
+            define: [None; 2],
+            record: [Some(http_filter_increment_counter), None],
+            kind: Request,
+        }
+    }
+}
+
+impl Exchange for Host<Request> {
+    fn text(&self, text: ExchangeText, buffer: &mut Vec<u8>) {
+        let mut found = Buffer::default();
+        let mut field = |map, name| unsafe {
+            http_get_header(self.envoy, map, lend(name), &mut found, 0, None)
+        };
+        let is_found = match text {
+            ExchangeText::Header(name) => field(RESPONSE_HEADERS, name),
+            ExchangeText::Trailer(name) => field(RESPONSE_TRAILERS, name),
+            ExchangeText::Cluster => unsafe { http_get_cluster_name(self.envoy, &mut found) },
+        };
+        buffer.clear();
+        if is_found {
+            buffer.extend_from_slice(bytes(found));
+        }
+    }
+
+    fn number(&self, number: ExchangeNumber) -> u64 {
+        let attribute = match number {
+            ExchangeNumber::ResponseFlags => RESPONSE_FLAGS,
+            ExchangeNumber::Attempts => ATTEMPTS,
+        };
+        let mut value = 0;
+        unsafe { http_filter_get_attribute_int(self.envoy, attribute, &mut value) };
+        value
+    }
 }
 
 impl HttpCalls for Host<MainThread> {
     fn send(&self, to: &str, headers: &[(&str, &str)], body: &str, wait: Duration) -> Option<u32> {
+        self.upload(to, headers, body.as_bytes(), wait)
+    }
+}
+
+impl Uploads for Host<MainThread> {
+    fn upload(
+        &self,
+        to: &str,
+        headers: &[(&str, &str)],
+        body: &[u8],
+        wait: Duration,
+    ) -> Option<u32> {
         let (to, all, body, mut id) = (lend(to), lend_headers(headers), lend(body), 0);
         let (call, ms) = (bootstrap_extension_http_callout, wait.as_millis() as u64);
         let result = unsafe { call(self.envoy, &mut id, to, all.as_ptr(), all.len(), body, ms) };
-        // Envoy counts its calls, and three are open at most: the lower half of the number tells them apart.
+        // Envoy counts its calls, and four are open at most: the lower half of the number tells them apart.
         (result == SUCCESS).then_some(id as u32)
     }
 }
@@ -231,6 +304,11 @@ impl Timer for Host<MainThread> {
 impl BootstrapHost for Host<MainThread> {
     fn concurrency(&self) -> usize {
         unsafe { get_concurrency() as usize }
+    }
+
+    /// Envoy 1.38 has neither attribute, and logs an error when asked for one. It is known by the callbacks that it lacks.
+    fn tells_endings(&self) -> bool {
+        self.kind.is_later
     }
 }
 
@@ -288,9 +366,7 @@ hooks! {
 
     fn http_filter_config_new(envoy: Opaque, _: Buffer<'_>, config: Buffer<'_>) -> Option<Box<ModuleFilter>> {
         let define = [http_filter_config_define_counter, http_filter_config_define_histogram].map(Some);
-        // SAFETY: null searches Envoy itself, where both have the type `Record`.
-        let record = LATER.map(|name| unsafe { dlsym(ptr::null_mut(), name.as_ptr()) });
-        accept(ModuleFilter::new(&Host { envoy, define, record, kind: () }, bytes(config)))
+        accept(ModuleFilter::new(&Host { envoy, define, record: later(), kind: () }, bytes(config)))
     }
 
     fn http_filter_config_destroy(filter: Option<Box<ModuleFilter>>) { drop(filter) }
@@ -299,9 +375,26 @@ hooks! {
     fn http_filter_new(filter: Opaque, _: Opaque) -> Opaque { filter }
 
     fn http_filter_request_headers(envoy: Opaque, filter: Option<&ModuleFilter>, _: bool) -> u32 {
-        let host = Host { envoy, define: [None; 2], record: [Some(http_filter_increment_counter), None], kind: Request };
+        let host = Host::of_request(envoy);
         // One means "stop".
         u32::from(filter.is_some_and(|filter| filter.on_request_headers(&host) == Flow::Answered))
+    }
+
+    fn http_filter_response_headers(envoy: Opaque, _: Opaque, _: bool) -> u32 {
+        let host = Host::of_request(envoy);
+        outcomes::record(|recorder| recorder.on_response_headers(&host, host.id()));
+        0
+    }
+
+    fn http_filter_response_trailers(envoy: Opaque, _: Opaque) -> u32 {
+        let host = Host::of_request(envoy);
+        outcomes::record(|recorder| recorder.on_response_trailers(&host, host.id()));
+        0
+    }
+
+    fn http_filter_stream_complete(envoy: Opaque, _: Opaque) {
+        let host = Host::of_request(envoy);
+        outcomes::record(|recorder| recorder.on_end(&host, host.id()));
     }
 
     fn bootstrap_extension_config_new(envoy: Opaque, _: Buffer<'_>, config: Buffer<'_>) -> Option<Box<Extension>> {
@@ -310,7 +403,9 @@ hooks! {
         let timer = ptr::NonNull::new(unsafe { bootstrap_extension_timer_new(envoy) })?.as_ptr();
         let define = [bootstrap_extension_config_define_counter, bootstrap_extension_config_define_histogram];
         let record = [bootstrap_extension_config_increment_counter, bootstrap_extension_config_record_histogram_value];
-        let host = Host { envoy, define: define.map(Some), record: record.map(Some), kind: MainThread { timer } };
+        // A test program exports no symbols that could be looked up.
+        let kind = MainThread { timer, is_later: cfg!(test) || later().iter().all(Option::is_some) };
+        let host = Host { envoy, define: define.map(Some), record: record.map(Some), kind };
         accept(Bootstrap::new(host, bytes(config)))
     }
 
@@ -340,8 +435,8 @@ hooks! {
 
 // Envoy refuses a module that lacks one of these.
 hooks! { unused:
-    http_filter_request_body http_filter_request_trailers http_filter_response_headers http_filter_response_body
-    http_filter_response_trailers http_filter_local_reply http_filter_stream_complete http_filter_destroy
+    http_filter_request_body http_filter_request_trailers http_filter_response_body
+    http_filter_local_reply http_filter_destroy
     http_filter_scheduled http_filter_config_scheduled http_filter_http_callout_done http_filter_http_stream_headers
     http_filter_http_stream_data http_filter_http_stream_trailers http_filter_http_stream_complete
     http_filter_http_stream_reset http_filter_downstream_above_write_buffer_high_watermark

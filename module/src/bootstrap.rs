@@ -1,11 +1,14 @@
-//! The poller as a bootstrap extension, on Envoy's main thread. It applies each document itself, once for all workers.
+//! The poller and the reporter as a bootstrap extension, on Envoy's main thread. It applies each document itself, once
+//! for all workers.
 
 use std::cell::RefCell;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ombre_filter::config::PollerConfig;
 use ombre_filter::documents::{Inbox, LatestRevisions};
 use ombre_filter::metrics::FilterMetrics;
+use ombre_filter::outcomes::{Reporter, TICK, Uplink};
 use ombre_filter::poller::{Poller, Workers, WorkersReport};
 use ombre_plan::document::{Kind, Revision};
 use ombre_plan::filter_kind::FilterKind;
@@ -13,14 +16,27 @@ use ombre_plan::filter_kind::FilterKind;
 use crate::config::{BootstrapConfig, ModuleConfigError};
 use crate::filter::ModuleFilter;
 use crate::host::BootstrapHost;
+use crate::outcomes;
 use crate::panics::PanicCounter;
 use crate::process::{self, PlanSource, SWITCHES};
 use crate::shared_plan::SharedPlan;
 
-/// The poller, until Envoy shuts down.
+/// The extension, which runs until Envoy shuts down.
 pub(crate) struct Bootstrap<H> {
-    poller: RefCell<Option<Poller<H, WorkerThreads>>>,
+    running: RefCell<Option<Running<H>>>,
     panics: PanicCounter,
+}
+
+struct Running<H> {
+    role: Role<H>,
+    reporter: Reporter,
+    uplink: Uplink,
+}
+
+enum Role<H> {
+    Poller(Box<Poller<H, WorkerThreads>>),
+    /// Documents come over xDS.
+    Reporter(H),
 }
 
 /// The plan of the workers, and the newest documents. Decisions wait here when they come before their policy.
@@ -33,49 +49,112 @@ struct WorkerThreads {
 }
 
 impl<H: BootstrapHost> Bootstrap<H> {
-    /// The first poll waits for the first tick, when Envoy has its clusters.
+    /// The first call waits for the first tick, when Envoy has its clusters.
     pub(crate) fn new(host: H, config: &[u8]) -> Result<Self, ModuleConfigError> {
         let BootstrapConfig {
             cluster,
             node,
             token,
+            xds,
         } = BootstrapConfig::parse(config)?;
-        let workers = WorkerThreads {
-            plan: process::plan(PlanSource::Poller)?,
-            latest: LatestRevisions::default(),
-            policy: RefCell::default(),
-            decisions: None,
+        let uplink = Uplink {
+            cluster: cluster.clone(),
+            token: token.clone(),
+            node,
+            instance: u128::from_le_bytes(host.entropy()) as u64,
         };
-        let panics = PanicCounter::define(&host);
-        let config = PollerConfig { cluster, token };
-        let poller = RefCell::new(Some(Poller::new(host, workers, config, &node, &SWITCHES)));
-        Ok(Self { poller, panics })
+        let (panics, reporter) = (PanicCounter::define(&host), Reporter::new(&host));
+        let role = if xds {
+            Role::Reporter(host)
+        } else {
+            let workers = WorkerThreads {
+                plan: process::plan(PlanSource::Poller)?,
+                latest: LatestRevisions::default(),
+                policy: RefCell::default(),
+                decisions: None,
+            };
+            let config = PollerConfig { cluster, token };
+            let poller = Poller::new(host, workers, config, &uplink.node, &SWITCHES);
+            Role::Poller(Box::new(poller))
+        };
+        outcomes::set_reported(role.host().tells_endings());
+        let running = Running {
+            role,
+            reporter,
+            uplink,
+        };
+        running.set_timer();
+        let running = RefCell::new(Some(running));
+        Ok(Self { running, panics })
     }
 
     pub(crate) fn on_timer(&self) {
-        self.with_poller(|poller| {
+        self.with_running(|running| {
             // Envoy's timer fires once. It is set again first, so that a panic does not end the polls.
-            poller.host().tick_every(poller.period());
-            self.panics.update(poller.host());
-            poller.on_tick();
+            running.set_timer();
+            self.panics.update(running.role.host());
+            if let Role::Poller(poller) = &mut running.role {
+                poller.on_tick();
+            }
+            running.report();
+            running.set_timer();
         });
     }
 
     /// As [`Poller::on_response`].
     pub(crate) fn on_response(&self, token: u32, status: &[u8], body: impl FnOnce() -> Vec<u8>) {
-        self.with_poller(|poller| poller.on_response(token, status, body));
+        self.with_running(|running| {
+            let Running { role, reporter, .. } = running;
+            reporter.on_response(role.host(), token, status);
+            if let Role::Poller(poller) = role {
+                poller.on_response(token, status, body);
+            }
+            running.set_timer();
+        });
     }
 
-    /// Envoy resets the open polls while it destroys its clusters. No new poll may follow them.
+    /// Envoy resets the open calls while it destroys its clusters. No new call may follow them.
     pub(crate) fn on_shutdown(&self) {
-        self.poller.take();
+        self.running.take();
     }
 
-    /// Some Envoys answer a call that fails at once from inside that call. The poller is busy then, and learns of the
+    /// Some Envoys answer a call that fails at once from inside that call. Its sender is busy then, and learns of the
     /// failure from the result of the call.
-    fn with_poller(&self, call: impl FnOnce(&mut Poller<H, WorkerThreads>)) {
-        if let Ok(Some(poller)) = self.poller.try_borrow_mut().as_deref_mut() {
-            call(poller);
+    fn with_running(&self, call: impl FnOnce(&mut Running<H>)) {
+        if let Ok(Some(running)) = self.running.try_borrow_mut().as_deref_mut() {
+            call(running);
+        }
+    }
+}
+
+impl<H: BootstrapHost> Running<H> {
+    fn report_period(&self) -> Option<Duration> {
+        process::report_period().filter(|_| self.role.host().tells_endings())
+    }
+
+    fn report(&mut self) {
+        let (period, host) = (self.report_period(), self.role.host());
+        outcomes::collect(self.reporter.open(), host.now_us());
+        if let Some(period) = period {
+            self.reporter.on_tick(host, &self.uplink, period);
+        }
+    }
+
+    /// Poller and reporter share one timer. Over xDS nothing else tells the reporter that a plan has begun to count.
+    fn set_timer(&self) {
+        self.role.host().tick_every(match &self.role {
+            Role::Poller(poller) if self.report_period().is_none() => poller.period(),
+            Role::Poller(poller) => poller.period().min(TICK),
+            Role::Reporter(_) => TICK,
+        });
+    }
+}
+
+impl<H: BootstrapHost> Role<H> {
+    fn host(&self) -> &H {
+        match self {
+            Self::Poller(poller) => poller.host(),
+            Self::Reporter(host) => host,
         }
     }
 }

@@ -16,6 +16,9 @@ pub(crate) struct BootstrapConfig {
     /// Envoy's `node.id`, which a bootstrap module cannot ask for.
     pub(crate) node: String,
     pub(crate) token: Option<Token>,
+    /// The documents come over xDS, and the extension only reports outcomes.
+    #[serde(default)]
+    pub(crate) xds: bool,
 }
 
 /// `filter_config` of the filter.

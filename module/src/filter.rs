@@ -1,4 +1,4 @@
-//! One configuration of the HTTP filter. All workers use it at once, and a request has no state of its own.
+//! One configuration of the HTTP filter. All workers use it at once, and it keeps nothing of a request.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use ombre_plan::headers::HeaderMap;
 
 use crate::config::{FilterConfig, FilterOptions, ModuleConfigError};
 use crate::host::RequestHost;
+use crate::outcomes;
 use crate::panics::{self, PanicCounter};
 use crate::process::{self, PlanSource};
 use crate::shared_plan::SharedPlan;
@@ -69,10 +70,14 @@ impl ModuleFilter {
     /// Decides the current request of the host. After a panic the request goes to the default cluster.
     pub(crate) fn on_request_headers(&self, host: &impl RequestHost) -> Flow {
         let flow = BUFFERS.with_borrow_mut(|buffers| {
-            self.plan.read(|plan| {
+            let flow = self.plan.read(|plan| {
                 panics::catch(|| stream::decide(host, plan, &self.metrics, buffers))
                     .unwrap_or_else(|| restore(host, plan, buffers.headers()))
-            })
+            });
+            if let Some(counted) = buffers.take_counted() {
+                outcomes::record(|recorder| recorder.on_request(host, host.id(), counted));
+            }
+            flow
         });
         self.panics.update(host);
         let may_have_other_route = match flow {

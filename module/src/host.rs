@@ -2,18 +2,22 @@
 
 use std::time::UNIX_EPOCH;
 
-use ombre_filter::host::{Counters, Entropy, HttpCalls, HttpStream, Timer};
+use ombre_filter::host::{Counters, Entropy, HttpCalls, HttpStream, Timer, Uploads};
 
 /// Envoy during a request.
 pub(crate) trait RequestHost: HttpStream + Counters + Entropy {
     /// Makes Envoy select the route again. For wasm Envoy does that by itself, after any change of a header.
     fn clear_route_cache(&self);
+    /// Names the request until it ends.
+    fn id(&self) -> u64;
 }
 
 /// Envoy's main thread.
-pub(crate) trait BootstrapHost: Timer + HttpCalls + Counters + Entropy {
+pub(crate) trait BootstrapHost: Timer + HttpCalls + Uploads + Counters + Entropy {
     /// The number of worker threads.
     fn concurrency(&self) -> usize;
+    /// Whether this Envoy tells a module how a request ended.
+    fn tells_endings(&self) -> bool;
 }
 
 /// The wall clock, which the module reads without Envoy.

@@ -9,6 +9,7 @@ mod bootstrap;
 mod config;
 mod filter;
 mod host;
+mod outcomes;
 mod panics;
 mod process;
 mod shared_plan;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use ombre_filter::config;
+use ombre_plan::active::PlanSnapshot;
 use ombre_plan::document::Revision;
 use ombre_plan::switches::Switches;
 
@@ -69,6 +70,15 @@ pub(crate) fn plan(source: PlanSource) -> io::Result<Arc<SharedPlan>> {
     let plan = Arc::new(SharedPlan::new(plans.turns.clone(), SWITCHES.clone()));
     plans.by_source.insert(source, Arc::downgrade(&plan));
     Ok(plan)
+}
+
+/// The time between two reports of outcomes; `None` when no plan counts a service.
+pub(crate) fn report_period() -> Option<Duration> {
+    let plans = plans();
+    let plans = plans.by_source.values().filter_map(Weak::upgrade);
+    plans
+        .filter_map(|plan| plan.read(PlanSnapshot::report_period))
+        .min()
 }
 
 /// Runs until the process ends: the module is linked so that it is never unloaded (`module/build`).

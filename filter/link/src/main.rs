@@ -8,14 +8,17 @@ use std::env::args;
 use anyhow::{Context, Result, ensure};
 use walrus::{Module, passes};
 
-/// What Envoy may call. A request causes one of them, the headers.
-const KEPT: [&str; 10] = [
+/// What Envoy may call. A request causes three of them: its headers, those of its response, and the log.
+const KEPT: [&str; 13] = [
     "memory",
     "_initialize",
     "proxy_abi_version_0_2_1",
     "proxy_on_vm_start",
     "proxy_on_configure",
     "proxy_on_request_headers",
+    "proxy_on_response_headers",
+    "proxy_on_response_trailers",
+    "proxy_on_log",
     "proxy_on_memory_allocate",
     "proxy_on_tick",
     "proxy_on_queue_ready",

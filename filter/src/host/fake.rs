@@ -7,7 +7,10 @@ use std::time::Duration;
 
 use ombre_plan::headers::HeaderMap;
 
-use super::{Clock, Counters, Entropy, HttpCalls, HttpStream, Queues, SharedMemory, Timer};
+use super::{
+    Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpStream,
+    Queues, SharedMemory, Timer, Uploads,
+};
 
 /// A call to the controller.
 #[derive(Clone, Debug)]
@@ -43,6 +46,8 @@ pub(crate) struct FakeHost {
     pub(crate) now: Rc<Cell<u64>>,
     /// The calls that were sent.
     pub(crate) sent: Rc<RefCell<Vec<SentCall>>>,
+    /// The bodies of uploads. The token of each is its position.
+    pub(crate) uploads: Rc<RefCell<Vec<Vec<u8>>>>,
     /// Whether sending calls fails.
     pub(crate) unreachable: Rc<Cell<bool>>,
     /// Names and counts of counters and histograms. The id is the position.
@@ -57,6 +62,12 @@ pub(crate) struct FakeHost {
     pub(crate) trace: RefCell<Option<String>>,
     /// The responses by the filter.
     pub(crate) replies: RefCell<Vec<Reply>>,
+    /// What Envoy knows of the answered request.
+    pub(crate) texts: RefCell<Vec<(ExchangeText, &'static str)>>,
+    /// Its response flags.
+    pub(crate) flags: Cell<u64>,
+    /// Added to the entropy, so that two hosts differ.
+    pub(crate) seed: u8,
 }
 
 impl FakeHost {
@@ -148,6 +159,28 @@ impl HttpCalls for FakeHost {
     }
 }
 
+impl Uploads for FakeHost {
+    fn upload(&self, _: &str, _: &[(&str, &str)], body: &[u8], _: Duration) -> Option<u32> {
+        self.uploads.borrow_mut().push(body.to_vec());
+        Some(self.uploads.borrow().len() as u32 - 1)
+    }
+}
+
+impl Exchange for FakeHost {
+    fn text(&self, text: ExchangeText, buffer: &mut Vec<u8>) {
+        let texts = self.texts.borrow();
+        let found = texts.iter().find(|(known, _)| *known == text);
+        *buffer = found.map_or("", |(_, value)| value).into();
+    }
+
+    fn number(&self, number: ExchangeNumber) -> u64 {
+        match number {
+            ExchangeNumber::ResponseFlags => self.flags.get(),
+            ExchangeNumber::Attempts => 1,
+        }
+    }
+}
+
 impl HttpStream for FakeHost {
     fn request_headers(&self, buffer: &mut Vec<u8>) {
         buffer.clone_from(&self.request.borrow());
@@ -199,7 +232,7 @@ impl Counters for FakeHost {
 
 impl Entropy for FakeHost {
     fn entropy(&self) -> [u8; 16] {
-        [7; 16]
+        [7 + self.seed; 16]
     }
 }
 

@@ -10,7 +10,10 @@ use std::time::{Duration, UNIX_EPOCH};
 use proxy_wasm::hostcalls;
 use proxy_wasm::types::{MapType, MetricType};
 
-use super::{Clock, Counters, Entropy, HttpCalls, HttpStream, Queues, SharedMemory, Timer};
+use super::{
+    Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpStream,
+    Queues, SharedMemory, Timer, Uploads,
+};
 
 /// Envoy prefixes this property: `%FILTER_STATE(wasm.ombre_trace:PLAIN)%` reads it (`envoy/envoy.yaml`).
 const TRACE: &str = "ombre_trace";
@@ -26,6 +29,19 @@ pub struct WasmHost;
 #[link(wasm_import_module = "env")]
 unsafe extern "C" {
     fn proxy_get_header_map_pairs(map: u32, data: *mut *mut u8, size: *mut usize) -> u32;
+    fn proxy_get_header_map_value(
+        map: u32,
+        name: *const u8,
+        name_size: usize,
+        data: *mut *mut u8,
+        size: *mut usize,
+    ) -> u32;
+    fn proxy_get_property(
+        path: *const u8,
+        path_size: usize,
+        data: *mut *mut u8,
+        size: *mut usize,
+    ) -> u32;
     fn proxy_replace_header_map_value(
         map: u32,
         name: *const u8,
@@ -82,15 +98,58 @@ impl HttpCalls for WasmHost {
         body: &str,
         timeout: Duration,
     ) -> Option<u32> {
-        hostcalls::dispatch_http_call(
-            cluster,
-            headers.to_vec(),
-            Some(body.as_bytes()),
-            vec![],
-            timeout,
-        )
-        .ok()
+        self.upload(cluster, headers, body.as_bytes(), timeout)
     }
+}
+
+impl Uploads for WasmHost {
+    fn upload(
+        &self,
+        cluster: &str,
+        headers: &[(&str, &str)],
+        body: &[u8],
+        timeout: Duration,
+    ) -> Option<u32> {
+        hostcalls::dispatch_http_call(cluster, headers.to_vec(), Some(body), vec![], timeout).ok()
+    }
+}
+
+impl Exchange for WasmHost {
+    fn text(&self, text: ExchangeText, buffer: &mut Vec<u8>) {
+        let (map, name) = match text {
+            ExchangeText::Header(name) => (MapType::HttpResponseHeaders, name),
+            ExchangeText::Trailer(name) => (MapType::HttpResponseTrailers, name),
+            ExchangeText::Cluster => return read_property("xds\0cluster_name", buffer),
+        };
+        header_buffer::fill(buffer, |data, size| {
+            #[expect(unsafe_code, reason = "an import of the ABI")]
+            // SAFETY: the name is borrowed, and both addresses are valid for writes, during the call.
+            let status = unsafe {
+                proxy_get_header_map_value(map as u32, name.as_ptr(), name.len(), data, size)
+            };
+            status == 0
+        });
+    }
+
+    fn number(&self, number: ExchangeNumber) -> u64 {
+        let path = match number {
+            ExchangeNumber::ResponseFlags => "response\0flags",
+            ExchangeNumber::Attempts => "upstream\0request_attempt_count",
+        };
+        let mut bytes = Vec::with_capacity(size_of::<u64>());
+        read_property(path, &mut bytes);
+        bytes.try_into().map_or(0, u64::from_le_bytes)
+    }
+}
+
+/// `path` has a zero between its parts. The SDK's wrapper allocates twice, and panics on some statuses.
+fn read_property(path: &str, buffer: &mut Vec<u8>) {
+    header_buffer::fill(buffer, |data, size| {
+        #[expect(unsafe_code, reason = "an import of the ABI")]
+        // SAFETY: the path is borrowed, and both addresses are valid for writes, during the call.
+        let status = unsafe { proxy_get_property(path.as_ptr(), path.len(), data, size) };
+        status == 0
+    });
 }
 
 impl HttpStream for WasmHost {

@@ -73,6 +73,9 @@ import! {
     http_filter_config_destroy(Opaque);
     http_filter_new(Opaque, Opaque) -> Opaque;
     http_filter_request_headers(Opaque, Opaque, bool) -> u32;
+    http_filter_response_headers(Opaque, Opaque, bool) -> u32;
+    http_filter_response_trailers(Opaque, Opaque) -> u32;
+    http_filter_stream_complete(Opaque, Opaque);
     bootstrap_extension_config_new(Opaque, Bytes, Bytes) -> Opaque;
     bootstrap_extension_config_destroy(Opaque);
     bootstrap_extension_new(Opaque, Opaque) -> Opaque;
@@ -101,6 +104,12 @@ impl Filter {
         });
         let is_answered = envoy(|it| it.reply.is_some());
         assert_eq!(status, u32::from(is_answered), "it goes on, or is answered");
+        assert_eq!(
+            unsafe { http_filter_response_headers(NULL, self.0, false) },
+            0
+        );
+        assert_eq!(unsafe { http_filter_response_trailers(NULL, self.0) }, 0);
+        unsafe { http_filter_stream_complete(NULL, self.0) };
     }
 }
 
@@ -237,6 +246,24 @@ export! {
         })
     }
 
+    http_get_header: fn(_: Opaque, _: u32, name: Bytes, value: &mut Bytes, _: usize, _: Opaque) -> bool {
+        *value = lend(if copy(name) == b":status" { b"200" } else { b"" }, envoy(|it| it.null_length));
+        envoy(|it| !it.refuses)
+    }
+
+    http_get_cluster_name: fn(_: Opaque, name: &mut Bytes) -> bool {
+        envoy(|it| {
+            let cluster = it.headers.iter().find(|[name, _]| name == b"x-ombre-cluster");
+            cluster.map(|[_, cluster]| *name = lend(cluster, it.null_length)).is_some()
+        })
+    }
+
+    http_filter_get_attribute_int: fn(_: Opaque, attribute: u32, value: &mut u64) -> bool {
+        // One attempt, and no response flag.
+        *value = u64::from(attribute == 53);
+        true
+    }
+
     http_set_header: fn(_: Opaque, _: u32, name: Bytes, value: Bytes) -> bool {
         let [name, value] = [name, value].map(copy);
         envoy(|it| {
@@ -279,7 +306,7 @@ export! {
     bootstrap_extension_http_callout: fn(
         _: Opaque, id: &mut u64, _: Bytes, headers: *const [Bytes; 2], count: usize, body: Bytes, _: u64
     ) -> u32 {
-        assert!(copy(body).starts_with(b"{"));
+        assert!(copy(body).starts_with(b"{") || copy(body).starts_with(b"OMBO"));
         *id = envoy(|it| it.calls.len() as u64);
         if envoy(|it| it.refuses) {
             respond(envoy(|it| it.poller), *id, b"503", b"no healthy upstream");

@@ -24,13 +24,21 @@ services:
     on_unknown: reject
     unit: [{ header: x-user-id }, mint]
     experiment: { experiment: look, groups: [{ name: dark, weight: 100 }] }
+  - name: judged
+    routes: [{ name: cart, path: /cart }]
+    versions: [{ name: v1, cluster: one }, { name: v2, cluster: two }]
+    default: v1
+    unit: [{ header: x-user-id }]
+    rollout: { candidate: v2, weight: 50 }
+    degrade: {}
 ";
 
-const HEADERS: [(&str, &str); 12] = [
+const HEADERS: [(&str, &str); 13] = [
     (":method", "POST"),
     (":path", "/v1/api"),
     (":path", "/v2/api"),
     (":path", "/v9/api"),
+    (":path", "/cart"),
     (":path", "/old/7?a"),
     (":authority", "shop"),
     ("accept", "application/vnd.shop.v2+json"),

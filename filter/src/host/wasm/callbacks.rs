@@ -1,4 +1,4 @@
-//! The callback that Envoy makes for every request, without the SDK's dispatcher, which keeps a boxed
+//! The callbacks that Envoy makes for every request, without the SDK's dispatcher, which keeps a boxed
 //! context per request in a table. The SDK still handles root contexts: there are few.
 //!
 //! The build exports these functions in place of the SDK's (`filter/link`). It exports no other callback
@@ -13,6 +13,7 @@
 
 use std::cell::RefCell;
 
+use super::WasmHost;
 use crate::root;
 use crate::stream::Flow;
 
@@ -60,9 +61,26 @@ fn create_context(root: u32) {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn ombre_on_request_headers(_: u32, _: u32, _: u32) -> u32 {
-    match root::on_request_headers() {
+extern "C" fn ombre_on_request_headers(request: u32, _: u32, _: u32) -> u32 {
+    match root::on_request_headers(request) {
         Flow::Continue(_) => CONTINUE,
         Flow::Answered => PAUSE,
     }
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn ombre_on_response_headers(request: u32, _: u32, _: u32) -> u32 {
+    root::record(|recorder| recorder.on_response_headers(&WasmHost, request.into()));
+    CONTINUE
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn ombre_on_response_trailers(request: u32, _: u32) -> u32 {
+    root::record(|recorder| recorder.on_response_trailers(&WasmHost, request.into()));
+    CONTINUE
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn ombre_on_log(request: u32) {
+    root::record(|recorder| recorder.on_end(&WasmHost, request.into()));
 }

@@ -1,0 +1,19 @@
+//! Counts how requests end, and reports that to the controller. Each thread has a [`Recorder`]; one [`Reporter`] for
+//! each Envoy sends their sum. In wasm they meet in shared memory ([`SharedOutcomes`]).
+
+mod ending;
+mod recorder;
+mod reporter;
+mod shared;
+
+use std::time::Duration;
+
+pub use recorder::Recorder;
+pub use reporter::{Reporter, Uplink};
+pub use shared::SharedOutcomes;
+
+/// The time between two looks at what was counted. A burst of failures waits twice this at most.
+pub const TICK: Duration = Duration::from_millis(50);
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,181 @@
+//! From what Envoy knows of a request to its [`Ending`]. The status alone says too little: a response that is cut off
+//! keeps its 200, and a request that the client gave up has none.
+
+use ombre_plan::outcomes::Ending;
+
+// Envoy's response flags, by their short names in access logs.
+/// NC.
+const NO_CLUSTER: u64 = 1 << 24;
+/// UH, UF, DF.
+const UNREACHABLE: u64 = 1 << 1 | 1 << 5 | 1 << 26;
+/// UT, SI, UMSDR, DT.
+const TIMED_OUT: u64 = 1 << 2 | 1 << 16 | 1 << 19 | 1 << 22;
+/// LR, UR, UC, UPE.
+const BROKEN: u64 = 1 << 3 | 1 << 4 | 1 << 6 | 1 << 23;
+/// DC, DPE, DR.
+const CLIENT_GONE: u64 = 1 << 14 | 1 << 18 | 1 << 28;
+
+const GRPC: &[u8] = b"application/grpc";
+/// Media types whose responses stay open for as long as there is something to say.
+const STREAMS: [&[u8]; 6] = [
+    b"text/event-stream",
+    b"application/x-ndjson",
+    b"application/jsonl",
+    b"application/stream+json",
+    b"application/connect+",
+    b"multipart/x-mixed-replace",
+];
+
+/// Where Envoy sent a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Destination {
+    /// To the chosen version, once.
+    Chosen,
+    /// To the chosen version, more than once.
+    Retried,
+    /// To another version of the service.
+    OtherVersion,
+    /// To no version: another filter answered, or Envoy has a route of its own for it.
+    Elsewhere,
+}
+
+/// The head of a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Head {
+    /// How the request ends if the response reaches its end.
+    pub(super) status: Ending,
+    pub(super) body: Body,
+}
+
+/// What follows the head.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Body {
+    /// The client waits for its end.
+    Whole,
+    /// The client or a timeout may end it at any time.
+    Stream,
+    /// A stream whose status comes in the trailers.
+    Grpc,
+    /// Another protocol, whose ends all look alike to Envoy.
+    Upgrade,
+}
+
+impl Head {
+    pub(super) fn new(status: u64, content_type: &[u8]) -> Self {
+        let is = |kind: &[u8]| {
+            let start = content_type.get(..kind.len());
+            start.is_some_and(|start| start.eq_ignore_ascii_case(kind))
+        };
+        let body = match status {
+            101 => Body::Upgrade,
+            200 if is(GRPC) => Body::Grpc,
+            200 if STREAMS.into_iter().any(is) => Body::Stream,
+            _ => Body::Whole,
+        };
+        let status = match status {
+            304 => Ending::NotModified,
+            300..400 => Ending::Redirect,
+            401 => Ending::Unauthorized,
+            403 => Ending::Forbidden,
+            404 => Ending::NotFound,
+            429 => Ending::TooMany,
+            400..500 => Ending::ClientError,
+            500.. => Ending::ServerError,
+            _ => Ending::Ok,
+        };
+        Self { status, body }
+    }
+
+    /// Takes the status of a gRPC call. Those that blame the server are the ones that Envoy maps to 5xx.
+    pub(super) const fn set_grpc_status(&mut self, code: u64) {
+        self.status = match code {
+            0 | 1 => Ending::Ok,
+            2 | 4 | 12..=15 => Ending::ServerError,
+            5 => Ending::NotFound,
+            7 => Ending::Forbidden,
+            8 => Ending::TooMany,
+            16 => Ending::Unauthorized,
+            _ => Ending::ClientError,
+        };
+    }
+}
+
+/// `None` for a request that counts for no version.
+pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -> Option<Ending> {
+    let has = |flag: u64| flags & flag != 0;
+    match destination {
+        _ if has(NO_CLUSTER) => return Some(Ending::Unreachable),
+        Destination::Elsewhere => return None,
+        Destination::OtherVersion => return Some(Ending::Misrouted),
+        Destination::Chosen | Destination::Retried => {}
+    }
+    let (status, body) = head.map_or((Ending::Abandoned, Body::Whole), |it| (it.status, it.body));
+    // Envoy's own answer to a gRPC call looks like a stream, and has a status that says that it failed.
+    let is_open = body != Body::Whole && !status.is_failure();
+    let ending = match () {
+        () if body == Body::Upgrade => status,
+        () if has(UNREACHABLE) => Ending::Unreachable,
+        () if has(TIMED_OUT) && !is_open => Ending::TimedOut,
+        () if has(BROKEN) => Ending::Broken,
+        () if has(CLIENT_GONE) && !is_open && status.is_success() => Ending::Abandoned,
+        () => status,
+    };
+    Some(match destination {
+        Destination::Retried if !ending.is_failure() => Ending::Retried,
+        _ => ending,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use Destination::{Chosen, Elsewhere, OtherVersion, Retried};
+    use Ending::{Abandoned, Broken, Misrouted, NotFound, Ok, ServerError, TimedOut, Unreachable};
+
+    use super::*;
+
+    #[test]
+    fn flags_and_head_give_the_ending() {
+        let page = |status| Some(Head::new(status, b"text/html"));
+        let events = Some(Head::new(200, b"Text/Event-Stream; charset=utf-8"));
+        let call = |code| {
+            let mut head = Head::new(200, b"application/grpc+proto");
+            head.set_grpc_status(code);
+            Some(head)
+        };
+        let (timeout, refused, cut, gone) = (4, 32, 0x80_0000, 0x4000);
+        for (name, head, flags, expected) in [
+            ("page", page(200), 0, Ok),
+            ("missing", page(404), 0, NotFound),
+            ("error", page(500), 0, ServerError),
+            ("cut off", page(200), cut, Broken),
+            ("stalled", page(200), timeout, TimedOut),
+            ("no answer", page(504), timeout, TimedOut),
+            ("refused", page(503), refused, Unreachable),
+            ("given up before the head", None, gone, Abandoned),
+            ("given up after it", page(200), gone, Abandoned),
+            ("error not read", page(500), gone, ServerError),
+            ("stream that the client ends", events, gone, Ok),
+            ("stream that Envoy ends", events, timeout, Ok),
+            ("stream that the version breaks", events, cut, Broken),
+            ("socket", page(101), 0x40, Ok),
+            ("call that fails", call(13), 0, ServerError),
+            ("call without an answer", call(14), timeout, TimedOut),
+            ("call for nothing", call(5), 0, NotFound),
+        ] {
+            assert_eq!(ending(Chosen, head, flags), Some(expected), "{name}");
+        }
+        for (destination, head, flags, expected) in [
+            (Retried, page(200), 0, Some(Ending::Retried)),
+            (Retried, page(503), refused, Some(Unreachable)),
+            (OtherVersion, page(200), 0, Some(Misrouted)),
+            (Elsewhere, page(403), 0, None),
+            (Elsewhere, page(503), 0x100_0000, Some(Unreachable)),
+        ] {
+            assert_eq!(
+                ending(destination, head, flags),
+                expected,
+                "{destination:?}"
+            );
+        }
+    }
+}

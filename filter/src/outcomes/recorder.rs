@@ -1,0 +1,193 @@
+//! Follows the counted requests of one thread from their start to their end.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasherDefault, Hasher};
+
+use ombre_plan::outcomes::{Batch, CountedRequest, Ending};
+
+use super::ending::{Body, Destination, Head, ending};
+use crate::host::{Clock, Exchange, ExchangeNumber, ExchangeText};
+
+/// A stream that is open for this long counts as a success: some stay open for days.
+const OPEN_STREAM_US: u64 = 5_000_000;
+/// Any other request that is open for this long counts as abandoned. Envoy's default timeout is 15 s.
+const WAITING_US: u64 = 20_000_000;
+const SWEEP_US: u64 = 1_000_000;
+
+/// The requests in flight, and those that have ended since the last [`Recorder::take`].
+#[derive(Debug, Default)]
+pub struct Recorder {
+    in_flight: HashMap<u64, InFlight, BuildHasherDefault<IdHasher>>,
+    ended: Batch,
+    swept_us: u64,
+    buffer: Vec<u8>,
+}
+
+#[derive(Debug)]
+struct InFlight {
+    request: CountedRequest,
+    started_us: u64,
+    response: Option<Response>,
+    /// Whether it was counted while it was still open. If it fails later, that counts as one more request.
+    is_counted: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Response {
+    destination: Destination,
+    head: Head,
+    at_us: u64,
+}
+
+/// Ids come from Envoy, so that no client can make them collide.
+#[derive(Default)]
+struct IdHasher(u64);
+
+impl Recorder {
+    /// A request begins. `id` names it until it ends.
+    pub fn on_request(&mut self, host: &impl Clock, id: u64, request: CountedRequest) {
+        let begun = InFlight {
+            request,
+            started_us: host.now_us(),
+            response: None,
+            is_counted: false,
+        };
+        self.in_flight.insert(id, begun);
+    }
+
+    /// The head of a response has come, from the upstream or from Envoy.
+    pub fn on_response_headers(&mut self, host: &impl Exchange, id: u64) {
+        let Some(open) = self.in_flight.get_mut(&id) else {
+            return;
+        };
+        let buffer = &mut self.buffer;
+        let status = number(host, ExchangeText::Header(":status"), buffer);
+        host.text(ExchangeText::Header("content-type"), buffer);
+        let mut head = Head::new(status.unwrap_or_default(), buffer);
+        read_grpc_status(host, ExchangeText::Header, buffer, &mut head);
+        open.response = Some(Response {
+            destination: destination(host, &open.request, buffer),
+            head,
+            at_us: host.now_us(),
+        });
+    }
+
+    /// The trailers of a response have come.
+    pub fn on_response_trailers(&mut self, host: &impl Exchange, id: u64) {
+        let open = self.in_flight.get_mut(&id);
+        if let Some(Response { head, .. }) = open.and_then(|open| open.response.as_mut()) {
+            read_grpc_status(host, ExchangeText::Trailer, &mut self.buffer, head);
+        }
+    }
+
+    /// A request has ended, in whichever way.
+    pub fn on_end(&mut self, host: &impl Exchange, id: u64) {
+        let Some(open) = self.in_flight.remove(&id) else {
+            return;
+        };
+        let flags = host.number(ExchangeNumber::ResponseFlags);
+        let ending = match open.response {
+            Some(response) => ending(response.destination, Some(response.head), flags),
+            None => ending(
+                destination(host, &open.request, &mut self.buffer),
+                None,
+                flags,
+            ),
+        };
+        let is_news = |it: &Ending| !open.is_counted || it.is_failure() && *it != Ending::Retried;
+        if let Some(ending) = ending.filter(is_news) {
+            let latency = open.latency(host.now_us());
+            open.request.count(&mut self.ended, ending, latency);
+        }
+    }
+
+    /// The requests that have ended since the last call, and those that have been open for too long to wait for.
+    pub fn take(&mut self, now_us: u64) -> Batch {
+        if now_us.abs_diff(self.swept_us) >= SWEEP_US {
+            self.swept_us = now_us;
+            for open in self.in_flight.values_mut().filter(|it| !it.is_counted) {
+                if let Some(ending) = open.ending_so_far(now_us) {
+                    let latency = open.latency(now_us);
+                    open.request.count(&mut self.ended, ending, latency);
+                    open.is_counted = true;
+                }
+            }
+        }
+        std::mem::take(&mut self.ended)
+    }
+}
+
+impl InFlight {
+    /// Up to the head of a stream, and up to the end of any other response.
+    fn latency(&self, now_us: u64) -> u64 {
+        let stream = self.response.filter(|it| it.head.body != Body::Whole);
+        let until = stream.map_or(now_us, |it| it.at_us);
+        until.saturating_sub(self.started_us)
+    }
+
+    /// A download counts as what its head says, because its version has answered. Without a head the client still waits.
+    fn ending_so_far(&self, now_us: u64) -> Option<Ending> {
+        let open_for = now_us.saturating_sub(self.started_us);
+        let Some(Response {
+            destination, head, ..
+        }) = self.response
+        else {
+            return (open_for >= WAITING_US).then_some(Ending::Abandoned);
+        };
+        let is_due = open_for
+            >= match head.body {
+                Body::Whole => WAITING_US,
+                Body::Stream | Body::Grpc | Body::Upgrade => OPEN_STREAM_US,
+            };
+        ending(destination, Some(head), 0).filter(|_| is_due)
+    }
+}
+
+fn destination(
+    host: &impl Exchange,
+    request: &CountedRequest,
+    buffer: &mut Vec<u8>,
+) -> Destination {
+    host.text(ExchangeText::Cluster, buffer);
+    let attempts = host.number(ExchangeNumber::Attempts);
+    match (request.is_served_by(buffer), attempts) {
+        (None, _) | (_, 0) => Destination::Elsewhere,
+        (Some(false), _) => Destination::OtherVersion,
+        (Some(true), 1) => Destination::Chosen,
+        (Some(true), _) => Destination::Retried,
+    }
+}
+
+fn read_grpc_status(
+    host: &impl Exchange,
+    place: fn(&'static str) -> ExchangeText,
+    buffer: &mut Vec<u8>,
+    head: &mut Head,
+) {
+    if head.body == Body::Grpc
+        && let Some(code) = number(host, place("grpc-status"), buffer)
+    {
+        head.set_grpc_status(code);
+    }
+}
+
+fn number(host: &impl Exchange, text: ExchangeText, buffer: &mut Vec<u8>) -> Option<u64> {
+    host.text(text, buffer);
+    str::from_utf8(buffer).ok()?.parse().ok()
+}
+
+impl Hasher for IdHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        bytes.iter().for_each(|byte| self.write_u64((*byte).into()));
+    }
+
+    /// Addresses differ in their middle bits and counters in their lowest; the table uses both ends of the hash.
+    fn write_u64(&mut self, id: u64) {
+        let mixed = (self.0 ^ id).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        self.0 = mixed ^ mixed >> 32;
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}

@@ -1,0 +1,219 @@
+use ombre_plan::decisions::DecisionTable;
+use ombre_plan::document::Revision;
+use ombre_plan::outcomes::{Batch, Ending, Report};
+use ombre_plan::switches::Switches;
+
+use super::*;
+use crate::host::fake::FakeHost;
+use crate::host::{Clock, ExchangeText};
+use crate::worker::Worker;
+use crate::worker::tests::plan;
+
+const POLICY: &str = "
+apiVersion: ombre/v1
+services:
+  - name: shop
+    routes: [{ name: pages, path: /shop }]
+    versions: [{ name: v1, cluster: shop_v1 }, { name: v2, cluster: shop_v2 }]
+    default: v1
+    colors: { canary: v2 }
+    unit: [{ header: x-user-id }, mint]
+    rollout: { candidate: v2, weight: 0 }
+    degrade: {}
+";
+const PERIOD: Option<Duration> = Some(Duration::from_millis(500));
+const CUT_OFF: u64 = 0x80_0000;
+
+/// Lets a request with these headers begin under a policy. Returns whether it is counted.
+fn begin(policy: &str, more: &[(&str, &str)], recorder: &mut Recorder, clock: &FakeHost) -> bool {
+    let headers = [&[(":method", "GET"), (":path", "/shop")], more].concat();
+    let mut worker = Worker::new(FakeHost::with_request(&headers), Switches::default());
+    let active = &mut worker.documents.active;
+    active.replace(plan(policy), Revision::new(1), DecisionTable::default());
+    worker.on_request_headers();
+    let counted = worker.take_counted();
+    counted
+        .map(|it| recorder.on_request(clock, 1, it))
+        .is_some()
+}
+
+fn answer(recorder: &mut Recorder, host: &FakeHost, status: &'static str, kind: &'static str) {
+    host.texts.replace(vec![
+        (ExchangeText::Header(":status"), status),
+        (ExchangeText::Header("content-type"), kind),
+        (ExchangeText::Trailer("grpc-status"), "13"),
+        (ExchangeText::Cluster, "shop_v1"),
+    ]);
+    recorder.on_response_headers(host, 1);
+}
+
+/// The ending of each request, with the lower edge of its latency in milliseconds.
+fn endings(batch: &Batch) -> Vec<(Ending, Option<u64>)> {
+    let outcomes = batch.service("shop").flat_map(|(.., it)| it.outcomes());
+    let each = outcomes.flat_map(|(outcome, count)| {
+        let latency = outcome.latency.map(|it| it.range(800_000).start / 1000);
+        std::iter::repeat_n((outcome.ending, latency), count as usize)
+    });
+    each.collect()
+}
+
+#[test]
+fn only_judged_services_are_counted() {
+    let by_statistics = POLICY.replace("{}", "{ evidence: { source: statistics } }");
+    let unjudged = POLICY.replace("degrade: {}", "");
+    let counted = [POLICY, &by_statistics, &unjudged]
+        .map(|policy| begin(policy, &[], &mut Recorder::default(), &FakeHost::default()));
+    assert_eq!(counted, [true, false, false]);
+}
+
+#[test]
+fn rollout_decides_requests_that_have_a_unit() {
+    let (user, color) = (("x-user-id", "7"), ("x-envoy-traffic-color", "canary"));
+    for (name, headers, expected) in [
+        ("user", &[user][..], ("v1", true, true)),
+        ("no unit, and none is minted", &[], ("v1", false, false)),
+        ("color", &[user, color], ("v2", false, true)),
+    ] {
+        let (mut recorder, host) = (Recorder::default(), FakeHost::default());
+        begin(POLICY, headers, &mut recorder, &host);
+        answer(&mut recorder, &host, "200", "");
+        recorder.on_end(&host, 1);
+        let batch = recorder.take(0);
+        let (version, _, tally) = batch.service("shop").next().unwrap();
+        let (outcome, _) = tally.outcomes().next().unwrap();
+        let found = (version, outcome.decided, outcome.unit.is_some());
+        assert_eq!(found, expected, "{name}");
+    }
+}
+
+#[test]
+fn streams_are_timed_to_their_head_and_not_waited_for() {
+    use Ending::{Abandoned, Broken, Ok, ServerError};
+    let (page, events) = (Some("text/html"), Some("text/event-stream"));
+    let (head, call) = ((Ok, Some(8)), Some("application/grpc"));
+    for (name, kind, lasts, flags, while_open, at_the_end) in [
+        ("page", page, 1050, 0, None, Some((Ok, Some(1048)))),
+        ("short stream", events, 1050, 0, None, Some(head)),
+        ("long stream", events, 6000, 0, Some(head), None),
+        (
+            "broken late",
+            events,
+            6000,
+            CUT_OFF,
+            Some(head),
+            Some((Broken, None)),
+        ),
+        (
+            "failed call",
+            call,
+            1050,
+            0,
+            None,
+            Some((ServerError, None)),
+        ),
+        (
+            "no head",
+            None,
+            21_000,
+            0x4000,
+            Some((Abandoned, None)),
+            None,
+        ),
+    ] {
+        let (mut recorder, host) = (Recorder::default(), FakeHost::default());
+        begin(POLICY, &[], &mut recorder, &host);
+        host.advance(10);
+        if let Some(kind) = kind {
+            answer(&mut recorder, &host, "200", kind);
+        }
+        host.advance(lasts);
+        let open = endings(&recorder.take(host.now_us()));
+        host.flags.set(flags);
+        recorder.on_response_trailers(&host, 1);
+        recorder.on_end(&host, 1);
+        let ended = endings(&recorder.take(host.now_us()));
+        let expected = (Vec::from_iter(while_open), Vec::from_iter(at_the_end));
+        assert_eq!((open, ended), expected, "{name}");
+    }
+}
+
+/// A VM of an Envoy.
+struct Vm {
+    host: FakeHost,
+    outcomes: SharedOutcomes,
+}
+
+impl Vm {
+    fn pair() -> [Self; 2] {
+        let envoy = FakeHost::default();
+        envoy.advance(1_000_000);
+        let uplink = Uplink {
+            cluster: "controller".to_owned(),
+            token: None,
+            node: "edge-1".to_owned(),
+            instance: 1,
+        };
+        SharedOutcomes::connect(&envoy, &uplink);
+        [0, 1].map(|seed| {
+            let host = FakeHost {
+                seed,
+                ..envoy.clone()
+            };
+            let outcomes = SharedOutcomes::new(&host);
+            Self { host, outcomes }
+        })
+    }
+
+    fn serve(&mut self, status: &'static str) {
+        begin(POLICY, &[], &mut self.outcomes.recorder, &self.host);
+        answer(&mut self.outcomes.recorder, &self.host, status, "");
+        self.outcomes.recorder.on_end(&self.host, 1);
+    }
+
+    /// Ticks after so many milliseconds, and answers a report with this status. Returns its number and its requests.
+    fn tick(&mut self, after: u64, status: &str) -> Option<(u64, usize)> {
+        let token = self.host.uploads.borrow().len();
+        self.host.advance(after);
+        self.outcomes.on_tick(&self.host, PERIOD);
+        let report = Report::decode(self.host.uploads.borrow().get(token)?).unwrap();
+        self.outcomes
+            .on_response(&self.host, token as u32, status.as_bytes());
+        Some((report.head.sequence, endings(&report.batch).len()))
+    }
+}
+
+#[test]
+fn one_vm_reports_for_all_and_another_takes_over() {
+    let [mut first, mut second] = Vm::pair();
+    assert_eq!(first.tick(0, "204"), Some((1, 0)), "at once");
+    first.serve("200");
+    second.serve("200");
+    assert_eq!((second.tick(50, "204"), first.tick(0, "204")), (None, None));
+    assert_eq!(first.tick(450, "204"), Some((2, 2)));
+    second.serve("200");
+    assert_eq!(second.tick(900, "204"), None, "the lease holds");
+    assert_eq!(second.tick(100, "204"), Some((1, 1)));
+}
+
+#[test]
+fn burst_of_failures_is_reported_at_once() {
+    let [mut vm, _] = Vm::pair();
+    vm.tick(0, "204");
+    ["404", "404", "500"].map(|status| vm.serve(status));
+    assert_eq!(vm.tick(50, "204"), None);
+    vm.serve("500");
+    assert_eq!(vm.tick(50, "204"), Some((2, 4)));
+}
+
+#[test]
+fn report_is_repeated_until_it_is_too_old() {
+    let [mut vm, _] = Vm::pair();
+    vm.serve("200");
+    assert_eq!(vm.tick(0, "503"), Some((1, 1)));
+    vm.serve("200");
+    assert_eq!(vm.tick(600, "204"), Some((1, 1)), "the same again");
+    assert_eq!(vm.tick(50, ""), Some((2, 1)));
+    vm.serve("200");
+    assert_eq!(vm.tick(10_000, "403"), Some((3, 0)), "both are stale");
+    assert_eq!(vm.tick(900, "204"), None, "a refusal is not repeated");
+}

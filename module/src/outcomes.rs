@@ -1,0 +1,45 @@
+//! The recorders of all worker threads. Each thread locks only its own, and Envoy's main thread empties them for the
+//! reporter.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use ombre_filter::outcomes::Recorder;
+use ombre_plan::outcomes::Batch;
+
+static RECORDERS: Mutex<Vec<Arc<Mutex<Recorder>>>> = Mutex::new(Vec::new());
+/// Without a reporter nothing is counted.
+static IS_REPORTED: AtomicBool = AtomicBool::new(false);
+
+thread_local! {
+    static OWN: Arc<Mutex<Recorder>> = {
+        let recorder = Arc::default();
+        lock(&RECORDERS).push(Arc::clone(&recorder));
+        recorder
+    };
+}
+
+/// Starts or stops counting.
+pub(crate) fn set_reported(is_reported: bool) {
+    IS_REPORTED.store(is_reported, Ordering::Relaxed);
+}
+
+/// Calls the recorder of this thread, if requests are counted.
+pub(crate) fn record(call: impl FnOnce(&mut Recorder)) {
+    if IS_REPORTED.load(Ordering::Relaxed) {
+        OWN.with(|recorder| call(&mut lock(recorder)));
+    }
+}
+
+/// Moves what all threads have counted into `sum`.
+pub(crate) fn collect(sum: &mut Batch, now_us: u64) {
+    for recorder in lock(&RECORDERS).iter() {
+        // The lock ends before the merge, so that no request waits for that.
+        let counted = lock(recorder).take(now_us);
+        sum.merge(&counted);
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
