@@ -21,6 +21,7 @@ pub mod health;
 pub mod history;
 pub mod metrics_page;
 pub mod openapi;
+pub mod outcomes;
 pub mod overrides;
 pub mod policy;
 pub mod preview;
@@ -36,9 +37,10 @@ pub mod sync_log;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::extract::DefaultBodyLimit;
+use axum::extract::{DefaultBodyLimit, Request};
 use axum::{Extension, Router, middleware};
 use ombre_listen::Tls;
+use ombre_xds::server::Client;
 use tokio::sync::watch;
 use tower_http::validate_request::ValidateRequestHeaderLayer;
 
@@ -46,6 +48,7 @@ use crate::access::Access;
 use crate::audit::Audit;
 use crate::envoys::Envoys;
 use crate::envoys::config_watch::ConfigWatch;
+use crate::evidence::outcomes::OutcomeInbox;
 use crate::metrics::Metrics;
 use crate::policies::publish::{ActivePolicy, Publisher};
 use crate::releases::Handle;
@@ -63,6 +66,8 @@ pub struct App {
     pub publisher: Arc<Publisher>,
     /// The Envoys that are served.
     pub envoys: Arc<Envoys>,
+    /// What their filters have reported.
+    pub outcomes: Arc<OutcomeInbox>,
     /// What they are configured with.
     pub configurations: ConfigWatch,
     /// The certificates of all addresses.
@@ -109,6 +114,18 @@ pub fn router(app: App) -> Router {
 /// What Envoys on other machines may use: delivery, and whether the controller is alive.
 pub fn delivery_router(app: App) -> Router {
     with_layers(routes::delivery(), app)
+}
+
+/// The route for reports of outcomes, for the addresses of xDS.
+pub(crate) fn xds_router(app: App) -> Router {
+    let add_peer = async |mut request: Request| {
+        if let Some(client) = request.extensions_mut().remove::<Client>() {
+            request.extensions_mut().insert(client.peer);
+        }
+        request
+    };
+    let router = with_layers(routes::reports(), app).reset_fallback();
+    router.layer(middleware::map_request(add_peer))
 }
 
 /// Adds what both addresses have beside their routes.

@@ -1,5 +1,5 @@
-//! What is known of the traffic: statistics that Envoys push, or that their admin addresses or a Prometheus have, and the
-//! values of guardrails. Nothing here decides.
+//! What is known of the traffic: the outcomes that filters report, the statistics that Envoys push or that their admin
+//! addresses or a Prometheus have, and the values of guardrails. Nothing here decides.
 
 pub(crate) mod cluster_traffic;
 pub mod collector;
@@ -7,6 +7,7 @@ mod counter_deltas;
 mod envoy_set;
 mod envoy_stats;
 pub mod guardrails;
+pub mod outcomes;
 mod prometheus;
 mod promql;
 pub mod pushed;

@@ -38,6 +38,7 @@ pub struct Metrics {
     store_writes: Counters<1>,
     policy_loads: Counters<1>,
     polls: Counters<2>,
+    reports: Counters<1>,
     xds_messages: Counters<2>,
     breaker_updates: Counters<1>,
     commands: Counters<2>,
@@ -71,6 +72,16 @@ pub enum PollResult {
     Refused,
     /// Refused: the Envoy is further ahead than it is followed.
     Ahead,
+}
+
+/// The answer to a report of outcomes.
+#[derive(Clone, Copy, Debug, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub enum ReportResult {
+    /// It counts, unless it is a repetition.
+    Accepted,
+    /// It is damaged, too large or under a wrong name, or too many are waiting.
+    Refused,
 }
 
 /// A message on an xDS stream.
@@ -159,6 +170,11 @@ impl Default for Metrics {
                 "polls",
                 "Long polls that ended, by document and result",
             ),
+            reports: register(
+                all,
+                "outcome_reports",
+                "Reports of filters about their requests, by result",
+            ),
             xds_messages: register(
                 all,
                 "xds_messages",
@@ -203,6 +219,12 @@ impl Metrics {
     pub fn polls(&self, kind: Kind, result: PollResult) -> Counter {
         let labels = [("kind", kind.name()), ("result", result.into())];
         self.polls.get_or_create_owned(&labels)
+    }
+
+    /// Reports of outcomes with this result.
+    pub fn reports(&self, result: ReportResult) -> Counter {
+        let labels = [("result", result.into())];
+        self.reports.get_or_create_owned(&labels)
     }
 
     /// Messages on xDS streams about resources of this type.
@@ -250,6 +272,9 @@ impl Metrics {
             for kind in [Kind::Policy, Kind::Decisions] {
                 self.polls(kind, *result);
             }
+        }
+        for result in ReportResult::VARIANTS {
+            self.reports(*result);
         }
         for message in XdsMessage::VARIANTS {
             for kind in Type::ALL {

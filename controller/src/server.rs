@@ -13,7 +13,7 @@ use tokio_util::task::TaskTracker;
 use tracing::info;
 
 use crate::access::Access;
-use crate::api::{App, SignIn, relay};
+use crate::api::{self, App, SignIn, relay};
 use crate::audit::Audit;
 use crate::clock::Clock;
 use crate::envoys::cluster_check::ClusterCheck;
@@ -79,6 +79,7 @@ impl Server {
         let listeners = self.xds.iter().flat_map(Xds::listeners);
         let listeners = listeners.chain(&self.http.delivery).chain([&self.http.api]);
         let app = App {
+            outcomes: Arc::default(),
             envoys: Arc::new(Envoys::new(
                 Arc::clone(self.publisher.documents()),
                 registry,
@@ -119,7 +120,8 @@ impl Server {
                     store: Arc::clone(&app.store),
                     publisher: Arc::clone(&app.publisher),
                     envoys: Arc::clone(&app.envoys),
-                    collector: (self.collector)(&self.clients, Arc::clone(&pushed))?,
+                    collector: (self.collector)(&self.clients, Arc::clone(&pushed))?
+                        .with_outcomes(Arc::clone(&app.outcomes)),
                     metrics: Arc::clone(&app.metrics),
                     clients: self.clients.clone(),
                     guardrails: self.guardrails.clone(),
@@ -160,6 +162,7 @@ fn start_peers(app: &App, pushed: &Arc<PushedStatistics>, clock: &Clock) {
         publisher: Arc::clone(&app.publisher),
         envoys: Arc::clone(&app.envoys),
         pushed: Arc::clone(pushed),
+        outcomes: Arc::clone(&app.outcomes),
         clock: clock.clone(),
     };
     tokio::spawn(reports.run(app.stop.clone()));
@@ -188,10 +191,11 @@ fn start_servers(
     http.start(app, &statistics, &servers);
     if let Some(xds) = xds {
         tokio::spawn(app.releases.clone().follow_clusters(xds.clusters()));
+        let more = statistics.merge(api::xds_router(app.clone()));
         let (app, access) = (app.clone(), access("xds stream"));
         let (store, metrics, stop) = (app.store, app.metrics, app.stop);
         servers.spawn(async move {
-            xds.run(&store, app.publisher, metrics, access, statistics, stop)
+            xds.run(&store, app.publisher, metrics, access, more, stop)
                 .await
         });
     }

@@ -139,12 +139,16 @@ fn accept(
 /// Whether the client's certificate allows the `node.id` that the poll names.
 fn check_certificate(names: &CertificateNames, headers: &HeaderMap) -> Result<(), ApiError> {
     let id = EnvoyId::of(headers);
-    let node_id = id.as_ref().map_or("", |id| &id.name);
+    check_node(names, id.as_ref().map_or("", |id| &id.name))
+}
+
+/// Whether a client's certificate allows this `node.id`.
+pub(super) fn check_node(names: &CertificateNames, node_id: &str) -> Result<(), ApiError> {
     if names.allow(node_id) {
         return Ok(());
     }
     if REFUSED.pass(node_id) {
-        warn!(node_id, %names, "poll refused: the client certificate does not allow this node.id");
+        warn!(node_id, %names, "poll or report refused: the client certificate does not allow this node.id");
     }
     let detail = format!(
         "the client certificate does not allow `node.id` `{node_id}`, but {names}; set `node.id` to one of these"

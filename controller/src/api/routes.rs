@@ -11,8 +11,8 @@ use super::auth::{session, session_start};
 use super::deprecated::answers;
 use super::{
     App, audit, command_preview, commands, console, decisions, delivery, deprecated, events,
-    explain, fleet, health, history, openapi, overrides, policy, preview, recover, series,
-    services, status, sync_log,
+    explain, fleet, health, history, openapi, outcomes, overrides, policy, preview, recover,
+    series, services, status, sync_log,
 };
 use crate::access::Permission::{
     self, Administer, Deliver, Metrics, Open, Operate, Read, ReadSyncLog, Readiness, WriteSyncLog,
@@ -51,6 +51,7 @@ pub(super) fn all() -> Routes {
     let document = served_by(routes!(openapi::document), get(answers::openapi));
     Routes::new(OpenApiRouter::with_openapi(openapi::head()))
         .add(Deliver, All, routes!(delivery::poll))
+        .add(Deliver, All, routes!(outcomes::post))
         .add_to_leader(Administer, All, routes!(recover::post))
         .add_to_leader(Read, Any, status)
         .add_to_leader(Read, Any, routes!(status::envoys))
@@ -98,9 +99,14 @@ fn served_by(
 
 /// The routes for Envoys.
 pub(super) fn delivery() -> Routes {
-    Routes::new(OpenApiRouter::new())
+    reports()
         .add(Deliver, Scope::All, routes!(delivery::poll))
         .add(Open, Scope::Any, routes!(health::delivers))
+}
+
+/// The route that Envoys need beside xDS.
+pub(super) fn reports() -> Routes {
+    Routes::new(OpenApiRouter::new()).add(Deliver, Scope::All, routes!(outcomes::post))
 }
 
 impl Routes {

@@ -41,6 +41,7 @@ impl Fixture {
         store.open().unwrap();
         let (stop, stopped) = watch::channel(false);
         let app = App {
+            outcomes: Arc::default(),
             sign_in: Arc::new(SignIn::usual(&store)),
             publisher: Arc::new(Publisher::new(Arc::clone(&store), Arc::clone(&metrics))),
             store,

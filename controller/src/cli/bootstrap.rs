@@ -11,6 +11,7 @@ use anyhow::{Context, ensure};
 use ombre_language::policy::{OWN_CLUSTER, SubjectName};
 use ombre_plan::filter_kind::FilterKind;
 use ombre_xds::node::FILTER_KEY;
+use serde_json::json;
 
 use super::output::OutputFormat;
 use crate::evidence::pushed_filter;
@@ -41,6 +42,7 @@ fn bootstrap(args: &BootstrapArgs, token: Option<&str>) -> String {
         ..
     } = args;
     let (kind, address, keepalive) = endpoint(controller);
+    let (reporter, authorization) = (reporter(args), authorization(token));
     let token = token.map_or(String::new(), |token| {
         let bearer = format!("Bearer {token}");
         let key = "authorization";
@@ -106,8 +108,8 @@ static_resources:
           explicit_http_config:
             # Nothing is sent while nothing changes, so only this detects a dead connection.
             http2_protocol_options: {{ connection_keepalive: {{ interval: 10s, timeout: 5s }} }}
-{keepalive}{tls}
-{statistics}
+{authorization}{keepalive}{tls}
+{reporter}{statistics}
 # The controller judges a version by the share of requests slower than 400 and 800 ms: both must be bounds
 # of the histogram.
 stats_config:
@@ -128,6 +130,48 @@ overload_manager:
 admin:
   ignore_global_conn_limit: true
   address: {{ socket_address: {{ address: {admin_host}, port_value: {admin_port} }} }}
+"#
+    )
+}
+
+/// The extension that reports what a dynamic module counts. The wasm filter reports by itself.
+fn reporter(args: &BootstrapArgs) -> String {
+    if args.filter != FilterKind::Module {
+        return String::new();
+    }
+    let config = json!({ "cluster": OWN_CLUSTER, "node": args.id, "xds": true }).to_string();
+    let config = Quoted(&config);
+    format!(
+        r#"# Reports to the controller how requests end.
+bootstrap_extensions:
+  - name: envoy.bootstrap.dynamic_modules
+    typed_config:
+      "@type": type.googleapis.com/envoy.extensions.bootstrap.dynamic_modules.v3.DynamicModuleBootstrapExtension
+      dynamic_module_config: {{ name: ombre, do_not_close: true, metrics_namespace: wasmcustom }}
+      extension_name: ombre_reporter
+      extension_config: {{ "@type": type.googleapis.com/google.protobuf.StringValue, value: {config} }}
+
+"#
+    )
+}
+
+/// Lets the controller's cluster add the token to the filter's reports, so that the filter needs no secret.
+fn authorization(token: Option<&str>) -> String {
+    let Some(token) = token else {
+        return String::new();
+    };
+    let bearer = format!("Bearer {}", token.replace('%', "%%"));
+    let bearer = Quoted(&bearer);
+    format!(
+        r#"          http_filters:
+            - name: envoy.filters.http.header_mutation
+              typed_config:
+                "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
+                mutations:
+                  request_mutations:
+                    - append: {{ header: {{ key: authorization, value: {bearer} }}, append_action: ADD_IF_ABSENT }}
+            - name: envoy.filters.http.upstream_codec
+              typed_config: {{ "@type": type.googleapis.com/envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec }}
 "#
     )
 }

@@ -15,6 +15,7 @@ use utoipa::ToSchema;
 
 use super::envoy_set::EnvoySet;
 use super::envoy_stats;
+use super::outcomes::{OutcomeInbox, Reported, Reporters};
 use super::prometheus::{Prometheus, StoreFiles};
 use super::promql::{AnswerError, PromqlClient};
 use super::pushed::PushedStatistics;
@@ -27,6 +28,8 @@ use crate::http_clients::address::shown;
 
 /// The source of pushed statistics, in place of an address.
 const PUSHED: &str = "pushed";
+/// The same for the reports of filters.
+const FILTER: &str = "filter";
 
 /// All sources.
 #[derive(Debug)]
@@ -34,12 +37,16 @@ pub struct Collector {
     sources: Vec<Source>,
     /// Statistics that Envoys push, and their status once there are some.
     pushed: Option<(Arc<PushedStatistics>, SourceStatus)>,
+    /// The reports of filters, and their status once there are some.
+    reporters: Option<(Reporters, SourceStatus)>,
     envoys: EnvoySet,
 }
 
 /// The counters of all Envoys in a tick.
 pub(crate) struct Collected {
     pub(crate) scrapes: Scrapes,
+    /// What filters have reported, if that counts.
+    pub(crate) reported: Option<Reported>,
     /// How each source answered.
     pub(crate) sources: Vec<SourceStatus>,
     /// The Envoys whose counters are read.
@@ -51,7 +58,7 @@ pub(crate) struct Collected {
 /// How a source answered the last time.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct SourceStatus {
-    /// Its address; `pushed` for what Envoys push.
+    /// Its address; `pushed` for what Envoys push, `filter` for what their filters report.
     pub url: String,
     /// The number of Envoys whose counters it has.
     #[serde(rename = "proxies")]
@@ -118,6 +125,13 @@ impl Collector {
         self
     }
 
+    /// Uses the reports of filters too, in place of the statistics of their Envoys.
+    #[must_use]
+    pub fn with_outcomes(mut self, inbox: Arc<OutcomeInbox>) -> Self {
+        self.reporters = Some((Reporters::new(inbox), SourceStatus::new(FILTER.to_owned())));
+        self
+    }
+
     /// Reads the counters of all Envoys that `selector` (label matchers, separated by commas; may be empty) selects in
     /// this Prometheus. `node_label` has the `node.id` of each.
     ///
@@ -142,6 +156,7 @@ impl Collector {
         Self {
             sources,
             pushed: None,
+            reporters: None,
             envoys: EnvoySet::default(),
         }
     }
@@ -183,12 +198,34 @@ impl Collector {
                 sources.push(status.clone());
             }
         }
+        let reported = self.take_reported(&scrapes, || envoys.connected(grace), now);
+        let status = self.reporters.iter().map(|(_, status)| status);
+        sources.extend(status.filter(|it| it.answered.is_some()).cloned());
         Collected {
             scrapes,
+            reported,
             sources,
             seen,
             pushed,
         }
+    }
+
+    fn take_reported(
+        &mut self,
+        scrapes: &Scrapes,
+        serving: impl FnOnce() -> BTreeSet<String>,
+        now: Moment,
+    ) -> Option<Reported> {
+        let (reporters, status) = self.reporters.as_mut()?;
+        let reported = reporters.take(scrapes, &self.envoys.nodes(), serving, now);
+        let fresh = reported.as_ref().map(|it| &it.fresh);
+        (status.envoys, status.nodes) = fresh.map(|it| (it.len(), it.names())).unwrap_or_default();
+        status.answered = match (&reported, status.envoys) {
+            (None, _) => None,
+            (Some(_), 0) => status.answered,
+            (Some(_), _) => Some(now),
+        };
+        reported
     }
 
     /// Takes what Envoys have pushed, but for those whose admin address answers. Returns how long ago the last one has.

@@ -113,6 +113,13 @@ impl EnvoySet {
         missing.chain(read).collect()
     }
 
+    /// The `node.id`s that are known.
+    pub(super) fn nodes(&self) -> BTreeMap<TargetId, &str> {
+        let known = self.known.values();
+        let named = known.filter_map(|envoy| Some((envoy.id, envoy.node.as_deref()?)));
+        named.collect()
+    }
+
     /// The Envoys of a source whose counters were read since this time.
     pub(super) fn seen(&self, source: usize, since: Moment) -> SeenEnvoys {
         let mut seen = SeenEnvoys::default();

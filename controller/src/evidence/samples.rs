@@ -1,15 +1,17 @@
-//! From counters to samples: what both versions of each release, and each cluster with a breaker, did since
+//! From reports and counters to samples: what both versions of each release, and each cluster with a breaker, did since
 //! the last tick.
 
 use std::collections::BTreeMap;
 
+use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, RouteSamples};
-use ombre_release::samples::Sample;
-use ombre_release::settings::Settings;
+use ombre_release::samples::{CoverageMerge, Outcomes, Row, Sample};
+use ombre_release::settings::{EvidenceSource, Settings};
 
 use super::counter_deltas::CounterDeltas;
-use super::scrape::Scrapes;
+use super::outcomes::{ReleaseTallies, Reported};
+use super::scrape::{Reading, Scrapes, stat_name};
 
 /// Ticks may come early by this part of the interval: they follow the Envoys that push.
 const EARLY: u64 = 6;
@@ -22,6 +24,8 @@ pub(crate) struct ReleaseCounters {
     clusters: (String, String),
     /// The counters of critical routes, by their names in statistics.
     routes: BTreeMap<String, CounterDeltas>,
+    /// What filters have reported since the last tick.
+    tallies: ReleaseTallies,
     due: Moment,
 }
 
@@ -32,28 +36,70 @@ pub(crate) struct ClusterSamples {
 }
 
 impl ReleaseCounters {
-    /// The samples of a whole tick; `None` when the release is judged less often.
+    /// The samples of a whole tick; `None` when the release is judged less often. An `early` look leaves the counters as
+    /// they are, so that the next tick has its requests too.
     pub(crate) fn tick(
         &mut self,
-        member: &Member,
-        scrapes: &Scrapes,
+        (service, member): (&str, &Member),
+        (scrapes, reported): (&Scrapes, Option<&Reported>),
+        early: bool,
         now: Moment,
-    ) -> Option<ReleaseSamples> {
-        let interval = member.spec.settings.evidence.interval;
+    ) -> Option<(ReleaseSamples, Option<Outcomes>)> {
+        let spec = &member.spec;
+        // Copies of requests never pass the filter.
+        let is_shadowing = member.release.decision().shadow > Share::ZERO;
+        let is_counted =
+            member.is_judged() && spec.settings.evidence.source == EvidenceSource::Filter;
+        let reported = reported.filter(|_| is_counted && !is_shadowing);
+        match reported {
+            Some(reported) => self.tallies.add(service, spec, reported),
+            None => self.tallies = ReleaseTallies::default(),
+        }
+        if early {
+            let look = || self.clone().since_last(spec, scrapes, reported);
+            return member.is_judged().then(look);
+        }
+        let interval = spec.settings.evidence.interval;
         if now.after(Millis::new(interval.get() / EARLY)) < self.due {
             return None;
         }
         self.due = now.after(interval);
-        Some(self.since_last(member, scrapes))
+        Some(self.since_last(spec, scrapes, reported))
     }
 
-    /// The samples since the last tick; the counters stay as they are, so that the next tick has them too.
-    pub(crate) fn early(&self, member: &Member, scrapes: &Scrapes) -> ReleaseSamples {
-        self.clone().since_last(member, scrapes)
+    fn since_last(
+        &mut self,
+        spec: &ReleaseSpec,
+        scrapes: &Scrapes,
+        reported: Option<&Reported>,
+    ) -> (ReleaseSamples, Option<Outcomes>) {
+        let Some(reported) = reported else {
+            return (self.statistics(spec, scrapes), None);
+        };
+        let mut samples = self.statistics(spec, &reported.statistics);
+        let outcomes = std::mem::take(&mut self.tallies).into_outcomes(spec);
+        let others = reported.statistics.values();
+        let others = others.filter(|reading| may_serve(reading, spec)).count();
+        let add = |sample: &mut Sample, rows: &[Row], route: Option<&str>| {
+            let rows = rows
+                .iter()
+                .filter(|row| route.is_none_or(|it| it == row.route));
+            *sample = reported.total(
+                rows.collect(),
+                (sample, others),
+                spec.settings.evidence.coverage,
+            );
+        };
+        add(&mut samples.candidate, &outcomes.candidate, None);
+        add(&mut samples.stable, &outcomes.stable, None);
+        for (name, route) in &mut samples.critical {
+            add(&mut route.candidate, &outcomes.candidate, Some(name));
+            add(&mut route.stable, &outcomes.stable, Some(name));
+        }
+        (samples, Some(outcomes))
     }
 
-    fn since_last(&mut self, member: &Member, scrapes: &Scrapes) -> ReleaseSamples {
-        let spec = &member.spec;
+    fn statistics(&mut self, spec: &ReleaseSpec, scrapes: &Scrapes) -> ReleaseSamples {
         let clusters = (spec.candidate_cluster.clone(), spec.stable_cluster.clone());
         // Counters of another cluster begin anew.
         if self.clusters != clusters {
@@ -92,6 +138,30 @@ impl ReleaseCounters {
         });
         routes.collect()
     }
+}
+
+/// Whether these are the counters of an Envoy that may have requests of this release.
+fn may_serve(reading: &Reading, spec: &ReleaseSpec) -> bool {
+    let mut clusters = [&spec.stable_cluster, &spec.candidate_cluster].into_iter();
+    match reading {
+        Reading::Read(scrape) => clusters.any(|it| scrape.clusters.contains_key(&stat_name(it))),
+        Reading::Missing => true,
+        Reading::Left => false,
+    }
+}
+
+/// The samples of the clusters of these releases, for a controller that has no statistics.
+pub(crate) fn by_cluster<'r>(
+    releases: impl Iterator<Item = (&'r ReleaseSpec, &'r ReleaseSamples)>,
+) -> impl Iterator<Item = (String, Sample)> {
+    let mut clusters: BTreeMap<&String, CoverageMerge> = BTreeMap::new();
+    for (spec, samples) in releases {
+        let mut add = |cluster, sample| clusters.entry(cluster).or_default().add(sample, 1);
+        add(&spec.candidate_cluster, &samples.candidate);
+        add(&spec.stable_cluster, &samples.stable);
+    }
+    let clusters = clusters.into_iter();
+    clusters.map(|(name, merge)| (name.clone(), merge.close(Share::FULL)))
 }
 
 impl ClusterSamples {

@@ -31,6 +31,14 @@ impl SeenEnvoys {
         self.nameless += other.nameless;
     }
 
+    /// Adds those of a source that may have the same Envoys.
+    pub(crate) fn include(&mut self, other: &Self) {
+        for (node, number) in &other.nodes {
+            let known = self.nodes.entry(node.clone()).or_default();
+            *known = (*known).max(*number);
+        }
+    }
+
     /// The `node.id`s that are known.
     pub(crate) fn names(&self) -> Vec<String> {
         self.nodes.keys().cloned().collect()

@@ -1,5 +1,5 @@
-//! What controllers with one PostgreSQL tell the leader: the Envoys that they serve, and the statistics that these push to
-//! them. So it does not matter which controller an Envoy finds.
+//! What controllers with one PostgreSQL tell the leader: the Envoys that they serve, and the statistics and outcomes that
+//! these send them. So it does not matter which controller an Envoy finds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use tracing::{error, warn};
 
 use crate::clock::Clock;
 use crate::envoys::Envoys;
+use crate::evidence::outcomes::OutcomeInbox;
 use crate::evidence::pushed::PushedStatistics;
 use crate::evidence::wanted_statistics;
 use crate::logging::LogLimit;
@@ -27,17 +28,10 @@ const BEAT: Duration = Duration::from_secs(1);
 const ENDED: Duration = Duration::from_secs(60 * 60);
 
 const ENVOYS: &str = "envoys";
-/// Statistics have several places, so that the leader reads them before they are replaced.
-const STATISTICS: [&str; 8] = [
-    "statistics 1",
-    "statistics 2",
-    "statistics 3",
-    "statistics 4",
-    "statistics 5",
-    "statistics 6",
-    "statistics 7",
-    "statistics 8",
-];
+const STATISTICS: &str = "statistics";
+const OUTCOMES: &str = "outcomes";
+/// Statistics and outcomes have several places each, so that the leader reads them before they are replaced.
+const PLACES: usize = 8;
 
 /// Reports that cannot be read, which come again and again.
 static UNREADABLE: LogLimit = LogLimit::new();
@@ -52,6 +46,8 @@ pub struct Reports {
     pub envoys: Arc<Envoys>,
     /// Their statistics.
     pub pushed: Arc<PushedStatistics>,
+    /// The reports of their filters.
+    pub outcomes: Arc<OutcomeInbox>,
     /// The time of the release loop.
     pub clock: Clock,
 }
@@ -61,8 +57,8 @@ pub struct Reports {
 struct Known {
     /// Whether this controller led at the last look.
     has_led: bool,
-    /// The number of the last statistics that were told.
-    part: usize,
+    /// The last place that statistics were told in, and outcomes.
+    places: [usize; 2],
     /// The report that the database has, without ages.
     told: Vec<u8>,
     told_at: Option<Instant>,
@@ -117,13 +113,17 @@ impl Reports {
         if let Some(active) = self.publisher.status().active {
             self.pushed.want(wanted_statistics(&active.compiled.policy));
         }
-        let news = self.pushed.news(Instant::now());
-        if !news.is_empty() {
-            let mut parts = STATISTICS.iter().cycle().skip(known.part);
-            known.part = (known.part + 1) % STATISTICS.len();
-            let part = parts.next().copied().unwrap_or_default();
-            self.store
-                .write_as_peer(|store| store.report(part, &news))?;
+        let news = [
+            (STATISTICS, self.pushed.news(Instant::now())),
+            (OUTCOMES, self.outcomes.news()),
+        ];
+        for ((kind, news), place) in news.into_iter().zip(&mut known.places) {
+            if !news.is_empty() {
+                *place = *place % PLACES + 1;
+                let part = format!("{kind} {place}");
+                self.store
+                    .write_as_peer(|store| store.report(&part, &news))?;
+            }
         }
         let report = self.envoys.report();
         let is_same = report.content == known.told;
@@ -146,7 +146,8 @@ impl Reports {
 
     fn hear(&self, known: &mut Known) -> Result<(), StoreUnavailable> {
         let now = Instant::now();
-        if !known.has_led {
+        let is_first_look = !known.has_led;
+        if is_first_look {
             // The next leader must not take its old reports for new ones.
             let own = Store::controller_name();
             self.store
@@ -159,13 +160,13 @@ impl Reports {
         for (key, age) in self.store.read(|store| store.reports())? {
             let before = known.heard.get(&key).copied();
             match before {
-                // Its controller may have ended long ago. If it lives, there is more soon.
-                None => {}
+                // Its controller may have ended long ago. If it lives, there is more soon; but no outcome comes twice.
+                None if is_first_look || !key.part.starts_with(OUTCOMES) => {}
                 Some((last, _)) if last == age => {}
                 Some((last, _)) if last.version == age.version && known.read.contains(&key) => {
                     self.envoys.heard(&key.controller, now.into_std());
                 }
-                Some(_) => {
+                None | Some(_) => {
                     self.read(&key)?;
                     known.read.insert(key.clone());
                 }
@@ -196,6 +197,7 @@ impl Reports {
         let now = Instant::now();
         let is_read = match key.part.as_str() {
             ENVOYS => self.envoys.hear(&key.controller, &body, now.into_std()),
+            part if part.starts_with(OUTCOMES) => self.outcomes.take_over(&body),
             _ => self.pushed.take_over(&body, self.clock.now(), now),
         };
         if !is_read && UNREADABLE.pass(&key.controller) {

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use ombre_release::machine::WriteOwner;
+use ombre_release::settings::EvidenceSource;
 use serde_json::json;
 use tracing::warn;
 
 use super::Engine;
 use crate::envoys::{Envoy, Presence};
+use crate::evidence::outcomes::Reported;
 use crate::evidence::unseen::SeenEnvoys;
 use crate::store::{EntryKind, EnvoyName, NewEntry};
 
@@ -22,8 +24,22 @@ impl Engine {
     }
 
     /// Finds the Envoys that serve and whose counters are not read. One that was served a tick ago may be between two
-    /// polls.
-    pub(super) fn find_unseen(&mut self, envoys: &[Envoy], seen: SeenEnvoys) {
+    /// polls. Reports make up for statistics unless a service asks for those.
+    pub(super) fn find_unseen(
+        &mut self,
+        envoys: &[Envoy],
+        mut seen: SeenEnvoys,
+        reported: Option<&Reported>,
+    ) {
+        let mut sources = self
+            .fleet
+            .members()
+            .map(|(_, it)| it.spec.settings.evidence.source);
+        if let Some(reported) = reported
+            && sources.all(|source| source == EvidenceSource::Filter)
+        {
+            seen.include(&reported.fresh);
+        }
         let grace = self.period();
         self.unseen = match self.sources.is_empty() {
             true => Vec::new(),

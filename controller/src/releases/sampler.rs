@@ -15,6 +15,8 @@ use crate::evidence::scrape::ScrapeRequest;
 const PATIENCE: Duration = Duration::from_millis(400);
 /// While an outage is suspected, a tick is divided into this many parts, and each has its samples.
 const EARLY_SAMPLES: u32 = 4;
+/// The same while filters report, which they do at once when requests fail.
+const EARLY_REPORTS: u32 = 10;
 
 /// A tick comes earlier by at most this part of the time between two, until it follows the Envoys that push. Then what they
 /// have sent is judged at once.
@@ -82,9 +84,18 @@ impl Sampler {
     }
 
     /// Plans the samples after a whole tick. `pushed` is how long before it the last Envoy has pushed.
-    pub(super) fn plan(&mut self, suspects_outage: bool, pushed: Option<Duration>) {
+    pub(super) fn plan(
+        &mut self,
+        suspects_outage: bool,
+        is_reported: bool,
+        pushed: Option<Duration>,
+    ) {
         self.pushed = pushed.unwrap_or_default();
-        self.parts = if suspects_outage { EARLY_SAMPLES } else { 1 };
+        self.parts = match (suspects_outage, is_reported) {
+            (false, _) => 1,
+            (true, false) => EARLY_SAMPLES,
+            (true, true) => EARLY_REPORTS,
+        };
         self.early_left = self.parts - 1;
     }
 

@@ -112,6 +112,7 @@ impl Fixture {
     async fn tick(&mut self) {
         self.engine.check_store().await;
         let nothing = Collected {
+            reported: None,
             scrapes: Scrapes::default(),
             sources: Vec::new(),
             seen: SeenEnvoys::default(),

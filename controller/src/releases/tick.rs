@@ -17,6 +17,8 @@ use tracing::info;
 use super::{BusEvent, Engine, blocking, confirmations};
 use crate::clock::wall;
 use crate::evidence::collector::Collected;
+use crate::evidence::outcomes::Reported;
+use crate::evidence::samples::by_cluster;
 use crate::evidence::scrape::{ScrapeRequest, Scrapes};
 use crate::store::Store;
 
@@ -34,9 +36,10 @@ impl Engine {
         self.sources = collected.sources;
         // Before anything is judged, so that no step is taken without a look at every Envoy.
         let envoys = self.envoys.list();
-        self.find_unseen(&envoys, collected.seen);
+        let reported = collected.reported.as_ref();
+        self.find_unseen(&envoys, collected.seen, reported);
         let now = self.now();
-        let samples = self.samples(&collected.scrapes, is_early, now);
+        let samples = self.samples(&collected.scrapes, reported, is_early, now);
         self.record_tick(now, &samples);
         let ticked = self.fleet.tick(&samples, now);
         for change in &ticked.breakers {
@@ -62,7 +65,8 @@ impl Engine {
                 self.publish(false).await;
             }
             let suspects_outage = self.fleet.suspects_outage();
-            self.sampler.plan(suspects_outage, collected.pushed);
+            self.sampler
+                .plan(suspects_outage, reported.is_some(), collected.pushed);
         }
         self.sampler.pause(self.period())
     }
@@ -78,7 +82,13 @@ impl Engine {
     }
 
     /// What the fleet needs to know of this tick.
-    fn samples(&mut self, scrapes: &Scrapes, early: bool, now: Moment) -> Samples {
+    fn samples(
+        &mut self,
+        scrapes: &Scrapes,
+        reported: Option<&Reported>,
+        early: bool,
+        now: Moment,
+    ) -> Samples {
         let mut samples = Samples {
             interval: self.scrape_request().interval,
             jitter: jitter(),
@@ -95,19 +105,30 @@ impl Engine {
             let confirmed = confirmations::share(&self.envoys, &self.store, member, runtime);
             let confirmed = confirmed.map(|share| (service.to_owned(), share));
             samples.confirmed.extend(confirmed);
-            let of_release = match early {
-                true if member.is_judged() => Some(runtime.counters.early(member, scrapes)),
-                true => None,
-                false => runtime.counters.tick(member, scrapes, now),
-            };
-            let named = of_release.map(|samples| (service.to_owned(), samples));
-            samples.releases.extend(named);
+            let counters = &mut runtime.counters;
+            if let Some((totals, outcomes)) =
+                counters.tick((service, member), (scrapes, reported), early, now)
+            {
+                samples.releases.insert(service.to_owned(), totals);
+                samples
+                    .outcomes
+                    .extend(outcomes.map(|it| (service.to_owned(), it)));
+            }
         }
         if !early {
             let mut settings = Settings::default();
             settings.evidence.interval = samples.interval;
             let watched = self.fleet.breakers.all().map(|(name, ..)| name);
             samples.clusters = self.clusters.tick(watched, scrapes, &settings);
+            if scrapes.is_empty() {
+                let counted = samples.outcomes.keys().filter_map(|service| {
+                    Some((
+                        &self.fleet.member(service)?.spec,
+                        samples.releases.get(service)?,
+                    ))
+                });
+                samples.clusters.extend(by_cluster(counted));
+            }
             self.traffic.add(&samples.clusters, now);
         }
         samples

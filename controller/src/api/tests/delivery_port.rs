@@ -2,6 +2,7 @@
 
 use ombre_listen::http::{HttpLimits, serve};
 use ombre_listen::{BoundListener, ClientCertificates, ListenConfig, ListenerKind, TlsFiles};
+use ombre_plan::outcomes::Report;
 use ombre_tests::test_ca::TestCa;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -12,6 +13,7 @@ use super::*;
 use crate::access::rules::{AccessRules, CertificateName, Member};
 use crate::access::{Principal, Role};
 use crate::api::metrics_page::MetricsPage;
+use crate::metrics::ReportResult;
 
 #[tokio::test]
 async fn only_documents_and_health_are_served() {
@@ -35,8 +37,31 @@ async fn only_documents_and_health_are_served() {
             }
         }
     }
-    let expected = ["GET /healthz: 200", "POST /v1/delivery/{kind}: 200"];
+    let expected = [
+        "GET /healthz: 200",
+        "POST /v1/delivery/outcomes: 400",
+        "POST /v1/delivery/{kind}: 200",
+    ];
     assert_eq!(served, expected);
+}
+
+#[tokio::test]
+async fn bad_reports_are_refused_and_counted() {
+    let fixture = Fixture::with_policy();
+    let good = Report::default().encode();
+    for (name, body, status) in [
+        ("good", good.clone(), 204),
+        ("cut off", good[..6].to_vec(), 400),
+        ("too large", vec![0; Report::LARGEST + 1], 413),
+    ] {
+        let request = Request::post(Report::PATH).body(Body::from(body)).unwrap();
+        assert_eq!(fixture.call(request).await.status(), status, "{name}");
+    }
+    let results = [ReportResult::Accepted, ReportResult::Refused];
+    assert_eq!(
+        results.map(|it| fixture.app.metrics.reports(it).get()),
+        [1, 2]
+    );
 }
 
 fn listener(ca: &TestCa, stop: &watch::Receiver<bool>) -> BoundListener {

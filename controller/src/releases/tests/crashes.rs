@@ -445,6 +445,7 @@ impl Round {
             let (stop, stopped) = watch::channel(false);
             let snapshot = handle.snapshot.subscribe();
             let app = router(App {
+                outcomes: Arc::default(),
                 configurations: Default::default(),
                 certificates: Arc::default(),
                 sign_in: Arc::new(crate::api::SignIn::usual(&store)),

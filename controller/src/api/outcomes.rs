@@ -1,0 +1,66 @@
+//! `POST /v1/delivery/outcomes`: filters report how the requests of judged services ended.
+
+use std::time::Instant;
+
+use axum::Extension;
+use axum::body::{Body, to_bytes};
+use axum::extract::State;
+use axum::http::StatusCode;
+use ombre_listen::Peer;
+use ombre_plan::outcomes::{Report, ReportError};
+use tracing::warn;
+
+use super::App;
+use super::delivery::check_node;
+use super::errors::{ApiError, Forbidden, Invalid};
+use crate::logging::LogLimit;
+use crate::metrics::ReportResult;
+use crate::schemas;
+
+/// Refused reports, which their Envoys repeat.
+static REFUSED: LogLimit = LogLimit::new();
+
+/// `POST /v1/delivery/outcomes`. A report that is repeated counts once.
+#[utoipa::path(post, path = "/v1/delivery/outcomes", operation_id = "report_outcomes", tag = "delivery",
+    request_body(content = inline(schemas::Document), content_type = "application/octet-stream"),
+    responses((status = 204, description = "the report is accepted"), Invalid, Forbidden))]
+pub async fn post(
+    State(app): State<App>,
+    peer: Option<Extension<Peer>>,
+    body: Body,
+) -> Result<StatusCode, ApiError> {
+    let kept = keep(&app, peer.as_deref(), body).await;
+    let result = match kept {
+        Ok(()) => ReportResult::Accepted,
+        Err(_) => ReportResult::Refused,
+    };
+    app.metrics.reports(result).inc();
+    kept.map(|()| StatusCode::NO_CONTENT)
+}
+
+async fn keep(app: &App, peer: Option<&Peer>, body: Body) -> Result<(), ApiError> {
+    // A body that broke off has no client to read the answer.
+    let bytes = to_bytes(body, Report::LARGEST).await;
+    let bytes = bytes.map_err(|_| refusal(ReportError::TooLarge))?;
+    let report = Report::decode(&bytes).map_err(refusal)?;
+    if let Some(Peer::Network {
+        certificate: Some(names),
+    }) = peer
+    {
+        check_node(names, &report.head.node)?;
+    }
+    let has_room = app.outcomes.keep(report, bytes.len(), Instant::now());
+    let full = || ApiError::unavailable("too many reports are waiting; try again");
+    has_room.then_some(()).ok_or_else(full)
+}
+
+fn refusal(error: ReportError) -> ApiError {
+    let status = match error {
+        ReportError::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+        _ => StatusCode::BAD_REQUEST,
+    };
+    if REFUSED.pass(status.as_str()) {
+        warn!(reason = %error, "report of outcomes refused");
+    }
+    ApiError::new(status, error.to_string())
+}

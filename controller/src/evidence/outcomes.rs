@@ -1,0 +1,14 @@
+//! What filters report of their requests. For each Envoy one source counts: its filter if that reports, else its
+//! statistics.
+
+mod inbox;
+mod reporters;
+mod rows;
+
+pub use inbox::OutcomeInbox;
+pub(crate) use reporters::Reported;
+pub(super) use reporters::Reporters;
+pub(super) use rows::ReleaseTallies;
+
+#[cfg(test)]
+mod tests;

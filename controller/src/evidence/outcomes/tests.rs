@@ -1,0 +1,174 @@
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ombre_language::load::load_text;
+use ombre_plan::outcomes::{Batch, Ending, Latency, Outcome, Report, ReportHead, build_tag};
+use ombre_plan::share::Share;
+use ombre_release::duration::Moment;
+use ombre_release::samples::{Counts, Gap, Sample};
+
+use super::*;
+use crate::evidence::scrape::{Reading, Scrapes, TargetId};
+
+const POLICY: &str = "
+apiVersion: ombre/v1
+services:
+  - name: shop
+    routes: [{ name: pages, path: /shop }]
+    versions: [{ name: v1, cluster: shop_v1 }, { name: v2, cluster: shop_v2, build_id: b }]
+    default: v1
+    unit: [{ header: x-user-id }]
+    rollout: { candidate: v2, weight: 10 }
+    degrade: {}
+";
+
+/// A report with one slow request of this version.
+fn report(node: &str, sequence: u64, version: (&str, &str, &str)) -> Report {
+    let mut batch = Batch::default();
+    let outcome = Outcome {
+        route: "pages",
+        decided: true,
+        unit: None,
+        ending: Ending::Ok,
+        latency: Some(Latency::new(810_000, 800_000)),
+    };
+    let (service, version, build) = version;
+    batch.add((service, version, build_tag(Some(build))), &outcome);
+    let head = ReportHead {
+        node: node.to_owned(),
+        sequence,
+        ..ReportHead::default()
+    };
+    Report { head, batch }
+}
+
+struct Leader {
+    inbox: Arc<OutcomeInbox>,
+    reporters: Reporters,
+}
+
+impl Leader {
+    fn new() -> Self {
+        let inbox = Arc::new(OutcomeInbox::default());
+        let reporters = Reporters::new(Arc::clone(&inbox));
+        Self { inbox, reporters }
+    }
+
+    /// `scraped` are the names of the Envoys that have statistics, if known.
+    fn take(
+        &mut self,
+        second: u64,
+        scraped: &[Option<&str>],
+        serving: &[&str],
+    ) -> Option<Reported> {
+        let ids = (0..).map(TargetId).zip(scraped);
+        let scrapes: Scrapes = ids.clone().map(|(id, _)| (id, Reading::Missing)).collect();
+        let nodes: BTreeMap<_, _> = ids.filter_map(|(id, node)| Some((id, (*node)?))).collect();
+        let serving = || serving.iter().map(|it| (*it).to_owned()).collect();
+        let now = Moment::from_unix_millis(second * 1000);
+        self.reporters.take(&scrapes, &nodes, serving, now)
+    }
+}
+
+#[test]
+fn each_report_counts_once_for_its_service_and_build() {
+    let (mut leader, follower) = (Leader::new(), OutcomeInbox::default());
+    let v2 = ("shop", "v2", "b");
+    for (inbox, sequence, version) in [
+        (&*leader.inbox, 2, v2),
+        (&leader.inbox, 2, v2),
+        (&follower, 1, v2),
+        (&follower, 2, v2),
+        (&leader.inbox, 3, ("shop", "v2", "earlier")),
+        (&leader.inbox, 4, ("web", "v2", "b")),
+        (&leader.inbox, 5, ("shop", "v1", "any")),
+    ] {
+        assert!(inbox.keep(report("a", sequence, version), 40, Instant::now()));
+    }
+    assert!(leader.inbox.take_over(&follower.news()));
+    assert!(!leader.inbox.take_over(b"\x03abc"));
+    let spec = &load_text(POLICY).unwrap().policy.releases()["shop"];
+    let mut tallies = ReleaseTallies::default();
+    tallies.add("shop", spec, &leader.take(1, &[], &["a"]).unwrap());
+    let outcomes = tallies.into_outcomes(spec);
+    let [v2, v1] = [outcomes.candidate, outcomes.stable].map(|rows| Counts::from_iter(&rows));
+    assert_eq!((v2.requests, v2.slow, v1.requests), (2, 2, 1));
+    assert_eq!(v2.latency.at_or_above(800_000), 2);
+}
+
+#[test]
+fn statistics_count_for_envoys_that_do_not_report() {
+    let (a, b) = (Some("a"), Some("b"));
+    for (name, second, scraped, serving, counting) in [
+        (
+            "by name",
+            1,
+            &[a, b][..],
+            &["a", "b"][..],
+            Some(vec![false, true]),
+        ),
+        (
+            "nameless and not needed",
+            1,
+            &[None],
+            &["a"],
+            Some(vec![false]),
+        ),
+        ("nameless and needed", 1, &[None, None], &["a", "b"], None),
+        ("silent for a moment", 9, &[a], &["a"], Some(vec![false])),
+        ("silent for long", 10, &[a], &["a"], None),
+    ] {
+        let mut leader = Leader::new();
+        leader
+            .inbox
+            .keep(report("a", 1, ("shop", "v1", "")), 40, Instant::now());
+        leader.take(0, &[], &[]);
+        let reported = leader.take(second, scraped, serving);
+        let is_counted = |reading: &Reading| *reading != Reading::Left;
+        let found = reported.map(|it| it.statistics.values().map(is_counted).collect());
+        assert_eq!(found, counting, "{name}");
+    }
+}
+
+#[test]
+fn silent_envoy_is_missing_while_it_serves() {
+    let counts = |requests, absent| Counts {
+        requests,
+        absent,
+        ..Counts::default()
+    };
+    let (seven, unknown) = (Sample::Counted(counts(7, 0)), Sample::Unknown(Gap::Missing));
+    for (name, serving, statistics, expected) in [
+        ("it has left", &["a"][..], (&unknown, 0), counts(10, 0)),
+        ("it serves", &["a", "b"], (&unknown, 0), counts(10, 10)),
+        (
+            "an Envoy with statistics",
+            &["a"],
+            (&seven, 1),
+            counts(17, 0),
+        ),
+        ("these are missing", &["a"], (&unknown, 1), counts(10, 10)),
+    ] {
+        let mut leader = Leader::new();
+        leader
+            .inbox
+            .keep(report("b", 1, ("shop", "v1", "")), 40, Instant::now());
+        leader.take(0, &[], serving);
+        leader
+            .inbox
+            .keep(report("a", 1, ("shop", "v1", "")), 40, Instant::now());
+        let reported = leader.take(3, &[], serving).unwrap();
+        let total = reported.total(counts(10, 0), statistics, Share::whole_percent(80));
+        assert_eq!(total, Sample::Counted(expected), "{name}");
+    }
+}
+
+#[test]
+fn inbox_is_bounded_in_size_and_age() {
+    let (inbox, now) = (OutcomeInbox::default(), Instant::now());
+    let keep = |at| inbox.keep(Report::default(), Report::LARGEST, at);
+    assert_eq!((0..5).filter(|_| keep(now)).count(), 3);
+    assert!(keep(now + Duration::from_secs(10)));
+    assert_eq!(inbox.take().count(), 1);
+}
