@@ -16,6 +16,7 @@ pub mod forwarder;
 pub mod http;
 pub mod link;
 pub mod load;
+pub mod misbehaving;
 pub mod module;
 pub mod network;
 pub mod poll;

@@ -1,4 +1,4 @@
-//! Envoys that serve nobody: each polls for documents and pushes statistics of traffic that there is not, over one
+//! Envoys that serve nobody: each polls for documents and sends evidence of traffic that there is not, over one
 //! connection like a real one. Many of them fit on one machine.
 
 use std::future::poll_fn;
@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use axum::body::to_bytes;
 use axum::http::{Request, StatusCode};
+use ombre_plan::outcomes::{Batch, Ending, Fingerprint, Latency, Outcome, Report, ReportHead};
 use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, interval_at, sleep};
+use tokio::time::{Instant, interval, interval_at, sleep};
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::transport::{Channel, Endpoint};
@@ -47,8 +48,20 @@ struct Poller {
 impl SimulatedEnvoy {
     /// Starts one with this `node.id`, which gets documents over this socket.
     pub fn start(socket: &Path, node: &str, simulation: &Simulation) -> Self {
-        let (socket, node) = (socket.to_owned(), node.to_owned());
-        Self(tokio::spawn(run(socket, node, simulation.clone())))
+        let simulation = simulation.clone();
+        let push = |channel, node| push(channel, node, simulation);
+        Self(tokio::spawn(run(socket.to_owned(), node.to_owned(), push)))
+    }
+
+    /// Starts one whose filter reports that v1 and v2 of these services each have so many requests a second.
+    pub fn reporting(socket: &Path, node: &str, services: &[String], rate: u64) -> Self {
+        let services = services.to_vec();
+        let report = move |channel, node| report(channel, node, services, rate);
+        Self(tokio::spawn(run(
+            socket.to_owned(),
+            node.to_owned(),
+            report,
+        )))
     }
 
     /// Whether it still runs. It ends by itself only when something is wrong.
@@ -69,7 +82,11 @@ impl Drop for SimulatedEnvoy {
     }
 }
 
-async fn run(socket: PathBuf, node: String, simulation: Simulation) -> Result<()> {
+async fn run<F: Future<Output = Result<()>>>(
+    socket: PathBuf,
+    node: String,
+    send: impl FnOnce(Channel, String) -> F,
+) -> Result<()> {
     let endpoint = Endpoint::from_shared(format!("unix:{}", socket.display()))?;
     let channel = endpoint.connect().await?;
     let poller = Poller {
@@ -78,7 +95,50 @@ async fn run(socket: PathBuf, node: String, simulation: Simulation) -> Result<()
         applied: Arc::default(),
     };
     let [policy, decisions] = ["policy", "decisions"].map(|kind| poller.clone().run(kind));
-    tokio::try_join!(policy, decisions, push(channel, node, simulation)).map(drop)
+    tokio::try_join!(policy, decisions, send(channel, node)).map(drop)
+}
+
+/// Reports twice a second. Each request has another user, and they take 5 to 50 ms.
+async fn report(
+    mut channel: Channel,
+    node: String,
+    services: Vec<String>,
+    rate: u64,
+) -> Result<()> {
+    let mut reports = interval(Duration::from_millis(500));
+    let mut head = ReportHead {
+        node,
+        ..ReportHead::default()
+    };
+    let mut random = 0_u64;
+    loop {
+        reports.tick().await;
+        head.sequence += 1;
+        let mut batch = Batch::default();
+        for service in &services {
+            for version in ["v1", "v2"].into_iter().cycle().take(rate as usize) {
+                random = random.wrapping_add(0x9E37_79B9_7F4A_7C15);
+                let outcome = Outcome {
+                    route: "pages",
+                    decided: true,
+                    unit: Some(Fingerprint::new(random)),
+                    ending: Ending::Ok,
+                    latency: Some(Latency::new(5000 + random % 45_000, 800_000)),
+                };
+                batch.add((service, version, 0), &outcome);
+            }
+        }
+        let head = head.clone();
+        let body = axum::body::Body::from(Report { head, batch }.encode());
+        let request = Request::post(format!("http://controller{}", Report::PATH));
+        poll_fn(|cx| channel.poll_ready(cx)).await?;
+        let answer = channel.call(request.body(Body::new(body))?).await?;
+        ensure!(
+            answer.status().is_success(),
+            "a report got {}",
+            answer.status()
+        );
+    }
 }
 
 async fn push(channel: Channel, node: String, simulation: Simulation) -> Result<()> {

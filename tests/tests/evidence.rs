@@ -18,7 +18,7 @@ fn policy(evidence: &str) -> String {
         r#"{SHOP}    rollout: {{ candidate: v2, weight: 50, steps: [5, 25, 50, 100], hold: 1s }}
     degrade:
       outage: {{ requests: 10 }}
-      evidence: {{ {evidence} }}
+      evidence: {{ source: statistics, {evidence} }}
       guards: {{ trips_per_day: 9, ask_after: 5m }}
 "#
     )

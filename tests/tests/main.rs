@@ -35,6 +35,7 @@ mod minimal;
 mod module;
 mod odd_requests;
 mod ordinary;
+mod outcomes;
 mod promises;
 mod propagation;
 mod provisional;

@@ -25,7 +25,7 @@ fn policy() -> String {
         r#"{SHOP}    rollout: {{ candidate: v2, weight: 50, steps: [50, 100], hold: 3s }}
     degrade:
       sustained: {{ for: 3s, latency: 200ms, slow: 0.05, errors: 0.01 }}
-      evidence: {{ judge: 1s, short: 6s, window: 6s, longest: 12s, stale: 3s }}
+      evidence: {{ source: statistics, judge: 1s, short: 6s, window: 6s, longest: 12s, stale: 3s }}
       guards: {{ trips_per_day: 9, ask_after: 5m }}
 "#
     )

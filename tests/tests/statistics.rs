@@ -19,7 +19,7 @@ fn policy(more: &str) -> String {
         r#"{SHOP}    rollout: {{ candidate: v2, weight: 50, steps: [50, 100], hold: 2s }}
     degrade:
       sustained: {{ for: 3s, latency: 200ms, slow: 0.05, errors: 0.01 }}
-      evidence: {{ interval: 250ms, judge: 500ms, short: 6s, window: 6s, longest: 12s, stale: 3s }}
+      evidence: {{ source: statistics, interval: 250ms, judge: 500ms, short: 6s, window: 6s, longest: 12s, stale: 3s }}
       guards: {{ trips_per_day: 9{more} }}
 "#
     )
