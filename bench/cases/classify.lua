@@ -202,6 +202,10 @@ function envoy_on_request(handle)
     chosen, reason = V1, "default"
   end
 
+  if remember then
+    local unit = minted or usable(headers:get("x-user-id")) or usable(cookie(cookies, "ombre_uid"))
+    remember(handle, route, chosen.name, share ~= nil, unit)
+  end
   headers:replace("x-ombre-cluster", chosen.cluster)
   headers:replace("x-ombre-decision", "route=" .. route .. ";version=" .. chosen.name .. ";reason=" .. reason)
   if source ~= "header" then headers:replace("x-envoy-traffic-color", color) end

@@ -76,7 +76,7 @@ pub(crate) enum Part {
     Takeover,
     /// Time from a fault of the candidate to its last request, step by step.
     Failback,
-    /// What Envoys that push their statistics cost the controller.
+    /// What Envoys that report outcomes or push statistics cost the controller.
     Evidence,
     /// Time to load, apply and look up policies, by number of routes.
     Plans,

@@ -1,40 +1,54 @@
-//! Measures what Envoys that push their statistics cost the controller, by their number and that of their clusters. Five are
-//! real, and the others only push and poll.
+//! Measures what Envoys that report outcomes or push statistics cost the controller, by their number and that of their
+//! clusters. Five are real, and the others only send evidence and poll.
 
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use ombre_release::settings::EvidenceSource::{self, Filter, Statistics};
 use ombre_tests::controller::Controller;
 use ombre_tests::poll::eventually;
 use ombre_tests::postgres::Postgres;
 use ombre_tests::several::{another_controller, database};
 use ombre_tests::simulated::{SimulatedEnvoy, Simulation};
-use ombre_tests::stack::{Setup, Stack};
+use ombre_tests::stack::{NO_PUSHES, Setup, Stack};
+use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{cpu, memory, report};
 
-/// Controllers, Envoys, and services with two clusters each. Of several controllers, those that follow get the Envoys that
-/// are not real.
-const SIZES: [(usize, usize, usize); 5] = [
-    (1, 5, 1),
-    (1, 100, 1),
-    (1, 100, 50),
-    (1, 100, 500),
-    (3, 100, 50),
+/// Of several controllers, those that follow get the Envoys that are not real.
+const SIZES: [Size; 7] = [
+    Size::new(Statistics, 1, 5, 1),
+    Size::new(Statistics, 1, 100, 1),
+    Size::new(Statistics, 1, 100, 50),
+    Size::new(Statistics, 1, 100, 500),
+    Size::new(Filter, 1, 100, 500),
+    Size::new(Statistics, 3, 100, 50),
+    Size::new(Filter, 3, 100, 50),
 ];
+/// So many services have a running release.
+const RELEASES: usize = 50;
+/// Requests a second of each cluster at each Envoy.
+const RATE: u64 = 10;
 /// Envoys that are real.
 const REAL: usize = 5;
 const FLUSH: Duration = Duration::from_secs(1);
 /// Until all are seen.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-struct Measured {
+#[derive(Clone, Copy, Serialize)]
+struct Size {
+    source: EvidenceSource,
     controllers: usize,
     envoys: usize,
-    clusters: usize,
+    /// Each has two clusters.
+    services: usize,
+}
+
+struct Measured {
+    size: Size,
     /// The controller's share of a core.
     cpu: f64,
     /// Its memory in bytes, before the Envoys came and with them.
@@ -45,29 +59,42 @@ struct Measured {
     reports: [f64; 2],
 }
 
+impl Size {
+    const fn new(
+        source: EvidenceSource,
+        controllers: usize,
+        envoys: usize,
+        services: usize,
+    ) -> Self {
+        Self {
+            source,
+            controllers,
+            envoys,
+            services,
+        }
+    }
+}
+
 /// Measures each size for this time.
 pub(crate) async fn measure(time: Duration) -> Result<()> {
     let mut all = Vec::new();
-    for (controllers, envoys, services) in SIZES {
-        let database = (controllers > 1).then(database).transpose()?;
+    for size in SIZES {
+        let database = (size.controllers > 1).then(database).transpose()?;
         let store = database.as_ref().map(|it| format!("--store={}", it.url()));
-        let setup = Setup::new(&policy(services))
+        let setup = Setup::new(&policy(size))
             .admin(String::new())
             .arguments(store.as_deref().as_slice());
+        let setup = match size.source {
+            Filter => setup.edit(NO_PUSHES.0, NO_PUSHES.1),
+            Statistics => setup,
+        };
         let measured = setup.run(async |stack| {
             let mut followers = Vec::new();
-            for number in 1..controllers {
+            for number in 1..size.controllers {
                 followers
                     .push(another_controller(stack, &number.to_string(), store.as_slice()).await?);
             }
-            measure_one(
-                stack,
-                &followers,
-                database.as_ref(),
-                (envoys, services),
-                time,
-            )
-            .await
+            measure_one(stack, &followers, database.as_ref(), size, time).await
         });
         all.push(measured.await?);
     }
@@ -76,14 +103,19 @@ pub(crate) async fn measure(time: Duration) -> Result<()> {
     report::write("evidence", &text, &all.iter().map(Measured::json).collect())
 }
 
-fn policy(services: usize) -> String {
+fn policy(size: Size) -> String {
     let mut text = "apiVersion: ombre/v1\nservices:\n".to_owned();
-    for service in 0..services {
+    let release = format!(
+        ", rollout: {{ candidate: v2, weight: 50, ramp: manual }}, degrade: {{ evidence: {{ source: {} }} }}",
+        json!(size.source)
+    );
+    for service in 0..size.services {
+        let release = if service < RELEASES { &*release } else { "" };
         let versions =
             format!("{{ name: v1, cluster: {service}_v1 }}, {{ name: v2, cluster: {service}_v2 }}");
         writeln!(
             text,
-            "  - {{ name: s{service}, routes: [{{ name: r{service}, path: \"/{service}/{{*rest}}\" }}], versions: [{versions}], default: v1, unit: [{{ header: x-user-id }}], rollout: {{ candidate: v2, weight: 50, ramp: manual }}, degrade: {{}} }}"
+            "  - {{ name: s{service}, routes: [{{ name: r{service}, path: \"/{service}/{{*rest}}\" }}], versions: [{versions}], default: v1, unit: [{{ header: x-user-id }}]{release} }}"
         )
         .ok();
     }
@@ -94,9 +126,12 @@ async fn measure_one(
     stack: &mut Stack,
     followers: &[Controller],
     database: Option<&Postgres>,
-    (envoys, services): (usize, usize),
+    size: Size,
     time: Duration,
 ) -> Result<Measured> {
+    let Size {
+        envoys, services, ..
+    } = size;
     let pid = stack.controller.process().id();
     let before = memory::of(pid)?;
     let mut real = Vec::new();
@@ -105,21 +140,28 @@ async fn measure_one(
     }
     let clusters = (0..services).flat_map(|service| [1, 2].map(|it| format!("{service}_v{it}")));
     let simulation = Simulation {
-        clusters: clusters.map(|name| (name, 10, 0)).collect(),
+        clusters: clusters.map(|name| (name, RATE, 0)).collect(),
         flush: Some(FLUSH),
     };
+    let released: Vec<String> = (0..services.min(RELEASES))
+        .map(|it| format!("s{it}"))
+        .collect();
     let mut turns = followers.iter().cycle();
     let mut simulated = Vec::new();
     for number in REAL..envoys {
         let name = format!("simulated-{number}");
         let socket = turns.next().unwrap_or(&stack.controller).local_socket();
-        simulated.push(SimulatedEnvoy::start(&socket, &name, &simulation));
+        simulated.push(match size.source {
+            Filter => SimulatedEnvoy::reporting(&socket, &name, &released, RATE),
+            Statistics => SimulatedEnvoy::start(&socket, &name, &simulation),
+        });
         // Real ones do not start at the same moment either.
         sleep(FLUSH / 100).await;
     }
     eventually(PATIENCE, "every Envoy is seen", async || {
         let now = stack.controller.json("/v1/services").await?;
-        let seen = now.pointer("/sources/0/proxies").and_then(Value::as_u64);
+        let source = now.get("sources").and_then(|all| all.as_array()?.last());
+        let seen = source.and_then(|source| source.get("proxies")?.as_u64());
         ensure!(seen == Some(envoys as u64), "{seen:?} of {envoys}");
         Ok(())
     })
@@ -137,11 +179,9 @@ async fn measure_one(
         })
     };
     Ok(Measured {
-        controllers: followers.len() + 1,
+        size,
         ticks: ticks(&stack.controller).await?,
         reports: [reports("COUNT(*)")?, reports("SUM(length(body))")?],
-        envoys,
-        clusters: 2 * services,
         cpu,
         memory: [before, memory::of(pid)?],
     })
@@ -161,20 +201,21 @@ async fn ticks(controller: &Controller) -> Result<[f64; 2]> {
 }
 
 fn markdown(all: &[Measured]) -> String {
-    let mut text = "| controllers | Envoys | clusters of each | controller's CPU, % of a core | for one Envoy and flush, µs | memory, MB | for one Envoy, KB | mean tick, ms | ticks above 1 s | rows of reports | their KB |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n".to_owned();
+    let mut text = "| source | controllers | Envoys | clusters of each | controller's CPU, % of a core | for one Envoy and second, µs | memory, MB | for one Envoy, KB | mean tick, ms | ticks above 1 s | rows of reports | their KB |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n".to_owned();
     for it in all {
         let [before, with] = it.memory;
         let ([tick, late], [rows, bytes]) = (it.ticks, it.reports);
         writeln!(
             text,
-            "| {} | {} | {} | {:.1} | {:.0} | {:.1} | {:.0} | {:.1} | {late} | {rows} | {:.0} |",
-            it.controllers,
-            it.envoys,
-            it.clusters,
+            "| {:?} | {} | {} | {} | {:.1} | {:.0} | {:.1} | {:.0} | {:.1} | {late} | {rows} | {:.0} |",
+            it.size.source,
+            it.size.controllers,
+            it.size.envoys,
+            2 * it.size.services,
             it.cpu * 100.0,
-            it.cpu * 1e6 / it.envoys as f64,
+            it.cpu * 1e6 / it.size.envoys as f64,
             with / 1e6,
-            (with - before) / 1e3 / it.envoys as f64,
+            (with - before) / 1e3 / it.size.envoys as f64,
             tick * 1e3,
             bytes / 1e3,
         )
@@ -185,6 +226,6 @@ fn markdown(all: &[Measured]) -> String {
 
 impl Measured {
     fn json(&self) -> Value {
-        json!({ "controllers": self.controllers, "ticks": self.ticks, "reports": self.reports, "envoys": self.envoys, "clusters": self.clusters, "cpu": self.cpu, "memory": self.memory })
+        json!({ "size": self.size, "ticks": self.ticks, "reports": self.reports, "cpu": self.cpu, "memory": self.memory })
     }
 }

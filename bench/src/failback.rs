@@ -1,7 +1,7 @@
 //! Measures the time from a fault to the last request of the candidate: it answers everything with 500,
 //! and the outage trigger makes the release fail back. The times of the steps come from the controller's
-//! events and from the time at which it published the decision. Once by the admin address of the Envoy, and once by the
-//! statistics that it pushes.
+//! events and from the time at which it published the decision. By the filter's reports, by the admin address of the Envoy,
+//! and by the statistics that it pushes.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -49,9 +49,11 @@ services:
       guards: { cooldown: 1h, trips_per_day: 1000 }
 "#;
 
-/// How the controller gets the statistics of Envoy.
+/// How the controller gets its evidence.
 #[derive(Clone, Copy)]
 pub(crate) enum Way {
+    /// The filter reports it.
+    Filter,
     /// It asks the admin address.
     Admin,
     /// Envoy pushes them once a second.
@@ -104,6 +106,7 @@ pub(crate) async fn measure(way: Way, rounds: u64, table: &mut Table) -> Result<
             .map(part)
             .map(|[from, to]| to.saturating_sub(from));
         let way = match way {
+            Way::Filter => "filter",
             Way::Admin => "admin",
             Way::Pushed => "pushed",
         };
@@ -114,8 +117,11 @@ pub(crate) async fn measure(way: Way, rounds: u64, table: &mut Table) -> Result<
 
 /// Runs these rounds one after the other, with their own controller, Envoy and upstreams.
 async fn run(way: Way, rounds: impl Iterator<Item = u64>) -> Result<Vec<Times>> {
-    let setup = Setup::new(POLICY);
+    let setup = Setup::new(&format!(
+        "{POLICY}      evidence: {{ source: statistics }}\n"
+    ));
     let setup = match way {
+        Way::Filter => Setup::new(POLICY).admin(String::new()),
         Way::Admin => setup.edit(NO_PUSHES.0, NO_PUSHES.1),
         Way::Pushed => setup.admin(String::new()),
     };

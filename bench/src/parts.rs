@@ -129,7 +129,7 @@ async fn many_clients(effort: Effort, sizes: &[(usize, usize)]) -> Result<()> {
 
 async fn failback(effort: Effort) -> Result<()> {
     let mut table = Table::default();
-    for way in [Way::Admin, Way::Pushed] {
+    for way in [Way::Filter, Way::Admin, Way::Pushed] {
         failback::measure(way, effort.of(50, 8) as u64, &mut table).await?;
     }
     print!("{table}");

@@ -44,6 +44,7 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
                 }),
             ) => {}
             Kind::Lua { own_hash: false }
+            | Kind::CountingLua
             | Kind::ExtProc
             | Kind::Module {
                 policy: Policy::Demo,

@@ -17,6 +17,9 @@ pub(crate) const MODULE: &str = "ombre module, demo policy";
 const MODULE_ANY_ROUTES: &str = "ombre module, route selected again";
 pub(crate) const MODULE_LARGE: &str = "ombre module, 10,000 routes";
 pub(crate) const LUA: &str = "Lua, same decisions";
+pub(crate) const COUNTED: &str = "ombre wasm, counted";
+pub(crate) const MODULE_COUNTED: &str = "ombre module, counted";
+const LUA_COUNTED: &str = "Lua, counted";
 /// The start of the names of other builds.
 pub(crate) const BUILD: &str = "ombre, build ";
 const LUA_OWN: &str = "Lua, own 32-bit hash";
@@ -25,7 +28,11 @@ const EXT_PROC: &str = "ext_proc, same decisions";
 pub(crate) const PROCESSOR: &str = "processor";
 
 /// The pairs whose ratios are printed.
-pub(crate) const COMPARED: [(&str, &str); 14] = [
+pub(crate) const COMPARED: [(&str, &str); 18] = [
+    (COUNTED, LUA_COUNTED),
+    (MODULE_COUNTED, LUA_COUNTED),
+    (COUNTED, DEMO),
+    (MODULE_COUNTED, MODULE),
     (MODULE, LUA),
     (MODULE, DEMO),
     (MODULE_ANY_ROUTES, LUA),
@@ -90,6 +97,8 @@ pub(crate) enum Kind {
     },
     /// The Lua script, with its own hash or with ombre's.
     Lua { own_hash: bool },
+    /// The Lua script with ombre's hash, which also counts how requests end.
+    CountingLua,
     /// ombre's own decisions, by an external processor.
     ExtProc,
 }
@@ -98,6 +107,8 @@ pub(crate) enum Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Policy {
     Demo,
+    /// The demo policy with `degrade`.
+    Counted,
     Large,
 }
 
@@ -121,6 +132,9 @@ pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
         (MODULE_LARGE, module(Policy::Large, true, None)),
         (LUA, Kind::Lua { own_hash: false }),
         (LUA_OWN, Kind::Lua { own_hash: true }),
+        (COUNTED, Kind::Ombre(Policy::Counted, None)),
+        (MODULE_COUNTED, module(Policy::Counted, true, None)),
+        (LUA_COUNTED, Kind::CountingLua),
         (EXT_PROC, Kind::ExtProc),
     ];
     let fixed = fixed.map(|(name, kind)| (name.to_owned(), kind));
@@ -142,6 +156,7 @@ pub(crate) struct Files<'a> {
     pub(crate) sdk_noop: &'a Path,
     pub(crate) lua: &'a Path,
     pub(crate) lua_own_hash: &'a Path,
+    pub(crate) lua_counting: &'a Path,
 }
 
 impl Case {
@@ -174,12 +189,13 @@ impl Case {
 
     /// The HTTP filter, if there is one.
     pub(crate) fn filter(&self, files: &Files<'_>) -> Option<Value> {
-        if let Kind::Lua { own_hash } = self.kind {
-            let script = if own_hash {
-                files.lua_own_hash
-            } else {
-                files.lua
-            };
+        let script = match self.kind {
+            Kind::Lua { own_hash: true } => Some(files.lua_own_hash),
+            Kind::Lua { own_hash: false } => Some(files.lua),
+            Kind::CountingLua => Some(files.lua_counting),
+            _ => None,
+        };
+        if let Some(script) = script {
             return Some(json!({ "name": "lua", "typed_config": {
                 "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua",
                 "default_source_code": { "filename": script },

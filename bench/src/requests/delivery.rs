@@ -77,6 +77,9 @@ fn first_document(socket: &Path) -> Result<Vec<u8>> {
 /// Serves the document.
 pub(crate) fn start(sealed: Vec<u8>) -> Result<SocketAddr> {
     serve(move |stream, request| {
+        if request.starts_with(b"POST /v1/delivery/outcomes ") {
+            return stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n");
+        }
         let is_first = request.ends_with(b"{\"after\":0}");
         if is_first && request.starts_with(b"POST /v1/delivery/policy ") {
             write!(

@@ -20,6 +20,8 @@ const COMPARED: [&str; 6] = [
 ];
 /// Enough for every worker to serve some: connections are spread over the workers.
 const REQUESTS: usize = 4000;
+/// Enough for the tables of outcomes to have been full.
+const COUNTED: usize = 20_000;
 
 /// Measures every filter with every number of workers.
 pub(crate) fn measure() -> Result<()> {
@@ -47,8 +49,30 @@ pub(crate) fn measure() -> Result<()> {
         text.push('\n');
         rows.push(json!({ "filter": name, "workers": WORKERS, "megabytes": measured }));
     }
+    text.push_str(&format!(
+        "\n| resident memory of Envoy, MB | after {COUNTED} requests | after ten times as many |\n| --- | --- | --- |\n"
+    ));
+    let counted = |case: &Case| [cases::COUNTED, cases::MODULE_COUNTED].contains(&&*case.name);
+    for case in cases::all(&[]).into_iter().filter(counted) {
+        let name = case.name.clone();
+        let [few, many] = growth(&[case])?;
+        text.push_str(&format!("| {name} | {few:.1} | {many:.1} |\n"));
+        rows.push(json!({ "filter": name, "requests": [COUNTED, 10 * COUNTED], "megabytes": [few, many] }));
+    }
     print!("{text}");
     report::write("memory", &text, &Value::Array(rows))
+}
+
+/// The megabytes after some counted requests, and after ten times as many.
+fn growth(cases: &[Case]) -> Result<[f64; 2]> {
+    let setup = Setup::start(cases, Answers::Upstream, 1)?;
+    let after = |requests| -> Result<f64> {
+        for address in setup.listeners() {
+            Connections::open(address, setup.answers().status())?.burst(requests)?;
+        }
+        Ok(memory::of(setup.envoy())? / 1e6)
+    };
+    Ok([after(COUNTED)?, after(9 * COUNTED)?])
 }
 
 fn one(cases: &[Case], workers: usize) -> Result<f64> {

@@ -159,7 +159,11 @@ fn ready(case: &Case, address: SocketAddr, answers: Answers) -> Result<()> {
     let head = String::from_utf8_lossy(&buffer).to_ascii_lowercase();
     let decides = matches!(
         case.kind,
-        Kind::Ombre(..) | Kind::Module { .. } | Kind::Lua { .. } | Kind::ExtProc
+        Kind::Ombre(..)
+            | Kind::Module { .. }
+            | Kind::Lua { .. }
+            | Kind::CountingLua
+            | Kind::ExtProc
     );
     ensure!(
         !decides || head.contains("x-ombre-decision: route=shop-pages"),

@@ -37,7 +37,14 @@ pub(super) fn of(
         ["false", "true"].map(|own_hash| dir.join(format!("own-hash-{own_hash}.lua")));
     fs::write(&lua, script.replace("@OWN_HASH@", "false"))?;
     fs::write(&lua_own_hash, script.replace("@OWN_HASH@", "true"))?;
+    let lua_counting = dir.join("counting.lua");
+    let counting = fs::read_to_string(sources.join("count.lua"))?;
+    fs::write(
+        &lua_counting,
+        script.replace("@OWN_HASH@", "false") + &counting,
+    )?;
     let files = Files {
+        lua_counting: &lua_counting,
         ombre: &ombre,
         raw_noop: &raw_noop,
         sdk_noop: &sdk_noop,
@@ -68,6 +75,7 @@ pub(super) fn of(
         };
         let text = match policy {
             Policy::Demo => policies::demo()?,
+            Policy::Counted => policies::demo()? + "    degrade: {}\n",
             Policy::Large => policies::large()?,
         };
         let program = build.as_ref().and_then(|build| build.controller.as_deref());
