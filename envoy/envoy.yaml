@@ -190,8 +190,8 @@ static_resources:
           explicit_http_config:
             http2_protocol_options: { connection_keepalive: { interval: 10s, timeout: 5s } }
 
-# Sends the statistics by which the controller judges releases, and nothing else. Without this the controller needs the
-# admin address of this Envoy, or a Prometheus. The interval is that of everything in this Envoy that waits for its
+# Optional: sends the statistics that the filter's own reports lack, such as those of shadow steps, and nothing else.
+# The interval is that of everything in this Envoy that waits for its
 # statistics: docs/operations.md has what it costs.
 stats_flush_interval: 1s
 stats_sinks:

@@ -23,7 +23,7 @@ bootstrap_extensions:
           runtime: envoy.wasm.runtime.v8
           code: { local: { filename: target/ombre.wasm } }
 
-# [8] The statistics by which the controller judges releases. Leave out what follows if your policy has no `degrade`.
+# [8] Optional statistics. The filter reports how requests end; these add shadow steps and the health of hosts.
 stats_flush_interval: 1s
 stats_sinks:
   - name: envoy.stat_sinks.open_telemetry
