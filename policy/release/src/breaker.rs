@@ -10,6 +10,7 @@ use crate::duration::{Millis, Moment};
 use crate::jitter::Jitter;
 use crate::ppm::Ppm;
 use crate::samples::Sum;
+pub(crate) use set::Watched;
 pub use set::{BreakerChange, BreakerSet, ClusterChange, Refreshed};
 
 /// The failure rate that opens a breaker.

@@ -5,6 +5,7 @@
 //! hands it to [`Fleet::accept`], and only then performs its actions.
 
 mod critical;
+mod judging;
 mod member;
 mod permits;
 mod reconcile;
@@ -16,7 +17,7 @@ use ombre_plan::share::Share;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::breaker::{BreakerChange, BreakerSet};
+use crate::breaker::{BreakerChange, BreakerSet, Watched};
 use crate::duration::Moment;
 use crate::judge::Assessment;
 use crate::machine::{
@@ -24,7 +25,6 @@ use crate::machine::{
 };
 use crate::settings::Settings;
 pub use critical::CriticalRoute;
-use critical::CriticalRoutes;
 pub use member::Member;
 pub use permits::{MoveRequest, admit};
 pub use reconcile::Reconciled;
@@ -152,7 +152,7 @@ impl Fleet {
         };
         let judged = self.members.iter_mut().map(|(name, member)| {
             member.observe(samples.guardrails.get(name), now);
-            member.judge(samples.releases.get(name), samples.early, now)
+            member.judge(name, samples, now)
         });
         let judged: Vec<_> = judged.collect();
         let permits = self.permits(&judged, now);
@@ -170,11 +170,16 @@ impl Fleet {
                 unseen: samples.unseen,
                 outside: samples.outside,
             };
-            let proposal = self.propose(name, member, event, &circumstances);
+            let mut proposal = self.propose(name, member, event, &circumstances);
+            member.amend(&mut proposal, now);
             proposal.changes().then_some(proposal)
         });
+        let proposals = proposals.collect();
+        for member in self.members.values_mut().filter(|_| !samples.early) {
+            member.note_concerns(now);
+        }
         Ticked {
-            proposals: proposals.collect(),
+            proposals,
             breakers,
         }
     }
@@ -202,9 +207,7 @@ impl Fleet {
         member.release = proposal.after.clone();
         member.attempt = proposal.attempt.clone();
         if proposal.actions.contains(&Action::ForgetEvidence) {
-            member.judge.forget();
-            member.critical = CriticalRoutes::default();
-            member.judgement = None;
+            member.forget();
         }
     }
 
@@ -226,15 +229,21 @@ impl Fleet {
     #[must_use]
     pub fn suspects_outage(&self) -> bool {
         let mut members = self.members.values();
-        members.any(|member| member.is_judged() && member.judge.suspects_outage())
+        members.any(|member| member.is_judged() && member.suspects_outage())
     }
 
-    /// The breakers of both versions of a release.
+    /// The breakers of both versions of a release. A cluster also serves other services, and users who are set aside: where
+    /// filters report, its breaker counts only if the release's own requests fail too.
     #[must_use]
     pub fn circuits(&self, member: &Member) -> Circuits {
+        let circuit = |cluster: &str, own: &Watched| match member.stage.has_rows() {
+            true => own.confirms(self.breakers.circuit(cluster)),
+            false => self.breakers.circuit(cluster),
+        };
+        let [candidate, stable] = &member.breakers;
         Circuits {
-            candidate: self.breakers.circuit(&member.spec.candidate_cluster),
-            stable: self.breakers.circuit(&member.spec.stable_cluster),
+            candidate: circuit(&member.spec.candidate_cluster, candidate),
+            stable: circuit(&member.spec.stable_cluster, stable),
         }
     }
 

@@ -4,6 +4,7 @@
 mod early;
 mod fired;
 mod judgement;
+mod latency;
 mod recent;
 mod trial;
 mod votes;
@@ -15,11 +16,13 @@ use super::triggers::relative::is_lower;
 use super::triggers::score::{self, ScoreCheck};
 use super::triggers::sustained::{self, Breach, BreachWindows};
 use crate::duration::{Millis, Moment};
+use crate::evidence::{Retraction, Side};
 use crate::samples::{Histogram, Sample, Sum, Window};
 use crate::wilson;
 pub use judgement::{Assessment, Confidence, Judgement};
+pub use latency::{LatencyCheck, Percentiles};
 pub use recent::Recent;
-use trial::Trial;
+use trial::{Allowed, Trial};
 pub use trial::{StepEvidence, TrialCheck, TrialSpan};
 pub use votes::Tally;
 use votes::Votes;
@@ -35,6 +38,8 @@ pub struct Judge {
     stable: Window,
     /// What the stable version did while it last had traffic.
     stable_before: Option<Sum>,
+    /// Its latencies then.
+    usual_latency: Histogram,
     trial: Trial,
     votes: Votes,
     runs: Runs,
@@ -62,12 +67,36 @@ impl Judge {
             candidate: window(),
             stable: window(),
             stable_before: None,
+            usual_latency: Histogram::default(),
             trial: Trial::new(settings.guards.ask_after),
             votes: Votes::default(),
             runs: Runs::default(),
             out: None,
             judged: None,
             settings,
+        }
+    }
+
+    /// A judge that looks only for outages, and keeps only the window for that.
+    pub(crate) fn of_outages(settings: &Settings) -> Self {
+        let mut settings = Settings {
+            score: None,
+            sustained: None,
+            drift: None,
+            ..settings.clone()
+        };
+        settings.evidence.longest = settings.evidence.window;
+        settings.guards.ask_after = Millis::ZERO;
+        Self::new(settings)
+    }
+
+    /// Takes requests out of an earlier tick.
+    pub(crate) fn retract(&mut self, retraction: &Retraction) {
+        let Retraction { at, counts, .. } = retraction;
+        if retraction.side == Side::Stable {
+            self.stable.retract(*at, counts);
+        } else if let Some((before, after)) = self.candidate.retract(*at, counts) {
+            self.trial.sum_with(*at).shrink(&before, &after);
         }
     }
 
@@ -164,7 +193,11 @@ impl Judge {
             self.stable_before = Some(stable);
         }
         let mut judgement = self.account(at, self.out);
-        let breach = self.breach(&judgement);
+        let (short, grown) = self.short(at);
+        let latency = self.latency(at, judgement.span, short);
+        judgement.latency = Some(latency);
+        let (slow_limit, slow_allowed) = self.slow_limits(&judgement);
+        let breach = self.breach(&judgement, &grown, slow_limit);
         judgement.score = self.score(at);
         judgement.drift = self.drift(&judgement);
         judgement.outage_window = self.settings.outage.as_ref().map(|settings| {
@@ -173,14 +206,17 @@ impl Judge {
         });
         self.count(&breach, &judgement);
         let sustained = self.settings.sustained.as_ref();
-        judgement.votes = sustained.map(|settings| self.votes.tally(settings, &breach));
+        judgement.votes =
+            sustained.map(|settings| self.votes.tally(settings, &breach, latency.over_limit));
         judgement.breach = Some(breach);
-        let least = self.settings.verify.requests;
-        let account = self.trial.account(at, trial, &self.allowed(at), least);
+        let account = self
+            .trial
+            .account(at, trial, &self.allowed(at, slow_allowed));
         judgement.trial = Some(account);
         judgement.fired = self.fired(&judgement);
         judgement.assessment = self.assess(judgement.fired).unwrap_or_else(|| {
             let suspicious = is_worse_than_allowed(&breach, &judgement)
+                || latency.over_limit
                 || judgement.score.is_some_and(|account| account.above)
                 || judgement.drift.is_some_and(|account| account.differs)
                 || judgement.outage_tick.is_some_and(|account| account.out)
@@ -218,10 +254,12 @@ impl Judge {
             fired: None,
             trial: None,
             guardrail: None,
+            latency: None,
+            breakdown: None,
         }
     }
 
-    fn breach(&self, judgement: &Judgement) -> Breach {
+    fn breach(&self, judgement: &Judgement, grown: &Sum, slow: f64) -> Breach {
         let (at, evidence) = (judgement.at, &self.settings.evidence);
         let shortest = evidence.window.as_secs_f64();
         let longer = [4, 2, 1].map(|part| Millis::new(evidence.longest.get() / part));
@@ -231,18 +269,21 @@ impl Judge {
         let spans = spans.map(|(span, sum)| (span.as_secs_f64() / shortest, sum));
         let windows = BreachWindows {
             long: &judgement.candidate,
-            grown: &self.short(at),
+            grown,
             short: &self.candidate.sum(at, evidence.short),
             spans: &spans.collect::<Vec<_>>(),
             stable: &self.stable.sum(at, evidence.longest),
         };
-        let (limits, least) = (&self.settings.limits, self.settings.guards.min_requests);
-        sustained::breach(limits, least, &windows)
+        let limits = RatioLimits {
+            slow,
+            ..self.settings.limits
+        };
+        sustained::breach(&limits, self.settings.guards.min_requests, &windows)
     }
 
     /// The short window for error ratios. It grows in proportion to the long one: at low traffic ten
     /// seconds without an error prove nothing.
-    fn short(&self, at: Moment) -> Sum {
+    fn short(&self, at: Moment) -> (Millis, Sum) {
         let evidence = &self.settings.evidence;
         let part = |whole: u64| {
             let product = u128::from(whole) * u128::from(evidence.short.get());
@@ -252,7 +293,7 @@ impl Judge {
         };
         let longest = Millis::new(part(evidence.longest.get()));
         let enough = part(evidence.enough);
-        self.candidate.grown(at, evidence.short, longest, enough).1
+        self.candidate.grown(at, evidence.short, longest, enough)
     }
 
     fn score(&self, at: Moment) -> Option<ScoreCheck> {
@@ -287,36 +328,22 @@ impl Judge {
                 above: false,
                 ..check
             };
-            let span = judgement.span;
-            let latency = |window: &Window| window.latency(at, span);
-            let slower = || {
-                let limit = self.settings.limits.latency;
-                drift::slower(limit, &latency(&self.candidate), &latency(&self.stable))
-            };
-            Some(if check.differs {
-                check
-            } else {
-                slower().unwrap_or(check)
-            })
+            let slower = judgement.latency.and_then(|latency| latency.slower);
+            Some(slower.filter(|_| !check.differs).unwrap_or(check))
         })
     }
 
-    /// What the candidate must stay below to take a step: the limits, or the ratios that the stable version surely
-    /// has. A candidate that is better than a stable version above the limits makes nothing worse.
-    fn allowed(&self, at: Moment) -> RatioLimits {
+    /// What the candidate must stay below to take a step. For errors that is the limit, or the ratio that the stable
+    /// version surely has: a candidate that is better than a stable version above the limit makes nothing worse.
+    fn allowed(&self, at: Moment, slow: f64) -> Allowed {
         let evidence = &self.settings.evidence;
-        let spans = [evidence.window, evidence.longest];
-        let sums = spans.map(|span| self.stable.sum(at, span));
-        let surely = |counts: fn(&Sum) -> (u64, u64)| {
-            let bounds = sums.iter().map(counts);
-            let bounds = bounds.map(|(hits, trials)| wilson::lower(hits, trials));
-            bounds.fold(1.0, f64::min)
-        };
-        let limits = self.settings.limits;
-        RatioLimits {
-            errors: limits.errors.max(surely(|sum| (sum.errors, sum.requests))),
-            slow: limits.slow.max(surely(|sum| (sum.slow, sum.timed))),
-            ..limits
+        let sums = [evidence.window, evidence.longest].map(|span| self.stable.sum(at, span));
+        let surely = sums.map(|sum| wilson::lower(sum.errors, sum.requests));
+        Allowed {
+            errors: self.settings.limits.errors.max(surely[0].min(surely[1])),
+            slow,
+            needs_latencies: !self.stable_usually(at).lacks_latencies(),
+            least: self.settings.verify.requests,
         }
     }
 
@@ -330,7 +357,11 @@ impl Judge {
         let out = judgement.outage_window.is_some_and(|account| account.out);
         count(&mut self.runs.outage_window, out);
         if let Some(settings) = &self.settings.sustained {
-            self.votes.cast(settings, breach);
+            let is_slower = judgement.latency.is_some_and(|it| it.over_limit);
+            self.votes.cast(
+                settings,
+                (breach.errors.above, breach.slow.above || is_slower),
+            );
         }
     }
 }

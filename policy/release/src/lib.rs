@@ -5,6 +5,7 @@
 pub mod breaker;
 pub mod calendar;
 pub mod duration;
+pub mod evidence;
 pub mod fleet;
 pub mod guardrail;
 mod jitter;

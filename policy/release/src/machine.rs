@@ -9,6 +9,7 @@
 //! FailedBack -> Returning -> Suspect, when the stable version fails later and the candidate does better
 //! ```
 
+mod acquittal;
 mod action;
 mod after_fail_back;
 mod approval;

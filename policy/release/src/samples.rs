@@ -124,6 +124,17 @@ impl Counts {
         self.latency.merge(&other.latency);
     }
 
+    /// Removes some of the requests.
+    pub(crate) fn subtract(&mut self, part: &Self) {
+        self.requests = self.requests.saturating_sub(part.requests);
+        self.errors = self.errors.saturating_sub(part.errors).min(self.requests);
+        self.client_errors = self.client_errors.saturating_sub(part.client_errors);
+        self.statuses = self.statuses.since(&part.statuses);
+        self.timed = self.timed.saturating_sub(part.timed);
+        self.slow = self.slow.saturating_sub(part.slow).min(self.timed);
+        self.latency.subtract(&part.latency);
+    }
+
     /// The part that exceeds its whole.
     fn contradiction(&self) -> Option<String> {
         let Self {

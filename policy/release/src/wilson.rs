@@ -53,6 +53,23 @@ pub fn evidence((hits, trials): (u64, u64), usual: f64) -> f64 {
     trials as f64 * (part(found, usual) + part(1.0 - found, 1.0 - usual))
 }
 
+/// How much the counts speak for the first ratio being higher than the second, in nats: the log-likelihood ratio of two
+/// ratios against one. 0 when it is not higher, or when either has no trials.
+#[must_use]
+pub fn contrast(first: (u64, u64), second: (u64, u64)) -> f64 {
+    let (hits, trials) = (
+        first.0.saturating_add(second.0),
+        first.1.saturating_add(second.1),
+    );
+    match ratio(hits, trials) {
+        Some(pooled) if second.1 > 0 && ratio(first.0, first.1) > Some(pooled) => {
+            let misses = (second.1.saturating_sub(second.0), second.1);
+            evidence(first, pooled) + evidence(misses, 1.0 - pooled)
+        }
+        _ => 0.0,
+    }
+}
+
 fn interval(hits: u64, trials: u64) -> (f64, f64) {
     if trials == 0 {
         return (0.0, 1.0);

@@ -54,7 +54,7 @@ pub struct BreakerSet {
 
 /// A breaker and its window.
 #[derive(Debug, Clone)]
-struct Watched {
+pub(crate) struct Watched {
     breaker: Breaker,
     window: Window,
 }
@@ -157,7 +157,16 @@ impl Default for Watched {
 }
 
 impl Watched {
-    fn tick(&mut self, sample: &Sample, interval: Millis, now: Moment, jitter: Jitter) {
+    /// The circuit of a cluster, as far as the requests that this breaker gets confirm it.
+    pub(crate) const fn confirms(&self, cluster: Circuit) -> Circuit {
+        match (self.breaker.circuit(), cluster) {
+            (Circuit::Closed, _) | (_, Circuit::Closed) => Circuit::Closed,
+            (Circuit::Open, Circuit::Open) => Circuit::Open,
+            _ => Circuit::HalfOpen,
+        }
+    }
+
+    pub(crate) fn tick(&mut self, sample: &Sample, interval: Millis, now: Moment, jitter: Jitter) {
         let was_closed = self.breaker.circuit() == Circuit::Closed;
         self.breaker.tick(now, jitter);
         if !matches!(sample, Sample::Unknown(_)) {

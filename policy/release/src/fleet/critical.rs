@@ -6,6 +6,7 @@ use ombre_plan::share::Share;
 
 use super::RouteSamples;
 use crate::duration::Moment;
+use crate::evidence::Retraction;
 use crate::judge::{Assessment, Confidence, Judge, Judgement, TrialCheck, TrialSpan};
 use crate::settings::Settings;
 
@@ -40,7 +41,7 @@ impl CriticalRoutes {
     /// page, and proving it as thoroughly would take days.
     pub(super) fn judge(
         &mut self,
-        samples: &BTreeMap<String, RouteSamples>,
+        samples: BTreeMap<String, RouteSamples>,
         settings: &Settings,
         now: Moment,
         trial: TrialSpan,
@@ -49,11 +50,11 @@ impl CriticalRoutes {
         for (name, RouteSamples { candidate, stable }) in samples {
             let route = self.routes.entry(name.clone());
             let (judge, last) = route.or_insert_with(|| (Judge::new(every_tick(settings)), None));
-            let judged = judge.observe(now, candidate.clone(), stable.clone(), trial);
+            let judged = judge.observe(now, candidate, stable, trial);
             let Some(mut judgement) = judged else {
                 continue;
             };
-            judgement.route = Some(name.clone());
+            judgement.route = Some(name);
             if let Some(trial) = &mut judgement.trial {
                 trial.missing = missing(trial, settings);
                 if let Assessment::Quiet(confidence) = &mut judgement.assessment {
@@ -64,6 +65,12 @@ impl CriticalRoutes {
                 }
             }
             *last = Some(judgement);
+        }
+    }
+
+    pub(super) fn retract(&mut self, route: &str, retraction: &Retraction) {
+        if let Some((judge, _)) = self.routes.get_mut(route) {
+            judge.retract(retraction);
         }
     }
 

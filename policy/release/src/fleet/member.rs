@@ -5,13 +5,16 @@ use std::collections::BTreeMap;
 use ombre_plan::share::Share;
 
 use super::critical::CriticalRoutes;
-use super::{Attempt, ReleaseSamples, ReleaseSpec};
-use crate::duration::{Millis, Moment};
+use super::{Attempt, ReleaseSpec};
+use crate::breaker::Watched;
+use crate::duration::Moment;
+use crate::evidence::{Concern, EvidenceStage, Sides};
 use crate::guardrail::{GuardrailStatus, GuardrailUsers, Guardrails, Reading};
 use crate::judge::{Assessment, Judge, Judgement};
 use crate::machine::{
-    GateRule, OLDEST_EVIDENCE, Outside, Permit, Phase, PhaseName, Ramp, Release, StepHold,
+    GateRule, OLDEST_EVIDENCE, Outside, Permit, PhaseName, Ramp, Release, StepHold,
 };
+use crate::samples::Ending;
 
 /// A release with everything that a tick needs.
 #[derive(Debug, Clone)]
@@ -24,12 +27,19 @@ pub struct Member {
     pub spec: ReleaseSpec,
     /// The last whole judgement.
     pub judgement: Option<Judgement>,
+    pub(super) stage: EvidenceStage,
     pub(super) judge: Judge,
+    /// Also gets the requests that the rollout did not decide, which can show an outage.
+    pub(super) whole: Judge,
+    /// The breakers of its own requests: the candidate's and the stable version's.
+    pub(super) breakers: [Watched; 2],
+    /// The concerns that a person was told of, and when each was last seen.
+    pub(super) alerted: Vec<(Concern, Moment)>,
     pub(super) critical: CriticalRoutes,
     pub(super) guardrails: Guardrails,
     pub(super) ticked: Moment,
     /// Whether the stable version had requests when all of them were judged last.
-    stable_serves: bool,
+    pub(super) stable_serves: bool,
     /// Why it does not fail back although a trigger fired.
     pub(super) deferred: Option<Permit>,
 }
@@ -45,7 +55,11 @@ impl Member {
         Self {
             attempt: spec.attempt.clone(),
             release,
+            stage: EvidenceStage::default(),
             judge,
+            whole: Judge::of_outages(&spec.settings),
+            breakers: Default::default(),
+            alerted: Vec::new(),
             critical: CriticalRoutes::default(),
             guardrails: Guardrails::default(),
             spec,
@@ -60,6 +74,29 @@ impl Member {
     #[must_use]
     pub const fn deferred(&self) -> Option<Permit> {
         self.deferred
+    }
+
+    /// What holds its ramp although the totals are good. A candidate that has failed back, or is unused, has none.
+    pub fn concerns(&self) -> impl Iterator<Item = Concern> {
+        let is_tried = matches!(
+            self.release.phase.name(),
+            PhaseName::Stable | PhaseName::Ramping | PhaseName::Verifying
+        );
+        let is_good =
+            |it: &&Judgement| matches!(it.assessment, Assessment::Quiet(_) | Assessment::Idle);
+        let judgement = self.judgement.as_ref().filter(is_good);
+        let judgement = judgement.filter(|_| is_tried && !self.release.is_unused());
+        judgement.into_iter().flat_map(Judgement::concerns)
+    }
+
+    /// How the requests that filters have reported for this release ended.
+    #[must_use]
+    pub const fn endings(&self) -> &Sides<BTreeMap<Ending, u64>> {
+        self.stage.endings()
+    }
+
+    pub(super) fn suspects_outage(&self) -> bool {
+        self.judge.suspects_outage() || self.stage.fails_undecided() && self.whole.suspects_outage()
     }
 
     /// The values of its guardrails.
@@ -118,47 +155,5 @@ impl Member {
         };
         let rules = &self.spec.rules.guardrails;
         self.guardrails.observe(rules, new, users, now);
-    }
-
-    /// The assessment of new samples, if there is one.
-    pub(super) fn judge(
-        &mut self,
-        samples: Option<&ReleaseSamples>,
-        early: bool,
-        now: Moment,
-    ) -> Option<Assessment> {
-        let samples = samples.filter(|_| self.is_judged())?;
-        let (candidate, stable) = (&samples.candidate, &samples.stable);
-        let judgement = if early {
-            let elapsed: Millis = now.since(self.ticked);
-            self.judge
-                .check_outage_early(now, candidate, stable, elapsed)?
-        } else {
-            self.ticked = now;
-            let trial = self.release.trial(now, &self.spec.rules);
-            let of_all = self
-                .judge
-                .observe(now, candidate.clone(), stable.clone(), trial);
-            let is_ramping = matches!(self.release.phase, Phase::Ramping { .. });
-            let settings = &self.spec.settings;
-            self.critical.judge(&samples.critical, settings, now, trial);
-            let fired = self.guardrails.fired(&self.spec.rules.guardrails, now);
-            let fired = fired.filter(|_| self.release.phase.share() > Share::ZERO);
-            if let Some(of_all) = &of_all {
-                self.stable_serves = of_all.stable.requests > 0;
-            }
-            // A guardrail speaks with the evidence of all requests: a critical route may say something more urgent.
-            let of_all = of_all.map(|of_all| match fired {
-                Some(fired) => of_all.broken_by(fired, settings.limits.errors),
-                None => of_all,
-            });
-            self.critical.deciding(of_all, is_ramping, now)?
-        };
-        let assessment = judgement.assessment;
-        // Between two judging ticks only outages are checked: that must not replace a whole judgement.
-        if judgement.is_whole() {
-            self.judgement = Some(judgement);
-        }
-        Some(assessment)
     }
 }

@@ -231,6 +231,8 @@ impl Member {
             || spec.stable_cluster != known.stable_cluster
         {
             self.judge = Judge::new(spec.settings.clone());
+            self.whole = Judge::of_outages(&spec.settings);
+            self.stage.forget_candidate();
             self.critical = CriticalRoutes::default();
         }
         // A build that is not named any more is still known: the next one may be another.

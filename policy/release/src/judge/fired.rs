@@ -49,6 +49,10 @@ impl Judge {
                 let comparison = self.compare(at, judgement.span, breached);
                 (Trigger::Sustained, comparison)
             }),
+            // The fraction above the limit cannot tell two slow versions apart.
+            (judgement.latency.and_then(|it| it.comparison()))
+                .filter(|_| sustained.is_some_and(|it| it.slow) && !self.stable_fails_now(at))
+                .map(|comparison| (Trigger::Sustained, comparison)),
             lasted(runs.score, score).then(|| {
                 let comparison = self.compare(at, settings.evidence.short, BOTH);
                 (Trigger::Score, comparison)

@@ -3,8 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Tally, TrialCheck};
+use super::{LatencyCheck, Tally, TrialCheck};
 use crate::duration::{Millis, Moment};
+use crate::evidence::{Breakdown, Concern};
 use crate::guardrail::GuardrailStatus;
 use crate::samples::{Gap, Sum};
 use crate::triggers::Trigger;
@@ -83,9 +84,20 @@ pub struct Judgement {
     /// The guardrail that fired.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub guardrail: Option<GuardrailStatus>,
+    /// The latencies of both versions. `None` when only the outage trigger was checked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latency: Option<LatencyCheck>,
+    /// Failures by kind, route and user. `None` when no filter reports them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub breakdown: Option<Breakdown>,
 }
 
 impl Judgement {
+    /// What holds the ramp although the totals may be good.
+    pub fn concerns(&self) -> impl Iterator<Item = Concern> {
+        self.breakdown.iter().flat_map(Breakdown::concerns)
+    }
+
     /// Lets a guardrail ask for a fail-back, unless the requests themselves say more: that the candidate fails, or that the
     /// stable version does, with more errors than the limit allows.
     pub(crate) fn broken_by(self, guardrail: &GuardrailStatus, limit: f64) -> Self {

@@ -98,7 +98,7 @@ fn assessments_after_a_minute_of_steady_traffic() {
             "both slow",
             ticks(100, 0, 20),
             ticks(100, 0, 20),
-            Assessment::SharedFault(Trigger::Sustained),
+            Assessment::Quiet(Confidence::Clear),
         ),
         (
             "stable without traffic",

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use super::Confidence;
 use crate::duration::{Millis, Moment};
 use crate::samples::Sum;
-use crate::settings::RatioLimits;
 use crate::wilson;
 
 /// More missing requests than this are not counted.
@@ -57,6 +56,18 @@ pub struct StepEvidence {
     pub sum: Sum,
 }
 
+/// What the evidence of a step must show.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Allowed {
+    /// The ratios that the candidate must stay below.
+    pub(super) errors: f64,
+    pub(super) slow: f64,
+    /// Whether the stable version has latencies. Where neither has, errors decide.
+    pub(super) needs_latencies: bool,
+    /// The requests of a verification.
+    pub(super) least: u64,
+}
+
 /// The candidate's counts since its step began: per judgement, newest last, and those of long ago as one sum.
 #[derive(Debug, Clone)]
 pub(super) struct Trial {
@@ -102,6 +113,13 @@ impl Trial {
         self.open.merge(tick);
     }
 
+    /// The counts that include the tick which ended at `at`.
+    pub(super) fn sum_with(&mut self, at: Moment) -> &mut Sum {
+        let later = self.closed.iter_mut().rev();
+        let later = later.take_while(|(ended, _)| *ended >= at);
+        later.last().map_or(&mut self.open, |(_, sum)| sum)
+    }
+
     /// Closes the counts since the last judgement.
     pub(super) fn close(&mut self, at: Moment) {
         self.closed.push_back((at, std::mem::take(&mut self.open)));
@@ -116,13 +134,12 @@ impl Trial {
 
     /// Uses the shortest multiple of the base span that proves the candidate clear, else everything since
     /// its step began. Only whole multiples are evaluated: checking every span would find one that looks
-    /// clear by chance. `allowed` is what the ratios must stay below, `least` the requests of a verification.
+    /// clear by chance.
     pub(super) fn account(
         &mut self,
         now: Moment,
         span: TrialSpan,
-        allowed: &RatioLimits,
-        least: u64,
+        allowed: &Allowed,
     ) -> TrialCheck {
         if span.since > self.since {
             self.since = span.since;
@@ -132,10 +149,10 @@ impl Trial {
         let mut reach = span.base;
         for (at, part) in self.closed.iter().rev() {
             if *at <= span.since {
-                return check(&sum, allowed, least);
+                return check(&sum, allowed);
             }
             if now.since(*at) >= reach {
-                let account = check(&sum, allowed, least);
+                let account = check(&sum, allowed);
                 if account.confidence == Confidence::Clear {
                     return account;
                 }
@@ -144,11 +161,11 @@ impl Trial {
             sum.merge(part);
         }
         sum.merge(&self.older);
-        check(&sum, allowed, least)
+        check(&sum, allowed)
     }
 }
 
-fn check(sum: &Sum, allowed: &RatioLimits, least: u64) -> TrialCheck {
+fn check(sum: &Sum, allowed: &Allowed) -> TrialCheck {
     // Requests at Envoys that did not report count as failed.
     let counted = |hits: u64, trials: u64| {
         let absent = sum.absent;
@@ -160,9 +177,18 @@ fn check(sum: &Sum, allowed: &RatioLimits, least: u64) -> TrialCheck {
     let slow_upper = wilson::upper(slow.0, slow.1);
     let below =
         |hits, trials, limit| wilson::ratio(hits, trials).is_none_or(|ratio| ratio <= limit);
-    let confidence = if errors_upper < allowed.errors && slow_upper < allowed.slow {
+    let is_moot = !allowed.needs_latencies
+        && sum.lacks_latencies()
+        && below(sum.slow, sum.timed, allowed.slow);
+    let missing_timed = match (is_moot, allowed.slow >= 1.0) {
+        (true, _) => 0,
+        // All may be slow. It takes some latencies to see whether they are slower.
+        (false, true) => allowed.least.saturating_sub(sum.timed),
+        (false, false) => missing(slow, allowed.slow),
+    };
+    let confidence = if errors_upper < allowed.errors && missing_timed == 0 {
         Confidence::Clear
-    } else if sum.requests >= least
+    } else if sum.requests >= allowed.least
         && below(sum.errors, sum.requests, allowed.errors)
         && below(sum.slow, sum.timed, allowed.slow)
     {
@@ -176,7 +202,7 @@ fn check(sum: &Sum, allowed: &RatioLimits, least: u64) -> TrialCheck {
         slow_upper,
         errors_allowed: allowed.errors,
         slow_allowed: allowed.slow,
-        missing: missing(errors, allowed.errors).max(missing(slow, allowed.slow)),
+        missing: missing(errors, allowed.errors).max(missing_timed),
         confidence,
     }
 }

@@ -32,9 +32,8 @@ pub(super) struct Votes {
 }
 
 impl Votes {
-    pub(super) fn cast(&mut self, settings: &Sustained, breach: &Breach) {
-        self.cast
-            .push_back((breach.errors.above, breach.slow.above));
+    pub(super) fn cast(&mut self, settings: &Sustained, vote: (bool, bool)) {
+        self.cast.push_back(vote);
         while self.cast.len() > settings.of as usize {
             self.cast.pop_front();
         }
@@ -42,7 +41,7 @@ impl Votes {
 
     /// Counts the votes. The votes say that a ratio stays above its limit, and the newest judgement that this is no
     /// chance: a fault that has just ended must move nothing.
-    pub(super) fn tally(&self, settings: &Sustained, breach: &Breach) -> Tally {
+    pub(super) fn tally(&self, settings: &Sustained, breach: &Breach, is_slower: bool) -> Tally {
         let need = settings.need as usize;
         let errors = self.cast.iter().filter(|vote| vote.0).count();
         let slow = self.cast.iter().filter(|vote| vote.1).count();
@@ -52,7 +51,7 @@ impl Votes {
             need,
             of: settings.of as usize,
             errors_sustained: breach.errors.certain && errors >= need,
-            slow_sustained: breach.slow.certain && slow >= need,
+            slow_sustained: (breach.slow.certain || is_slower) && slow >= need,
         }
     }
 }

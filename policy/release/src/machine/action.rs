@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::decision::{DecisionId, ReleaseDecision};
 use super::phase::{AbortReason, PhaseName};
 use crate::duration::Moment;
+use crate::evidence::Concern;
 use crate::triggers::Trigger;
 
 /// What the controller must do, in the order given.
@@ -68,6 +69,10 @@ pub enum Alert {
     Unguarded,
     /// The evidence allows the next step, and the policy wants a person to approve it.
     NeedsApproval,
+    /// The totals are good, and a part of the requests is not: the ramp waits.
+    Concern(Concern),
+    /// The fault of a fail-back has followed its users to the stable version, and counts as no trip.
+    FaultFollowed,
     /// A guardrail has held the next step for some time.
     GuardrailHolds,
     /// Gates have held the next step for long.

@@ -48,6 +48,9 @@ pub struct Release {
     pub untried: bool,
     /// Automatic fail-backs within the last day.
     pub trips: Vec<Moment>,
+    /// When the fault of a fail-back was last seen to follow its users to the stable version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acquitted: Option<Moment>,
     /// A person paused the ramp. A candidate that fails is still failed back.
     pub paused: Option<Pause>,
     /// A person switched automatic fail-backs off until then.
@@ -169,6 +172,7 @@ impl Release {
             promoted: false,
             waits: has_shadow,
             trips: Vec::new(),
+            acquitted: None,
             paused: None,
             unguarded_until: None,
             locked: None,

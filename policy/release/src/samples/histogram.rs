@@ -39,6 +39,16 @@ impl Histogram {
         }
     }
 
+    /// Removes what it has of `part`.
+    pub(super) fn subtract(&mut self, part: &Self) {
+        for &(bin, count) in &part.bins {
+            if let Some((_, held)) = self.position(bin).and_then(|at| self.bins.get_mut(at)) {
+                *held = held.saturating_sub(count);
+            }
+        }
+        self.bins.retain(|(_, count)| *count > 0);
+    }
+
     /// What was added since `earlier`. `None` if a bin lost counts, which means a restart.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Option<Self> {
@@ -62,6 +72,25 @@ impl Histogram {
     pub fn at_or_above(&self, micros: u64) -> u64 {
         let bins = self.bins.iter().filter(|(bin, _)| bin.lower >= micros);
         bins.fold(0, |sum, (_, count)| sum.saturating_add(*count))
+    }
+
+    /// The sum of the natural logarithms of the latencies in microseconds, each taken at the middle of its bin.
+    pub(crate) fn log_sum(&self) -> f64 {
+        let middle = |bin: &Bin| (bin.lower as f64 + bin.width as f64 / 2.0).max(1.0);
+        let logs = self
+            .bins
+            .iter()
+            .map(|(bin, count)| middle(bin).ln() * *count as f64);
+        logs.sum()
+    }
+
+    /// How many are above `micros` microseconds, interpolated within a bin.
+    pub(crate) fn above(&self, micros: f64) -> u64 {
+        let parts = self.bins.iter().map(|(bin, count)| {
+            let (lower, width) = (bin.lower as f64, bin.width.max(1) as f64);
+            *count as f64 * ((lower + width - micros) / width).clamp(0.0, 1.0)
+        });
+        parts.sum::<f64>().round() as u64
     }
 
     /// The quantile `q` (0 to 1) in milliseconds, interpolated within its bin. `None` without latencies

@@ -63,6 +63,18 @@ impl Window {
         true
     }
 
+    /// Removes some requests of the tick that ended at `at`. Returns its sum before and after.
+    pub(crate) fn retract(&mut self, at: Moment, part: &Counts) -> Option<(Sum, Sum)> {
+        let (_, sample) = self.ticks.iter_mut().rfind(|(ended, _)| *ended == at)?;
+        let (mut before, mut after) = (Sum::default(), Sum::default());
+        before.add(sample, self.interval);
+        if let Sample::Counted(counts) = sample {
+            counts.subtract(part);
+        }
+        after.add(sample, self.interval);
+        Some((before, after))
+    }
+
     /// Forgets everything.
     pub fn clear(&mut self) {
         self.ticks.clear();
@@ -149,6 +161,24 @@ impl Sum {
     #[must_use]
     pub fn failure_rate(&self) -> Ppm {
         Ppm::of(self.errors, self.requests)
+    }
+
+    /// Replaces a part of this sum by a smaller one over the same time.
+    pub(crate) fn shrink(&mut self, before: &Self, after: &Self) {
+        self.merge(after);
+        self.requests = self.requests.saturating_sub(before.requests);
+        self.errors = self.errors.saturating_sub(before.errors);
+        self.client_errors = self.client_errors.saturating_sub(before.client_errors);
+        self.statuses = self.statuses.since(&before.statuses);
+        self.timed = self.timed.saturating_sub(before.timed);
+        self.slow = self.slow.saturating_sub(before.slow);
+        self.absent = self.absent.saturating_sub(before.absent);
+        self.observed = Millis::new(self.observed.get().saturating_sub(before.observed.get()));
+    }
+
+    /// Whether hardly any of its answers has a latency, as with sockets, or streams that clients end.
+    pub(crate) const fn lacks_latencies(&self) -> bool {
+        self.timed.saturating_mul(10) < self.requests.saturating_sub(self.errors)
     }
 
     /// Adds another sum.

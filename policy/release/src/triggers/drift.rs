@@ -8,7 +8,7 @@ use serde::{Serialize, Serializer};
 
 use crate::duration::Millis;
 use crate::samples::{Histogram, Sum};
-use crate::settings::Drift;
+use crate::settings::{Drift, RatioLimits};
 use crate::wilson;
 
 /// The evidence that fires the trigger, in nats: by chance it comes once in a billion judgements.
@@ -16,14 +16,18 @@ const CERTAIN: f64 = 20.7;
 /// The evidence that holds a ramp: once in 20,000 judgements.
 const LIKELY: f64 = 10.0;
 /// A smaller difference holds no ramp.
-const NOTICEABLE: f64 = 0.02;
+pub(crate) const NOTICEABLE: f64 = 0.02;
 
 /// How far the latencies may be apart, in nats: the divergence of Kullback and Leibler between the fractions above a
 /// latency. The median of one version at the 80th percentile of the other has 0.18.
 const APART: f64 = 0.18;
-/// The latencies at which both versions are compared, as parts of the limit for slow requests. Below the first one nobody
-/// notices a difference.
-const LATENCIES: [f64; 6] = [0.125, 0.25, 0.5, 1.0, 2.0, 4.0];
+/// The latencies at which both versions are compared, as powers of two times the limit for slow requests.
+const OCTAVES: std::ops::RangeInclusive<i32> = -10..=8;
+/// A slower version takes this many times as long at one of the `QUANTILES`,
+const TIMES: f64 = 1.5;
+/// and this much longer, or an eighth of the limit. Nobody notices less.
+const LONGER: Millis = Millis::new(20);
+const QUANTILES: [f64; 6] = [0.1, 0.25, 0.5, 0.75, 0.9, 0.95];
 
 /// A kind of answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,12 +107,46 @@ pub fn check(settings: &Drift, candidate: &Sum, stable: &Sum) -> Option<DriftChe
 }
 
 /// Compares the latencies of both versions. A slower candidate below the limits is no reason to fail back, but no step is
-/// taken. `None` when it is not slower, or when either has no latencies.
+/// taken. `None` when it is not clearly slower, or when either has no latencies.
 #[must_use]
 pub fn slower(limit: Millis, candidate: &Histogram, stable: &Histogram) -> Option<DriftCheck> {
+    slower_from(Millis::new(1), limit, candidate, stable)
+}
+
+/// The same for latencies above the limit, of which the candidate has more than is allowed.
+pub(crate) fn slower_over(
+    limits: &RatioLimits,
+    candidate: &Histogram,
+    stable: &Histogram,
+) -> Option<DriftCheck> {
+    let check = slower_from(limits.latency, limits.latency, candidate, stable);
+    check.filter(|check| check.candidate > limits.slow)
+}
+
+fn slower_from(
+    least: Millis,
+    limit: Millis,
+    candidate: &Histogram,
+    stable: &Histogram,
+) -> Option<DriftCheck> {
     let (all, usual) = (candidate.total(), stable.total());
-    let checks = LATENCIES.into_iter().filter_map(|part| {
-        let latency = Millis::new((limit.get() as f64 * part) as u64);
+    let longer = (LONGER.get() as f64).min(limit.get() as f64 / 8.0);
+    // Narrow distributions are far apart after a small shift, so the shift must be large too.
+    let is_shifted = |quantile: f64| {
+        let millis = candidate.quantile(quantile);
+        millis
+            .filter(|it| *it >= least.get() as f64)
+            .is_some_and(|millis| {
+                let good = stable.above((millis / TIMES).min(millis - longer) * 1000.0);
+                let bad = ((1.0 - quantile) * all as f64) as u64;
+                wilson::evidence((bad, all), wilson::upper(good, usual)) > LIKELY
+            })
+    };
+    if !QUANTILES.into_iter().any(is_shifted) {
+        return None;
+    }
+    let latencies = OCTAVES.map(|it| Millis::new((limit.get() as f64 * 2f64.powi(it)) as u64));
+    let checks = latencies.filter(|it| *it >= least).filter_map(|latency| {
         let micros = latency.get().saturating_mul(1000);
         let (bad, good) = (candidate.at_or_above(micros), stable.at_or_above(micros));
         let evidence = wilson::evidence((bad, all), wilson::upper(good, usual));
@@ -226,7 +264,19 @@ mod tests {
         let limit = Millis::new(800);
         for (name, candidate, stable, expected) in [
             ("alike", latencies(50, 500), latencies(50, 500), None),
-            ("a little", latencies(60, 500), latencies(20, 500), None),
+            ("a little", latencies(3, 500), latencies(1, 500), None),
+            (
+                "across an edge",
+                latencies(105, 500),
+                latencies(95, 500),
+                None,
+            ),
+            (
+                "three times",
+                latencies(60, 500),
+                latencies(20, 500),
+                Some("above 50ms"),
+            ),
             (
                 "much",
                 latencies(300, 500),

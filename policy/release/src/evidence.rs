@@ -1,0 +1,259 @@
+//! Turns the totals of a tick and the rows that filters counted into the samples that a judge compares: like with like,
+//! without the few users who would decide alone, and with abandoned requests as errors where a version hangs. Totals
+//! without rows pass unchanged. What is no reason to fail back, but to wait for a person, is in the [`Breakdown`].
+
+mod hits;
+mod impatience;
+mod ledger;
+mod outlier;
+mod pace;
+mod routes;
+mod scope;
+mod tick;
+mod units;
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
+
+use crate::duration::{Millis, Moment};
+use crate::samples::{Counts, Ending, Row, Sample};
+use crate::settings::Settings;
+pub use hits::Symptom;
+use hits::{Hits, fading};
+pub use outlier::Precedent;
+pub use routes::RouteCheck;
+use routes::Routes;
+use scope::Scope;
+pub(crate) use tick::TickRows;
+pub use tick::{Side, Sides};
+pub use units::Outlier;
+use units::Units;
+
+/// What filters know about the requests of a judgement beyond their totals.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
+pub struct Breakdown {
+    /// How many of the compared requests in the window failed in each way, or were abandoned.
+    #[schemars(with = "Sides<BTreeMap<String, u64>>")]
+    pub failures: Sides<BTreeMap<Ending, u64>>,
+    /// Whether the abandoned requests count as errors, because the other version has clearly fewer.
+    pub hangs: Sides<bool>,
+    /// The fraction of the recent requests that is not compared, because the rollout did not decide their version.
+    pub undecided: Sides<f64>,
+    /// Up to eight routes: those that hold the ramp, then those with most failures.
+    pub routes: Vec<RouteCheck>,
+    /// Up to three users of each version who stand out.
+    pub outliers: Vec<Outlier>,
+    /// By route, the requests for the candidate that Envoy sent to another cluster lately.
+    pub misrouted: BTreeMap<String, u64>,
+}
+
+/// Something that holds the ramp although the totals are good.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, VariantArray,
+)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Concern {
+    /// Requests for the candidate went to another cluster.
+    Misrouted,
+    /// A route is clearly worse at the candidate.
+    Route,
+    /// The candidate fails for a few users.
+    Users,
+}
+
+/// What is remembered of one release's rows.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct EvidenceStage {
+    units: Units,
+    service: Scope,
+    critical: BTreeMap<String, Scope>,
+    routes: Routes,
+    /// The recent requests that are not compared, and all.
+    undecided: Sides<(Hits, Hits)>,
+    /// All requests so far, by how they ended.
+    endings: Sides<BTreeMap<Ending, u64>>,
+}
+
+/// Requests of an earlier tick whose unit has been set aside since.
+#[derive(Debug, Clone)]
+pub(crate) struct Retraction {
+    pub(crate) side: Side,
+    pub(crate) at: Moment,
+    /// The critical route whose sample had them; `None` for that of the service.
+    pub(crate) route: Option<String>,
+    pub(crate) counts: Counts,
+}
+
+impl Breakdown {
+    /// What holds the ramp.
+    pub fn concerns(&self) -> impl Iterator<Item = Concern> {
+        let all = Concern::VARIANTS.iter().copied();
+        all.filter(|concern| match concern {
+            Concern::Misrouted => !self.misrouted.is_empty(),
+            Concern::Route => self.routes.iter().any(|route| route.holds),
+            Concern::Users => self.outliers.iter().any(|outlier| outlier.holds),
+        })
+    }
+}
+
+impl EvidenceStage {
+    /// Learns from a tick: the totals of the service, and those of its critical routes.
+    pub(crate) fn observe(
+        &mut self,
+        totals: Sides<&Sample>,
+        critical: &BTreeMap<&str, Sides<&Sample>>,
+        tick: &TickRows<'_>,
+    ) -> Vec<Retraction> {
+        self.count(tick);
+        let mut retractions = Vec::new();
+        let is_unknown = |side: Side| matches!(totals[side], Sample::Unknown(_));
+        if !self.has_rows() || Side::BOTH.into_iter().any(is_unknown) {
+            return retractions;
+        }
+        for side in Side::BOTH {
+            for (at, row) in self.units.observe(side, tick) {
+                retractions.extend(self.retract(side, at, &row));
+            }
+        }
+        let Self { units, service, .. } = self;
+        service.observe(totals, tick, units);
+        let is_compared =
+            |side, row: &Row| service.has(side, row) && !units.is_set_aside(side, row);
+        self.routes.observe(tick, is_compared);
+        let [_, left, _] = fading(&tick.settings.evidence, tick.settings.evidence.interval);
+        for side in Side::BOTH {
+            let (others, all) = self.undecided[side];
+            let rows = tick.rows[side].iter();
+            let new = rows.clone().filter(|row| !service.has(side, row));
+            self.undecided[side] = (
+                others * left + new.map(Hits::of).sum::<Hits>(),
+                all * left + rows.map(Hits::of).sum::<Hits>(),
+            );
+        }
+        self.critical
+            .retain(|name, _| critical.contains_key(&**name));
+        for (name, totals) in critical {
+            let scope = self.critical.entry((*name).to_owned());
+            let scope = scope.or_insert_with(|| Scope::of_route(name));
+            scope.observe(*totals, tick, units);
+        }
+        retractions
+    }
+
+    fn count(&mut self, tick: &TickRows<'_>) {
+        for side in Side::BOTH {
+            for (ending, count) in tick.rows[side].iter().flat_map(|row| &row.endings) {
+                let sum = self.endings[side].entry(*ending).or_default();
+                *sum = sum.saturating_add(*count);
+            }
+        }
+    }
+
+    fn retract(&mut self, side: Side, at: Moment, row: &Row) -> impl Iterator<Item = Retraction> {
+        let of_service = self.service.retract(side, at, row);
+        if of_service.is_some() {
+            self.routes.retract(side, row);
+        }
+        let critical = self.critical.get_mut(&row.route);
+        let of_route = critical.and_then(|scope| scope.retract(side, at, row));
+        let both = [(None, of_service), (Some(row.route.clone()), of_route)];
+        both.into_iter().filter_map(move |(route, counts)| {
+            Some(Retraction {
+                side,
+                at,
+                route,
+                counts: counts?,
+            })
+        })
+    }
+
+    /// The samples to compare: those of a critical route, or of the service.
+    pub(crate) fn compared(
+        &self,
+        route: Option<&str>,
+        totals: Sides<&Sample>,
+        rows: Sides<&[Row]>,
+    ) -> Sides<Sample> {
+        Sides::of(|side| match self.scope(route) {
+            Some(scope) => scope.sample(side, totals[side], rows[side], |row| {
+                scope.has(side, row) && !self.units.is_set_aside(side, row)
+            }),
+            None => totals[side].clone(),
+        })
+    }
+
+    /// The samples of the service with the requests that the rollout did not decide.
+    pub(crate) fn whole(&self, totals: Sides<&Sample>, rows: Sides<&[Row]>) -> Sides<Sample> {
+        Sides::of(|side| {
+            let is_kept = |row: &Row| !self.units.is_set_aside(side, row);
+            self.service.sample(side, totals[side], rows[side], is_kept)
+        })
+    }
+
+    /// Whether the candidate has lately failed requests that are not compared.
+    pub(crate) fn fails_undecided(&self) -> bool {
+        let (others, _) = self.undecided.candidate;
+        others.with(Symptom::Failed) >= 1.0
+    }
+
+    fn scope(&self, route: Option<&str>) -> Option<&Scope> {
+        route.map_or(Some(&self.service), |route| self.critical.get(route))
+    }
+
+    /// Whether filters have ever reported requests of this release.
+    pub(crate) fn has_rows(&self) -> bool {
+        !(self.endings.candidate.is_empty() && self.endings.stable.is_empty())
+    }
+
+    pub(crate) const fn endings(&self) -> &Sides<BTreeMap<Ending, u64>> {
+        &self.endings
+    }
+
+    /// The details of a judgement over `span`, of a critical route or of the service.
+    pub(crate) fn breakdown(
+        &self,
+        route: Option<&str>,
+        (now, span): (Moment, Millis),
+        settings: &Settings,
+    ) -> Option<Breakdown> {
+        let scope = self.scope(route).filter(|_| self.has_rows())?;
+        Some(Breakdown {
+            failures: Sides::of(|side| scope.failures(side, now, span)),
+            hangs: Sides::of(|side| scope.hangs(side)),
+            undecided: Sides::of(|side| {
+                let (others, all) = self.undecided[side];
+                others.requests / all.requests.max(1.0)
+            }),
+            routes: self.routes.checks(settings),
+            outliers: self.units.outliers(),
+            misrouted: self.routes.misrouted(),
+        })
+    }
+
+    /// Notes whose requests have made a trigger fire by this symptom.
+    pub(crate) fn blame(&mut self, symptom: Symptom, now: Moment, settings: &Settings) {
+        let symptom = match symptom {
+            Symptom::Failed if self.service.hangs(Side::Candidate) => Symptom::Abandoned,
+            symptom => symptom,
+        };
+        self.units.blame(symptom, now, settings);
+    }
+
+    /// Whether the users who made the last trigger fire fare no better at the stable version.
+    pub(crate) fn has_fault_followed(&self) -> bool {
+        self.units.has_fault_followed()
+    }
+
+    /// Lets the candidate start again without its past.
+    pub(crate) fn forget_candidate(&mut self) {
+        self.units.forget_candidate();
+        self.routes.forget_candidate();
+        self.service.forget_candidate();
+        self.critical.values_mut().for_each(Scope::forget_candidate);
+        self.undecided.candidate = Default::default();
+    }
+}

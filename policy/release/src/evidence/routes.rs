@@ -1,0 +1,188 @@
+//! Watches every named route with a few counters. A route that is clearly worse at the candidate holds the ramp; only a
+//! critical one has a judge of its own, and can fail the candidate back or ask for more requests.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::hits::{Hits, Symptom, fading};
+use super::tick::{Side, Sides, TickRows};
+use crate::duration::{Millis, Moment};
+use crate::samples::{Ending, Row};
+use crate::settings::Settings;
+use crate::triggers::relative::is_lower;
+use crate::wilson;
+
+/// The evidence that holds a ramp, in nats, if there is one route. All routes share this budget of false alarms.
+const LIKELY: f64 = 11.0;
+/// Fewer hits hold nothing.
+const FEWEST: u64 = 3;
+/// Counts fade only beyond these many requests, so that a rare route keeps them: the newest few, and enough for a small
+/// difference.
+const KEPT: [f64; 2] = [10.0, 1000.0];
+/// The counts of a route without requests fade with this time constant, so that its hold ends.
+const FORGOTTEN: Millis = Millis::from_secs(3600);
+/// The most routes that are watched, and that are shown.
+const MOST: (usize, usize) = (1024, 8);
+
+/// A route on which requests fail, or are worse at the candidate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct RouteCheck {
+    /// Its name; empty for the routes that did not fit into a report.
+    pub route: String,
+    /// What is wrong with its requests.
+    pub symptom: Symptom,
+    /// The recent requests with the symptom.
+    pub hits: Sides<u64>,
+    /// All recent requests.
+    pub requests: Sides<u64>,
+    /// Whether the candidate is clearly worse, which holds the ramp.
+    pub holds: bool,
+}
+
+/// The routes of one service.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Routes {
+    routes: BTreeMap<String, Route>,
+    faded: Moment,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Route {
+    hits: Sides<[Hits; 2]>,
+    /// When a request for the candidate last went to another cluster, and how many have since there was a pause.
+    misrouted: Option<(Moment, u64)>,
+}
+
+impl Routes {
+    pub(super) fn observe(
+        &mut self,
+        tick: &TickRows<'_>,
+        is_compared: impl Fn(Side, &Row) -> bool,
+    ) {
+        self.fade(tick.now, tick.settings);
+        for side in Side::BOTH {
+            for row in tick.rows[side] {
+                if !self.routes.contains_key(&row.route) && self.routes.len() < MOST.0 {
+                    self.routes.insert(row.route.clone(), Route::default());
+                }
+                let Some(route) = self.routes.get_mut(&row.route) else {
+                    continue;
+                };
+                if is_compared(side, row) {
+                    let hits = Hits::of(row).warming(tick.is_warming(side));
+                    route.hits[side] = route.hits[side].map(|sum| sum + hits);
+                }
+                let misrouted = row.count(|it| it == Ending::Misrouted);
+                if side == Side::Candidate && misrouted > 0 {
+                    let before = route.misrouted.map_or(0, |(_, count)| count);
+                    route.misrouted = Some((tick.now, before.saturating_add(misrouted)));
+                }
+            }
+        }
+    }
+
+    fn fade(&mut self, now: Moment, settings: &Settings) {
+        let (elapsed, evidence) = (now.since(self.faded), &settings.evidence);
+        if elapsed < evidence.judge {
+            return;
+        }
+        self.faded = now;
+        let [_, quickly, _] = fading(evidence, elapsed);
+        let slowly = (-elapsed.as_secs_f64() / FORGOTTEN.as_secs_f64()).exp();
+        self.routes.retain(|_, route| {
+            for side in Side::BOTH {
+                for (hits, kept) in route.hits[side].iter_mut().zip(KEPT) {
+                    *hits = *hits * (kept / hits.requests).max(quickly).min(slowly);
+                }
+            }
+            route
+                .misrouted
+                .take_if(|it| now.since(it.0) >= evidence.longest);
+            let requests = route.hits.candidate[1].requests + route.hits.stable[1].requests;
+            requests > 0.1 || route.misrouted.is_some()
+        });
+    }
+
+    pub(super) fn retract(&mut self, side: Side, row: &Row) {
+        if let Some(route) = self.routes.get_mut(&row.route) {
+            route.hits[side] = route.hits[side].map(|sum| sum - Hits::of(row));
+        }
+    }
+
+    /// The routes that hold the ramp, then those with most failures.
+    pub(super) fn checks(&self, settings: &Settings) -> Vec<RouteCheck> {
+        let budget = LIKELY + (self.routes.len() as f64).ln();
+        let routes = self.routes.iter();
+        let checks = routes.filter_map(|(name, route)| route.check(name, budget, settings));
+        let mut checks: Vec<_> = checks.collect();
+        checks.sort_by_key(|it| std::cmp::Reverse((it.holds, it.hits.candidate, it.hits.stable)));
+        checks.truncate(MOST.1);
+        checks
+    }
+
+    /// By route, the requests for the candidate that went to another cluster lately.
+    pub(super) fn misrouted(&self) -> BTreeMap<String, u64> {
+        let routes = self.routes.iter();
+        let found = routes.filter_map(|(name, route)| Some((route.misrouted?.1, name)));
+        let found = found.take(MOST.1);
+        found.map(|(count, name)| (name.clone(), count)).collect()
+    }
+
+    pub(super) fn forget_candidate(&mut self) {
+        for route in self.routes.values_mut() {
+            (route.hits.candidate, route.misrouted) = Default::default();
+        }
+    }
+}
+
+impl Route {
+    fn check(&self, name: &str, budget: f64, settings: &Settings) -> Option<RouteCheck> {
+        let Sides {
+            candidate: [newest, long],
+            stable,
+        } = self.hits;
+        let worse = Symptom::ALL.into_iter().find_map(|symptom| {
+            let is_worse = |hits: &Hits| is_worse(hits, &stable, symptom, budget, settings);
+            let has_healed = || is_lower(newest.counts(symptom), long.counts(symptom));
+            let found = Some(long).filter(|it| is_worse(it) && !has_healed());
+            let found = found.or_else(|| Some(newest).filter(is_worse))?;
+            // The row of the other routes is a different mix in each report.
+            (!name.is_empty()).then_some((symptom, found))
+        });
+        let (symptom, candidate) = worse.unwrap_or((Symptom::Failed, long));
+        let counts = Sides {
+            candidate: candidate.counts(symptom),
+            stable: stable[1].counts(symptom),
+        };
+        (counts.candidate.0 > 0 || counts.stable.0 > 0).then(|| RouteCheck {
+            route: name.to_owned(),
+            symptom,
+            hits: Sides::of(|side| counts[side].0),
+            requests: Sides::of(|side| counts[side].1),
+            holds: worse.is_some(),
+        })
+    }
+}
+
+fn is_worse(
+    candidate: &Hits,
+    stable: &[Hits; 2],
+    symptom: Symptom,
+    budget: f64,
+    settings: &Settings,
+) -> bool {
+    let (own, usual) = (candidate.counts(symptom), stable[1].counts(symptom));
+    let tolerated = symptom.tolerated(&settings.limits);
+    // A fault of both versions shows first in the newest requests.
+    let than = stable[0].ratio(symptom).max(stable[1].ratio(symptom));
+    let (found, times) = (candidate.ratio(symptom), settings.guards.relative.times);
+    if own.0 < FEWEST || found <= times * than || found - than <= tolerated {
+        return false;
+    }
+    // A few requests of each version are enough for a route that was always good, and is always bad.
+    let has_turned = usual.0 == 0 && is_lower(usual, own);
+    wilson::evidence(own, tolerated) > budget
+        && (has_turned || wilson::contrast(own, usual) > budget)
+}

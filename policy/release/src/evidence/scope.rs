@@ -1,0 +1,155 @@
+//! The requests of a service, or of one critical route: which of them are compared, and how those failed.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use ombre_plan::share::Share;
+
+use super::hits::Hits;
+use super::impatience::Impatience;
+use super::tick::{Side, Sides, TickRows};
+use super::units::Units;
+use crate::duration::{Millis, Moment};
+use crate::samples::{Counts, Ending, Row, Sample};
+
+/// What is remembered of the requests that one judge gets.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Scope {
+    /// The critical route; `None` for all requests.
+    route: Option<String>,
+    /// When the rollout last sent a request to each version.
+    decided: Sides<Option<Moment>>,
+    /// Whether only such requests are compared.
+    only_decided: Sides<bool>,
+    impatience: Impatience,
+    /// The compared requests that failed or were abandoned, the newest last.
+    failures: Sides<VecDeque<(Moment, Ending, u64)>>,
+}
+
+impl Scope {
+    pub(super) fn of_route(route: &str) -> Self {
+        Self {
+            route: Some(route.to_owned()),
+            ..Self::default()
+        }
+    }
+
+    /// Takes one tick, in which both totals are known.
+    pub(super) fn observe(&mut self, totals: Sides<&Sample>, tick: &TickRows<'_>, units: &Units) {
+        self.choose(totals, tick);
+        let oldest = tick.now.before(tick.settings.evidence.longest);
+        let new = Sides::of(|side| {
+            let (mut hits, mut failed) = (Hits::default(), BTreeMap::<Ending, u64>::new());
+            let is_compared = |row: &&Row| self.has(side, row) && !units.is_set_aside(side, row);
+            for row in tick.rows[side].iter().filter(is_compared) {
+                hits = hits + Hits::of(row);
+                for (ending, count) in failures(row) {
+                    let sum = failed.entry(ending).or_default();
+                    *sum = sum.saturating_add(count);
+                }
+            }
+            let log = &mut self.failures[side];
+            while log.pop_front_if(|(at, ..)| *at <= oldest).is_some() {}
+            log.extend(failed.into_iter().map(|(it, count)| (tick.now, it, count)));
+            hits
+        });
+        self.impatience.observe(new, tick);
+    }
+
+    /// Like is compared with like. The other requests are the evidence where the rollout decides none.
+    fn choose(&mut self, totals: Sides<&Sample>, tick: &TickRows<'_>) {
+        for side in Side::BOTH {
+            let rows = tick.rows[side].iter();
+            let others = rows.filter(|row| !row.decided && self.is_within(row));
+            let others: Hits = others.map(Hits::of).sum();
+            if matches!(totals[side], Sample::Counted(all) if all.requests as f64 > others.requests)
+            {
+                self.decided[side] = Some(tick.now);
+            }
+        }
+        let longest = tick.settings.evidence.longest;
+        let has = Sides::of(|it| self.decided[it].is_some_and(|at| tick.now.since(at) < longest));
+        self.only_decided = Sides {
+            candidate: has.candidate && tick.share > Share::ZERO,
+            stable: has.candidate || has.stable,
+        };
+    }
+
+    fn is_within(&self, row: &Row) -> bool {
+        self.route.as_ref().is_none_or(|route| *route == row.route)
+    }
+
+    /// Whether a row is compared, unless its unit is set aside.
+    pub(super) fn has(&self, side: Side, row: &Row) -> bool {
+        self.is_within(row) && (row.decided || !self.only_decided[side])
+    }
+
+    /// A total without the rows that are not `kept`, and with its abandoned requests as errors if the version hangs.
+    pub(super) fn sample(
+        &self,
+        side: Side,
+        total: &Sample,
+        rows: &[Row],
+        is_kept: impl Fn(&Row) -> bool,
+    ) -> Sample {
+        let (Sample::Counted(counts), false) = (total, rows.is_empty()) else {
+            return total.clone();
+        };
+        let (mut counts, mut abandoned) = (counts.clone(), 0u64);
+        for row in rows.iter().filter(|row| self.is_within(row)) {
+            match is_kept(row) {
+                true => abandoned = abandoned.saturating_add(self.hung(side, row)),
+                false => counts.subtract(&row.counts()),
+            }
+        }
+        counts.errors = counts.errors.saturating_add(abandoned).min(counts.requests);
+        Sample::fresh(counts)
+    }
+
+    fn hung(&self, side: Side, row: &Row) -> u64 {
+        row.count(|ending| ending == Ending::Abandoned && self.impatience.hangs[side])
+    }
+
+    /// Takes back a row of an earlier tick. Returns what it added to that tick's sample.
+    pub(super) fn retract(&mut self, side: Side, at: Moment, row: &Row) -> Option<Counts> {
+        if !self.has(side, row) {
+            return None;
+        }
+        self.impatience.retract(side, Hits::of(row));
+        for (ending, count) in failures(row) {
+            let mut log = self.failures[side].iter_mut().rev();
+            if let Some((.., sum)) = log.find(|it| (it.0, it.1) == (at, ending)) {
+                *sum = sum.saturating_sub(count);
+            }
+        }
+        let mut counts = row.counts();
+        counts.errors = counts.errors.saturating_add(self.hung(side, row));
+        Some(counts)
+    }
+
+    /// How the compared requests within `span` failed.
+    pub(super) fn failures(&self, side: Side, now: Moment, span: Millis) -> BTreeMap<Ending, u64> {
+        let log = self.failures[side].iter().rev();
+        let mut sums = BTreeMap::<Ending, u64>::new();
+        for (_, ending, count) in log.take_while(|(at, ..)| now.since(*at) < span) {
+            let sum = sums.entry(*ending).or_default();
+            *sum = sum.saturating_add(*count);
+        }
+        sums.retain(|_, count| *count > 0);
+        sums
+    }
+
+    pub(super) fn hangs(&self, side: Side) -> bool {
+        self.impatience.hangs[side]
+    }
+
+    pub(super) fn forget_candidate(&mut self) {
+        self.decided.candidate = None;
+        self.failures = Sides::default();
+        self.impatience.forget_candidate();
+    }
+}
+
+fn failures(row: &Row) -> impl Iterator<Item = (Ending, u64)> {
+    let endings = row.endings.iter().map(|(ending, count)| (*ending, *count));
+    endings.filter(|(ending, _)| ending.is_failure() || *ending == Ending::Abandoned)
+}

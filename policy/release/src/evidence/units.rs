@@ -1,0 +1,278 @@
+//! One user does not decide: up to three outliers of each version are set aside. They are not forgotten, because one may
+//! be a large tenant that has met a real bug.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::hits::{Hits, Symptom};
+use super::ledger::{Ledger, Record};
+use super::outlier::{Examination, FEWEST, Finding, Precedent, is_alike};
+use super::pace;
+use super::tick::{Side, Sides, TickRows};
+use crate::duration::Moment;
+use crate::samples::Row;
+use crate::settings::Settings;
+
+/// The most outliers of a version within the longest window. A fault of more units is the version's.
+const SLOTS: usize = 3;
+/// An outlier takes the slot of one that is this many times lighter. Equals must not take turns, or all were set aside.
+const HEAVIER: f64 = 4.0;
+/// An outlier has stopped when this many of its hits are overdue.
+const OVERDUE: f64 = 10.0;
+/// A fault has followed its users when those with this part of it have it at the stable version.
+const MOST: f64 = 2.0 / 3.0;
+
+/// A user whose requests have a symptom clearly more often than those of the other users.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct Outlier {
+    /// The version that serves it.
+    pub version: Side,
+    /// The fingerprint of its unit.
+    pub unit: u32,
+    /// What is wrong with its requests.
+    pub symptom: Symptom,
+    /// Its recent requests with the symptom.
+    pub hits: u64,
+    /// Its recent requests. Good ones may be missing.
+    pub requests: u64,
+    /// How it fared at the other version.
+    pub on_other_version: Precedent,
+    /// Whether its requests are left out of the evidence. They count if it was well at the other version.
+    pub set_aside: bool,
+    /// Whether it holds the ramp.
+    pub holds: bool,
+}
+
+/// The units of both versions.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Units {
+    ledgers: Sides<Ledger>,
+    slots: Sides<Vec<Slot>>,
+    blame: Option<Blame>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Slot {
+    unit: u32,
+    /// `None` when it no longer stands out. It keeps the slot for the longest window.
+    finding: Option<Finding>,
+    weight: f64,
+}
+
+/// Whose requests made a trigger fire.
+#[derive(Debug, Clone)]
+struct Blame {
+    at: Moment,
+    symptom: Symptom,
+    all: f64,
+    units: Vec<(u32, Record)>,
+}
+
+impl Units {
+    /// Takes the rows of one version. Returns the earlier rows of units that are set aside from now on.
+    pub(super) fn observe(&mut self, side: Side, tick: &TickRows<'_>) -> Vec<(Moment, Row)> {
+        let (now, settings) = (tick.now, tick.settings);
+        self.ledgers[side].add(tick.rows[side], now, settings, tick.is_warming(side));
+        let examined = self.suspects(side, tick);
+        for (unit, finding) in self.examine(side, &examined, tick) {
+            self.seat(side, unit, finding, tick);
+        }
+        let (ledger, slots) = (&mut self.ledgers[side], &self.slots[side]);
+        ledger.prune(settings, |id| slots.iter().any(|slot| slot.unit == id));
+        let mut retracted = Vec::new();
+        for slot in slots.iter().filter(|slot| slot.is_set_aside()) {
+            if let Some(unit) = ledger.units.get_mut(&slot.unit) {
+                retracted.extend(unit.counted.drain(..).filter(|(at, _)| *at < now));
+            }
+        }
+        retracted
+    }
+
+    /// Those with a slot, then the dominant ones and those with a symptom in this tick.
+    /// Each learns what the other version knows of it.
+    fn suspects(&mut self, side: Side, tick: &TickRows<'_>) -> Vec<u32> {
+        let units = &self.ledgers[side].units;
+        let last_hit = |id: u32| units.get(&id).map(|unit| tick.now.since(unit.hit[0]));
+        let longest = tick.settings.evidence.longest;
+        self.slots[side].retain(|slot| {
+            slot.is_by_pace() || last_hit(slot.unit).is_some_and(|ago| ago < longest)
+        });
+        let all = self.ledgers[side].all;
+        let mut ids: Vec<u32> = self.slots[side].iter().map(|slot| slot.unit).collect();
+        for id in tick.rows[side].iter().filter_map(|row| row.unit) {
+            let there = self.ledgers[side.other()].units.get(&id);
+            let there = there.map(|unit| unit.record);
+            let Some(unit) = self.ledgers[side].units.get_mut(&id) else {
+                continue;
+            };
+            if let Some(there) = there {
+                unit.elsewhere = Some(Box::new(there));
+            }
+            let may_stand_out = is_repeated(&unit.record) || unit.elsewhere.is_some();
+            let is_suspect =
+                unit.hit[0] == tick.now && may_stand_out || unit.record.is_dominant(&all);
+            if is_suspect && !ids.contains(&id) {
+                ids.push(id);
+            }
+        }
+        ids
+    }
+
+    fn examine(&self, side: Side, ids: &[u32], tick: &TickRows<'_>) -> Vec<(u32, Option<Finding>)> {
+        if ids.is_empty() {
+            return Vec::new();
+        }
+        let (ledger, evidence) = (&self.ledgers[side], &tick.settings.evidence);
+        let repeated = ledger
+            .units
+            .iter()
+            .filter(|(_, it)| is_repeated(&it.record));
+        let repeated = repeated.map(|(id, unit)| (*id, unit.record.aged(tick.now, evidence)));
+        let repeated: Vec<_> = repeated.collect();
+        let gravest = |id: u32| {
+            let unit = ledger.units.get(&id)?;
+            let peers = repeated.iter().filter(|(peer, _)| *peer != id);
+            let mut slots = self.slots[side].iter();
+            let examination = Examination {
+                ledger,
+                unit,
+                record: &unit.record.aged(tick.now, evidence),
+                peers: &peers.map(|(_, record)| record).collect::<Vec<_>>(),
+                was_outlier: slots.any(|slot| slot.unit == id && slot.finding.is_some()),
+                now: tick.now,
+                settings: tick.settings,
+            };
+            let findings = Symptom::ALL.into_iter();
+            let findings = findings.filter_map(|symptom| examination.finding(symptom));
+            let gravest = findings.min_by_key(|it| (!it.is_certain, it.precedent, it.symptom));
+            gravest.or_else(|| pace::finding(&examination))
+        };
+        ids.iter().map(|id| (*id, gravest(*id))).collect()
+    }
+
+    fn seat(&mut self, side: Side, id: u32, finding: Option<Finding>, tick: &TickRows<'_>) {
+        let slots = &mut self.slots[side];
+        let held = slots.iter().position(|slot| slot.unit == id);
+        let (Some(found), Some(unit)) = (finding, self.ledgers[side].units.get_mut(&id)) else {
+            if let Some(slot) = held.and_then(|at| slots.get_mut(at)) {
+                slot.finding = None;
+            }
+            return;
+        };
+        unit.record.stood_out |= found.is_certain && Symptom::ALL.contains(&found.symptom);
+        let Settings {
+            evidence, limits, ..
+        } = tick.settings;
+        let window = unit.record.seen[1];
+        let silence = tick.now.since(unit.hit[0]).as_secs_f64() / evidence.interval.as_secs_f64();
+        let overdue = window.per_tick(window.hits.with(found.symptom)) * silence;
+        let count = found.hits.with(found.symptom);
+        let slot = Slot {
+            unit: id,
+            finding,
+            // Users who fail a few times each and leave are a fault of the version: they keep their slots.
+            weight: match overdue > OVERDUE && count > 2.0 * OVERDUE {
+                true => 0.0,
+                false => count / found.symptom.tolerated(limits),
+            },
+        };
+        if held.is_none() && slots.len() < SLOTS {
+            return slots.push(slot);
+        }
+        let taken = match held {
+            Some(at) => slots.get_mut(at),
+            None => slots
+                .iter_mut()
+                .min_by(|one, other| one.weight.total_cmp(&other.weight))
+                .filter(|lightest| lightest.weight * HEAVIER < slot.weight),
+        };
+        if let Some(taken) = taken {
+            *taken = slot;
+        }
+    }
+
+    pub(super) fn is_set_aside(&self, side: Side, row: &Row) -> bool {
+        let mut slots = self.slots[side].iter();
+        slots.any(|slot| Some(slot.unit) == row.unit && slot.is_set_aside())
+    }
+
+    pub(super) fn outliers(&self) -> Vec<Outlier> {
+        let of = |side: Side| self.slots[side].iter().filter_map(move |it| it.shown(side));
+        Side::BOTH.into_iter().flat_map(of).collect()
+    }
+
+    /// Notes whose requests have made a trigger fire by this symptom.
+    pub(super) fn blame(&mut self, symptom: Symptom, now: Moment, settings: &Settings) {
+        let (ledger, slots) = (&self.ledgers.candidate, &self.slots.candidate);
+        let is_aside = |id: u32| slots.iter().any(|it| it.unit == id && it.is_set_aside());
+        let records = ledger.units.iter();
+        let records = records.map(|(id, unit)| (*id, unit.record.aged(now, &settings.evidence)));
+        let records = records.filter(|(_, record)| record.long().with(symptom) >= FEWEST);
+        let (aside, units): (Vec<_>, Vec<_>) = records.partition(|(id, _)| is_aside(*id));
+        let aside: Hits = aside.iter().map(|(_, record)| *record.window()).sum();
+        self.blame = Some(Blame {
+            at: now,
+            symptom,
+            all: (ledger.all[1] - aside).with(symptom),
+            units,
+        });
+    }
+
+    /// Whether the blamed units have had the same symptom at the stable version since.
+    pub(super) fn has_fault_followed(&self) -> bool {
+        self.blame.as_ref().is_some_and(|blame| {
+            let has_followed = |(id, here): &&(u32, Record)| {
+                let there = self.ledgers.stable.units.get(id);
+                there.is_some_and(|it| {
+                    it.hit[1] > blame.at && is_alike(here, &it.record, blame.symptom)
+                })
+            };
+            let followed = blame.units.iter().filter(has_followed);
+            let followed = followed.map(|(_, here)| here.window().with(blame.symptom));
+            followed.sum::<f64>() > MOST * blame.all.max(1.0)
+        })
+    }
+
+    /// What the stable version knows stays: the next attempt meets the same users.
+    pub(super) fn forget_candidate(&mut self) {
+        self.ledgers.candidate = Ledger::default();
+        self.slots.candidate.clear();
+        self.blame = None;
+    }
+}
+
+impl Slot {
+    fn is_by_pace(&self) -> bool {
+        self.finding
+            .is_some_and(|it| !Symptom::ALL.contains(&it.symptom))
+    }
+
+    fn is_set_aside(&self) -> bool {
+        self.finding
+            .is_some_and(|it| it.precedent != Precedent::Well)
+    }
+
+    fn shown(&self, version: Side) -> Option<Outlier> {
+        let finding = self.finding?;
+        let (hits, requests) = finding.hits.counts(finding.symptom);
+        Some(Outlier {
+            version,
+            unit: self.unit,
+            symptom: finding.symptom,
+            hits,
+            requests,
+            on_other_version: finding.precedent,
+            set_aside: self.is_set_aside(),
+            holds: version == Side::Candidate
+                && finding.is_certain
+                && finding.symptom != Symptom::Refused
+                && finding.precedent != Precedent::Alike,
+        })
+    }
+}
+
+/// Whether a unit has had some symptom often enough to be an outlier.
+fn is_repeated(record: &Record) -> bool {
+    let mut symptoms = Symptom::ALL.into_iter();
+    symptoms.any(|symptom| record.long().with(symptom) >= FEWEST)
+}

@@ -1,0 +1,203 @@
+//! One tick of one release: the stage prepares its samples, and its judges assess them.
+
+use std::collections::BTreeMap;
+
+use ombre_plan::share::Share;
+
+use super::critical::CriticalRoutes;
+use super::{Member, Proposal, ReleaseSamples, RouteSamples, Samples};
+use crate::duration::Moment;
+use crate::evidence::{Concern, Sides, Symptom, TickRows};
+use crate::judge::{Assessment, Confidence, Judgement};
+use crate::machine::{Action, Alert, Phase};
+use crate::samples::{Row, Sample};
+use crate::triggers::Trigger;
+
+impl Member {
+    /// The assessment of new samples, if there is one.
+    pub(super) fn judge(
+        &mut self,
+        service: &str,
+        all: &Samples,
+        now: Moment,
+    ) -> Option<Assessment> {
+        let samples = all.releases.get(service).filter(|_| self.is_judged())?;
+        let rows = all.outcomes.get(service).map(|it| Sides {
+            candidate: it.candidate.as_slice(),
+            stable: it.stable.as_slice(),
+        });
+        let rows = rows.unwrap_or_default();
+        let mut judgement = match all.early {
+            true => self.judge_early(totals(samples), rows, now)?,
+            false => self.judge_tick(samples, rows, all, now)?,
+        };
+        self.explain(&mut judgement);
+        let assessment = judgement.assessment;
+        // Between two judging ticks only outages are checked: that must not replace a whole judgement.
+        if judgement.is_whole() {
+            self.judgement = Some(judgement);
+        }
+        Some(assessment)
+    }
+
+    fn judge_early(
+        &self,
+        totals: Sides<&Sample>,
+        rows: Sides<&[Row]>,
+        now: Moment,
+    ) -> Option<Judgement> {
+        let elapsed = now.since(self.ticked);
+        let Sides { candidate, stable } = self.stage.compared(None, totals, rows);
+        let found = self
+            .judge
+            .check_outage_early(now, &candidate, &stable, elapsed);
+        found.or_else(|| {
+            let Sides { candidate, stable } = self.stage.whole(totals, rows);
+            let found = self
+                .whole
+                .check_outage_early(now, &candidate, &stable, elapsed);
+            found.filter(|_| self.stage.fails_undecided())
+        })
+    }
+
+    fn judge_tick(
+        &mut self,
+        samples: &ReleaseSamples,
+        rows: Sides<&[Row]>,
+        all: &Samples,
+        now: Moment,
+    ) -> Option<Judgement> {
+        self.ticked = now;
+        let trial = self.release.trial(now, &self.spec.rules);
+        let critical = self.learn(samples, rows, trial.is_warmup);
+        let Sides { candidate, stable } = self.stage.compared(None, totals(samples), rows);
+        let mut of_all = self.judge.observe(now, candidate, stable, trial);
+        if let Some(of_all) = &of_all {
+            self.stable_serves = of_all.stable.requests > 0;
+        }
+        if self.stage.has_rows() {
+            let Sides { candidate, stable } = self.stage.whole(totals(samples), rows);
+            for (breaker, sample) in self.breakers.iter_mut().zip([&candidate, &stable]) {
+                breaker.tick(sample, all.interval, now, all.jitter());
+            }
+            let whole = self.whole.observe(now, candidate, stable, trial);
+            let is_fired = |it: &Judgement| matches!(it.assessment, Assessment::Fired(_));
+            let outage = whole.filter(|it| is_fired(it) && self.stage.fails_undecided());
+            if outage.is_some() && !of_all.as_ref().is_some_and(is_fired) {
+                of_all = outage;
+            }
+        }
+        let settings = &self.spec.settings;
+        self.critical.judge(critical, settings, now, trial);
+        let fired = self.guardrails.fired(&self.spec.rules.guardrails, now);
+        let fired = fired.filter(|_| self.release.phase.share() > Share::ZERO);
+        // A guardrail speaks with the evidence of all requests: a critical route may say something more urgent.
+        let of_all = of_all.map(|of_all| match fired {
+            Some(fired) => of_all.broken_by(fired, settings.limits.errors),
+            None => of_all,
+        });
+        let is_ramping = matches!(self.release.phase, Phase::Ramping { .. });
+        self.critical.deciding(of_all, is_ramping, now)
+    }
+
+    /// Lets the stage learn from a tick, and the judges forget what it sets aside. Returns the samples of the critical
+    /// routes.
+    fn learn(
+        &mut self,
+        samples: &ReleaseSamples,
+        rows: Sides<&[Row]>,
+        is_warmup: bool,
+    ) -> BTreeMap<String, RouteSamples> {
+        let tick = TickRows {
+            now: self.ticked,
+            rows,
+            settings: &self.spec.settings,
+            share: self.release.phase.share(),
+            is_warmup,
+            stable_before: self.release.stable_before,
+        };
+        let critical = samples.critical.iter().map(|(name, route)| {
+            let RouteSamples { candidate, stable } = route;
+            (name.as_str(), Sides { candidate, stable })
+        });
+        let critical: BTreeMap<_, _> = critical.collect();
+        for retraction in self.stage.observe(totals(samples), &critical, &tick) {
+            match &retraction.route {
+                Some(route) => self.critical.retract(route, &retraction),
+                None => [&mut self.judge, &mut self.whole]
+                    .into_iter()
+                    .for_each(|judge| judge.retract(&retraction)),
+            }
+        }
+        let compared = critical.into_iter().map(|(name, totals)| {
+            let Sides { candidate, stable } = self.stage.compared(Some(name), totals, rows);
+            (name.to_owned(), RouteSamples { candidate, stable })
+        });
+        compared.collect()
+    }
+
+    /// Adds what the stage knows. A concern takes away the confidence for a step.
+    fn explain(&mut self, judgement: &mut Judgement) {
+        let (at, settings) = (self.ticked, &self.spec.settings);
+        let route = judgement.route.as_deref();
+        judgement.breakdown = self.stage.breakdown(route, (at, judgement.span), settings);
+        let is_held = judgement.concerns().next().is_some();
+        match &mut judgement.assessment {
+            Assessment::Quiet(confidence) if is_held => *confidence = Confidence::Open,
+            // Later the users who caused it have left.
+            Assessment::Fired(_) if self.release.watched_since().is_none() => {
+                self.stage.blame(symptom(judgement), at, settings);
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds to a tick's proposal what only the stage knows: new concerns, and that a fault has followed its users.
+    pub(super) fn amend(&self, proposal: &mut Proposal, now: Moment) {
+        if self.stage.has_fault_followed() && proposal.after.acquit(now) {
+            proposal.actions.push(Action::Alert(Alert::FaultFollowed));
+        }
+        let is_known = |concern: &Concern| {
+            let mut known = self.alerted.iter();
+            known.any(|(it, at)| {
+                it == concern && now.since(*at) < self.spec.settings.guards.ask_after
+            })
+        };
+        let alerts = self.concerns().filter(|concern| !is_known(concern));
+        let alerts = alerts.map(|concern| Action::Alert(Alert::Concern(concern)));
+        proposal.actions.extend(alerts);
+    }
+
+    /// Notes that a person knows of the present concerns, so that one which comes and goes alerts once.
+    pub(super) fn note_concerns(&mut self, now: Moment) {
+        for concern in self.concerns().collect::<Vec<_>>() {
+            self.alerted.retain(|(known, _)| *known != concern);
+            self.alerted.push((concern, now));
+        }
+    }
+
+    /// Lets the candidate start again without its past.
+    pub(super) fn forget(&mut self) {
+        self.judge.forget();
+        self.whole.forget();
+        self.stage.forget_candidate();
+        self.critical = CriticalRoutes::default();
+        self.judgement = None;
+    }
+}
+
+const fn totals(samples: &ReleaseSamples) -> Sides<&Sample> {
+    Sides {
+        candidate: &samples.candidate,
+        stable: &samples.stable,
+    }
+}
+
+/// The symptom by which a trigger fired.
+fn symptom(judgement: &Judgement) -> Symptom {
+    match (judgement.fired, judgement.votes) {
+        (Some((Trigger::Drift, _)), _) => Symptom::Refused,
+        (Some((Trigger::Sustained, _)), Some(votes)) if !votes.errors_sustained => Symptom::Slow,
+        _ => Symptom::Failed,
+    }
+}
