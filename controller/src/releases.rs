@@ -59,7 +59,8 @@ pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
 use sampler::Sampler;
 pub use sentences::{
-    GuardrailView, HoldView, TriggerView, add_sentences, given as command_sentence, state_after,
+    DetailView, GuardrailView, HoldView, TriggerView, add_sentences, details,
+    given as command_sentence, state_after,
 };
 use series::SeriesRecorder;
 pub use snapshot::{BreakerView, HOLDS, ReleaseSnapshot, Running, ServiceView};

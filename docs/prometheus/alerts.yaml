@@ -59,7 +59,7 @@ groups:
           action: Its candidate has no traffic until the cool-down ends. `ombre history` has the evidence.
 
       - alert: OmbreReleaseAsks
-        expr: increase(ombre_release_alerts_total{alert=~"stable_idle|withheld|undecided|unconfirmed|forced_switch|stable_failed|taken_back|unguarded|needs_approval|guardrail_holds|gates_hold"}[15m]) > 0
+        expr: increase(ombre_release_alerts_total{alert=~"concern|stable_idle|withheld|undecided|unconfirmed|forced_switch|stable_failed|taken_back|unguarded|needs_approval|guardrail_holds|gates_hold"}[15m]) > 0
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.service }} needs a person: {{ $labels.alert }}"

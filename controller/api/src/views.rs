@@ -59,15 +59,17 @@ pub struct Release {
     pub triggers: Vec<Line>,
     pub guardrails: Vec<Line>,
     #[serde(default)]
+    pub details: Vec<Line>,
+    #[serde(default)]
     pub unconfirmed: Vec<String>,
     pub judgement: Option<Judgement>,
     pub sync_log: Option<Backlog>,
 }
 
-/// A hold, a trigger or a guardrail, with its sentence.
+/// A hold, a trigger, a guardrail or a detail of the evidence, with its sentence.
 #[derive(Debug, Deserialize)]
 pub struct Line {
-    #[serde(alias = "by", alias = "trigger")]
+    #[serde(alias = "by", alias = "trigger", alias = "topic")]
     pub name: String,
     pub text: String,
 }

@@ -2,6 +2,7 @@
 //! requested. A service that has left the policy is thus not on the page any more.
 
 mod encoder;
+mod outcomes;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -269,6 +270,7 @@ impl Collector for MetricsPage {
         self.write_envoys(&mut out)?;
         self.write_evidence(&mut out)?;
         self.write_releases(&mut out)?;
+        outcomes::write(&self.releases.services, &mut out)?;
         self.write_guardrails(&mut out)?;
         self.write_breakers(&mut out)
     }

@@ -15,7 +15,7 @@ use super::store_queue::SYNC_LOGS;
 use crate::access::Principal;
 use crate::envoys::AppliedDecisions;
 use crate::policies::publish::ActivePolicy;
-use crate::releases::{BreakerView, ReleaseSnapshot, Running, ServiceView};
+use crate::releases::{BreakerView, DetailView, ReleaseSnapshot, Running, ServiceView, details};
 use crate::store::Backlog;
 
 /// Why no service is known.
@@ -27,6 +27,8 @@ pub(super) const NO_POLICY: &str =
 pub struct ServiceDetail {
     #[serde(flatten)]
     release: ServiceView,
+    /// Both latencies, failures by kind and by route, and the users who are set aside.
+    details: Vec<DetailView>,
     sync_log: Backlog,
 }
 
@@ -78,7 +80,14 @@ pub async fn one(
 ) -> Result<Json<ServiceDetail>, ApiError> {
     let release = found(&app, &principal, &name)?;
     let sync_log = backlog(&app, name).await?;
-    Ok(Json(ServiceDetail { release, sync_log }))
+    let judgement = release.judgement.as_ref();
+    let details = judgement.map_or_else(Vec::new, |it| details(it, &release.attempt()));
+    let detail = ServiceDetail {
+        release,
+        details,
+        sync_log,
+    };
+    Ok(Json(detail))
 }
 
 /// The release of this service, and how many Envoys run it.

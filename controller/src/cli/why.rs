@@ -61,6 +61,8 @@ fn why(moves: &[Whole<HistoryEntry>], release: Option<&Release>) -> String {
     if lines.is_empty() {
         lines.push("nothing has moved its traffic yet".to_owned());
     }
+    let details = release.iter().flat_map(|release| &release.details);
+    lines.extend(details.map(|it| format!("{}: {}", escaped(&it.name), escaped(&it.text))));
     lines.extend(release.map(|release| format!("next: {}", escaped(&release.next))));
     lines.join("\n")
 }

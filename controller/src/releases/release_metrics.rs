@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use ombre_release::duration::Moment;
+use ombre_release::evidence::Sides;
 use ombre_release::machine::{Alert, Cause, Phase, PhaseName, Transition};
+use ombre_release::samples::Ending;
 
 /// The counters of one release.
 #[derive(Clone, Debug, Default)]
@@ -18,10 +20,12 @@ pub struct ReleaseMetrics {
     pub trips: BTreeMap<&'static str, u64>,
     /// Alerts by kind.
     pub alerts: BTreeMap<&'static str, u64>,
+    /// The requests that filters have reported, by how they ended.
+    pub endings: Sides<BTreeMap<Ending, u64>>,
 }
 
 /// The kinds of alerts, as in the history.
-pub const ALERTS: [&str; 15] = [
+pub const ALERTS: [&str; 17] = [
     "evidence_unknown",
     "shared_fault",
     "stable_idle",
@@ -37,6 +41,8 @@ pub const ALERTS: [&str; 15] = [
     "needs_approval",
     "guardrail_holds",
     "gates_hold",
+    "concern",
+    "fault_followed",
 ];
 
 impl ReleaseMetrics {
@@ -84,11 +90,14 @@ const fn name(alert: Alert) -> &'static str {
         Alert::NeedsApproval => "needs_approval",
         Alert::GuardrailHolds => "guardrail_holds",
         Alert::GatesHold => "gates_hold",
+        Alert::Concern(_) => "concern",
+        Alert::FaultFollowed => "fault_followed",
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use ombre_release::evidence::Concern;
     use ombre_release::machine::AbortReason;
     use ombre_release::triggers::Trigger;
 
@@ -113,6 +122,8 @@ mod tests {
             Alert::NeedsApproval,
             Alert::GuardrailHolds,
             Alert::GatesHold,
+            Alert::Concern(Concern::Users),
+            Alert::FaultFollowed,
         ];
         assert_eq!(all.map(name), ALERTS);
         for alert in all {

@@ -3,6 +3,7 @@
 
 mod alerts;
 mod commands;
+mod details;
 mod evidence;
 mod guardrails;
 pub(super) mod history_entries;
@@ -10,12 +11,14 @@ mod holds;
 mod imported;
 mod moves;
 pub(super) mod next_step;
+mod numbers;
 pub(super) mod surroundings;
 mod triggers;
 
-pub(super) use alerts::{alert, asks};
+pub(super) use alerts::{alert, alert_in_full, asks, concerns};
 pub use commands::given;
 pub(super) use commands::refused;
+pub use details::{DetailView, details};
 pub(super) use evidence::lacking;
 pub use guardrails::GuardrailView;
 pub(super) use guardrails::guardrails;

@@ -10,7 +10,7 @@ use ombre_release::breaker::{Circuit, CircuitState};
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member};
 use ombre_release::judge::Judgement;
-use ombre_release::machine::{PendingEdit, Phase, PhaseName, Release, WriteOwner};
+use ombre_release::machine::{Alert, PendingEdit, Phase, PhaseName, Release, WriteOwner};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -215,6 +215,16 @@ impl ServiceView {
         let needs = needs.map(|hold| hold.text.clone());
         let settings = &member.spec.settings;
         let judgement = member.judgement.as_ref();
+        let mut why = runtime.last_move.text.clone();
+        if release.is_acquitted() {
+            let followed = sentences::alert(
+                Alert::FaultFollowed,
+                service,
+                &member.attempt,
+                &release.phase,
+            );
+            why = format!("{why}. Then {followed}");
+        }
         Self {
             service: service.to_owned(),
             candidate: member.attempt.candidate.clone(),
@@ -224,10 +234,11 @@ impl ServiceView {
             share: release.phase.share(),
             writes: release.phase.owner(),
             since: runtime.metrics.moved,
-            why: runtime.last_move.text.clone(),
+            why,
             command_reason: runtime.last_move.reason.clone(),
             needs_person: sentences::asks(service, member)
                 .into_iter()
+                .chain(sentences::concerns(service, member))
                 .chain(needs)
                 .collect(),
             envoys: Running::default(),
@@ -244,6 +255,7 @@ impl ServiceView {
             state: release.clone(),
             metrics: ReleaseMetrics {
                 share: release.phase.share().fraction(),
+                endings: member.endings().clone(),
                 ..runtime.metrics.clone()
             },
             published: runtime.published,

@@ -7,7 +7,7 @@ use ombre_release::fleet::{Circumstances, Fleet, Member, ReleaseSamples, Samples
 use ombre_release::machine::{
     Circuits, Command, CommandRequest, Event, Expected, Hold, Jitter, Outside, Release,
 };
-use ombre_release::samples::{Counts, Sample};
+use ombre_release::samples::{Counts, Outcomes, Sample};
 use strum::VariantArray;
 
 use super::runtime::Runtime;
@@ -58,16 +58,31 @@ impl Story {
 
     /// Lets seconds pass in which both versions have requests: all, failed and slow ones in each second.
     pub(crate) fn pass(&mut self, seconds: u64, candidate: [u64; 3], stable: [u64; 3]) {
+        self.tick(seconds, [candidate, stable].map(sample), None);
+    }
+
+    /// Lets seconds pass in each of which filters report these requests.
+    pub(crate) fn report(&mut self, seconds: u64, outcomes: &Outcomes) {
+        let rows = [&outcomes.candidate, &outcomes.stable];
+        let totals = rows.map(|rows| Sample::fresh(rows.iter().collect()));
+        self.tick(seconds, totals, Some(outcomes));
+    }
+
+    fn tick(&mut self, seconds: u64, [candidate, stable]: [Sample; 2], rows: Option<&Outcomes>) {
         for _ in 0..seconds {
             self.now = self.now.after(Millis::from_secs(1));
             let samples = ReleaseSamples {
-                candidate: sample(candidate),
-                stable: sample(stable),
+                candidate: candidate.clone(),
+                stable: stable.clone(),
                 critical: BTreeMap::new(),
             };
             let samples = Samples {
                 interval: Millis::from_secs(1),
                 releases: [("shop".to_owned(), samples)].into(),
+                outcomes: rows
+                    .map(|it| ("shop".to_owned(), it.clone()))
+                    .into_iter()
+                    .collect(),
                 outside: self.circumstances().outside,
                 ..Samples::default()
             };

@@ -78,7 +78,7 @@ fn check<'a>(
             if found != expected {
                 let (second, share, alerts) = (world.second, world.share(), &world.alerts);
                 wrong.push(format!(
-                    "{name}, seed {seed}: {found:?} at {share} % after {second} s, {alerts:?}"
+                    "{name}, seed {seed}: {found:?} at {share} % after {second} s, {alerts:?}, {:?}", world.member().judgement
                 ));
             }
         }
@@ -781,7 +781,7 @@ fn rows_delay_no_detection(faults: &[(&str, Answers)], rates: &[f64], runs: u64)
     println!(
         "median seconds to the trigger, with totals and with rows, at {rates:?} requests/s, {runs} runs"
     );
-    let mut late = Vec::new();
+    let mut late: Vec<&str> = Vec::new();
     for (name, fault) in faults {
         let medians: Vec<_> = rates
             .iter()
@@ -791,8 +791,8 @@ fn rows_delay_no_detection(faults: &[(&str, Answers)], rates: &[f64], runs: u64)
         late.extend(
             medians
                 .iter()
-                .any(|[totals, rows]| rows * 10 > totals * 11)
-                .then_some(name),
+                .any(|[totals, rows]| *rows * 10 > *totals * 11)
+                .then_some(*name),
         );
     }
     assert!(late.is_empty(), "{late:?}");

@@ -65,6 +65,7 @@ export function Release({ session, service }: { session: Session; service: strin
         <ReleaseCharts release={release} history={entries} />
         <div class="stack">
           <Triggers release={release} />
+          <Details release={release} />
           <SyncLog release={release} />
         </div>
       </div>
@@ -179,6 +180,26 @@ function Triggers({ release }: Props) {
             <Sentence text={release.by_itself} />
           </small>
         </li>
+      </ul>
+    </Card>
+  );
+}
+
+/** Latencies, failures by kind and by route, and the users who are set aside. */
+function Details({ release: { details } }: Props) {
+  if (details.length === 0) return null;
+  return (
+    <Card title="Details">
+      <ul class="stack">
+        {details.map(({ topic, text, holds }) => (
+          <li>
+            <p class="buttons between">
+              <b>{topic}</b>
+              {holds && <Badge tone="warn">holds the ramp</Badge>}
+            </p>
+            <small>{text}</small>
+          </li>
+        ))}
       </ul>
     </Card>
   );

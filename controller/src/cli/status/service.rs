@@ -122,7 +122,7 @@ fn evidence(release: &Release, row: &mut impl FnMut(&str, &str)) {
         let counts = format!("{requests} requests{route}, {errors} failed, {slow} of {timed} slow");
         row(version, &format!("{counts} in {}", judged.span));
     }
-    for Line { name, text } in &release.triggers {
+    for Line { name, text } in release.details.iter().chain(&release.triggers) {
         row(name, text);
     }
 }

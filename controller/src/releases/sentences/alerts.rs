@@ -1,10 +1,11 @@
 //! What needs a person, and what the person can do. An alert and the status that follows from it say the same.
 
+use ombre_release::evidence::Concern;
 use ombre_release::fleet::{Attempt, Member};
-use ombre_release::judge::Assessment;
+use ombre_release::judge::{Assessment, Judgement};
 use ombre_release::machine::{AbortReason, Alert, Phase};
 
-use super::command;
+use super::{command, details};
 
 /// An alert as a sentence, for a release in this phase.
 pub(in crate::releases) fn alert(
@@ -63,6 +64,18 @@ pub(in crate::releases) fn alert(
             "{candidate} does well at {share}, and its next step waits for a person: `ombre approve {service} --if-weight {} --reason WHY` lets it go on, {rollback} takes its users away",
             share.to_string().trim_end_matches('%')
         ),
+        Alert::Concern(Concern::Users) => format!(
+            "a few users fare badly with {candidate}, which takes no step by itself meanwhile: {promote} if they are bots, {rollback} if they have met a bug"
+        ),
+        Alert::Concern(Concern::Route) => format!(
+            "a route is clearly worse with {candidate}, which takes no step by itself meanwhile: {promote} if that is intended, or {rollback}"
+        ),
+        Alert::Concern(Concern::Misrouted) => format!(
+            "{candidate} does not get all of its requests, and takes no step by itself meanwhile: make Envoy's routes follow the filter's decision"
+        ),
+        Alert::FaultFollowed => format!(
+            "the fault followed its users to {stable}, so it was not that of {candidate}, and the fail-back counts as no trip: {promote} tries {candidate} again now"
+        ),
         Alert::GuardrailHolds => format!(
             "a value of {candidate} is beyond its limit or missing, and its next step waits: `ombre status {service}` has the value; {promote} takes the step, {rollback} takes the users of {candidate} away"
         ),
@@ -77,6 +90,36 @@ pub(in crate::releases) fn alert(
             format!("{candidate} was rolled back by force: {stable} lacks its last writes")
         }
     }
+}
+
+/// The same, after what the judgement says about a concern.
+pub(in crate::releases) fn alert_in_full(
+    raised: Alert,
+    service: &str,
+    (attempt, phase): (&Attempt, &Phase),
+    judgement: Option<&Judgement>,
+) -> String {
+    let found = match (raised, judgement) {
+        (Alert::Concern(concern), Some(judgement)) => details::concern(concern, judgement, attempt),
+        _ => None,
+    };
+    let text = alert(raised, service, attempt, phase);
+    match found {
+        Some(found) => format!("{found}. So {text}"),
+        None => text,
+    }
+}
+
+/// What holds a ramp although the totals are good.
+pub(in crate::releases) fn concerns(service: &str, member: &Member) -> Vec<String> {
+    let (release, judgement) = (
+        (&member.attempt, &member.release.phase),
+        member.judgement.as_ref(),
+    );
+    let alerts = member.concerns().map(Alert::Concern);
+    alerts
+        .map(|it| alert_in_full(it, service, release, judgement))
+        .collect()
 }
 
 /// Why a fail-back was aborted, after `because`.
@@ -108,6 +151,8 @@ pub(in crate::releases) fn asks(service: &str, member: &Member) -> Option<String
             }
         }
         Phase::Verifying { asked: true, .. } => Alert::Undecided,
+        // More requests would not help.
+        Phase::Ramping { .. } if member.concerns().next().is_some() => return None,
         // That hold says what to do.
         Phase::Ramping { .. }
             if member.release.approval.ready.is_some()

@@ -2,14 +2,16 @@
 //! missing.
 
 use ombre_release::duration::Millis;
+use ombre_release::evidence::Side;
 use ombre_release::fleet::Attempt;
 use ombre_release::judge::Judgement;
 use ombre_release::samples::Sum;
 use ombre_release::settings::Settings;
 use ombre_release::triggers::Trigger;
-use ombre_release::triggers::drift::AnswerKind;
+use ombre_release::triggers::drift::{AnswerKind, DriftCheck};
 
-use super::guardrails;
+use super::numbers::{fraction, percent, rounded};
+use super::{details, guardrails};
 use crate::timestamp::span;
 
 /// Of fewer requests a percentage says less than their number.
@@ -29,6 +31,7 @@ impl Evidence<'_> {
         let clauses = [
             (Trigger::Outage, self.outage()),
             (Trigger::Sustained, self.breach()),
+            (Trigger::Sustained, self.slower()),
             (Trigger::Drift, self.drift()),
             (Trigger::Score, self.score()),
             (Trigger::Guardrail, self.guardrail()),
@@ -60,9 +63,20 @@ impl Evidence<'_> {
                 percent(sum.slow, timed)
             ),
         };
+        let mut outliers = self.judgement.breakdown.iter().flat_map(|it| &it.outliers);
+        let aside = match outliers.any(|it| it.set_aside && it.version == Side::Candidate) {
+            true => ", apart from users who are set aside",
+            false => "",
+        };
         Some(format!(
-            "of {requests} requests of {candidate} {failed} failed{slow}"
+            "of {requests} requests of {candidate} {failed} failed{slow}{aside}"
         ))
+    }
+
+    /// What to add to a count of errors.
+    fn kinds(self) -> String {
+        let kinds = self.judgement.breakdown.as_ref().and_then(details::kinds);
+        kinds.map_or_else(String::new, |kinds| format!("; {kinds}"))
     }
 
     fn outage(self) -> Option<String> {
@@ -78,7 +92,7 @@ impl Evidence<'_> {
             .max_by_key(|check| check.requests)?;
         let failed = self.of_candidate(out.errors, out.requests);
         let stable = self.of_stable(stable.errors, stable.requests);
-        Some(format!("{failed} failed, {stable}"))
+        Some(format!("{failed} failed, {stable}{}", self.kinds()))
     }
 
     fn breach(self) -> Option<String> {
@@ -88,8 +102,9 @@ impl Evidence<'_> {
             let failed = self.of_candidate(breach.errors.hits, breach.errors.trials);
             let stable = self.of_stable(stable.errors, stable.requests);
             format!(
-                "{failed} failed (limit {}), {stable}",
-                fraction(breach.errors.limit)
+                "{failed} failed (limit {}), {stable}{}",
+                fraction(breach.errors.limit),
+                self.kinds()
             )
         });
         let slow = breach.slow.breached.then(|| {
@@ -103,20 +118,37 @@ impl Evidence<'_> {
         (!clauses.is_empty()).then(|| clauses.join("; "))
     }
 
+    fn slower(self) -> Option<String> {
+        let latency = self.judgement.latency.filter(|it| it.over_limit)?;
+        latency.slower.map(|slower| self.difference(slower))
+    }
+
     fn drift(self) -> Option<String> {
         let drift = self.judgement.drift.filter(|drift| drift.differs)?;
+        Some(self.difference(drift))
+    }
+
+    fn difference(self, drift: DriftCheck) -> String {
         let Attempt {
             candidate, stable, ..
         } = self.attempt;
         let [bad, usual] = [drift.candidate, drift.stable].map(fraction);
-        Some(match drift.answers {
+        let medians = self
+            .judgement
+            .latency
+            .and_then(|it| it.candidate.zip(it.stable));
+        let medians = medians.map_or_else(String::new, |(its, other)| {
+            let [its, other] = [its.p50_ms, other.p50_ms].map(rounded);
+            format!(" (P50 {its}ms against {other}ms)")
+        });
+        match drift.answers {
             AnswerKind::Above(latency) => format!(
-                "{candidate} takes longer than {latency} for {bad} of its requests, {stable} for {usual}"
+                "{candidate} takes longer than {latency} for {bad} of its requests, {stable} for {usual}{medians}"
             ),
             answers => format!(
                 "{candidate} answers {bad} of its requests with {answers}, {stable} {usual}"
             ),
-        })
+        }
     }
 
     fn guardrail(self) -> Option<String> {
@@ -132,13 +164,14 @@ impl Evidence<'_> {
     fn score(self) -> Option<String> {
         let score = self.judgement.score.filter(|score| score.above)?;
         Some(format!(
-            "load, latency and errors of {} score {:.2} (limit {}): {:.0} requests/s, P95 {:.0}ms, {} failed",
+            "load, latency and errors of {} score {:.2} (limit {}): {:.0} requests/s, P95 {:.0}ms, {} failed{}",
             self.attempt.candidate,
             score.score,
             score.threshold,
             score.qps,
             score.p95_ms,
-            fraction(score.error_rate)
+            fraction(score.error_rate),
+            self.kinds()
         ))
     }
 
@@ -188,34 +221,4 @@ pub(in crate::releases) fn lacking(judgement: &Judgement, candidate: &str) -> Op
 fn per_second(sum: &Sum) -> Option<f64> {
     let rate = sum.requests as f64 / sum.observed.as_secs_f64();
     (rate.is_finite() && rate > 0.0).then_some(rate)
-}
-
-/// `none`, `0.4%`, `92%` or `all`.
-pub(super) fn percent(hits: u64, trials: u64) -> String {
-    match hits {
-        0 => "none".to_owned(),
-        hits if hits >= trials => "all".to_owned(),
-        hits => fraction(hits as f64 / trials as f64),
-    }
-}
-
-/// A fraction in percent, as exact as it matters.
-pub(super) fn fraction(fraction: f64) -> String {
-    match fraction * 100.0 {
-        0.0 => "0%".to_owned(),
-        small if small < 0.1 => "under 0.1%".to_owned(),
-        // Not everything is not 100 %.
-        most if (99.0..100.0).contains(&most) => "99%".to_owned(),
-        percent => format!("{}%", rounded(percent)),
-    }
-}
-
-fn rounded(number: f64) -> String {
-    match number {
-        large if large >= 10.0 => format!("{large:.0}"),
-        small => {
-            let text = format!("{small:.1}");
-            text.trim_end_matches(".0").to_owned()
-        }
-    }
 }

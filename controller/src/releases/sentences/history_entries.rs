@@ -74,7 +74,12 @@ pub(in crate::releases) fn of(proposal: &Proposal, known: &MoveContext<'_>) -> V
             Some((EntryKind::Promoted, detail))
         }
         Action::Alert(alert) => {
-            let text = sentences::alert(*alert, &proposal.service, attempt, &state.phase);
+            let text = sentences::alert_in_full(
+                *alert,
+                &proposal.service,
+                (attempt, &state.phase),
+                judgement,
+            );
             let detail =
                 json!({ "text": text, "alert": alert, "state": state, "judgement": judgement });
             Some((EntryKind::Alert, detail))

@@ -2,6 +2,7 @@
 
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
+use ombre_release::evidence::Concern;
 use ombre_release::fleet::Member;
 use ombre_release::judge::{Assessment, TrialCheck};
 use ombre_release::machine::{Hold, HoldContext, Phase, Ramp};
@@ -207,6 +208,11 @@ fn held_step(member: &Member, holds: &[Hold], around: &Surroundings<'_>) -> Opti
             Hold::UnseenEnvoys => {
                 "when the statistics of every Envoy are read, or by `ombre promote`"
             }
+            Hold::Evidence => match member.concerns().next()? {
+                Concern::Misrouted => "when no requests are misrouted, or by `ombre promote`",
+                Concern::Route => "when all of its routes do well, or by `ombre promote`",
+                Concern::Users => "when all of its users do well, or by `ombre promote`",
+            },
             Hold::Closed => &later(member, around),
             Hold::Guardrail => "when the values of its guardrails are good, or by `ombre promote`",
             Hold::Gate if release.approval.asks_gates.is_some() => {

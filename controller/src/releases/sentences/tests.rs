@@ -10,6 +10,8 @@ use crate::releases::testing::{BEGUN, Story};
 use crate::store::OverrideEntry;
 use crate::testing::policies::text;
 
+mod outcomes;
+
 const GOOD: [u64; 3] = [100, 0, 0];
 
 fn lines(story: &Story) -> String {

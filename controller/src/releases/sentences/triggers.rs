@@ -7,7 +7,7 @@ use ombre_release::triggers::drift::AnswerKind;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::evidence::fraction;
+use super::numbers::fraction;
 
 /// A trigger and what it sees.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

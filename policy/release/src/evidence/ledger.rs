@@ -33,8 +33,8 @@ pub(super) struct Ledger {
 pub(super) struct Unit {
     /// What it had done when it last had a row.
     pub(super) record: Record,
-    /// The last two ticks in which it had a symptom, the newest first.
-    pub(super) hit: [Moment; 2],
+    /// The last three ticks in which it had a symptom, the newest first.
+    pub(super) hit: [Moment; 3],
     /// Its rows that still count as evidence: those with a symptom, and all while it is dominant.
     pub(super) counted: VecDeque<(Moment, Row)>,
     /// Its record at the other version, whose ledger may forget it.
@@ -57,7 +57,7 @@ pub(super) struct Record {
 pub(super) struct Seen {
     pub(super) hits: Hits,
     /// The ticks with a row of it.
-    present: f64,
+    pub(super) present: f64,
     /// The ticks without one, since its first.
     missing: f64,
 }
@@ -194,7 +194,7 @@ impl Ledger {
 impl Unit {
     fn note(&mut self, row: &Row, now: Moment) {
         if self.hit[0] != now {
-            self.hit = [now, self.hit[0]];
+            self.hit = [now, self.hit[0], self.hit[1]];
         }
         self.keep(row, now);
     }

@@ -22,6 +22,8 @@ const APART: f64 = 5.0;
 const CERTAIN: (f64, f64) = (15.0, 10.0);
 /// The other users are gone when this many of their requests are overdue.
 const OVERDUE: f64 = 20.0;
+/// They do not exist when this many of their requests should have come in the unit's ticks.
+const COINCIDING: f64 = 12.0;
 /// A unit was well at the other version after this many requests,
 const WELL: f64 = 20.0;
 /// if that was not longer ago than this.
@@ -106,7 +108,7 @@ impl Examination<'_> {
             return None;
         }
         let found = each(self.record.seen, rest, |seen, rest| {
-            let counts = seen.hits.diluted(seen.hidden(symptom, 1.0)).counts(symptom);
+            let counts = seen.hits.diluted(seen.hidden(symptom, 0.5)).counts(symptom);
             let evidence = wilson::evidence(counts, usual);
             let is_apart = || {
                 seen.hits.ratio(symptom) >= 0.5
@@ -149,10 +151,12 @@ impl Examination<'_> {
         let silence = self.now.since(ledger.succeeded);
         let overdue = rate * silence.as_secs_f64() / evidence.interval.as_secs_f64();
         let are_gone = others < 0.5 || silence > evidence.longest || overdue > OVERDUE;
-        // Successes from before its failures may be its own, unless it is much busier than they were.
-        let succeed_still = beside >= 0.5 && ledger.succeeded > self.unit.hit[1];
-        let [short, window, _] = record.seen.map(|it| it.per_tick(it.hits.requests));
-        let is_another = self.was_outlier || succeed_still || short.max(window) > TIMES * rate;
+        // The successes may be its own if they have ended, or never come in a tick with its failures. They are not if it
+        // is much busier.
+        let coincide = beside >= 0.5 || rate * record.seen[2].present < COINCIDING;
+        let go_on = self.was_outlier || ledger.succeeded > self.unit.hit[2];
+        let is_busier = record.seen[1].per_tick(record.window().requests) > TIMES * rate.max(0.5);
+        let is_another = coincide && go_on || is_busier;
         (!are_gone && is_another).then_some((rest, others))
     }
 

@@ -1,0 +1,31 @@
+//! Fractions and rates, as exact as they matter in a sentence.
+
+/// `none`, `0.4%`, `92%` or `all`.
+pub(super) fn percent(hits: u64, trials: u64) -> String {
+    match hits {
+        0 => "none".to_owned(),
+        hits if hits >= trials => "all".to_owned(),
+        hits => fraction(hits as f64 / trials as f64),
+    }
+}
+
+/// A fraction in percent, as exact as it matters.
+pub(super) fn fraction(fraction: f64) -> String {
+    match fraction * 100.0 {
+        0.0 => "0%".to_owned(),
+        small if small < 0.1 => "under 0.1%".to_owned(),
+        // Not everything is not 100 %.
+        most if (99.0..100.0).contains(&most) => "99%".to_owned(),
+        percent => format!("{}%", rounded(percent)),
+    }
+}
+
+pub(super) fn rounded(number: f64) -> String {
+    match number {
+        large if large >= 10.0 => format!("{large:.0}"),
+        small => {
+            let text = format!("{small:.1}");
+            text.trim_end_matches(".0").to_owned()
+        }
+    }
+}

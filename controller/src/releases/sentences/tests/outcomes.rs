@@ -1,0 +1,169 @@
+//! What status, history and metrics say about the requests that filters report.
+
+use std::sync::Arc;
+
+use ombre_release::samples::{Bin, Ending, Outcomes, Row};
+
+use crate::api::metrics_page::MetricsPage;
+use crate::metrics::Metrics;
+use crate::releases::testing::Story;
+use crate::releases::{ReleaseSnapshot, details};
+
+fn row(ending: Ending, count: u64, millis: u64) -> Row {
+    let is_timed = ending.is_success() || ending.is_client_error();
+    let timed = if is_timed { count } else { 0 };
+    let bin = Bin {
+        lower: millis * 1000,
+        width: 0,
+    };
+    Row {
+        route: "pages".to_owned(),
+        decided: true,
+        unit: None,
+        endings: [(ending, count)].into(),
+        latency: [(bin, timed)].into_iter().collect(),
+        slow: if millis > 800 { timed } else { 0 },
+    }
+}
+
+/// A minute in which both versions have 100 good requests a second, and these.
+fn story(candidate: &[Row], stable: &[Row]) -> Story {
+    let with_good = |rows: &[Row]| [&[row(Ending::Ok, 100, 20)], rows].concat();
+    let outcomes = Outcomes {
+        candidate: with_good(candidate),
+        stable: with_good(stable),
+    };
+    let mut story = Story::new("    degrade: {}\n");
+    story.report(60, &outcomes);
+    story
+}
+
+/// The history, what needs a person, the last move, the next step and the details.
+fn told(story: &Story) -> String {
+    let view = story.view(|_| {});
+    let details = details(view.judgement.as_ref().unwrap(), &view.attempt());
+    let details = details
+        .iter()
+        .map(|it| format!("{}: {}", it.topic, it.text));
+    let mut lines = story.sentences.clone();
+    lines.extend(view.needs_person.iter().map(|it| format!("needs: {it}")));
+    lines.extend([format!("why: {}", view.why), format!("next: {}", view.next)]);
+    lines.extend(details);
+    lines.join("\n")
+}
+
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "`{part}` is not in\n{text}");
+    }
+}
+
+#[test]
+fn fail_back_names_the_kinds_of_failure() {
+    let unreachable = row(Ending::Unreachable, 4, 0);
+    let text = told(&story(std::slice::from_ref(&unreachable), &[]));
+    assert_has(
+        &text,
+        &[
+            "v2 failed back",
+            "; hosts were unreachable. It was suspected",
+        ],
+    );
+    let rows = [unreachable, row(Ending::Abandoned, 16, 0)];
+    let parts = [
+        "clients gave up waiting (80%), hosts were unreachable (20%)",
+        "failures: v2: 480 abandoned, 120 unreachable; v1: none",
+    ];
+    assert_has(&told(&story(&rows, &[])), &parts);
+}
+
+#[test]
+fn slower_candidate_is_told_with_both_latencies() {
+    let outcomes = Outcomes {
+        candidate: vec![row(Ending::Ok, 100, 6000)],
+        stable: vec![row(Ending::Ok, 100, 2000)],
+    };
+    let mut story = Story::new("    degrade: {}\n");
+    story.report(90, &outcomes);
+    let parts = [
+        "v2 failed back from 10%: v2 takes longer than",
+        "(P50 6000ms against 2000ms)",
+        "latency: v2: P50 6000ms, P95 6000ms, P99 6000ms; v1: P50 2000ms",
+    ];
+    assert_has(&told(&story), &parts);
+}
+
+#[test]
+fn user_who_is_set_aside_is_shown_and_alerts_once() {
+    let bot = Row {
+        unit: Some(0xabc),
+        ..row(Ending::ServerError, 5, 0)
+    };
+    let pinned = Row {
+        decided: false,
+        ..row(Ending::Ok, 100, 1)
+    };
+    let text = told(&story(&[bot], &[pinned]));
+    let parts = [
+        "one user of v2 (000abc) failed while other users succeed: they are set aside. So a few users",
+        "next: goes to 25% when all of its users do well",
+        "could not have gone to the other one. v2: none; v1: 50%",
+    ];
+    assert_has(&text, &parts);
+    let counts = [" alert: ", "needs: "].map(|it| text.matches(it).count());
+    assert_eq!(counts, [1, 1], "{text}");
+}
+
+#[test]
+fn fault_that_follows_its_user_is_told() {
+    let bot = Row {
+        unit: Some(1),
+        ..row(Ending::ServerError, 50, 0)
+    };
+    let (mut outcomes, mut story) = (Outcomes::default(), Story::new("    degrade: {}\n"));
+    outcomes.stable.push(row(Ending::Ok, 100, 20));
+    outcomes.candidate.push(bot);
+    story.report(2, &outcomes);
+    outcomes.stable.append(&mut outcomes.candidate);
+    story.report(10, &outcomes);
+    let parts = [
+        "alert: the fault followed its users to v1",
+        ". Then the fault followed",
+    ];
+    assert_has(&told(&story), &parts);
+}
+
+#[test]
+fn routes_are_named_and_stay_text_in_metrics() {
+    let on = |route: &str, ending| Row {
+        route: route.to_owned(),
+        ..row(ending, 1, 20)
+    };
+    let candidate = [
+        on("ex\"port", Ending::ClientError),
+        on("old", Ending::Misrouted),
+    ];
+    let story = story(&candidate, &[on("ex\"port", Ending::Ok)]);
+    let parts = [
+        "needs: on the route ex\"port, 56 of the last 56 requests of v2 got a 4xx or a redirect, of v1 0 of 56",
+        "needs: requests for v2 were misrouted to another cluster: 56 on the route old",
+    ];
+    assert_has(&told(&story), &parts);
+    let page = MetricsPage {
+        releases: Arc::new(ReleaseSnapshot {
+            services: vec![story.view(|_| {})],
+            ..ReleaseSnapshot::default()
+        }),
+        ..MetricsPage::nothing()
+    };
+    let lines = [
+        r#"ombre_release_requests_total{service="shop",side="candidate",ending="misrouted"} 60"#,
+        r#"ombre_release_requests_total{service="shop",side="stable",ending="broken"} 0"#,
+        r#"ombre_release_latency_seconds{service="shop",side="stable",percentile="95"} 0.02"#,
+        r#"ombre_release_route_affected_ratio{service="shop",route="ex\"port",side="candidate",symptom="refused"} 1.0"#,
+        r#"ombre_release_users_set_aside{service="shop",side="candidate"} 0"#,
+        r#"ombre_release_concern{service="shop",concern="route"} 1"#,
+        r#"ombre_release_concern{service="shop",concern="users"} 0"#,
+    ];
+    assert_has(&page.text(&Metrics::default()), &lines);
+}
