@@ -163,7 +163,7 @@ stats_sinks:
                     value_match:
                       safe_regex:
                         google_re2: {}
-                        regex: '(cluster\..+\.((retry\.)?upstream_rq_completed|upstream_rq_([345]xx|304|401|403|404|429)|upstream_rq_total|upstream_rq_active|upstream_rq_time|grpc\.([2-9]|1[0-6])|membership_total)|vhost\..+\.route\..+|server\.uptime|http\..+\.no_cluster)'
+                        regex: '(cluster\..+\.((retry\.)?upstream_rq_completed|upstream_rq_([345]xx|304|401|403|404|429)|upstream_rq_total|upstream_rq_active|upstream_rq_time|grpc\.([2-9]|1[0-6])|membership_total|membership_healthy)|vhost\..+\.route\..+|server\.uptime|http\..+\.no_cluster)'
               on_match:
                 action:
                   name: drop

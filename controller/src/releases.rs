@@ -9,6 +9,7 @@ mod envoys;
 mod fail_back;
 pub mod gates;
 mod handle;
+mod hosts;
 mod preview;
 mod reconcile;
 pub mod recording;
@@ -48,6 +49,7 @@ pub use crate::ha::reports;
 use crate::http_clients::Clients;
 use crate::metrics::Metrics;
 pub use crate::notify::{BusEvent, EventBus, webhooks};
+use crate::policies::hosts::KnownHosts;
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EnvoyName, Role, Store, StoreError};
@@ -184,6 +186,7 @@ impl Engine {
             }
             self.publish_snapshot();
         }
+        self.publisher.know_hosts(KnownHosts::default());
         for runtime in self.runtimes.values_mut() {
             runtime.stop_applier().await;
         }

@@ -95,6 +95,7 @@ impl Past {
             deciders: Deciders {
                 releases: decision.into_iter().collect(),
                 overrides,
+                ..Deciders::default()
             },
             note: format!("the shares and overrides of {}", short(at)),
             doubts,

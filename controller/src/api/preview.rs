@@ -18,7 +18,8 @@ use super::{App, body};
 use crate::access::Principal;
 use crate::clock::wall;
 use crate::files::StoredFiles;
-use crate::policies::preview::{InForce, Preview, ServicePreview, preview};
+use crate::policies::hosts::KnownHosts;
+use crate::policies::preview::{InForce, Preview, ServicePreview, preview_with_hosts};
 use crate::policies::publish::ActivePolicy;
 use crate::store::{IncludedFile, PolicyFile, StoredRelease};
 
@@ -79,6 +80,7 @@ pub async fn post(
     let permit = ONE_AT_A_TIME.acquire().await;
     let active = app.active()?;
     let (store, asker) = (Arc::clone(&app.store), Arc::clone(&principal));
+    let hosts = app.publisher.hosts();
     let previewed = spawn_blocking(move || {
         // The work goes on when the client hangs up.
         let _permit = permit;
@@ -86,7 +88,7 @@ pub async fn post(
             asker.check_service(service)?;
         }
         let releases = store.read(|store| store.releases())?;
-        let found = compare(&active, releases.into_values(), &files);
+        let found = compare(&active, releases.into_values(), &files, &hosts);
         let found = found.map_err(|problems| refused(&problems, &files, &asker))?;
         Ok::<Preview, ApiError>(found)
     });
@@ -109,6 +111,7 @@ fn compare(
     active: &ActivePolicy,
     releases: impl Iterator<Item = StoredRelease>,
     files: &[PolicyFile],
+    hosts: &KnownHosts,
 ) -> Result<Preview, Problems> {
     let releases = releases.map(|it| (it.service, (it.attempt, it.release)));
     let in_force = InForce {
@@ -117,7 +120,7 @@ fn compare(
         releases: releases.collect(),
         overrides: active.deciders.overrides.clone(),
     };
-    preview(&in_force, files, wall())
+    preview_with_hosts(&in_force, files, hosts, wall())
 }
 
 /// A principal of some services sees the problems of its own files.

@@ -236,6 +236,7 @@ mod tests {
             ..ClusterTotals::default()
         };
         Some(Scrape {
+            hosts: Default::default(),
             at: Moment::from_unix_millis(second * 1000),
             age: Millis::ZERO,
             uptime: None,

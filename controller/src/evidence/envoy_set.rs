@@ -142,6 +142,7 @@ mod tests {
 
     fn found(name: &str, node: Option<&str>, is_read: bool) -> EnvoyScrape {
         let scrape = Scrape {
+            hosts: Arc::default(),
             at: second(0),
             age: Millis::ZERO,
             no_cluster: None,

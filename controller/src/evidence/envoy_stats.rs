@@ -25,6 +25,7 @@ use serde::Deserialize;
 use super::scrape::{EnvoyScrape, Scrape, ScrapeRequest, SourceScrapes, stat_name};
 use crate::http_clients::body::{BodyError, get, send};
 use crate::http_clients::stream::lines;
+use crate::policies::hosts::{HOST_GAUGES, HostGauges};
 use cluster::ClusterReader;
 pub use filter::pushed_filter;
 use filter::{escaped, filter, filter_of};
@@ -87,6 +88,7 @@ pub(super) struct StatsReader {
     uptime: Option<u64>,
     no_cluster: Option<u64>,
     routes: RouteReader,
+    hosts: HostGauges,
     /// The name of the histogram whose values come next.
     histogram: Option<String>,
 }
@@ -139,10 +141,13 @@ async fn node_id(client: &Client, admin: &Url) -> Result<String, FetchError> {
 
 /// The URL for the counters of these clusters and routes.
 fn stats_url(admin: &Url, request: &ScrapeRequest) -> Url {
-    let routes = routes::filter(&request.routes);
-    let url = filtered(admin, &filter(&request.clusters, &routes));
+    let more = format!("|{HOST_GAUGES}{}", routes::filter(&request.routes));
+    let url = filtered(admin, &filter(&request.clusters, &more));
     match url.as_str().len() > LONGEST_URL {
-        true => filtered(admin, &filter_of(".+", "|vhost\\..+\\.route\\..+")),
+        true => filtered(
+            admin,
+            &filter_of(".+", &format!("|{HOST_GAUGES}|vhost\\..+\\.route\\..+")),
+        ),
         false => url,
     }
 }
@@ -169,6 +174,7 @@ impl StatsReader {
             no_cluster: None,
             routes: RouteReader::new(Arc::clone(&request.routes)),
             histogram: None,
+            hosts: HostGauges::default(),
         }
     }
 
@@ -233,6 +239,7 @@ impl StatsReader {
 
     /// Takes a counter or a gauge. `None` is a value that is not a count.
     pub(super) fn counter(&mut self, name: &str, value: Option<u64>) -> Result<(), FetchError> {
+        self.hosts.take(name, value);
         if name == UPTIME {
             self.uptime = value;
             return Ok(());
@@ -293,6 +300,7 @@ impl StatsReader {
         Ok(Scrape {
             at,
             age: Millis::ZERO,
+            hosts: self.hosts.finish(),
             uptime: self.uptime,
             no_cluster: self.no_cluster,
             clusters: clusters.collect(),

@@ -8,6 +8,8 @@ use ombre_release::duration::{Millis, Moment};
 use ombre_release::samples::{Histogram, Statuses};
 use serde::{Deserialize, Serialize};
 
+use crate::policies::hosts::EnvoyHosts;
+
 /// The name of a cluster in Envoy's statistics.
 pub(crate) fn stat_name(cluster: &str) -> String {
     cluster.replace(':', "_")
@@ -29,6 +31,9 @@ pub(crate) struct Scrape {
     /// The counters of each critical route at each version, such as `purchases@v2`. Their requests count in the clusters
     /// too.
     pub routes: BTreeMap<String, ClusterTotals>,
+    /// The hosts of all its clusters. Controllers forward them in a way of their own.
+    #[serde(skip)]
+    pub hosts: Arc<EnvoyHosts>,
 }
 
 impl Scrape {

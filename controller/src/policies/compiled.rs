@@ -1,6 +1,6 @@
 //! From policy files to a plan.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use ombre_language::compile::compile;
@@ -37,6 +37,8 @@ pub struct Deciders {
     pub releases: BTreeMap<String, CandidateDecision>,
     /// What people decided beside them.
     pub overrides: Overrides,
+    /// The services whose candidate had no host when the policy was published.
+    pub hostless: BTreeSet<String>,
 }
 
 impl Compiled {
@@ -65,7 +67,12 @@ impl Compiled {
 
     /// What holds under this policy.
     pub fn decide(&self, deciders: &Deciders, now: Moment) -> decisions::Compiled {
-        decisions::compile(&self.policy, &deciders.releases, &deciders.overrides, now)
+        let Deciders {
+            releases,
+            overrides,
+            hostless,
+        } = deciders;
+        decisions::compile_without_hosts(&self.policy, releases, overrides, hostless, now)
     }
 }
 

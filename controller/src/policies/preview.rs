@@ -18,6 +18,7 @@ use utoipa::ToSchema;
 
 use super::automation::by_itself;
 use super::compiled::{Compiled, Deciders};
+use super::hosts::KnownHosts;
 use crate::files::StoredFiles;
 use crate::schemas;
 use crate::store::PolicyFile;
@@ -75,6 +76,16 @@ pub fn preview(
     given: &[PolicyFile],
     now: Moment,
 ) -> Result<Preview, Problems> {
+    preview_with_hosts(in_force, given, &KnownHosts::default(), now)
+}
+
+/// [`preview`], with what Envoys report of their clusters.
+pub(crate) fn preview_with_hosts(
+    in_force: &InForce<'_>,
+    given: &[PolicyFile],
+    hosts: &KnownHosts,
+    now: Moment,
+) -> Result<Preview, Problems> {
     let (files, new_files) = replace(in_force.files, given);
     let loaded = StoredFiles(&files).load()?;
     let after = Compiled::new(loaded, &in_force.compiled.slots);
@@ -88,6 +99,8 @@ pub fn preview(
             .policy
             .check_successors(&in_force.compiled.policy, &decisions(&before)),
     )?;
+    let specs = after.policy.releases();
+    fleet.know_hosts(hosts.of(&after.policy, &specs));
     let reconciled = follow(&mut fleet, &after, outside, now);
     let decided_after = decide(&fleet, &after, &in_force.overrides, now);
     let releases = release::changes(&before, &fleet, &reconciled);
@@ -112,7 +125,6 @@ pub fn preview(
         .iter()
         .filter(|(_, it)| it.effect != ReleaseEffect::Unchanged);
     let moved: BTreeSet<String> = moved.map(|(service, _)| service.clone()).collect();
-    let specs = after.policy.releases();
     let services = changed_services(side_before, side_after, &moved).into_iter();
     let services = services.map(|change| ServicePreview {
         release: releases.get(&change.service).cloned(),
@@ -123,6 +135,7 @@ pub fn preview(
     let other = other_changes(side_before, side_after);
     // Those of the other files are for their owners.
     let mut warnings = after.warnings;
+    warnings.extend(hosts.warnings(&after.policy));
     warnings.retain(|warning| {
         let included = given.iter().flat_map(|file| &file.included);
         let names = given.iter().map(|file| &file.path);
@@ -218,6 +231,7 @@ fn decide(
     let deciders = Deciders {
         releases: decisions(fleet),
         overrides: overrides.clone(),
+        ..Deciders::default()
     };
     compiled.decide(&deciders, now).table
 }

@@ -22,6 +22,7 @@ use tokio::sync::watch;
 
 use super::compiled::{Compiled, Deciders};
 use super::earlier_plan::EarlierPlan;
+use super::hosts::KnownHosts;
 use super::overrides;
 use super::provisional::{FirstPolicy, ProvisionalPolicy};
 use super::published::PublishedDocuments;
@@ -43,6 +44,7 @@ pub struct Publisher {
     state: Mutex<State>,
     status: RwLock<PublisherStatus>,
     changes: watch::Sender<()>,
+    hosts: watch::Sender<Arc<KnownHosts>>,
 }
 
 /// What the next change starts from.
@@ -97,6 +99,7 @@ impl Publisher {
             state: Mutex::default(),
             status: RwLock::default(),
             changes: watch::Sender::default(),
+            hosts: watch::Sender::default(),
         }
     }
 
@@ -118,6 +121,16 @@ impl Publisher {
     /// Wakes when the status changes.
     pub fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
+    }
+
+    /// What Envoys report of their hosts. Only the leader knows it.
+    pub(crate) fn hosts(&self) -> Arc<KnownHosts> {
+        self.hosts.borrow().clone()
+    }
+
+    /// From now on a policy gives no users to a new candidate that lacks a host by these reports.
+    pub(crate) fn know_hosts(&self, hosts: KnownHosts) {
+        self.hosts.send_replace(Arc::new(hosts));
     }
 
     /// The slots from which the next policy is planned.
@@ -272,6 +285,7 @@ impl Publisher {
     ) -> Result<PublishOutcome, StoreUnavailable> {
         let compiled = Arc::new(compiled);
         let now = wall();
+        state.deciders.hostless = self.hosts().hostless(&compiled.policy);
         let decided = compiled.decide(&state.deciders, now);
         let mut revisions = state.revisions;
         let known = revisions.policy;

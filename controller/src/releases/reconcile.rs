@@ -24,7 +24,7 @@ const SAME_TIME: Millis = Millis::from_secs(1);
 
 /// The policy that the releases follow.
 pub(super) struct Followed {
-    compiled: Arc<Compiled>,
+    pub(super) compiled: Arc<Compiled>,
     /// The clusters that serve versions, each with these versions.
     serving: BTreeMap<String, Vec<String>>,
     /// The statistics that judge its releases.
@@ -45,6 +45,8 @@ impl Engine {
             return;
         }
         let specs = active.compiled.policy.releases();
+        let hosts = self.publisher.hosts().of(&active.compiled.policy, &specs);
+        self.fleet.know_hosts(hosts);
         let reconciled = self.fleet.reconcile(&specs, &self.circumstances(None));
         self.forget_runtimes().await;
         for proposal in &reconciled.proposals {
@@ -129,7 +131,7 @@ impl Engine {
         Outside {
             blackout: blackout.is_some(),
             wall: is_other.then_some(wall),
-            guardrail: None,
+            ..Outside::default()
         }
     }
 

@@ -8,6 +8,7 @@ mod evidence;
 mod guardrails;
 pub(super) mod history_entries;
 mod holds;
+mod hosts;
 mod imported;
 mod moves;
 pub(super) mod next_step;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{Circumstances, Fleet, Member, ReleaseSamples, Samples};
 use ombre_release::machine::{
-    Circuits, Command, CommandRequest, Event, Expected, Hold, Jitter, Outside, Release,
+    Circuits, Command, CommandRequest, Event, Expected, Hold, HostStatus, Jitter, Outside, Release,
 };
 use ombre_release::samples::{Counts, Outcomes, Sample};
 use strum::VariantArray;
@@ -28,6 +28,8 @@ pub(crate) struct Story {
     last: LastMove,
     /// What keeps all releases from going forward.
     pub(crate) blackout: Option<OverrideEntry>,
+    /// What Envoys report of the hosts of v2.
+    pub(crate) hosts: Option<HostStatus>,
     /// What the history has, oldest first.
     pub(crate) sentences: Vec<String>,
 }
@@ -46,6 +48,7 @@ impl Story {
             now: BEGUN,
             last: LastMove::default(),
             blackout: None,
+            hosts: None,
             sentences: Vec::new(),
         };
         let proposals = story
@@ -81,6 +84,11 @@ impl Story {
                 releases: [("shop".to_owned(), samples)].into(),
                 outcomes: rows
                     .map(|it| ("shop".to_owned(), it.clone()))
+                    .into_iter()
+                    .collect(),
+                hosts: self
+                    .hosts
+                    .map(|it| ("shop".to_owned(), it))
                     .into_iter()
                     .collect(),
                 outside: self.circumstances().outside,

@@ -95,6 +95,7 @@ impl Engine {
             unseen: self.unseen.len(),
             outside: self.circumstances(None).outside,
             guardrails: self.guardrails.take_new(),
+            hosts: self.follow_hosts(scrapes),
             early,
             ..Samples::default()
         };

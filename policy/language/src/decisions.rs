@@ -183,6 +183,19 @@ pub fn compile(
     overrides: &Overrides,
     now: Moment,
 ) -> Compiled {
+    compile_without_hosts(policy, releases, overrides, &BTreeSet::new(), now)
+}
+
+/// [`compile`], where the candidates of the services in `hostless` are known to have no host. One whose release has not
+/// begun gets no users.
+#[must_use]
+pub fn compile_without_hosts(
+    policy: &Policy,
+    releases: &BTreeMap<String, CandidateDecision>,
+    overrides: &Overrides,
+    hostless: &BTreeSet<String>,
+    now: Moment,
+) -> Compiled {
     let report = Report::default();
     let root = report.file("overrides").key("services");
     for name in overrides.services.keys() {
@@ -196,6 +209,9 @@ pub fn compile(
         let name = &service.name;
         let outside = overrides.outside(now);
         let mut holds = by_release(service, releases.get(name), outside, now);
+        if hostless.contains(name) && !has_begun(service, releases.get(name)) {
+            holds.share = holds.share.and(Some(Share::ZERO));
+        }
         if let Some(overrides) = overrides.services.get(name) {
             override_with(&mut holds, service, overrides, now, &root.key(name));
         }
@@ -206,6 +222,12 @@ pub fn compile(
         decisions,
         without_effect: report.warnings.take(),
     }
+}
+
+/// Whether this is the release of the service's candidate.
+fn has_begun(service: &Service, release: Option<&CandidateDecision>) -> bool {
+    let both = service.attempt().zip(release);
+    both.is_some_and(|(attempt, release)| attempt.is_same_candidate(&release.attempt))
 }
 
 /// The decisions of a service's release.

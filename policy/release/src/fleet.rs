@@ -5,6 +5,7 @@
 //! hands it to [`Fleet::accept`], and only then performs its actions.
 
 mod critical;
+mod hosts;
 mod judging;
 mod member;
 mod permits;
@@ -21,10 +22,12 @@ use crate::breaker::{BreakerChange, BreakerSet, Watched};
 use crate::duration::Moment;
 use crate::judge::Assessment;
 use crate::machine::{
-    Action, Circuits, Context, Event, Jitter, MovePolicy, Outside, Permit, Release, step,
+    Action, Circuits, Context, Event, HostStatus, Jitter, MovePolicy, Outside, Permit, Release,
+    step,
 };
 use crate::settings::Settings;
 pub use critical::CriticalRoute;
+use hosts::HostWatch;
 pub use member::Member;
 pub use permits::{MoveRequest, admit};
 pub use reconcile::Reconciled;
@@ -64,6 +67,8 @@ pub struct Fleet {
     members: BTreeMap<String, Member>,
     /// Releases that the policy does not have, or not yet.
     dormant: BTreeMap<String, (Attempt, Release)>,
+    /// By service, what is known of the hosts of its candidate.
+    hosts: BTreeMap<String, HostStatus>,
     /// The breakers of all clusters.
     pub breakers: BreakerSet,
 }
@@ -139,6 +144,12 @@ impl Fleet {
         self.members.get(service)
     }
 
+    /// Takes what is known of the hosts of each service's candidate, until the next tick. Call it before
+    /// [`Fleet::reconcile`], for the candidates of the new policy.
+    pub fn know_hosts(&mut self, hosts: BTreeMap<String, HostStatus>) {
+        self.hosts = hosts;
+    }
+
     /// Judges what happened since the last tick, permits moves, and steps breakers and releases.
     ///
     /// Samples that are `early` were taken between two ticks: they are only checked for an outage that
@@ -155,6 +166,7 @@ impl Fleet {
             member.judge(name, samples, now)
         });
         let judged: Vec<_> = judged.collect();
+        self.watch_hosts(samples, &judged, now);
         let permits = self.permits(&judged, now);
         let members = self.members.iter().zip(judged).zip(permits);
         let proposals = members.filter_map(|(((name, member), assessment), permit)| {
@@ -208,6 +220,7 @@ impl Fleet {
         member.attempt = proposal.attempt.clone();
         if proposal.actions.contains(&Action::ForgetEvidence) {
             member.forget();
+            member.hosts = HostWatch::default();
         }
     }
 
@@ -264,7 +277,10 @@ impl Fleet {
                 .judge
                 .recent(circumstances.now, member.release.watched_since()),
             unseen: circumstances.unseen,
-            outside: member.outside(circumstances.outside, circumstances.now),
+            outside: Outside {
+                hosts: member.hosts.evidence(self.hosts.get(service).copied()),
+                ..member.outside(circumstances.outside, circumstances.now)
+            },
         };
         let (after, actions) = step(&member.release, &event, &context);
         Proposal {
@@ -274,6 +290,20 @@ impl Fleet {
             before: Some(member.release.clone()),
             after,
             actions,
+        }
+    }
+
+    fn watch_hosts(&mut self, samples: &Samples, judged: &[Option<Assessment>], now: Moment) {
+        self.hosts.clone_from(&samples.hosts);
+        for ((service, member), assessment) in self.members.iter_mut().zip(judged) {
+            let fired = match (assessment, &member.judgement) {
+                (Some(Assessment::Fired(trigger)), Some(it)) => Some((*trigger, it.span)),
+                _ => None,
+            };
+            let settings = &member.spec.settings;
+            member
+                .hosts
+                .observe((service, samples), settings, fired, now);
         }
     }
 

@@ -22,7 +22,9 @@ mod fail_back;
 mod gate;
 mod gate_rule;
 mod hold;
+mod hosts;
 mod phase;
+mod reach;
 mod receiver;
 mod restart;
 mod rules;
@@ -42,6 +44,7 @@ pub use hold::{Hold, HoldContext};
 pub use phase::{
     AbortReason, Cause, FailBack, Origin, Phase, PhaseName, ResumeTo, Turn, WriteOwner,
 };
+pub use reach::{Blame, Contact, HostEvidence, HostStatus, MissingHosts, Reach};
 pub(crate) use restart::OLDEST_EVIDENCE;
 pub use rules::{MovePolicy, Ramp, RolloutQuorum, ShadowStep};
 pub use state::{Pause, PendingEdit, Release, StableFailed, StepTime, Unconfirmed};
@@ -72,6 +75,7 @@ pub fn step(before: &Release, event: &Event, context: &Context<'_>) -> (Release,
     step.end_observation(event);
     step.follow_ramp_mode();
     step.check_quorum();
+    step.watch_hosts();
     if let Event::Clock | Event::Judged { .. } = event {
         step.begin_in_time();
         step.watch_guardrails();
@@ -107,6 +111,7 @@ pub fn step(before: &Release, event: &Event, context: &Context<'_>) -> (Release,
         Event::Command(request) => step.command(request),
         Event::Edited => step.edited(),
     }
+    step.end_host_wait();
     step.expire();
     step.finish(before, event)
 }
@@ -144,8 +149,8 @@ impl Step<'_> {
         if decision.share > before.decision().share {
             self.release.raised = Some(self.context.now);
         }
-        // What waited for its time is still the policy's.
-        let by_policy = before.waits && !self.release.waits
+        // What waits or waited for its time is still the policy's.
+        let by_policy = before.waits != self.release.waits
             || before.pending_edit.is_some_and(|edit| edit.in_time)
                 && self.release.pending_edit.is_none();
         let by_evidence = !matches!(event, Event::Command(_) | Event::Edited) && !by_policy;

@@ -6,6 +6,9 @@
     reason = "a test that cannot go on must stop"
 )]
 
+mod slow_stable;
+mod unreachable;
+
 use std::collections::BTreeMap;
 
 use ombre_plan::share::Share;
@@ -17,10 +20,10 @@ use ombre_release::fleet::{
 use ombre_release::guardrail::{Guardrail, GuardrailLimits, OnBreach, OnMissing, Reading};
 use ombre_release::machine::{
     Action, Alert, Command, CommandRequest, Event, Expected, GateAnswer, GateCall, GateMoment,
-    GateRule, Jitter, MovePolicy, OnError, Outside, Permit, PhaseName, Ramp, Release, ShadowStep,
-    StepApproval,
+    GateRule, HostStatus, Jitter, MovePolicy, OnError, Outside, Permit, PhaseName, Ramp, Release,
+    ShadowStep, StepApproval,
 };
-use ombre_release::samples::{Bin, Counts, Sample, Statuses};
+use ombre_release::samples::{Bin, Counts, Ending, Sample, Statuses};
 use ombre_release::settings::Settings;
 use proptest::prelude::*;
 
@@ -39,6 +42,8 @@ struct Version {
     capacity: f64,
     /// So many requests after its start are slow.
     cold: f64,
+    /// The fraction of its good answers that are slow by nature. Its errors come at once.
+    slow: f64,
 }
 
 const WELL: Version = Version {
@@ -48,6 +53,7 @@ const WELL: Version = Version {
     latency: 20_000,
     capacity: f64::INFINITY,
     cold: 0.0,
+    slow: 0.0,
 };
 const DEAD: Version = Version {
     errors: 1.0,
@@ -88,6 +94,10 @@ struct World {
     testers: f64,
     /// Whether the last command was refused.
     is_refused: bool,
+    /// What Envoys report of the candidate's hosts.
+    hosts: Option<HostStatus>,
+    /// How the candidate's failures end, if filters report that. Then no failure has a latency.
+    ending: Option<Ending>,
 }
 
 fn failing(errors: f64) -> Version {
@@ -136,6 +146,8 @@ impl World {
             trusts_stable: false,
             testers: 0.0,
             is_refused: false,
+            hosts: None,
+            ending: None,
         }
     }
 
@@ -164,6 +176,7 @@ impl World {
     }
 
     fn begin(&mut self) {
+        self.fleet.know_hosts(self.known_hosts());
         let specs = (0..self.services).map(|number| (number.to_string(), self.spec.clone()));
         let reconciled = self
             .fleet
@@ -206,20 +219,22 @@ impl World {
         self.broken[of] = failing - errors;
         let slow = version.cold.min(requests);
         version.cold -= slow;
+        let timed = requests - self.ending.map_or(0.0, |_| errors);
+        let slow = (slow + ((requests - errors) * version.slow).round()).min(timed);
         let count = |number: f64| (number * self.seen).round() as u64;
         let bin = |lower| Bin {
             lower,
             width: 10_000,
         };
         let latency = [
-            (bin(version.latency), count(requests - slow)),
+            (bin(version.latency), count(timed - slow)),
             (bin(2_000_000), count(slow)),
         ];
         let sample = Sample::fresh(Counts {
             requests: count(requests),
             errors: count(errors),
             client_errors: count(((requests - errors) * version.missing).round()),
-            timed: count(requests),
+            timed: count(timed),
             slow: count(slow),
             latency: latency.into_iter().collect(),
             absent: (requests * (1.0 - self.seen)) as u64,
@@ -259,6 +274,8 @@ impl World {
                 critical: BTreeMap::new(),
             };
             let samples = Samples {
+                hosts: self.known_hosts(),
+                outcomes: self.outcomes(&both.candidate),
                 releases: (0..self.services)
                     .map(|number| (number.to_string(), both.clone()))
                     .collect(),
@@ -1079,6 +1096,17 @@ fn candidate_that_fails_in_the_shadow_gets_no_users() {
 }
 
 #[test]
+fn shadow_lasts_as_long_as_the_policy_says() {
+    for seconds in [15, 120] {
+        let mut world = World::new(50, Ramp::Manual);
+        let hold = Millis::from_secs(seconds);
+        world.spec.rules.shadow = Some(ShadowStep { hold, ..shadow() });
+        assert_eq!(world.run(seconds - 1).share(), 0.0, "{hold}");
+        assert_eq!(world.run(6).share(), 50.0, "{hold}");
+    }
+}
+
+#[test]
 fn persons_bring_no_candidate_past_its_shadow_by_mistake() {
     let mut world = World::new(50, Ramp::Automatic);
     world.spec.rules.shadow = Some(shadow());
@@ -1204,6 +1232,8 @@ enum Change {
     Gate(bool),
     /// The policy has a guardrail, whose value is this.
     Value(f64),
+    /// The candidate loses its hosts or gets them, and Envoys report that or not.
+    Hosts(bool, bool),
     Command(Command),
 }
 
@@ -1239,6 +1269,7 @@ fn changes() -> impl Strategy<Value = Vec<(Change, u64)>> {
         1 => any::<bool>().prop_map(Change::Gate),
         1 => any::<bool>().prop_map(Change::Shadow),
         1 => prop::sample::select(vec![0.0, 2.0]).prop_map(Change::Value),
+        1 => any::<(bool, bool)>().prop_map(|(is_up, is_known)| Change::Hosts(is_up, is_known)),
         2 => command.prop_map(Change::Command),
     ];
     prop::collection::vec((one, prop_oneof![1u64..20, 20u64..400]), 1..8)
@@ -1251,7 +1282,10 @@ impl World {
             ..failing(errors)
         };
         match change {
-            Change::Candidate(errors, capacity) => self.candidate = version(errors, capacity),
+            Change::Candidate(errors, capacity) => {
+                self.candidate = version(errors, capacity);
+                self.hosts = self.hosts.and(Some(HostStatus::Available));
+            }
             Change::Stable(errors, capacity) => self.stable = version(errors, capacity),
             Change::Restart => self.restart(),
             Change::Unseen(unseen) => self.unseen = unseen,
@@ -1292,6 +1326,7 @@ impl World {
                 self.spec.rules.guardrails = vec![guardrail()];
                 self.begin();
             }
+            Change::Hosts(is_up, is_known) => self.set_hosts(is_up, is_known),
             Change::Command(command) => self.command(command),
         }
     }

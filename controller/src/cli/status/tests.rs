@@ -6,8 +6,8 @@ use std::fs;
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::machine::{
-    AbortReason, Cause, Command, FailBack, Origin, PendingEdit, Phase, Release, ResumeTo,
-    StableFailed, StepTime, Turn, Unconfirmed,
+    AbortReason, Cause, Command, FailBack, HostStatus, MissingHosts, Origin, PendingEdit, Phase,
+    Release, ResumeTo, StableFailed, StepTime, Turn, Unconfirmed,
 };
 use ombre_release::ppm::Ppm;
 use ombre_release::triggers::Trigger;
@@ -144,7 +144,7 @@ fn phases() -> Vec<(&'static str, Phase)> {
 }
 
 /// Each hold that the state of a release alone can cause.
-const HELD: [(&str, Change); 10] = [
+const HELD: [(&str, Change); 11] = [
     ("locked", |release| release.locked = Some(NOW)),
     ("observing", |release| {
         release.observe_until = Some(NOW.after(Millis::from_secs(60)));
@@ -178,6 +178,10 @@ const HELD: [(&str, Change); 10] = [
         });
     }),
     ("unseen Envoys", |release| release.unknown = Some(NOW)),
+    ("no host", |release| {
+        let status = HostStatus::NoHealthyHost;
+        release.reach.missing = Some(MissingHosts { status, since: NOW });
+    }),
     ("nothing", |_| {}),
 ];
 

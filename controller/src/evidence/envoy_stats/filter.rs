@@ -43,6 +43,6 @@ fn counters() -> String {
 pub fn pushed_filter() -> String {
     let counters = counters();
     format!(
-        "(cluster\\..+\\.({counters}|membership_total)|vhost\\..+\\.route\\..+|server\\.uptime|http\\..+\\.no_cluster)"
+        "(cluster\\..+\\.({counters}|membership_total|membership_healthy)|vhost\\..+\\.route\\..+|server\\.uptime|http\\..+\\.no_cluster)"
     )
 }

@@ -215,6 +215,7 @@ fn newest(counters: &[Counter], now: Moment) -> Result<Scrape, Fault> {
         }
     }
     let mut scrape = Scrape {
+        hosts: Default::default(),
         at,
         age: now.since(at),
         uptime,

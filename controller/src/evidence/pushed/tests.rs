@@ -3,6 +3,7 @@ use ombre_tests::statistics::Message;
 
 use super::export::ExportRequest;
 use super::*;
+use crate::policies::hosts::tests::reporting;
 
 const COMPLETED: &str = "cluster.shop.upstream_rq_completed";
 const INTERVAL: Millis = Millis::from_secs(1);
@@ -163,6 +164,21 @@ fn rare_statistics_and_shared_names_are_reported() {
     assert!(shared.contains(expected), "{shared}");
     fixture.push("a", 70.0, 71).unwrap();
     assert!(!problem(70.0).contains(expected), "it has gone");
+}
+
+#[test]
+fn hosts_reach_the_leader_through_a_follower() {
+    let (follower, leader) = (Fixture::new(), Fixture::new());
+    follower.push("a", 0.0, 1).unwrap();
+    let news = follower.statistics.news(follower.at(0.0));
+    assert!(
+        leader
+            .statistics
+            .take_over(&news, Moment::default(), leader.at(0.0))
+    );
+    let scrape = leader.take(0.0).envoys.remove(0).scrape.unwrap();
+    assert_eq!(scrape.hosts, reporting(&["shop=1"]).0[&0]);
+    assert!(scrape.routes.is_empty());
 }
 
 #[test]

@@ -16,7 +16,7 @@ pub enum ReleaseEffect {
     Begins,
     /// A candidate comes back, and has the share that it had.
     GoesOn,
-    /// A new release waits at 0 %, because the service is paused or locked.
+    /// A new release waits at 0 %, because the service is paused or locked, or the candidate has no host.
     Waits,
     /// The policy releases nothing any more.
     Ends,
@@ -48,6 +48,8 @@ pub struct ReleaseChange {
     /// The weight of an edit that is pending, in percent.
     #[schema(value_type = Option<f64>)]
     pub pending_weight: Option<Share>,
+    /// Whether the candidate is known to have no cluster or no healthy host.
+    pub no_host: bool,
 }
 
 /// What happens to each release that is in one of the fleets.
@@ -85,6 +87,9 @@ fn begin(before: Option<&Member>, after: &Member) -> ReleaseEffect {
     });
     let mut earlier = before.iter().flat_map(|before| &before.release.earlier);
     match earlier.any(|earlier| earlier.is_of(next)) {
+        true if after.release.reach.missing.is_some() && after.release.waits => {
+            ReleaseEffect::Waits
+        }
         true => ReleaseEffect::GoesOn,
         // One in the shadow has no users either, and nobody has to let it go on.
         false if after.release.waits && after.release.phase.name() == PhaseName::Stable => {
@@ -121,5 +126,6 @@ fn change(
         share_before: before.map(share),
         share_after: after.map(share),
         pending_weight: pending.map(|edit| edit.weight),
+        no_host: after.is_some_and(|after| after.release.reach.missing.is_some()),
     })
 }

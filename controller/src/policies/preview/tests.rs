@@ -2,6 +2,7 @@ use ombre_plan::share::Share;
 use ombre_release::machine::{MovedBy, Pause, Phase};
 
 use super::*;
+use crate::policies::hosts::tests::reporting;
 use ombre_language::policy::SlotTables;
 
 /// Where a release stands that a person has moved to this share.
@@ -36,6 +37,16 @@ fn try_preview(
     change: &dyn Fn(&mut Release),
     after: &[PolicyFile],
 ) -> Result<Preview, Problems> {
+    preview_for_envoys(before, change, after, &[])
+}
+
+/// The same where Envoys report these clusters.
+fn preview_for_envoys(
+    before: &str,
+    change: &dyn Fn(&mut Release),
+    after: &[PolicyFile],
+    envoys: &[&str],
+) -> Result<Preview, Problems> {
     let cart = "apiVersion: ombre/v1\nservices: [{ name: cart, routes: [{ name: cart, path: /cart }], versions: [{ name: v1, cluster: c }], default: v1 }]\n";
     let files = [
         file("/etc/ombre/shop.yaml", before),
@@ -55,7 +66,7 @@ fn try_preview(
         releases: releases.collect(),
         overrides: Overrides::default(),
     };
-    preview(&in_force, after, now)
+    preview_with_hosts(&in_force, after, &reporting(envoys), now)
 }
 
 fn wall_like() -> Moment {
@@ -172,6 +183,19 @@ fn file_that_would_be_held_back_is_refused_with_its_fix() {
         problems.to_string().contains("write `default: v2`"),
         "{problems}"
     );
+}
+
+#[test]
+fn cluster_that_envoy_lacks_is_a_warning() {
+    let given = [file("shop.yaml", &shop("v1", V2))];
+    let found = preview_for_envoys(&shop("v1", ""), &|_| {}, &given, &["s1=1 s3=1"]).unwrap();
+    let text = found.to_string();
+    assert!(
+        text.contains("waits at 0% until it has a healthy"),
+        "{text}"
+    );
+    assert_eq!(text.matches("Envoy has no cluster").count(), 1, "{text}");
+    assert!(text.contains("no cluster `s2`"), "{text}");
 }
 
 #[test]

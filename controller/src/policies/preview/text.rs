@@ -3,6 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use ombre_language::changes::{ChangeKind, FieldChange, Shares, UserChanges};
+use ombre_plan::share::Share;
 
 use super::{Preview, ReleaseChange, ReleaseEffect, ServicePreview};
 use crate::terminal::escaped;
@@ -101,6 +102,17 @@ impl Display for Sentence<'_> {
         let [before, after] =
             [release.share_before, release.share_after].map(Option::unwrap_or_default);
         match release.effect {
+            ReleaseEffect::Waits | ReleaseEffect::FollowsEdit
+                if release.no_host && after == Share::ZERO =>
+            {
+                write!(
+                    f,
+                    "that of {candidate} waits at {after} until it has a healthy host"
+                )
+            }
+            ReleaseEffect::PendingEdit if release.no_host => {
+                write!(f, "{candidate} keeps its {after}, and has no healthy host")
+            }
             ReleaseEffect::Begins => write!(f, "that of {candidate} begins with {after}"),
             ReleaseEffect::GoesOn => {
                 write!(f, "{candidate} comes back with the {after} that it had")

@@ -74,6 +74,7 @@ impl Publisher {
         state.deciders = Deciders {
             releases: releases.collect(),
             overrides: overrides::of(&stored.overrides),
+            ..Deciders::default()
         };
         state.revisions = stored.revisions;
         state.overrides.clone_from(&stored.overrides);

@@ -8,6 +8,7 @@ use ombre_plan::share::Share;
 use proptest::prelude::*;
 use serde_json::json;
 
+use crate::policies::hosts::tests::reporting;
 use crate::store::{HistoryQuery, Store};
 use crate::testing::policies::{USERS, compiled_of, publish, released, served, start, text};
 
@@ -53,6 +54,18 @@ fn revisions_rise_and_decisions_follow_the_policy() {
         let sealed = bytes(&publisher, Kind::Decisions);
         assert_eq!(open(&sealed).unwrap().policy_revision, policy);
         last = decisions;
+    }
+}
+
+#[test]
+fn policy_gives_no_users_to_a_candidate_without_a_host() {
+    for (envoy, expected) in [("", 10), ("canary=1/1", 10), ("canary=1/0", 0)] {
+        let dir = tempfile::tempdir().unwrap();
+        let (_, publisher, _) = start(dir.path());
+        publisher.know_hosts(reporting(&[envoy]));
+        publish(&publisher, &text("canary"));
+        let expected = Some(Share::whole_percent(expected));
+        assert_eq!(shop(&publisher).share, expected, "{envoy}");
     }
 }
 

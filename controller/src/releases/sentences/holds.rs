@@ -10,7 +10,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::guardrails::holding;
-use super::{alert, command};
+use super::{alert, command, hosts};
 use crate::policies::overrides;
 use crate::releases::sentences::surroundings::Surroundings;
 use crate::timestamp::short;
@@ -53,6 +53,7 @@ fn since(by: Hold, release: &Release) -> Option<Moment> {
         Hold::Locked => release.locked,
         Hold::Paused => release.paused.as_ref().map(|it| it.since),
         Hold::SharedFault => release.shared_fault,
+        Hold::NoHost => release.reach.missing.map(|it| it.since),
         Hold::UnknownEvidence => release.unknown,
         Hold::Approval => release.approval.ready,
         Hold::Gate => release.approval.asks_gates,
@@ -107,6 +108,7 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             );
             (text, false)
         }
+        Hold::NoHost => (hosts::held(service, member), false),
         Hold::Closed => (closed(member, around), false),
         Hold::Guardrail => {
             let text = format!(

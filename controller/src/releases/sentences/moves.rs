@@ -4,12 +4,12 @@ use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::judge::Assessment;
-use ombre_release::machine::{Event, GateAnswer, MovedBy, Phase, Release, Transition};
+use ombre_release::machine::{Blame, Event, GateAnswer, MovedBy, Phase, Release, Transition};
 use serde_json::Value;
 
 use super::alerts::aborted;
-use super::command;
 use super::evidence::Evidence;
+use super::{command, hosts};
 use crate::timestamp::span;
 
 /// The last move of a release. The history has it too, so that it survives a restart.
@@ -54,12 +54,19 @@ impl MoveContext<'_> {
     /// Why a release moves.
     pub(in crate::releases) fn because(&self, proposal: &Proposal) -> Option<String> {
         let before = proposal.before.as_ref().map(|before| &before.phase);
+        let [lacked, lacks] = [proposal.before.as_ref()?, &proposal.after].map(hosts::lack);
         match (&proposal.event, before?) {
             (Some(Event::Command(request)), _) => Some(format!(
                 "{} asked for it ({})",
                 request.actor, request.reason
             )),
             (Some(Event::Edited), _) => Some("the policy's `weight` was edited".to_owned()),
+            _ if lacks.is_some() && proposal.after.is_unused() => lacks.map(str::to_owned),
+            (_, Phase::Stable { share })
+                if lacked.is_some() && lacks.is_none() && *share == Share::ZERO =>
+            {
+                Some("it has a healthy host now".to_owned())
+            }
             (
                 _,
                 Phase::Probing { .. }
@@ -87,6 +94,10 @@ impl MoveContext<'_> {
         match assessment {
             Assessment::Quiet(_) => evidence.in_favour(),
             Assessment::Unknown(_) | Assessment::Idle => None,
+            Assessment::Fired(_) if is_unreachable(&proposal.after) => Some(format!(
+                "{}; its hosts were unreachable, which does not count towards the lock",
+                evidence.against()
+            )),
             Assessment::Breached
             | Assessment::Fired(_)
             | Assessment::Held(_)
@@ -167,6 +178,9 @@ impl MoveContext<'_> {
                     "the fail-back of {candidate} was aborted, and it keeps its {to}, because {reason}"
                 );
             }
+            (_, Phase::Stable { .. }) if proposal.after.waits => {
+                format!("{candidate} goes from {from} to {to}, and waits")
+            }
             (_, Phase::Stable { .. }) if from == to && to == Share::FULL => {
                 return format!("{candidate} has all users, and the release is done");
             }
@@ -192,6 +206,11 @@ impl MoveContext<'_> {
     }
 }
 
+/// Whether a release is being failed back because its hosts were unreachable. A suspect has not moved.
+fn is_unreachable(release: &Release) -> bool {
+    release.reach.blame == Blame::Unreachable && !matches!(release.phase, Phase::Suspect { .. })
+}
+
 /// How a release began.
 pub(in crate::releases) fn began(attempt: &Attempt, release: &Release) -> String {
     let Attempt {
@@ -204,6 +223,9 @@ pub(in crate::releases) fn began(attempt: &Attempt, release: &Release) -> String
         return format!(
             "the release of {candidate} began in the shadow: it gets copies of the requests of {shadow} of the users, and nobody sees its answers"
         );
+    }
+    if let Some(lack) = hosts::lack(release).filter(|_| release.waits) {
+        return format!("{candidate} waits at {share}, because {lack}");
     }
     if release.waits {
         let until = match release.holds_the_next() {
@@ -236,7 +258,12 @@ pub(in crate::releases) fn edited(service: &str, attempt: &Attempt, release: &Re
             release.phase.share(),
             command("follow-policy", service)
         ),
-        None => format!("the policy's `weight` was edited to {}", release.weight),
+        None => {
+            let lack = hosts::lack(release).filter(|_| release.waits);
+            let waits = lack.map(|lack| format!(", and {candidate} waits, because {lack}"));
+            let (weight, waits) = (release.weight, waits.unwrap_or_default());
+            format!("the policy's `weight` was edited to {weight}{waits}")
+        }
     }
 }
 

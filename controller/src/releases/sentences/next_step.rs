@@ -13,10 +13,12 @@ use super::{lacking, opens};
 use crate::timestamp::{short, span};
 
 /// The names of the holds that status and metrics list.
-pub const HOLDS: [&str; 18] = match Hold::VARIANTS.first_chunk() {
+pub const HOLDS: [&str; 19] = match Hold::VARIANTS.first_chunk() {
     Some(names) => *names,
-    None => [""; 18],
+    None => [""; 19],
 };
+
+const WITH_A_HOST: &str = "when it has a healthy host";
 
 /// What holds a release now.
 pub(in crate::releases) fn held_by(member: &Member, around: &Surroundings<'_>) -> Vec<Hold> {
@@ -49,8 +51,11 @@ pub(in crate::releases) fn next(
         return held;
     }
     let by_person = by_person(member);
+    let has_no_host = holds.contains(&Hold::NoHost);
+    let is_retried = release.retry_share(rules).is_some();
     match &release.phase {
         Phase::Stable { .. } if release.waits => match (release.holds_the_next(), closed) {
+            (false, _) if has_no_host => format!("begins {WITH_A_HOST}"),
             (false, Some(closed)) => format!("begins {closed}"),
             (false, None) => "begins when its gates open".to_owned(),
             _ => "begins when it is resumed or unlocked".to_owned(),
@@ -108,18 +113,22 @@ pub(in crate::releases) fn next(
         }
         Phase::FailedBack { .. }
             if rules.ramp == Ramp::Unguarded
-                || rules.ramp == Ramp::Manual && !release.is_verified(rules) =>
+                || rules.ramp == Ramp::Manual && !release.is_verified(rules) && !is_retried =>
         {
             format!("stays failed back until {by_person}")
         }
         Phase::FailedBack { until, .. } => {
             let rest = rest(now, *until);
             let next = match release.is_verified(rules) {
+                _ if is_retried => "is tried again",
                 true => "verifies",
                 false => "takes its first step",
             };
             match (&release.locked, &release.paused) {
-                (None, None) if !release.is_verified(rules) && closed.is_some() => {
+                (None, None) if has_no_host => {
+                    format!("{next} {WITH_A_HOST}{}", earliest(now, *until))
+                }
+                (None, None) if (is_retried || !release.is_verified(rules)) && closed.is_some() => {
                     format!("{next} {}", closed.unwrap_or_default())
                 }
                 (None, None) if now >= *until => format!("{next} when the stable version serves"),
@@ -133,14 +142,18 @@ pub(in crate::releases) fn next(
             let seen = judgement.and_then(|it| it.trial.map(|trial| trial.sum.requests));
             let missing = rules.verify.requests.saturating_sub(seen.unwrap_or(0));
             let earliest = earliest(now, since.after(release.verify_hold(rules)));
-            if *shadow > Share::ZERO {
-                return format!(
-                    "gets its first users after {missing} more good answers to copies of requests{earliest}, or by `ombre promote`"
-                );
-            }
-            format!(
-                "takes its first step after {missing} more good requests through the verification channel{earliest}, or by `ombre promote`"
-            )
+            let (step, evidence) = match *shadow > Share::ZERO {
+                true => ("gets its first users", "answers to copies of requests"),
+                false => (
+                    "takes its first step",
+                    "requests through the verification channel",
+                ),
+            };
+            let condition = match missing {
+                0 => format!("if the {evidence} are good"),
+                _ => format!("after {missing} more good {evidence}"),
+            };
+            format!("{step} {condition}{earliest}, or by `ombre promote`")
         }
         Phase::Ramping { share, .. } if release.unconfirmed.is_some() => {
             let least = rules.quorum.map_or(Share::ZERO, |quorum| quorum.least);
@@ -213,6 +226,7 @@ fn held_step(member: &Member, holds: &[Hold], around: &Surroundings<'_>) -> Opti
                 Concern::Route => "when all of its routes do well, or by `ombre promote`",
                 Concern::Users => "when all of its users do well, or by `ombre promote`",
             },
+            Hold::NoHost => WITH_A_HOST,
             Hold::Closed => &later(member, around),
             Hold::Guardrail => "when the values of its guardrails are good, or by `ombre promote`",
             Hold::Gate if release.approval.asks_gates.is_some() => {

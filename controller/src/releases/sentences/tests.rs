@@ -2,7 +2,7 @@
 
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
-use ombre_release::machine::{Command, Phase, PhaseName, StepTime};
+use ombre_release::machine::{Command, HostStatus, Phase, PhaseName, StepTime};
 
 use serde_json::json;
 
@@ -42,6 +42,24 @@ fn failing_candidate_is_told_with_its_numbers() {
  401 transition: v2 is suspected at 25%: 96% of 100 requests of v2 failed, of v1 none of 3000
  402 transition: v2 failed back from 25%: 96% of 100 requests of v2 failed, of v1 none of 3000. It was suspected for 1s
  706 transition: v2 went from 0% to 1%: its cool-down is over";
+    assert_eq!(lines(&story), expected);
+}
+
+#[test]
+fn missing_hosts_are_named_as_the_reason() {
+    let mut story = Story::new("    degrade: {}\n");
+    story.hosts = Some(HostStatus::NoCluster);
+    story.pass(10, [0; 3], GOOD);
+    assert_eq!(story.view(|_| {}).next, "begins when it has a healthy host");
+    story.hosts = Some(HostStatus::Available);
+    story.pass(60, GOOD, GOOD);
+    story.hosts = Some(HostStatus::NoHealthyHost);
+    story.pass(5, [100, 100, 0], GOOD);
+    let expected = "\
+   0 begun: the release of v2 began with 10%, the rest has v1
+   2 transition: v2 goes from 10% to 0%, and waits: an Envoy does not have its cluster
+  11 transition: v2 went from 0% to 10%: it has a healthy host now
+  72 transition: v2 failed back from 10%: all 100 requests of v2 failed, of v1 none of 3000; its hosts were unreachable, which does not count towards the lock";
     assert_eq!(lines(&story), expected);
 }
 

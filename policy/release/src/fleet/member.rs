@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ombre_plan::share::Share;
 
 use super::critical::CriticalRoutes;
+use super::hosts::HostWatch;
 use super::{Attempt, ReleaseSpec};
 use crate::breaker::Watched;
 use crate::duration::Moment;
@@ -38,6 +39,7 @@ pub struct Member {
     pub(super) critical: CriticalRoutes,
     pub(super) guardrails: Guardrails,
     pub(super) ticked: Moment,
+    pub(super) hosts: HostWatch,
     /// Whether the stable version had requests when all of them were judged last.
     pub(super) stable_serves: bool,
     /// Why it does not fail back although a trigger fired.
@@ -65,6 +67,7 @@ impl Member {
             spec,
             judgement: None,
             ticked: now,
+            hosts: HostWatch::default(),
             stable_serves: false,
             deferred: None,
         }

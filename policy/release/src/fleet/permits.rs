@@ -56,7 +56,10 @@ impl Member {
                     cause: Cause::Trigger(Trigger::Guardrail),
                     ..
                 } => None,
-                _ => self.release.trips.last().copied(),
+                _ => {
+                    let unreachable = self.release.reach.fail_backs.last();
+                    self.release.trips.last().max(unreachable).copied()
+                }
             },
             breached: match self.release.phase {
                 _ if fired == Some(Trigger::Guardrail) => None,

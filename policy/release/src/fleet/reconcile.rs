@@ -7,8 +7,9 @@ use ombre_plan::share::Share;
 
 use super::critical::CriticalRoutes;
 use super::{Attempt, Circumstances, Fleet, Member, Proposal, ReleaseSpec};
+use crate::duration::Moment;
 use crate::judge::Judge;
-use crate::machine::{Beginning, EarlierRelease, Event, PhaseName, Release};
+use crate::machine::{Beginning, EarlierRelease, Event, HostStatus, MovedBy, PhaseName, Release};
 
 /// How many earlier releases of a service are kept.
 const MOST_EARLIER: usize = 8;
@@ -114,7 +115,7 @@ impl Fleet {
             attempt.is_same_candidate(&spec.attempt) && !is_repaired(attempt, release, spec)
         };
         let is_new = !before.as_ref().is_some_and(is_same);
-        let release = match before {
+        let mut release = match before {
             Some((_, release)) if !is_new => release,
             Some(before) => {
                 // It is needed again if the next one cannot be stored.
@@ -123,6 +124,9 @@ impl Fleet {
             }
             None => new_release(spec, circumstances),
         };
+        if is_new {
+            await_hosts(&mut release, self.hosts.get(service).copied(), now);
+        }
         let proposal = is_new.then(|| Proposal {
             service: service.to_owned(),
             event: None,
@@ -165,6 +169,17 @@ fn new_release(spec: &ReleaseSpec, circumstances: &Circumstances) -> Release {
         release.wait();
     }
     release
+}
+
+/// A candidate that is known to have no host begins with neither users nor copies of requests.
+fn await_hosts(release: &mut Release, status: Option<HostStatus>, now: Moment) {
+    release.reach.note(status, now);
+    let decision = release.decision();
+    if release.reach.missing.is_some() && decision.share.max(decision.shadow) > Share::ZERO {
+        release.wait();
+        // One that comes back begins anew, as after a blackout.
+        (release.target, release.moved_by) = (Share::FULL, MovedBy::Policy);
+    }
 }
 
 /// Whether a new candidate may not get users now.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::duration::Millis;
 use crate::guardrail::Reading;
-use crate::machine::{Jitter, Outside};
+use crate::machine::{HostStatus, Jitter, Outside};
 use crate::samples::{Outcomes, Sample};
 
 /// The samples of one tick.
@@ -20,6 +20,9 @@ pub struct Samples {
     /// By service, the details of those requests that filters counted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub outcomes: BTreeMap<String, Outcomes>,
+    /// By service, what is known of the hosts of its candidate.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hosts: BTreeMap<String, HostStatus>,
     /// By cluster, for each cluster that has a breaker.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clusters: BTreeMap<String, Sample>,

@@ -120,6 +120,8 @@ pub enum CommandRefusal {
         "nothing goes forward now, by the policy's windows or a blackout; `ombre set-weight` overrules both"
     )]
     Closed,
+    #[error("the candidate has no healthy host; start one, or set a weight to overrule it")]
+    NoHost,
     #[error("fail-backs can be off for 1ms to 24h")]
     TooLong,
     #[error(

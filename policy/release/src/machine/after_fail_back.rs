@@ -8,6 +8,7 @@ use super::action::Alert;
 use super::phase::{Cause, Origin, Phase};
 use super::receiver::{
     ANSWERS, ENOUGH, PROBE_AGAIN, PROBE_SOON, WORSE, answers, fails, part_of, probed_part,
+    slow_answers,
 };
 use crate::duration::Millis;
 use crate::judge::Recent;
@@ -103,8 +104,8 @@ impl Step<'_> {
         let (failed, all) = answers(cause, stable);
         let more = wilson::lower(failed, all) - origin.failure_rate.fraction();
         let fails = more > WORSE && (more > MUCH_WORSE || lasted >= SETTLE);
-        let slower =
-            wilson::lower(stable_lately.slow, stable_lately.timed) - origin.slow_rate.fraction();
+        let (slow, timed) = slow_answers(stable_lately);
+        let slower = wilson::lower(slow, timed) - origin.slow_rate.fraction();
         let fewer = origin.failure_rate.fraction() - stable.failure_rate().fraction();
         let is_slow = lasted >= warmup && slower > WORSE && slower * SLOW > fewer;
         match (fails, is_slow) {
@@ -116,7 +117,7 @@ impl Step<'_> {
 
     /// How long the stable version is not asked again: twice as long with each trip of the last day.
     fn asked_again(&self, first: Millis) -> Millis {
-        let trips = self.release.trips.len();
+        let trips = self.release.trips.len() + self.release.reach.fail_backs.len();
         let doubled = first.doubled(trips.saturating_sub(1));
         doubled.min(self.context.policy.guards.max_cooldown)
     }

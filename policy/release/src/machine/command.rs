@@ -164,10 +164,13 @@ impl Step<'_> {
             | Phase::Verifying { .. }
             | Phase::FailedBack { .. }
             | Phase::Returning { .. }
-                if !self.context.circuits.allow_step(share) || self.is_closed() =>
+                if !self.context.circuits.allow_step(share)
+                    || self.is_closed()
+                    || self.lacks_hosts() =>
             {
                 return Err(match self.is_closed() {
                     true => CommandRefusal::Closed,
+                    false if self.lacks_hosts() => CommandRefusal::NoHost,
                     false => CommandRefusal::Breaker,
                 });
             }
@@ -317,6 +320,9 @@ impl Step<'_> {
         if !self.release.needs_shadow(self.context.policy) {
             if weight > self.release.phase.share() && self.is_closed() {
                 return Err(CommandRefusal::Closed);
+            }
+            if weight > self.release.phase.share() && self.lacks_hosts() {
+                return Err(CommandRefusal::NoHost);
             }
             self.set_weight(weight)?;
         }

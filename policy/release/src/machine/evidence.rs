@@ -191,6 +191,7 @@ impl Step<'_> {
             if matches!(trigger, Trigger::Outage | Trigger::Drift)
                 && self.release.is_guarded(now, trigger)
             {
+                self.note_blame();
                 self.trip(Cause::Trigger(trigger));
             }
             return;
@@ -201,6 +202,7 @@ impl Step<'_> {
             _ => self.release.may_fail_back(now, trigger) && permit == Permit::Granted,
         };
         if allowed && self.may_receive() {
+            self.note_blame();
             self.move_to_stable(Cause::Trigger(trigger));
         } else {
             self.withhold(Alert::Withheld(trigger));
@@ -235,6 +237,10 @@ impl Step<'_> {
     fn recover(&mut self) {
         if self.is_stable_out() {
             // The candidate is tried instead, and gets its share at once if it does better.
+        } else if self.lacks_hosts() {
+            // It would fail again.
+        } else if let Some(share) = self.release.retry_share(self.context.policy) {
+            self.retry(share);
         } else if self.has_verification() {
             self.verify();
         } else if self.context.policy.ramp == Ramp::Automatic

@@ -7,10 +7,13 @@ use super::action::{Action, Alert};
 use super::approval::StepApproval;
 use super::decision::DecisionId;
 use super::phase::{AbortReason, Cause, FailBack, Phase, SWITCH_TIMEOUT, Turn, WriteOwner};
+use super::reach::Blame;
 use super::state::Unconfirmed;
 use crate::duration::{Millis, Moment};
 
 const DAY: Millis = Millis::from_secs(86_400);
+/// The first cool-down of a candidate that was never up.
+const SOON: Millis = Millis::from_secs(10);
 /// The most that jitter adds to a cool-down, as a fraction.
 const MAX_JITTER: f64 = 0.2;
 
@@ -23,6 +26,11 @@ impl Step<'_> {
 
     pub(super) fn count_trip(&mut self) {
         let now = self.context.now;
+        if self.release.reach.blame == Blame::Unreachable {
+            let fail_backs = &mut self.release.reach.fail_backs;
+            fail_backs.retain(|at| now.since(*at) < DAY);
+            return fail_backs.push(now);
+        }
         self.release.trips.retain(|at| now.since(*at) < DAY);
         self.release.trips.push(now);
         let too_many = self.context.policy.guards.trips_per_day as usize;
@@ -57,6 +65,9 @@ impl Step<'_> {
     pub(super) fn switch(&mut self, cause: Cause) {
         let now = self.context.now;
         self.await_outcome();
+        if cause == Cause::Command {
+            self.release.reach.blame = Blame::Version;
+        }
         if self.release.is_unused() {
             // Nobody gave it users, and so it ramps to none.
             self.release.target = Share::ZERO;
@@ -164,12 +175,17 @@ impl Step<'_> {
         }
     }
 
-    /// The cool-down doubles with each trip of the last day. Jitter only adds to it.
+    /// The cool-down doubles with each automatic fail-back of the last day. Jitter only adds to it.
     fn cooldown(&self) -> Millis {
         let guards = &self.context.policy.guards;
         let recent = |at: &&Moment| self.context.now.since(**at) < DAY;
-        let trips = self.release.trips.iter().filter(recent).count();
-        let doubled = guards.cooldown.doubled(trips.saturating_sub(1));
+        let reach = &self.release.reach;
+        let fail_backs = self.release.trips.iter().chain(&reach.fail_backs);
+        let first = match reach.was_never_up() {
+            true => guards.cooldown.min(SOON),
+            false => guards.cooldown,
+        };
+        let doubled = first.doubled(fail_backs.filter(recent).count().saturating_sub(1));
         let cooldown = doubled.min(guards.max_cooldown);
         let jitter = cooldown.get() as f64 * MAX_JITTER * self.context.jitter.get();
         cooldown.saturating_add(Millis::new(jitter as u64))

@@ -64,6 +64,9 @@ pub enum Hold {
     Guardrail,
     /// A gate has not opened.
     Gate,
+    /// The candidate has no cluster, or no healthy host.
+    #[strum(serialize = "no host")]
+    NoHost,
     /// Only an operator raises the share.
     Manual,
     /// The current step has not lasted long enough.
@@ -160,6 +163,7 @@ impl Release {
             (Hold::Locked, self.locked.is_some()),
             (Hold::Paused, self.paused.is_some()),
             (Hold::Observing, self.is_observing(now)),
+            (Hold::NoHost, self.reach.missing.is_some()),
             (Hold::SharedFault, self.shared_fault.is_some()),
             (Hold::UnknownEvidence, self.unknown.is_some()),
             (

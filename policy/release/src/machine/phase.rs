@@ -181,7 +181,7 @@ pub struct Origin {
     pub resume_to: ResumeTo,
     /// The failure rate of both versions together.
     pub failure_rate: Ppm,
-    /// The part of slow requests of both versions together.
+    /// The part of slow answers of both versions together, or the stable version's usual one if that is higher.
     #[serde(default)]
     pub slow_rate: Ppm,
 }

@@ -121,8 +121,25 @@ impl Step<'_> {
             },
             resume_to: release.phase.resume_to(),
             failure_rate,
-            slow_rate: Ppm::of(both.slow, both.timed),
+            slow_rate: self.slow_rate(),
         })
+    }
+
+    /// How slow answers may be after a move: as they are now, or as those of the stable version have always been.
+    fn slow_rate(&self) -> Ppm {
+        let recent = &self.context.recent;
+        let mut usual = match slow_answers(&recent.stable_before.unwrap_or(recent.stable)) {
+            // One that has only lately become slow may be cold or overloaded.
+            ever if ever.0 == 0 || is_lower(ever, slow_answers(&recent.stable)) => Ppm::new(0),
+            // Chance is no reason to call it slower.
+            (slow, timed) => Ppm::new((wilson::upper(slow, timed) * 1e6) as u64),
+        };
+        if let Phase::Lowering { origin, .. } = self.release.phase {
+            // What the steps so far did to it is not usual.
+            usual = usual.min(origin.slow_rate);
+        }
+        let (slow, timed) = slow_answers_of_both(recent);
+        Ppm::of(slow, timed).max(usual)
     }
 
     /// Ends probes and steps of the way back, and takes back what made things worse.
@@ -182,10 +199,10 @@ impl Step<'_> {
         // What only the candidate does worse is no reason to give it users.
         let is_its = |of: fn(&Sum) -> (u64, u64)| is_lower(of(&stable), of(&candidate));
         let its_errors = is_its(|sum| (sum.errors, sum.requests));
-        let its_slow = is_its(|sum| (sum.slow, sum.timed));
+        let its_slow = is_its(slow_answers);
         let before = (origin.failure_rate.fraction(), origin.slow_rate.fraction());
         let errors = (both.errors, both.requests);
-        let slow = (both.slow, both.timed);
+        let slow = slow_answers_of_both(&self.context.recent);
         let is_above = |ratio: f64, limit: f64| ratio > limit + WORSE;
         let is_warm = lasted >= self.context.policy.guards.warmup;
         let is_worse = |counts: (u64, u64), before| {
@@ -316,6 +333,19 @@ pub(super) fn answers(cause: Cause, sum: &Sum) -> (u64, u64) {
         }
         _ => (sum.errors, sum.requests),
     }
+}
+
+/// The slow answers, and all whose latency counts. An error is no fast answer: the latencies in Envoy's statistics include
+/// errors, which are taken out here, and those that filters report do not.
+pub(super) fn slow_answers(sum: &Sum) -> (u64, u64) {
+    let good = sum.requests.saturating_sub(sum.errors);
+    let timed_errors = sum.timed.saturating_sub(good).min(sum.errors);
+    (sum.slow, (sum.timed - timed_errors).max(sum.slow))
+}
+
+fn slow_answers_of_both(recent: &Recent) -> (u64, u64) {
+    let [one, other] = [&recent.candidate, &recent.stable].map(slow_answers);
+    (one.0.saturating_add(other.0), one.1.saturating_add(other.1))
 }
 
 /// Whether a probe has enough answers, or had enough time.

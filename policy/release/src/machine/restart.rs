@@ -99,6 +99,10 @@ impl Release {
             | Phase::Aborted { since, .. } => past(since),
         }
         self.trips.iter_mut().for_each(past);
+        self.reach.fail_backs.iter_mut().for_each(past);
+        if let Some(missing) = &mut self.reach.missing {
+            past(&mut missing.since);
+        }
         self.locked.iter_mut().for_each(past);
         self.shared_fault.iter_mut().for_each(past);
         self.raised.iter_mut().for_each(past);

@@ -8,6 +8,7 @@ use super::approval::StepApproval;
 use super::decision::{DecisionId, Frozen, MovedBy, ReleaseDecision};
 use super::earlier::EarlierRelease;
 use super::phase::{Cause, Phase, PhaseName, ResumeTo, WriteOwner};
+use super::reach::{Contact, Reach};
 use super::rules::{MovePolicy, Ramp};
 use crate::duration::{Millis, Moment};
 use crate::judge::{StepEvidence, TrialSpan};
@@ -40,12 +41,16 @@ pub struct Release {
     /// Whether it had all users and kept them, and has them still.
     #[serde(default)]
     pub promoted: bool,
-    /// Whether it has not begun: the release before it was paused or locked, or nothing may go forward yet.
+    /// Whether it has not begun: the release before it was paused or locked, nothing may go forward yet, or its candidate has
+    /// no host.
     #[serde(default)]
     pub waits: bool,
     /// Whether it has never had users.
     #[serde(default)]
     pub untried: bool,
+    /// Whether requests reach its candidate.
+    #[serde(default, skip_serializing_if = "Reach::is_default")]
+    pub reach: Reach,
     /// Automatic fail-backs within the last day.
     pub trips: Vec<Moment>,
     /// When the fault of a fail-back was last seen to follow its users to the stable version.
@@ -171,6 +176,10 @@ impl Release {
             pending_edit: None,
             promoted: false,
             waits: has_shadow,
+            reach: Reach {
+                contact: Contact::Unseen,
+                ..Reach::default()
+            },
             trips: Vec::new(),
             acquitted: None,
             paused: None,
@@ -281,8 +290,7 @@ impl Release {
     pub fn verify_hold(&self, policy: &MovePolicy) -> Millis {
         let is_shadow = self.decision().shadow > Share::ZERO;
         let shadow = policy.shadow.filter(|_| is_shadow);
-        let shadow = shadow.map_or(Millis::ZERO, |shadow| shadow.hold);
-        policy.verify.hold.max(shadow)
+        shadow.map_or(policy.verify.hold, |shadow| shadow.hold)
     }
 
     /// Whether this weight of the policy is neither followed nor pending.
@@ -338,7 +346,7 @@ impl Release {
             Phase::Verifying { since, .. } => (since, self.verify_hold(policy)),
             _ => (now.before(policy.hold), policy.hold),
         };
-        let half = Millis::new(policy.hold.get() / 2);
+        let half = Millis::new(policy.hold.min(base).get() / 2);
         let warmup = policy.guards.warmup.min(half);
         TrialSpan {
             since,

@@ -8,13 +8,14 @@ use super::action::{Alert, CommandRefusal};
 use super::approval::Approval;
 use super::command::CommandRequest;
 use super::phase::{PhaseName, ResumeTo};
+use super::reach::HostEvidence;
 use super::rules::{MovePolicy, Ramp};
 use super::state::Release;
 use crate::calendar::Closed;
 use crate::duration::Moment;
 use crate::guardrail::GuardrailHold;
 
-/// What is known from elsewhere than from Envoys.
+/// What is known beside the judgement of the requests.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Outside {
@@ -27,6 +28,9 @@ pub struct Outside {
     /// How the release's guardrails hold its next step.
     #[serde(skip)]
     pub guardrail: Option<GuardrailHold>,
+    /// What is known of the hosts of the release's candidate.
+    #[serde(skip)]
+    pub hosts: HostEvidence,
 }
 
 /// What holds the next step.
@@ -125,6 +129,9 @@ impl Step<'_> {
 
     /// Whether only the evidence decides on the next step. When a person has to, that person is called once.
     pub(super) fn may_step(&mut self) -> bool {
+        if self.lacks_hosts() {
+            return false;
+        }
         let context = self.context;
         let hold = self
             .release
@@ -165,7 +172,8 @@ impl Step<'_> {
         if self.release.waits {
             self.begin();
         }
-        if !self.is_closed() && self.release.pending_edit.is_some_and(|edit| edit.in_time) {
+        let is_open = !self.is_closed() && !self.lacks_hosts();
+        if is_open && self.release.pending_edit.is_some_and(|edit| edit.in_time) {
             self.edited();
         }
     }

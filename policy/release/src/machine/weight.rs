@@ -16,7 +16,8 @@ impl Step<'_> {
             // The policy has no shadow any more.
             self.release.phase = Phase::Stable { share: Share::ZERO };
         }
-        if self.release.holds_the_next() || self.release.phase.name() != PhaseName::Stable {
+        let is_held = self.release.holds_the_next() || self.lacks_hosts();
+        if is_held || self.release.phase.name() != PhaseName::Stable {
             return;
         }
         if policy.shadow.is_some() {
@@ -51,14 +52,16 @@ impl Step<'_> {
             return;
         }
         let is_stable = self.release.phase.name() == PhaseName::Stable;
-        if by_policy && is_stable && self.release.needs_shadow(self.context.policy) {
-            // The first users come after the shadow.
+        let needs_host = self.lacks_hosts() && self.release.is_unused() && weight > Share::ZERO;
+        if by_policy && is_stable && (needs_host || self.release.needs_shadow(self.context.policy))
+        {
+            // The first users come after the shadow, and when it has a host.
             (self.release.weight, self.release.target) = (weight, Share::FULL);
             self.release.pending_edit = None;
             self.release.waits = true;
             return self.begin();
         }
-        let in_time = self.is_closed();
+        let in_time = self.is_closed() || self.lacks_hosts();
         match self.release.phase {
             Phase::Stable { share } if by_policy && weight > share && in_time => {
                 self.release.pending_edit = Some(PendingEdit {

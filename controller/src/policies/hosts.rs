@@ -1,0 +1,149 @@
+//! Which clusters the Envoys have, and which of them have a healthy host. It covers all clusters, also those that no policy
+//! names yet: the next policy may give one of them users.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ombre_language::policy::{Health, Hosts, Policy};
+use ombre_language::problem::Problem;
+use ombre_release::fleet::ReleaseSpec;
+use ombre_release::machine::HostStatus;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh64::xxh64;
+
+/// The gauges that [`HostGauges`] reads, as a regular expression.
+pub(crate) const HOST_GAUGES: &str = r"cluster\..+\.membership_(total|healthy)";
+
+/// What each Envoy has reported last. Empty where no statistics are read.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KnownHosts(pub(crate) BTreeMap<u64, Arc<EnvoyHosts>>);
+
+/// The clusters of one Envoy, sorted by key. Names would take several times the memory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EnvoyHosts(Vec<(u32, Membership)>);
+
+/// The gauges of one Envoy while they are read.
+#[derive(Default)]
+pub(crate) struct HostGauges(Vec<(u32, Membership)>);
+
+/// The hosts of a cluster, the worst news first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+enum Membership {
+    Empty,
+    Unhealthy,
+    /// Or it has hosts, and a sink filter drops `membership_healthy`.
+    Healthy,
+}
+
+impl HostGauges {
+    /// Takes a statistic, if it is one of these gauges.
+    pub(crate) fn take(&mut self, name: &str, value: Option<u64>) {
+        let place = name.strip_prefix("cluster.");
+        let Some(((cluster, gauge), value)) = place.and_then(|it| it.rsplit_once('.')).zip(value)
+        else {
+            return;
+        };
+        let membership = match (gauge, value) {
+            ("membership_total", 0) => Membership::Empty,
+            ("membership_healthy", 0) => Membership::Unhealthy,
+            ("membership_total" | "membership_healthy", _) => Membership::Healthy,
+            _ => return,
+        };
+        self.0.push((key(cluster), membership));
+    }
+
+    pub(crate) fn finish(mut self) -> Arc<EnvoyHosts> {
+        self.0.sort_unstable();
+        self.0.dedup_by_key(|(key, _)| *key);
+        self.0.shrink_to_fit();
+        Arc::new(EnvoyHosts(self.0))
+    }
+}
+
+impl EnvoyHosts {
+    fn get(&self, key: u32) -> Option<Membership> {
+        let at = self.0.binary_search_by_key(&key, |(key, _)| *key).ok()?;
+        self.0.get(at).map(|(_, membership)| *membership)
+    }
+}
+
+impl KnownHosts {
+    /// By service, what is known of the hosts of its candidate under this policy.
+    pub(crate) fn of<'r, S: AsRef<str>>(
+        &self,
+        policy: &Policy,
+        releases: impl IntoIterator<Item = (S, &'r ReleaseSpec)>,
+    ) -> BTreeMap<String, HostStatus> {
+        let clusters = policy.clusters().iter();
+        let declared: BTreeMap<_, _> = clusters.map(|it| (&it.name, &it.hosts)).collect();
+        let known = releases.into_iter().filter_map(|(service, spec)| {
+            let status = self.status(spec, declared.get(&spec.candidate_cluster).copied())?;
+            Some((service.as_ref().to_owned(), status))
+        });
+        known.collect()
+    }
+
+    /// The worst that any Envoy reports. `declared` are the hosts of a cluster that Envoys get with the policy.
+    fn status(&self, spec: &ReleaseSpec, declared: Option<&Hosts>) -> Option<HostStatus> {
+        if let Some(Hosts::Endpoints(all)) = declared
+            && all.iter().all(|it| it.health != Health::Healthy)
+        {
+            return Some(HostStatus::NoEndpoint);
+        }
+        let (candidate, stable) = (key(&spec.candidate_cluster), key(&spec.stable_cluster));
+        let reported = self.0.values().filter_map(|envoy| {
+            match (envoy.get(candidate), declared) {
+                // The cluster or its endpoints are on their way.
+                (None, Some(_)) | (Some(Membership::Empty), Some(Hosts::Endpoints(_))) => None,
+                // An Envoy that has neither version does not serve this service.
+                (None, None) => envoy.get(stable).map(|_| HostStatus::NoCluster),
+                (Some(Membership::Healthy), _) => Some(HostStatus::Available),
+                (Some(_), _) => Some(HostStatus::NoHealthyHost),
+            }
+        });
+        reported.max()
+    }
+
+    /// The services whose candidate is known to have no host.
+    pub(super) fn hostless(&self, policy: &Policy) -> BTreeSet<String> {
+        let known = self.of(policy, &policy.releases()).into_iter();
+        let missing = known.filter(|(_, status)| status.is_missing());
+        missing.map(|(service, _)| service).collect()
+    }
+
+    /// One warning for each version whose cluster an Envoy is known to lack.
+    pub(super) fn warnings(&self, policy: &Policy) -> Vec<Problem> {
+        let envoys = || self.0.values().filter(|envoy| !envoy.0.is_empty());
+        if !policy.clusters().is_empty() || envoys().next().is_none() {
+            return Vec::new();
+        }
+        let specs = policy.releases();
+        let lacked = specs.values();
+        let lacked = lacked.filter(|spec| self.status(spec, None) == Some(HostStatus::NoCluster));
+        let lacked: BTreeSet<&str> = lacked.map(|spec| &*spec.candidate_cluster).collect();
+        let missing = policy.named_clusters().filter(|(_, _, cluster)| {
+            let key = key(cluster);
+            lacked.contains(cluster) || envoys().all(|envoy| envoy.get(key).is_none())
+        });
+        let warnings = missing.map(|(file, path, cluster)| {
+            let message = format!(
+                "Envoy has no cluster `{cluster}`, so requests for it would get 503: add it there first, or correct the name"
+            );
+            Problem {
+                path: path.to_owned(),
+                ..Problem::of_file(file, message)
+            }
+        });
+        warnings.collect()
+    }
+}
+
+/// Equal for a cluster's name and its spelling in statistics, where `:` and `://` are `_`.
+fn key(cluster: &str) -> u32 {
+    let words = cluster.trim_end_matches('.').split([':', '/', '_']);
+    let words = words.filter(|word| !word.is_empty());
+    words.fold(0, |seed, word| xxh64(word.as_bytes(), seed)) as u32
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

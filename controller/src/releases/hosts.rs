@@ -1,0 +1,33 @@
+//! Keeps what Envoys report of their hosts where both the releases and the next policy find it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ombre_release::machine::HostStatus;
+
+use super::Engine;
+use crate::evidence::scrape::{Reading, Scrapes};
+use crate::policies::hosts::KnownHosts;
+
+impl Engine {
+    /// Takes the gauges of a tick, and returns what is known of each service's candidate.
+    pub(super) fn follow_hosts(&self, scrapes: &Scrapes) -> BTreeMap<String, HostStatus> {
+        let before = self.publisher.hosts();
+        let envoys = scrapes.iter().filter_map(|(id, reading)| {
+            let hosts = match reading {
+                Reading::Read(scrape) => &scrape.hosts,
+                // A late answer does not give an Envoy the host that it lacked.
+                Reading::Missing => before.0.get(&id.0)?,
+                Reading::Left => return None,
+            };
+            Some((id.0, Arc::clone(hosts)))
+        });
+        let known = KnownHosts(envoys.collect());
+        let specs = self.fleet.members();
+        let specs = specs.map(|(service, member)| (service, &member.spec));
+        let policy = self.followed.as_ref().map(|it| &it.compiled.policy);
+        let hosts = policy.map(|policy| known.of(policy, specs));
+        self.publisher.know_hosts(known);
+        hosts.unwrap_or_default()
+    }
+}

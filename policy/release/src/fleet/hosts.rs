@@ -1,0 +1,152 @@
+//! Tells the failures of a candidate that reached no host from those of the version itself.
+
+use std::collections::VecDeque;
+
+use super::Samples;
+use crate::duration::{Millis, Moment};
+use crate::machine::{Blame, HostEvidence, HostStatus};
+use crate::samples::{Ending, Sample};
+use crate::settings::Settings;
+use crate::triggers::Trigger;
+
+/// So many of the failures are nearly all.
+const NEARLY_ALL: f64 = 0.9;
+
+/// The requests of a candidate in its last ticks, by whether they reached a host.
+#[derive(Debug, Clone, Default)]
+pub(super) struct HostWatch {
+    ticks: VecDeque<(Moment, HostCounts)>,
+    is_reached: bool,
+    blame: Blame,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct HostCounts {
+    requests: u64,
+    failed: u64,
+    unreachable: u64,
+    reached: u64,
+}
+
+impl HostWatch {
+    /// Takes a tick. `fired` is the trigger that fired, with the span of its evidence.
+    pub(super) fn observe(
+        &mut self,
+        (service, samples): (&str, &Samples),
+        settings: &Settings,
+        fired: Option<(Trigger, Millis)>,
+        now: Moment,
+    ) {
+        let tick = HostCounts::of(service, samples);
+        self.is_reached |= tick.reached > 0;
+        self.blame = fired.map_or(Blame::Version, |(trigger, span)| {
+            let ticks = self.ticks.iter().filter(|(at, _)| now.since(*at) < span);
+            let sum = ticks.fold(tick, |sum, (_, tick)| sum.plus(tick));
+            sum.blame(trigger, settings.limits.errors)
+        });
+        if !samples.early && tick.requests > 0 {
+            self.ticks.push_back((now, tick));
+            let is_old = |(at, _): &mut (Moment, _)| now.since(*at) >= settings.evidence.longest;
+            while self.ticks.pop_front_if(is_old).is_some() {}
+        }
+    }
+
+    pub(super) const fn evidence(&self, status: Option<HostStatus>) -> HostEvidence {
+        HostEvidence {
+            status,
+            is_reached: self.is_reached,
+            blame: self.blame,
+        }
+    }
+}
+
+impl HostCounts {
+    fn of(service: &str, samples: &Samples) -> Self {
+        let candidate = samples.releases.get(service).map(|both| &both.candidate);
+        let Some(Sample::Counted(counts)) = candidate else {
+            return Self::default();
+        };
+        let rows = samples.outcomes.get(service).map(|it| &it.candidate);
+        let count = |is_counted: fn(Ending) -> bool| {
+            let counts = rows.into_iter().flatten().map(|row| row.count(is_counted));
+            counts.fold(0, u64::saturating_add)
+        };
+        let unreachable = count(|ending| ending == Ending::Unreachable);
+        // Statistics do not say how a request failed, but they say when there was no host.
+        let unexplained = counts.errors.saturating_sub(count(Ending::is_failure));
+        let has_none = samples.hosts.get(service).is_some_and(|it| it.is_missing());
+        let unanswered = [
+            unreachable,
+            unexplained,
+            count(|it| it == Ending::Abandoned),
+        ];
+        Self {
+            requests: counts.requests,
+            failed: counts.errors,
+            unreachable: unreachable.saturating_add(if has_none { unexplained } else { 0 }),
+            reached: unanswered
+                .into_iter()
+                .fold(counts.requests, u64::saturating_sub),
+        }
+    }
+
+    const fn plus(self, other: &Self) -> Self {
+        Self {
+            requests: self.requests.saturating_add(other.requests),
+            failed: self.failed.saturating_add(other.failed),
+            unreachable: self.unreachable.saturating_add(other.unreachable),
+            reached: self.reached.saturating_add(other.reached),
+        }
+    }
+
+    /// Unreachable hosts are to blame if failures fired the trigger, and those of other kinds are few or within it.
+    fn blame(self, trigger: Trigger, limit: f64) -> Blame {
+        let (failed, unreachable) = (self.failed as f64, self.unreachable as f64);
+        let (others, allowed) = (failed - unreachable, limit * self.requests as f64);
+        let is_most =
+            unreachable >= NEARLY_ALL * failed || unreachable > others && others <= allowed;
+        let is_reason = match trigger {
+            Trigger::Outage => self.failed > 0,
+            Trigger::Sustained | Trigger::Score => failed > allowed,
+            _ => false,
+        };
+        match is_reason && is_most {
+            true => Blame::Unreachable,
+            false => Blame::Version,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[cfg(target_arch = "wasm32")]
+    use wasm_bindgen_test::wasm_bindgen_test as test;
+
+    use super::*;
+
+    #[test]
+    fn hosts_are_blamed_only_for_what_they_explain() {
+        for (name, failed, unreachable, expected) in [
+            ("no failure", 0, 0, Blame::Version),
+            ("all failures", 200, 200, Blame::Unreachable),
+            ("nearly all", 5000, 4600, Blame::Unreachable),
+            ("beside the usual errors", 200, 160, Blame::Unreachable),
+            ("beside too many errors", 400, 300, Blame::Version),
+            ("the smaller part", 60, 20, Blame::Version),
+            ("too few to be the reason", 3, 3, Blame::Version),
+        ] {
+            let counts = HostCounts {
+                requests: 10_000,
+                failed,
+                unreachable,
+                reached: 0,
+            };
+            assert_eq!(counts.blame(Trigger::Sustained, 0.005), expected, "{name}");
+            assert_eq!(
+                counts.blame(Trigger::Drift, 0.005),
+                Blame::Version,
+                "{name}"
+            );
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! A candidate that requests cannot reach gets no users, and unreachable hosts are no verdict on its version. Nothing here
+//! keeps a candidate from being failed back.
+
+use ombre_plan::share::Share;
+
+use super::Step;
+use super::action::Action;
+use super::decision::MovedBy;
+use super::phase::{Phase, ResumeTo};
+use super::reach::{Contact, HostStatus};
+use super::rules::{MovePolicy, Ramp};
+use super::state::Release;
+use crate::duration::Millis;
+
+/// A new cluster has no healthy host until its first health check ends. A share is withdrawn only if that lasts.
+const WARMING: Millis = Millis::new(750);
+
+impl Release {
+    /// The share with which a candidate that was never up is tried again after its fail-back. `None` if it recovers
+    /// like any other.
+    #[must_use]
+    pub fn retry_share(&self, policy: &MovePolicy) -> Option<Share> {
+        let weight = policy.weight.min(self.target);
+        let share = match policy.ramp {
+            Ramp::Automatic => weight.min(policy.step_after(Share::ZERO, self.target)?),
+            Ramp::Manual => weight,
+            Ramp::Unguarded => return None,
+        };
+        let is_retried = self.reach.was_never_up() && !self.needs_shadow(policy);
+        (is_retried && share > Share::ZERO).then_some(share)
+    }
+}
+
+impl Step<'_> {
+    pub(super) const fn lacks_hosts(&self) -> bool {
+        self.release.reach.missing.is_some()
+    }
+
+    /// Notes what the tick showed. A candidate that got its share before anything was known of it waits after all.
+    pub(super) fn watch_hosts(&mut self) {
+        let (hosts, now) = (self.context.outside.hosts, self.context.now);
+        let reach = &mut self.release.reach;
+        reach.note(hosts.status, now);
+        if hosts.is_reached && reach.contact != Contact::Reached {
+            reach.contact = Contact::Reached;
+            reach.fail_backs.clear();
+        } else if hosts.status == Some(HostStatus::Available) {
+            reach.contact = reach.contact.max(Contact::Listed);
+        }
+        let has_lasted = reach
+            .missing
+            .is_some_and(|it| now.since(it.since) >= WARMING);
+        if has_lasted && hosts.status.is_some_and(HostStatus::is_missing) && self.may_withdraw() {
+            self.release.wait();
+        }
+    }
+
+    fn may_withdraw(&self) -> bool {
+        let release = &self.release;
+        let has_first_share = match release.phase {
+            Phase::Verifying { .. } => release.waits,
+            // With a sync log only a drain may move writes.
+            Phase::Stable { share }
+            | Phase::Ramping { share, .. }
+            | Phase::Suspect { share, .. } => share > Share::ZERO && !self.context.policy.sync_log,
+            _ => false,
+        };
+        has_first_share
+            && release.reach.contact == Contact::Unseen
+            && release.moved_by == MovedBy::Policy
+            && release.fails_back_by_itself(self.context.now)
+    }
+
+    /// Ends the wait for a host. Runs after the event, whose evidence is from the time without one.
+    pub(super) fn end_host_wait(&mut self) {
+        let Some(missing) = self.release.reach.missing else {
+            return;
+        };
+        let is_over = match self.context.outside.hosts.status {
+            Some(status) => !status.is_missing(),
+            // The policy is always known.
+            None => missing.status == HostStatus::NoEndpoint,
+        };
+        if is_over {
+            self.release.reach.missing = None;
+            if self.release.waits && self.release.is_unused() {
+                self.actions.push(Action::ForgetEvidence);
+                self.begin();
+            }
+        }
+    }
+
+    /// Notes what a fail-back comes from while its evidence is there: its last step may be minutes away.
+    pub(super) const fn note_blame(&mut self) {
+        self.release.reach.blame = self.context.outside.hosts.blame;
+    }
+
+    /// Tries a candidate that was never up again.
+    pub(super) fn retry(&mut self, share: Share) {
+        if self.context.circuits.allow_step(Share::ZERO) && self.may_step() {
+            self.remember_share();
+            self.release.stable_failed = None;
+            self.actions.push(Action::ForgetEvidence);
+            let resume_to = match self.context.policy.ramp {
+                Ramp::Automatic => ResumeTo::Ramping,
+                Ramp::Manual | Ramp::Unguarded => ResumeTo::Stable,
+            };
+            self.release.phase = Phase::on(resume_to, share, self.context.now);
+        }
+    }
+}
