@@ -178,6 +178,9 @@ impl MoveContext<'_> {
                     "the fail-back of {candidate} was aborted, and it keeps its {to}, because {reason}"
                 );
             }
+            (_, Phase::Stable { .. }) if proposal.after.waits && from == to => {
+                format!("{candidate} waits at {to}")
+            }
             (_, Phase::Stable { .. }) if proposal.after.waits => {
                 format!("{candidate} goes from {from} to {to}, and waits")
             }

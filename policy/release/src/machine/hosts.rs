@@ -52,22 +52,30 @@ impl Step<'_> {
             .is_some_and(|it| now.since(it.since) >= WARMING);
         if has_lasted && hosts.status.is_some_and(HostStatus::is_missing) && self.may_withdraw() {
             self.release.wait();
+            self.release.moved_by = MovedBy::Policy;
         }
     }
 
     fn may_withdraw(&self) -> bool {
         let release = &self.release;
-        let has_first_share = match release.phase {
-            Phase::Verifying { .. } => release.waits,
+        let by_policy = release.moved_by == MovedBy::Policy;
+        let has_just_begun = match release.phase {
+            Phase::Verifying { .. } => by_policy && release.waits,
+            // Its requests were quicker to show it than the reports.
+            Phase::FailedBack { .. } => {
+                let is_left_alone = release.target == Share::FULL && release.paused.is_none();
+                release.reach.was_never_up() && is_left_alone
+            }
             // With a sync log only a drain may move writes.
             Phase::Stable { share }
             | Phase::Ramping { share, .. }
-            | Phase::Suspect { share, .. } => share > Share::ZERO && !self.context.policy.sync_log,
+            | Phase::Suspect { share, .. } => {
+                by_policy && share > Share::ZERO && !self.context.policy.sync_log
+            }
             _ => false,
         };
-        has_first_share
+        has_just_begun
             && release.reach.contact == Contact::Unseen
-            && release.moved_by == MovedBy::Policy
             && release.fails_back_by_itself(self.context.now)
     }
 

@@ -173,6 +173,17 @@ fn share_given_before_anything_was_known_is_withdrawn() {
 }
 
 #[test]
+fn early_fail_back_becomes_a_wait_for_a_host() {
+    let mut world = World::new(90, Ramp::Automatic);
+    world.set_hosts(false, false);
+    assert_eq!(world.seconds_to_fail_back(5), Some(2));
+    world.set_hosts(false, true);
+    assert!(world.run(2).release().waits);
+    world.set_hosts(true, true);
+    assert_eq!(world.run(1).share(), 90.0);
+}
+
+#[test]
 fn first_health_check_withdraws_no_share() {
     let mut world = World::new(50, Ramp::Manual);
     world.rate = 0.0;
