@@ -11,8 +11,9 @@ use reqwest::{Client, Url};
 use serde::Deserialize;
 use tracing::warn;
 
+use crate::evidence::scrape::stat_name;
 use crate::http_clients::Clients;
-use crate::http_clients::address::shown;
+use crate::http_clients::address::{admin_endpoint, shown};
 use crate::http_clients::body::{BodyError, get};
 use crate::logging::LogLimit;
 use crate::policies::load::PolicyCheck;
@@ -106,8 +107,7 @@ impl ClusterCheck {
 
     /// The clusters with health checks, by their names in statistics. Only those have a counter of checks.
     async fn checked(&self, admin: &Url) -> Result<BTreeSet<String>, AdminError> {
-        let mut url = admin.clone();
-        url.set_path("/stats");
+        let mut url = admin_endpoint(admin, "/stats");
         let filter = r"^cluster\..+\.health_check\.attempt$";
         url.query_pairs_mut().clear().append_pair("filter", filter);
         let body = get(&self.client, url, SIZE_LIMIT).await?;
@@ -122,8 +122,7 @@ impl ClusterCheck {
     }
 
     async fn known(&self, admin: &Url) -> Result<BTreeSet<String>, AdminError> {
-        let mut url = admin.clone();
-        url.set_path("/clusters");
+        let mut url = admin_endpoint(admin, "/clusters");
         url.set_query(Some("format=json"));
         let body = get(&self.client, url, SIZE_LIMIT).await?;
         let answer: Answer = serde_json::from_slice(&body)?;
@@ -163,11 +162,6 @@ impl PolicyCheck for ClusterCheck {
         }
         Problems::none_of(problems)
     }
-}
-
-/// The name of a cluster in Envoy's statistics.
-fn stat_name(cluster: &str) -> String {
-    cluster.replace(':', "_")
 }
 
 fn missing(policy: &Policy, known: &BTreeSet<String>, admin: &Url) -> Vec<Problem> {

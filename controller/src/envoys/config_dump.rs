@@ -6,6 +6,7 @@ use anyhow::Context;
 use reqwest::{Client, Url};
 use serde_json::Value;
 
+use crate::http_clients::address::admin_endpoint;
 use crate::http_clients::body::get;
 
 /// The configuration of thousands of clusters has some MiB.
@@ -63,8 +64,7 @@ impl ConfigSummary {
 
 /// Asks the Envoy with this admin address.
 pub(crate) async fn read(client: &Client, admin: &Url) -> anyhow::Result<Value> {
-    let mut url = admin.clone();
-    url.set_path("/config_dump");
+    let url = admin_endpoint(admin, "/config_dump");
     let dump = get(client, url, SIZE_LIMIT).await;
     let dump = dump.context("it does not answer as an Envoy's admin address does")?;
     serde_json::from_slice(&dump).context("its answer is not the configuration of an Envoy")
@@ -100,7 +100,8 @@ pub(crate) fn counts_grpc(manager: &Value) -> bool {
     })
 }
 
-fn is_of_type(value: &Value, name: &str) -> bool {
+/// Whether the name of its `@type` ends with this.
+pub(crate) fn is_of_type(value: &Value, name: &str) -> bool {
     let kind = value.get("@type").and_then(Value::as_str);
     kind.is_some_and(|kind| kind.ends_with(name))
 }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::config_dump::{self, ConfigSummary};
 use crate::http_clients::Clients;
-use crate::http_clients::address::shown;
+use crate::http_clients::address::{admin_endpoint, shown};
 use crate::http_clients::body::get;
 
 /// The time between two looks at an Envoy's uptime, and how long it has to answer.
@@ -74,7 +74,7 @@ impl ConfigWatch {
 }
 
 async fn uptime(client: &Client, admin: &Url) -> Option<Duration> {
-    let info = get(client, admin.join("/server_info").ok()?, SIZE_LIMIT)
+    let info = get(client, admin_endpoint(admin, "/server_info"), SIZE_LIMIT)
         .await
         .ok()?;
     let info: Value = serde_json::from_slice(&info).ok()?;

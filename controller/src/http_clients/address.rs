@@ -1,8 +1,28 @@
-//! URLs for logs and the API, without their secrets.
+//! URLs: for logs and the API without their secrets, and below an Envoy's admin address.
 
 use std::net::IpAddr;
 
 use reqwest::Url;
+
+/// Pages of Envoy's admin interface that people paste in place of its address.
+const ADMIN_PAGES: [&str; 7] = [
+    "/stats/prometheus",
+    "/stats",
+    "/clusters",
+    "/config_dump",
+    "/server_info",
+    "/ready",
+    "/help",
+];
+
+/// An endpoint like `/stats` of an Envoy whose admin address may be a path of a proxy.
+pub(crate) fn admin_endpoint(admin: &Url, endpoint: &str) -> Url {
+    let path = admin.path().trim_end_matches('/');
+    let base = ADMIN_PAGES.iter().find_map(|page| path.strip_suffix(page));
+    let mut url = admin.clone();
+    url.set_path(&format!("{}{endpoint}", base.unwrap_or(path)));
+    url
+}
 
 /// The URL without user, password, query and fragment, each of which may be a secret.
 pub fn shown(url: &Url) -> String {
@@ -33,6 +53,20 @@ pub(crate) fn is_loopback(url: &Url) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn admin_endpoint_keeps_the_path() {
+        for (admin, expected) in [
+            ("http://host:9901", "http://host:9901/stats"),
+            ("http://host/envoy-1/", "http://host/envoy-1/stats"),
+            ("http://host/a/b?key=1", "http://host/a/b/stats?key=1"),
+            ("http://host/stats/prometheus", "http://host/stats"),
+            ("http://host/envoy-1/ready", "http://host/envoy-1/stats"),
+        ] {
+            let url = admin_endpoint(&admin.parse().unwrap(), "/stats");
+            assert_eq!(url.as_str(), expected);
+        }
+    }
 
     #[test]
     fn secrets_are_removed() {

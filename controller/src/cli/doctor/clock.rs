@@ -9,6 +9,7 @@ use reqwest::{Client, Url};
 
 use crate::cli::table::moment;
 use crate::clock::wall;
+use crate::http_clients::address::admin_endpoint;
 use crate::timestamp::span;
 
 /// Clocks that differ by more move the ends of overrides.
@@ -25,7 +26,11 @@ pub(super) fn of_controller(status: &Status) -> Option<String> {
 
 /// What to mend, by the date of an answer of this Envoy.
 pub(super) async fn of_envoy(client: &Client, admin: &Url) -> Option<String> {
-    let answer = client.get(admin.join("/ready").ok()?).send().await.ok()?;
+    let answer = client
+        .get(admin_endpoint(admin, "/ready"))
+        .send()
+        .await
+        .ok()?;
     let date = httpdate::parse_http_date(answer.headers().get(DATE)?.to_str().ok()?).ok()?;
     let seconds = date.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs();
     compare("its clock", Moment::from_unix_millis(seconds * 1000))
