@@ -57,6 +57,8 @@ pub struct Reports {
 struct Known {
     /// Whether this controller led at the last look.
     has_led: bool,
+    /// Whether it has listed the reports since it leads.
+    has_listed: bool,
     /// The last place that statistics were told in, and outcomes.
     places: [usize; 2],
     /// The report that the database has, without ages.
@@ -146,8 +148,7 @@ impl Reports {
 
     fn hear(&self, known: &mut Known) -> Result<(), StoreUnavailable> {
         let now = Instant::now();
-        let is_first_look = !known.has_led;
-        if is_first_look {
+        if !known.has_led {
             // The next leader must not take its old reports for new ones.
             let own = Store::controller_name();
             self.store
@@ -160,13 +161,13 @@ impl Reports {
         for (key, age) in self.store.read(|store| store.reports())? {
             let before = known.heard.get(&key).copied();
             match before {
-                // Its controller may have ended long ago. If it lives, there is more soon; but no outcome comes twice.
-                None if is_first_look || !key.part.starts_with(OUTCOMES) => {}
+                // Its controller may have ended long ago. If it lives, there is more soon.
+                None if !known.has_listed => {}
                 Some((last, _)) if last == age => {}
                 Some((last, _)) if last.version == age.version && known.read.contains(&key) => {
                     self.envoys.heard(&key.controller, now.into_std());
                 }
-                None | Some(_) => {
+                _ => {
                     self.read(&key)?;
                     known.read.insert(key.clone());
                 }
@@ -175,6 +176,7 @@ impl Reports {
             let since = since.map_or(now, |(_, since)| since);
             known.heard.insert(key, (age, since));
         }
+        known.has_listed = true;
         let ended = known
             .heard
             .iter()
