@@ -1,6 +1,7 @@
 //! What is known of the traffic: the outcomes that filters report, the statistics that Envoys push or that their admin
 //! addresses or a Prometheus have, and the values of guardrails. Nothing here decides.
 
+pub(crate) mod blind_spots;
 pub(crate) mod cluster_traffic;
 pub mod collector;
 mod counter_deltas;
@@ -17,5 +18,6 @@ pub(crate) mod unseen;
 mod wanted;
 
 pub use envoy_stats::pushed_filter;
+pub(crate) use envoy_stats::{ClusterReader, Statistic};
 pub use wanted::serving_clusters;
 pub(crate) use wanted::wanted_statistics;

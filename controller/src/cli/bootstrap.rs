@@ -114,7 +114,7 @@ static_resources:
 # of the histogram.
 stats_config:
   histogram_bucket_settings:
-    - match: {{ prefix: cluster. }}
+    - match: {{ safe_regex: {{ regex: '(cluster|vhost\..+\.route)\..+' }} }}
       buckets: [1, 5, 10, 25, 50, 100, 200, 400, 800, 1600, 3200, 10000, 30000]
 
 # Further client connections are closed at once, before Envoy runs out of memory or open files. The admin

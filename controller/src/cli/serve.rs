@@ -2,6 +2,7 @@
 
 mod args;
 mod console_args;
+mod evidence_args;
 mod listener_args;
 mod local_socket_args;
 mod process;
@@ -101,9 +102,12 @@ fn open(args: ServeArgs) -> anyhow::Result<Server> {
 fn collector(args: &ServeArgs) -> NewCollector {
     let (prometheus, admins) = (args.evidence_promql.clone(), args.envoy_admins.clone());
     let (selector, label) = (args.promql_selector.clone(), args.promql_node_label.clone());
+    let files = args.evidence_files.clone();
     Box::new(
         move |clients, pushed: Arc<PushedStatistics>| match prometheus.clone() {
-            Some(url) => Collector::of_prometheus(clients, url, &selector, label.clone()),
+            Some(url) => {
+                Collector::of_store(clients, url, files.clone().into(), &selector, label.clone())
+            }
             None => Ok(Collector::of_envoys(clients, admins.clone())?.with_pushed(pushed)),
         },
     )

@@ -143,8 +143,22 @@ impl Collector {
         selector: &str,
         node_label: Option<String>,
     ) -> Result<Self, reqwest::Error> {
+        Self::of_store(clients, url, StoreFiles::default(), selector, node_label)
+    }
+
+    /// As [`Collector::of_prometheus`], with the credentials in these files.
+    ///
+    /// # Errors
+    /// When the HTTP client cannot be built.
+    pub fn of_store(
+        clients: &Clients,
+        url: Url,
+        files: StoreFiles,
+        selector: &str,
+        node_label: Option<String>,
+    ) -> Result<Self, reqwest::Error> {
         let shown = shown(&url);
-        let prometheus = Prometheus::new(clients, url, StoreFiles::default())?;
+        let prometheus = Prometheus::new(clients, url, files)?;
         let client = PromqlClient::new(prometheus, selector, node_label);
         Ok(Self::new(vec![Source::new(
             Sampler::Prometheus(client),

@@ -1,6 +1,8 @@
 //! Turns the cumulative counters of one version into one sample for each tick, over all Envoys. Missing, idle
 //! and counted are three different results.
 
+mod baseline;
+mod doubt;
 mod route;
 
 use std::collections::BTreeMap;
@@ -10,6 +12,9 @@ use ombre_release::samples::{Counts, CoverageMerge, Gap, Sample};
 use ombre_release::settings::Settings;
 
 use super::scrape::{ClusterTotals, Reading, Scrape, Scrapes, TargetId, stat_name};
+use baseline::Baseline;
+use doubt::Doubts;
+pub(crate) use doubt::{Bucket, Doubt};
 
 /// An Envoy that has run for less than this many seconds may still get the cluster.
 const STARTING: u64 = 5;
@@ -20,23 +25,14 @@ pub(crate) struct CounterDeltas {
     targets: BTreeMap<TargetId, Target>,
     /// When an Envoy without the cluster was read last, and how many requests it had refused for want of one.
     refused: BTreeMap<TargetId, (Moment, u64)>,
+    doubts: Doubts,
 }
 
 #[derive(Clone, Debug)]
 struct Target {
-    at: Moment,
-    uptime: Option<u64>,
-    totals: Counts,
+    baseline: Baseline,
     /// In the last known tick.
     requests: u64,
-    abandoned: Abandoned,
-}
-
-/// Requests that clients gave up. One scrape may show too many of them, two in a row do not.
-#[derive(Clone, Copy, Debug, Default)]
-struct Abandoned {
-    last: u64,
-    sure: u64,
 }
 
 impl CounterDeltas {
@@ -52,6 +48,8 @@ impl CounterDeltas {
         let name = stat_name(cluster);
         let mut call = CoverageMerge::default();
         let mut gap = Gap::Missing;
+        let (mut seen, mut is_hidden) = (0_u64, false);
+        self.doubts.begin_tick(settings);
         // Removed Envoys are not expected any more.
         self.targets.retain(|id, _| scrapes.contains_key(id));
         self.refused.retain(|id, _| scrapes.contains_key(id));
@@ -80,12 +78,32 @@ impl CounterDeltas {
             if let Sample::Unknown(why) = sample {
                 gap = why;
             }
-            call.add(&sample, self.last_requests(*id, &sample));
+            if found.is_some_and(|(_, totals)| totals.flaw().is_some()) {
+                is_hidden = true;
+                continue;
+            }
+            let requests = self.last_requests(*id, &sample);
+            seen = seen.saturating_add(requests.max(1));
+            call.add(&sample, requests);
         }
+        // Envoys whose counters cannot be used hide as many requests as all others show.
+        if is_hidden {
+            call.add(&Sample::Unknown(Gap::Missing), seen);
+        }
+        let unfinished = other.map_or(0, |it| self.doubts.compare(&it.doubts, settings));
         match call.close(settings.evidence.coverage) {
             Sample::Unknown(Gap::Missing) => Sample::Unknown(gap),
+            Sample::Counted(counts) => Sample::Counted(Counts {
+                absent: counts.absent.saturating_add(unfinished),
+                ..counts
+            }),
             sample => sample,
         }
+    }
+
+    /// Why recent requests of this version prove nothing, if enough of them do to hold a step.
+    pub(crate) fn doubt(&self, settings: &Settings) -> Option<Doubt> {
+        self.doubts.first(settings)
     }
 
     /// An Envoy without the cluster answers all requests for it with 503. They are counted together with those for every
@@ -132,48 +150,16 @@ impl CounterDeltas {
         if scrape.age > settings.evidence.stale {
             return Sample::Unknown(Gap::Stale);
         }
-        let mut now = Target {
-            at: scrape.at,
-            uptime: scrape.uptime,
-            totals: totals(found, settings),
-            requests: 0,
-            abandoned: Abandoned {
-                last: found.abandoned,
-                sure: found.abandoned,
-            },
-        };
-        let Some(last) = self.targets.get(&id) else {
-            self.targets.insert(id, now);
-            return Sample::Unknown(Gap::Missing);
-        };
-        // The same scrape again is neither new evidence nor a tick without traffic.
-        if now.at <= last.at {
-            return Sample::Unknown(Gap::Missing);
+        if found.flaw().is_some() {
+            return Sample::Unknown(Gap::Malformed);
         }
-        now.requests = last.requests;
-        let settled = last.abandoned.last.min(found.abandoned);
-        now.abandoned.sure = last.abandoned.sure.max(settled);
-        let given_up = now.abandoned.sure - last.abandoned.sure;
-        let interval = settings.evidence.interval;
-        // The counts of more than two intervals would look like a burst in one tick.
-        let longest = interval.saturating_mul(5).get() / 2;
-        let late = now.at.since(last.at).get() > longest;
-        // Envoy raises two counters one after the other, and a scrape may come in between: an error whose
-        // request is not counted yet is left to the next tick.
-        if let Some(requests) = now.totals.requests.checked_sub(last.totals.requests) {
-            let most = last.totals.errors.saturating_add(requests);
-            now.totals.errors = now.totals.errors.min(most);
+        let baseline = Baseline::new(scrape, found, settings);
+        if let Some(last) = self.targets.get_mut(&id) {
+            return last.baseline.advance(baseline, settings, &mut self.doubts);
         }
-        // The counters of a new process may be higher than those of the old one.
-        let sample = if now.uptime < last.uptime {
-            Sample::Unknown(Gap::Reset)
-        } else if late {
-            Sample::Unknown(Gap::Stale)
-        } else {
-            with_abandoned(now.totals.since(&last.totals), given_up)
-        };
-        self.targets.insert(id, now);
-        sample
+        let requests = 0;
+        self.targets.insert(id, Target { baseline, requests });
+        Sample::Unknown(Gap::Missing)
     }
 
     /// The requests of an Envoy in its last known tick.
@@ -190,36 +176,8 @@ impl CounterDeltas {
     }
 }
 
-/// Clients give up now and then. If most do, the version hangs, and these requests have failed.
-fn with_abandoned(sample: Sample, given_up: u64) -> Sample {
-    let counts = match &sample {
-        Sample::Idle => Counts::default(),
-        Sample::Counted(counts) => counts.clone(),
-        Sample::Unknown(_) => return sample,
-    };
-    if given_up <= counts.requests {
-        return sample;
-    }
-    Sample::fresh(Counts {
-        requests: counts.requests.saturating_add(given_up),
-        errors: counts.errors.saturating_add(given_up),
-        ..counts
-    })
-}
-
-fn totals(found: &ClusterTotals, settings: &Settings) -> Counts {
-    let limit = settings.limits.latency.get().saturating_mul(1000);
-    Counts {
-        requests: found.requests,
-        errors: found.errors,
-        client_errors: found.client_errors,
-        statuses: found.statuses,
-        timed: found.latency.total(),
-        slow: found.latency.at_or_above(limit),
-        absent: 0,
-        latency: found.latency.clone(),
-    }
-}
+#[cfg(test)]
+mod evidence_tests;
 
 #[cfg(test)]
 mod tests {
@@ -360,6 +318,7 @@ mod tests {
             })
         };
         let mut deltas = CounterDeltas::default();
+        let mut last = 0;
         for (case, requests, abandoned, expected) in [
             ("first", 100, 40, None),
             ("a few", 150, 50, Some((50, 0))),
@@ -369,12 +328,7 @@ mod tests {
             ("it hangs", 220, 80, None),
             ("known a scrape later", 220, 90, Some((30, 30))),
         ] {
-            let second = u64::from(deltas.targets.is_empty());
-            let last = deltas
-                .targets
-                .values()
-                .next()
-                .map_or(second, |it| it.at.unix_millis() / 1000 + 1);
+            last += 1;
             let sample = tick(
                 &mut deltas,
                 &[given_up(scrape(last, requests, 0), abandoned)],

@@ -1,7 +1,7 @@
 //! Reads the counters of one Envoy from its admin address. Measured with Envoy 1.40: every answered request
 //! raises `upstream_rq_completed`, and every 5xx raises `upstream_rq_5xx`, also after a route timeout (504),
-//! a reset or a refused connection (503). Adding `upstream_rq_timeout` or `upstream_rq_rx_reset` would count
-//! requests twice. A failed gRPC call is a 200 in these counters; its status is counted if Envoy has the
+//! a reset or a refused connection (503). After the head, a timeout or a reset raises only its own counter, which
+//! overlaps with the 5xx. A failed gRPC call is a 200 in these counters; its status is counted if Envoy has the
 //! filter `grpc_stats`. An attempt that Envoy repeats is counted below `retry.` only, and here as a request that failed,
 //! whatever its status: otherwise a candidate that fails behind retries would look well.
 //!
@@ -12,6 +12,7 @@ mod cluster;
 mod filter;
 mod grpc;
 mod routes;
+mod statistic;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,14 +24,17 @@ use reqwest::{Client, Url};
 use serde::Deserialize;
 
 use super::scrape::{EnvoyScrape, Scrape, ScrapeRequest, SourceScrapes, stat_name};
+use crate::http_clients::address::admin_endpoint;
 use crate::http_clients::body::{BodyError, get, send};
 use crate::http_clients::stream::lines;
 use crate::policies::hosts::{HOST_GAUGES, HostGauges};
-use cluster::ClusterReader;
+pub(crate) use cluster::ClusterReader;
+pub(super) use cluster::Origin;
 pub use filter::pushed_filter;
 use filter::{escaped, filter, filter_of};
-pub(super) use grpc::GrpcCalls;
 use routes::RouteReader;
+pub(crate) use statistic::Statistic;
+pub(super) use statistic::endings;
 
 /// How long Envoy has to answer.
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(2);
@@ -41,19 +45,22 @@ const LONGEST_URL: usize = 48 << 10;
 
 const REQUESTS: &str = "upstream_rq_completed";
 const ERRORS: &str = "upstream_rq_5xx";
-const CLIENT_ERRORS: &str = "upstream_rq_4xx";
 /// Every attempt, and those that are waited for. What is in neither of these nor answered was given up by its client.
 const BEGUN: &str = "upstream_rq_total";
 const ACTIVE: &str = "upstream_rq_active";
 const LATENCY: &str = "upstream_rq_time";
-/// gRPC calls by their status: `cluster.<name>.grpc.<status>`. Those that ended well (0) or were cancelled by the client (1)
-/// are left out.
-const GRPC: &str = "grpc";
+/// The statuses that are read one by one, beside their classes.
+pub(super) const STATUSES: &str = "101|304|401|403|404|429";
+/// gRPC calls by their status: `cluster.<name>.grpc.<status>`, or `grpc.<service>.<method>.<status>` where Envoy counts each
+/// method. Those that ended well (0) or were cancelled by the client (1) are left out.
+const GRPC: &str = ".grpc.";
 pub(super) const GRPC_STATUSES: &str = "[2-9]|1[0-6]";
 /// The counters of attempts that Envoy repeated are `cluster.<name>.retry.<counter>`.
 const RETRY: &str = ".retry";
 /// Seconds since the start, updated with every flush. 0 before the first flush.
-const UPTIME: &str = "server.uptime";
+pub(super) const UPTIME: &str = "server.uptime";
+/// Always there. The sink filters of earlier releases drop it, and so it shows which counters a push can have.
+pub(super) const LIVE: &str = "server.live";
 
 /// The counter of `http.<stat_prefix>` for requests whose cluster Envoy does not have. They count nowhere else.
 const NO_CLUSTER: &str = ".no_cluster";
@@ -83,8 +90,9 @@ struct Node {
 
 /// What was read until now of an answer, or of statistics that an Envoy pushed.
 pub(super) struct StatsReader {
-    /// The clusters that are asked for, by their names in statistics.
-    clusters: HashMap<String, ClusterReader>,
+    /// The clusters that are asked for, by their names in statistics. `None` until a statistic shows that the Envoy has one.
+    clusters: HashMap<String, Option<ClusterReader>>,
+    pub(super) origin: Origin,
     uptime: Option<u64>,
     no_cluster: Option<u64>,
     routes: RouteReader,
@@ -116,6 +124,7 @@ pub(super) async fn read(
     let scrape = reader.finish(now)?;
     let missing = scrape.lacks_candidate(&request.releases);
     let problem = missing
+        .or_else(|| scrape.flawed())
         .or(untimed)
         .or_else(|| scrape.uncounted(&request.routes));
     let envoy = EnvoyScrape {
@@ -132,9 +141,7 @@ pub(super) async fn read(
 }
 
 async fn node_id(client: &Client, admin: &Url) -> Result<String, FetchError> {
-    let mut url = admin.clone();
-    url.set_path("/server_info");
-    let body = get(client, url, SIZE_LIMIT).await?;
+    let body = get(client, admin_endpoint(admin, "/server_info"), SIZE_LIMIT).await?;
     let info: ServerInfo = serde_json::from_slice(&body).map_err(|_| FetchError::Answer)?;
     Ok(info.node.id)
 }
@@ -153,8 +160,7 @@ fn stats_url(admin: &Url, request: &ScrapeRequest) -> Url {
 }
 
 fn filtered(admin: &Url, filter: &str) -> Url {
-    let mut url = admin.clone();
-    url.set_path("/stats");
+    let mut url = admin_endpoint(admin, "/stats");
     // Without `usedonly`, an idle cluster has the value 0 and an unknown one is absent. These must stay
     // distinguishable.
     url.query_pairs_mut()
@@ -167,9 +173,8 @@ impl StatsReader {
     pub(super) fn new(request: &ScrapeRequest) -> Self {
         let clusters = request.clusters.iter();
         Self {
-            clusters: clusters
-                .map(|name| (stat_name(name), ClusterReader::default()))
-                .collect(),
+            clusters: clusters.map(|name| (stat_name(name), None)).collect(),
+            origin: Origin::Scraped,
             uptime: None,
             no_cluster: None,
             routes: RouteReader::new(Arc::clone(&request.routes)),
@@ -209,9 +214,8 @@ impl StatsReader {
         let read = || read().ok_or_else(|| FetchError::Malformed(name.to_owned()));
         match place(name) {
             Some((cluster, LATENCY)) => {
-                if let Some(cluster) = self.clusters.get_mut(cluster) {
-                    cluster.is_timed = true;
-                    cluster.totals.get_or_insert_default().latency = read()?;
+                if let Some(cluster) = self.cluster(cluster) {
+                    cluster.latency = Some(read()?);
                 }
                 Ok(())
             }
@@ -222,15 +226,19 @@ impl StatsReader {
 
     fn is_timed(&mut self, histogram: &str) {
         if let Some((cluster, LATENCY)) = place(histogram)
-            && let Some(cluster) = self.clusters.get_mut(cluster)
+            && let Some(cluster) = self.cluster(cluster)
         {
-            cluster.is_timed = true;
+            cluster.latency.get_or_insert_default();
         }
     }
 
     /// What is wrong when a cluster has no histogram: without latencies nothing proves a candidate fast enough. Envoy makes
     /// it with the first answer of the cluster.
     pub(super) fn untimed(&self) -> Option<String> {
+        // Without the counters of early endings, a cluster whose answers all break off looks the same.
+        if self.origin == Origin::PushedInPart && self.first(|it| it.latency.is_some()).is_some() {
+            return None;
+        }
         let cluster = self.first(ClusterReader::lacks_latencies)?;
         Some(format!(
             "`cluster.{cluster}.{LATENCY}` is missing, and without it no release takes a step: does `stats_config` exclude it?"
@@ -256,55 +264,62 @@ impl StatsReader {
             self.is_timed(name);
             return Ok(());
         }
-        let value = value.ok_or_else(|| FetchError::Malformed(name.to_owned()));
-        if let (Some((cluster, GRPC)), Ok(status)) = (cluster.rsplit_once('.'), which.parse()) {
-            if let Some(cluster) = self.clusters.get_mut(cluster) {
-                cluster.calls.get_or_insert_default().add(status, value?);
-            }
+        // A cluster may itself be called `<name>.retry` or `<name>.grpc`.
+        let (cluster, statistic) = if self.clusters.contains_key(cluster) {
+            (cluster, Statistic::named(which))
+        } else if let (Some(cluster), REQUESTS) = (cluster.strip_suffix(RETRY), which) {
+            (cluster, Some(Statistic::Retries))
+        } else if let (Ok(status), Some(cluster)) = (which.parse(), self.called_by_grpc(name)) {
+            (cluster, Some(Statistic::Calls(status)))
+        } else {
             return Ok(());
-        }
-        // A cluster may itself be called `<name>.retry`.
-        if let Some(cluster) = self.clusters.get_mut(cluster) {
-            if let Some(counter) = cluster.counter(which) {
-                *counter = counter.saturating_add(value?);
-            }
-        } else if let (Some(cluster), REQUESTS) = (cluster.strip_suffix(RETRY), which)
-            && let Some(cluster) = self.clusters.get_mut(cluster)
-        {
-            cluster.add_retries(value?);
+        };
+        if let (Some(cluster), Some(statistic)) = (self.cluster(cluster), statistic) {
+            let value = value.ok_or_else(|| FetchError::Malformed(name.to_owned()))?;
+            cluster.add(statistic, value);
         }
         Ok(())
     }
 
-    /// The first such cluster by name, so that a problem reads the same in each tick.
-    fn first(&self, is_such: impl Fn(&ClusterReader) -> bool) -> Option<&String> {
-        let such = self.clusters.iter().filter(|(_, cluster)| is_such(cluster));
-        such.map(|(name, _)| name).min()
+    /// The reader of a cluster that the Envoy has, if it is asked for.
+    fn cluster(&mut self, name: &str) -> Option<&mut ClusterReader> {
+        Some(self.clusters.get_mut(name)?.get_or_insert_default())
     }
 
-    /// An Envoy that pushes reads its counters in no order. An error whose request is not counted yet belongs to the next
-    /// message.
-    pub(super) fn leave_early_errors(&mut self) {
-        for totals in self.clusters.values_mut().flat_map(|it| &mut it.totals) {
-            totals.errors = totals.errors.min(totals.requests);
-        }
+    /// The cluster of a counter of gRPC calls. Both its name and that of the service may contain `.grpc.`.
+    fn called_by_grpc<'n>(&self, counter: &'n str) -> Option<&'n str> {
+        let name = counter.strip_prefix("cluster.")?;
+        let splits = name.rmatch_indices('.');
+        let splits = splits.filter_map(|(at, _)| name.split_at_checked(at));
+        let mut clusters = splits.filter_map(|(it, rest)| rest.starts_with(GRPC).then_some(it));
+        clusters.find(|cluster| self.clusters.contains_key(*cluster))
+    }
+
+    /// The first such cluster by name, so that a problem reads the same in each tick.
+    fn first(&self, is_such: impl Fn(&ClusterReader) -> bool) -> Option<&String> {
+        let clusters = self.clusters.iter();
+        let such = clusters.filter(|(_, cluster)| cluster.as_ref().is_some_and(&is_such));
+        such.map(|(name, _)| name).min()
     }
 
     /// The counters, which were read at this time.
     pub(super) fn finish(self, at: Moment) -> Result<Scrape, FetchError> {
-        if let Some(cluster) = self.first(ClusterReader::has_more_errors_than_requests) {
+        // An Envoy that pushes reads its counters in no order.
+        if self.origin == Origin::Scraped
+            && let Some(cluster) = self.first(ClusterReader::has_more_errors_than_requests)
+        {
             return Err(FetchError::Malformed(format!("cluster.{cluster}.{ERRORS}")));
         }
         let clusters = self.clusters.into_iter();
-        let clusters = clusters.filter_map(|(name, cluster)| Some((name, cluster.finish()?)));
+        let clusters = clusters.filter_map(|(name, cluster)| Some((name, cluster?)));
         Ok(Scrape {
             at,
             age: Millis::ZERO,
             hosts: self.hosts.finish(),
             uptime: self.uptime,
             no_cluster: self.no_cluster,
-            clusters: clusters.collect(),
-            routes: self.routes.routes,
+            clusters: ClusterReader::finish_all(clusters.collect(), self.origin),
+            routes: self.routes.finish(),
         })
     }
 }

@@ -3,20 +3,21 @@
 //! their scrapes. Restarts, old samples and histograms can thus be handled as for a single Envoy.
 
 mod answer;
+mod complete;
 mod series;
 
 use std::io::BufReader;
 
 use ombre_release::duration::{Millis, Moment};
 
-use super::envoy_stats::GRPC_STATUSES;
+use super::envoy_stats::{GRPC_STATUSES, STATUSES, endings};
 use super::prometheus::Prometheus;
-use super::scrape::{ScrapeRequest, SourceScrapes, stat_name};
+use super::scrape::{Scrape, ScrapeRequest, SourceScrapes, stat_name};
 use crate::http_clients::stream::parsed;
 pub(super) use answer::AnswerError;
 
-/// One Envoy with 5,000 clusters and 40 buckets takes 70 MB, as do 2,000 Envoys with two clusters and 13 buckets. Less than
-/// half of it stays in memory.
+/// One Envoy with 5,000 clusters and 40 buckets takes 70 MB, as do 2,000 Envoys with two clusters and 13 buckets. Of the
+/// labels only one set for each Envoy stays in memory.
 const SIZE_LIMIT: usize = 192 << 20;
 
 /// A client of the query API.
@@ -53,13 +54,28 @@ impl PromqlClient {
         let parse = move |body| answer::parse(BufReader::new(body), status, label.as_deref(), now);
         let mut answer = parsed(response, SIZE_LIMIT, parse).await??;
         if answer.problem.is_none() {
-            let scrapes = answer.envoys.iter().filter_map(|it| it.scrape.as_deref());
-            let mut uncounted = scrapes.filter_map(|scrape| scrape.uncounted(&request.routes));
-            let uncounted = uncounted.next();
-            answer.problem = uncounted.or_else(|| too_rare(&answer, request.interval));
+            let mut scrapes = answer.envoys.iter().filter_map(|it| it.scrape.as_deref());
+            let problem = scrapes.find_map(|scrape| problem(scrape, request));
+            answer.problem = problem.or_else(|| too_rare(&answer, request.interval));
         }
         Ok(answer)
     }
+}
+
+/// What is wrong with the counters of an Envoy. Envoy takes what follows a dot in a name for a part of the metric's name.
+fn problem(scrape: &Scrape, request: &ScrapeRequest) -> Option<String> {
+    let mut clusters = request.clusters.iter().map(|name| stat_name(name));
+    let dotted = clusters.find(|name| name.contains('.') && !scrape.clusters.contains_key(name));
+    let dotted = dotted.map(|name| {
+        format!("the cluster `{name}` has no series, because its name has a dot: rename it")
+    });
+    let uncounted = || {
+        let missing = scrape.uncounted(&request.routes)?;
+        Some(format!(
+            "{missing}; if Envoy has that route, remove the dots from the `name` of its virtual host, which change the names of its series"
+        ))
+    };
+    scrape.flawed().or(dotted).or_else(uncounted)
 }
 
 /// The query for the samples of the last `stale` of every counter. One query for all of them, so that they
@@ -69,19 +85,23 @@ fn query(request: &ScrapeRequest, selector: &str) -> String {
     let (requests, classes, buckets) = (series::REQUESTS, series::CLASSES, series::BUCKETS);
     let (retries, statuses) = (series::RETRIES, series::STATUSES);
     let (uptime, begun, active) = (series::UPTIME, series::BEGUN, series::ACTIVE);
-    let calls = format!("{}({GRPC_STATUSES})", series::GRPC);
+    let calls = format!("{}(.+_)?({GRPC_STATUSES})", series::GRPC);
+    let endings = format!("{}{}", series::OF_CLUSTER, endings());
     // Other series have no such label.
-    let codes = format!(r#"{}=~"|304|401|403|404|429""#, series::STATUS);
+    let codes = format!(r#"{}=~"|{STATUSES}""#, series::STATUS);
     let (mut more, mut routes) = (String::new(), String::new());
     if !request.routes.is_empty() {
-        more = format!("|{}(total|completed|xx|retry|time_bucket)", series::ROUTE);
+        more = format!(
+            "|{}(|_total|_completed|_xx|_retry|_timeout|_time_bucket)",
+            series::ROUTE
+        );
         let names = escaped(request.routes.keys().cloned());
         routes = format!(r#",{}=~"{names}""#, series::ROUTE_LABEL);
     }
     let comma = if selector.is_empty() { "" } else { "," };
     let millis = request.stale.get();
     format!(
-        r#"{{__name__=~"{requests}|{classes}|{statuses}|{retries}|{begun}|{active}|{calls}|{buckets}|{uptime}{more}",envoy_cluster_name=~"{clusters}",{codes}{routes}{comma}{selector}}}[{millis}ms]"#
+        r#"{{__name__=~"{requests}|{classes}|{statuses}|{retries}|{begun}|{active}|{endings}|{calls}|{buckets}|{uptime}{more}",envoy_cluster_name=~"{clusters}",{codes}{routes}{comma}{selector}}}[{millis}ms]"#
     )
 }
 

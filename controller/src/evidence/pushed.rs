@@ -4,7 +4,9 @@
 mod export;
 mod forward;
 mod message;
+mod parts;
 mod receiver;
+mod wire;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,7 +17,8 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::scrape::{EnvoyScrape, Scrape, ScrapeRequest};
-use message::PushedScrape;
+use message::{MessageError, PushedScrape};
+use parts::Parts;
 pub use receiver::Receiver;
 
 /// More Envoys than one controller is meant for.
@@ -24,6 +27,8 @@ const MOST_ENVOYS: usize = 16_384;
 const REMEMBERED: Duration = Duration::from_secs(60);
 /// A message may be late by this part of the time between two of them.
 const LATE: u32 = 4;
+/// So many messages in a row must be far apart before the Envoy is blamed. After a change of the leader some are missing.
+const RARE_IN_A_ROW: u8 = 3;
 
 /// The newest statistics of each Envoy.
 #[derive(Debug, Default)]
@@ -46,9 +51,14 @@ struct PushingEnvoy {
     started: Option<u64>,
     scrape: Arc<Scrape>,
     problem: Option<String>,
+    /// Whether its last message was refused, and `scrape` is empty.
+    is_refused: bool,
+    parts: Parts,
     arrived: Instant,
     /// The time between its last two messages.
     every: Option<Duration>,
+    /// How many messages in a row the release loop has found too far apart.
+    rare: u8,
     /// Whether the release loop has read this message.
     is_read: bool,
     /// Whether this is the first message of a new process that the loop can read.
@@ -79,12 +89,22 @@ enum PushRefusal {
 impl PushedStatistics {
     /// Keeps the statistics of an Envoy in place of its last ones.
     fn keep(&self, node: &str, pushed: PushedScrape, now: Instant) -> Result<(), PushRefusal> {
+        let mut table = self.table();
+        let mut parts = table
+            .envoys
+            .get(node)
+            .map(|it| it.parts)
+            .unwrap_or_default();
+        let pushed = match parts.is_split(&pushed, now) {
+            true => PushedScrape::refused(&MessageError::Split, pushed.scrape.at),
+            false => pushed,
+        };
+        let is_refused = pushed.is_refused();
         let PushedScrape {
             mut scrape,
             started,
             problem,
         } = pushed;
-        let mut table = self.table();
         let known = table.envoys.get_mut(node);
         // The older process of one name has ended, or is another Envoy.
         if let Some(known) = known
@@ -121,8 +141,11 @@ impl PushedStatistics {
             started,
             scrape: Arc::new(scrape),
             problem,
+            is_refused,
+            parts,
             arrived: now,
             every,
+            rare: known.map_or(0, |known| known.rare),
             is_read: false,
             is_restarted,
             rival: known.and_then(|known| known.rival),
@@ -181,7 +204,7 @@ impl Table {
         self.forget_silent(now);
         let mut pushes = Pushes::default();
         for (node, envoy) in &mut self.envoys {
-            envoy.is_read = true;
+            envoy.mark_read(interval);
             pushes.last = pushes.last.max(Some(envoy.arrived));
             if let Some(problem) = envoy.problem(interval, now) {
                 pushes.problem = Some(format!("{node}: {problem}"));
@@ -197,6 +220,17 @@ impl Table {
 }
 
 impl PushingEnvoy {
+    fn mark_read(&mut self, interval: Millis) {
+        let most = Duration::from_millis(interval.get());
+        match self.every {
+            Some(every) if every > most + most / 2 => {
+                self.rare = self.rare.saturating_add(u8::from(!self.is_read));
+            }
+            _ => self.rare = 0,
+        }
+        self.is_read = true;
+    }
+
     /// Whether newer statistics are those of another process.
     fn is_before_restart(&self, started: Option<u64>, newer: &Scrape) -> bool {
         match (self.started, started) {
@@ -212,7 +246,7 @@ impl PushingEnvoy {
         // Two that came close together do not make the next one late.
         let every = self.every.unwrap_or(interval).max(interval);
         let is_late = now.duration_since(self.arrived) > every + every / 2;
-        (!is_late).then(|| Arc::clone(&self.scrape))
+        (!is_late && !self.is_refused).then(|| Arc::clone(&self.scrape))
     }
 
     fn problem(&self, interval: Millis, now: Instant) -> Option<String> {
@@ -228,8 +262,7 @@ impl PushingEnvoy {
     /// Why most ticks find nothing new, if so.
     fn too_rare(&self, interval: Millis) -> Option<String> {
         let every = self.every?;
-        let most = Duration::from_millis(interval.get());
-        (every > most + most / 2).then(|| {
+        (self.rare >= RARE_IN_A_ROW).then(|| {
             let every = Millis::new(every.as_millis().try_into().unwrap_or(u64::MAX));
             format!(
                 "it pushes its statistics every {every} and `evidence.interval` is {interval}: set Envoy's `stats_flush_interval` to {interval}"

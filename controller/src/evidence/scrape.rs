@@ -12,7 +12,14 @@ use crate::policies::hosts::EnvoyHosts;
 
 /// The name of a cluster in Envoy's statistics.
 pub(crate) fn stat_name(cluster: &str) -> String {
-    cluster.replace(':', "_")
+    let name = cluster.strip_suffix('.').unwrap_or(cluster);
+    match name.contains(':') {
+        true => name
+            .replace("://", "_")
+            .replace(":/", "_")
+            .replace(':', "_"),
+        false => name.to_owned(),
+    }
 }
 
 /// The counters of one Envoy at one moment.
@@ -63,6 +70,20 @@ impl Scrape {
         ))
     }
 
+    /// What is wrong when the counters of a cluster or a critical route cannot be used.
+    pub(crate) fn flawed(&self) -> Option<String> {
+        let mut all = self.clusters.iter().chain(&self.routes);
+        all.find_map(|(name, totals)| match totals.flaw()? {
+            Flaw::NoClasses => Some(format!(
+                "`{name}` has answers and none of the counters `upstream_rq_2xx` to `upstream_rq_5xx`, so its errors are unknown: take them out of the exclusions in `stats_config`"
+            )),
+            Flaw::NoAnswers => Some(format!(
+                "`{name}` gets requests and `upstream_rq_completed` counts none, so their outcome is unknown: remove `dynamic_stats: false` from the router, or the exclusion from `stats_config`"
+            )),
+            Flaw::Late => None,
+        })
+    }
+
     /// What is wrong when this Envoy serves a version and does not count one of its critical routes. `wanted` has their
     /// names in statistics, each with the version's cluster.
     pub(crate) fn uncounted(&self, wanted: &BTreeMap<String, String>) -> Option<String> {
@@ -81,7 +102,7 @@ impl Scrape {
 pub(crate) struct ClusterTotals {
     /// Requests that were answered, by the upstream or by Envoy in its place.
     pub requests: u64,
-    /// Answers with 5xx, which include timeouts and resets.
+    /// Answers with 5xx, which include timeouts and resets before the head.
     pub errors: u64,
     /// Answers with 4xx.
     pub client_errors: u64,
@@ -92,17 +113,55 @@ pub(crate) struct ClusterTotals {
     pub abandoned: u64,
     /// The latencies of the answers that came from the upstream.
     pub latency: Histogram,
+    /// `None` when a controller of an earlier release has read the counters. Controllers forward it in a way of its own.
+    #[serde(skip)]
+    pub signs: Option<Signs>,
+}
+
+/// What other counters say of the same requests, cumulative too. One request may be in several of them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Signs {
+    /// Answers with 5xx, and attempts that Envoy repeated.
+    pub server_errors: u64,
+    /// gRPC calls that the server failed.
+    pub failed_calls: u64,
+    /// Attempts that timed out or that the upstream cut off. After the head Envoy counts no 5xx for them.
+    pub broken: u64,
+    /// Answers in no class of statuses. Like the next one, it may be a few too high or too low.
+    pub unclassified: u64,
+    /// Attempts that ended early without being broken: the client left, or the counter that would tell is missing.
+    pub unfinished: u64,
+    /// Why none of the counters can be used.
+    pub flaw: Option<Flaw>,
+}
+
+/// Why the counters of a cluster or a route are unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Flaw {
+    /// Answers are counted, but not by their status.
+    NoClasses,
+    /// Attempts are counted, but not their answers.
+    NoAnswers,
+    /// The store does not have the samples of this scrape yet.
+    Late,
 }
 
 impl ClusterTotals {
-    /// Adds the counters of the same route in another virtual host.
-    pub(crate) fn add(&mut self, other: &Self) {
-        self.requests = self.requests.saturating_add(other.requests);
-        self.errors = self.errors.saturating_add(other.errors);
-        self.client_errors = self.client_errors.saturating_add(other.client_errors);
-        self.statuses.merge(&other.statuses);
-        self.abandoned = self.abandoned.saturating_add(other.abandoned);
-        self.latency.merge(&other.latency);
+    /// Counters that the store does not have yet.
+    pub(crate) fn late() -> Self {
+        let signs = Signs {
+            flaw: Some(Flaw::Late),
+            ..Signs::default()
+        };
+        Self {
+            signs: Some(signs),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn flaw(&self) -> Option<Flaw> {
+        self.signs?.flaw
     }
 }
 

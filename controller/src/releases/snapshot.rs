@@ -240,6 +240,7 @@ impl ServiceView {
                 .into_iter()
                 .chain(sentences::concerns(service, member))
                 .chain(needs)
+                .chain(runtime.blind_spots.sentence(member))
                 .collect(),
             envoys: Running::default(),
             held_by: holds.iter().map(|hold| hold.by).collect(),

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use reqwest::Url;
 
 use super::console_args::ConsoleArgs;
+use super::evidence_args::EvidenceFileArgs;
 use super::listener_args::{ApiListenerArgs, DeliveryListenerArgs, XdsListenerArgs};
 use super::local_socket_args::LocalSocketArgs;
 use super::store_args::StoreArgs;
@@ -83,6 +84,9 @@ pub struct ServeArgs {
         hide_env_values = true
     )]
     pub evidence_promql: Option<Url>,
+    /// The credentials for it.
+    #[command(flatten)]
+    pub evidence_files: EvidenceFileArgs,
     /// Label matchers that select the Envoys in Prometheus: `job="edge",zone=~"a|b"`.
     #[arg(
         long,

@@ -119,7 +119,11 @@ fn evidence(release: &Release, row: &mut impl FnMut(&str, &str)) {
         (judged.stable, &release.stable),
     ] {
         let (requests, errors, slow, timed) = (sum.requests, sum.errors, sum.slow, sum.timed);
-        let counts = format!("{requests} requests{route}, {errors} failed, {slow} of {timed} slow");
+        let mut counts =
+            format!("{requests} requests{route}, {errors} failed, {slow} of {timed} slow");
+        if sum.absent > 0 {
+            counts = format!("{counts}, {} unknown", sum.absent);
+        }
         row(version, &format!("{counts} in {}", judged.span));
     }
     for Line { name, text } in release.details.iter().chain(&release.triggers) {

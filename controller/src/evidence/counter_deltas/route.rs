@@ -19,12 +19,15 @@ impl CounterDeltas {
         let cluster = stat_name(cluster);
         let (mut merge, mut gap) = (CoverageMerge::default(), Gap::Missing);
         let (mut seen, mut is_hidden) = (0_u64, false);
+        self.doubts.begin_tick(settings);
         self.targets.retain(|id, _| scrapes.contains_key(id));
         for (id, reading) in scrapes {
             let sample = match reading {
                 Reading::Read(scrape) => match scrape.routes.get(statistic) {
-                    Some(totals) => self.since_last(*id, scrape, totals, settings),
-                    None => {
+                    Some(totals) if totals.flaw().is_none() => {
+                        self.since_last(*id, scrape, totals, settings)
+                    }
+                    _ => {
                         is_hidden |= scrape.clusters.contains_key(&cluster);
                         continue;
                     }

@@ -1,7 +1,7 @@
 //! Which statistics are asked for, as regular expressions: in the URL for an admin address, and in the configuration of an
 //! Envoy that pushes.
 
-use super::{ACTIVE, BEGUN, GRPC, GRPC_STATUSES, LATENCY, REQUESTS};
+use super::{ACTIVE, BEGUN, GRPC_STATUSES, LATENCY, REQUESTS, STATUSES, endings};
 use crate::evidence::scrape::stat_name;
 
 /// The regular expression for the counters of clusters, and of what `more` has.
@@ -33,8 +33,9 @@ pub(super) fn filter_of(names: &str, more: &str) -> String {
 
 /// The counters of a cluster that are read.
 fn counters() -> String {
+    let endings = endings();
     format!(
-        "(retry\\.)?{REQUESTS}|upstream_rq_([345]xx|304|401|403|404|429)|{BEGUN}|{ACTIVE}|{LATENCY}|{GRPC}\\.({GRPC_STATUSES})"
+        "(retry\\.)?{REQUESTS}|upstream_rq_([1-5]xx|{STATUSES})|{BEGUN}|{ACTIVE}|{LATENCY}|{endings}|grpc\\.(.+\\.)?({GRPC_STATUSES})"
     )
 }
 
@@ -43,6 +44,6 @@ fn counters() -> String {
 pub fn pushed_filter() -> String {
     let counters = counters();
     format!(
-        "(cluster\\..+\\.({counters}|membership_total|membership_healthy)|vhost\\..+\\.route\\..+|server\\.uptime|http\\..+\\.no_cluster)"
+        "(cluster\\..+\\.({counters}|membership_total|membership_healthy)|vhost\\..+\\.route\\..+|server\\.(uptime|live)|http\\..+\\.no_cluster)"
     )
 }

@@ -36,6 +36,10 @@ impl GrpcCalls {
         }
     }
 
+    pub(crate) const fn failed(&self) -> u64 {
+        self.failed
+    }
+
     /// Counts them among the requests of their cluster.
     pub(crate) fn count_in(self, totals: &mut ClusterTotals) {
         // The maximum, not the sum: a call that Envoy itself answered has both a 5xx and a status. At most the number of

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ombre_release::samples::Histogram;
 
-use super::{CLIENT_ERRORS, ERRORS, FetchError, LATENCY, REQUESTS, escaped};
+use super::{ClusterReader, FetchError, LATENCY, Origin, REQUESTS, STATUSES, Statistic, escaped};
 use crate::evidence::scrape::ClusterTotals;
 
 /// There from the start, unlike the other counters.
@@ -18,7 +18,7 @@ const RETRIES: &str = "upstream_rq_retry";
 pub(super) struct RouteReader {
     /// The routes that are asked for, each with the cluster that serves it.
     wanted: Arc<BTreeMap<String, String>>,
-    pub(super) routes: BTreeMap<String, ClusterTotals>,
+    routes: BTreeMap<String, ClusterReader>,
 }
 
 /// The part of the filter for these routes; empty without any.
@@ -28,7 +28,7 @@ pub(super) fn filter(routes: &BTreeMap<String, String>) -> String {
     }
     let names = escaped(routes.keys());
     format!(
-        "|vhost\\..+\\.route\\.({names})\\.({BEGUN}|{REQUESTS}|{ERRORS}|{CLIENT_ERRORS}|{RETRIES}|{LATENCY})"
+        "|vhost\\..+\\.route\\.({names})\\.({BEGUN}|{REQUESTS}|upstream_rq_([1-5]xx|{STATUSES}|timeout)|{RETRIES}|{LATENCY})"
     )
 }
 
@@ -41,7 +41,7 @@ impl RouteReader {
     }
 
     /// The totals that a counter belongs to, with its last part. `None` if it belongs to no critical route.
-    fn place<'n>(&mut self, name: &'n str) -> Option<(&mut ClusterTotals, &'n str)> {
+    fn place<'n>(&mut self, name: &'n str) -> Option<(&mut ClusterReader, &'n str)> {
         let (route, counter) = name.strip_prefix("vhost.")?.rsplit_once('.')?;
         let (virtual_host, route) = route.rsplit_once('.')?;
         if !virtual_host.ends_with(".route") || !self.wanted.contains_key(route) {
@@ -57,16 +57,14 @@ impl RouteReader {
             Some(place) => place,
         };
         let value = value.ok_or_else(|| FetchError::Malformed(name.to_owned()))?;
-        let add = |to: &mut u64| *to = to.saturating_add(value);
-        match counter {
-            REQUESTS => add(&mut totals.requests),
-            ERRORS => add(&mut totals.errors),
-            CLIENT_ERRORS => add(&mut totals.client_errors),
-            RETRIES => {
-                add(&mut totals.requests);
-                add(&mut totals.errors);
-            }
-            _ => {}
+        let statistic = match counter {
+            // A route has no gauge of open attempts, so they would look abandoned.
+            BEGUN => None,
+            RETRIES => Some(Statistic::Retries),
+            counter => Statistic::named(counter),
+        };
+        if let Some(statistic) = statistic {
+            totals.add(statistic, value);
         }
         Ok(())
     }
@@ -78,8 +76,15 @@ impl RouteReader {
         latency: impl FnOnce() -> Result<Histogram, FetchError>,
     ) -> Result<(), FetchError> {
         if let Some((totals, LATENCY)) = self.place(name) {
-            totals.latency.merge(&latency()?);
+            totals.latency.get_or_insert_default().merge(&latency()?);
         }
         Ok(())
+    }
+
+    /// The totals of each route. Every sink filter lets all their counters through.
+    pub(super) fn finish(self) -> BTreeMap<String, ClusterTotals> {
+        let routes = self.routes.into_iter();
+        let totals = routes.map(|(name, route)| (name, route.finish(Origin::Scraped)));
+        totals.collect()
     }
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::evidence::scrape::ClusterTotals;
+use crate::evidence::scrape::{ClusterTotals, Signs};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -53,6 +53,13 @@ fn request(clusters: &[String]) -> ScrapeRequest {
     }
 }
 
+fn idle() -> ClusterTotals {
+    ClusterTotals {
+        signs: Some(Signs::default()),
+        ..ClusterTotals::default()
+    }
+}
+
 fn parse(text: &str) -> Result<Scrape, FetchError> {
     let clusters = ["a.b", "idle", "absent", "a.grpc"].map(str::to_owned);
     let mut reader = StatsReader::new(&request(&clusters));
@@ -75,7 +82,7 @@ fn envoys_answer_is_parsed() {
         (7, 1)
     );
     assert_eq!((scrape.uptime, scrape.no_cluster), (Some(37), Some(5)));
-    assert_eq!(scrape.clusters["idle"], ClusterTotals::default());
+    assert_eq!(scrape.clusters["idle"], idle());
     assert!(!scrape.clusters.contains_key("absent"));
     assert!(!scrape.clusters.contains_key("other"), "not asked for");
 }
@@ -158,7 +165,7 @@ fn critical_routes_are_counted_over_all_virtual_hosts() {
         scrape.routes.keys().collect::<Vec<_>>(),
         ["buy@v1", "buy@v2"]
     );
-    assert_eq!(scrape.routes["buy@v1"], ClusterTotals::default());
+    assert_eq!(scrape.routes["buy@v1"], idle());
     let bought = &scrape.routes["buy@v2"];
     assert_eq!(
         (bought.requests, bought.errors, bought.client_errors),
@@ -222,12 +229,12 @@ fn filter_matches_exactly_these_clusters() {
     let clusters = ["a.b".to_owned(), "c:80".to_owned()];
     assert_eq!(
         filter(&clusters, ""),
-        r"^(cluster\.(a\.b|c_80)\.((retry\.)?upstream_rq_completed|upstream_rq_([345]xx|304|401|403|404|429)|upstream_rq_total|upstream_rq_active|upstream_rq_time|grpc\.([2-9]|1[0-6]))|server\.uptime|http\..+\.no_cluster)$"
+        r"^(cluster\.(a\.b|c_80)\.((retry\.)?upstream_rq_completed|upstream_rq_([1-5]xx|101|304|401|403|404|429)|upstream_rq_total|upstream_rq_active|upstream_rq_time|upstream_(rq_timeout|rq_per_try_timeout|rq_per_try_idle_timeout|rq_rx_reset|cx_destroy_remote_with_active_rq|cx_protocol_error|rq_tx_reset|cx_destroy_local_with_active_rq)|grpc\.(.+\.)?([2-9]|1[0-6]))|server\.uptime|http\..+\.no_cluster)$"
     );
     let of_routes = routes::filter(&request(&[]).routes);
     assert_eq!(
         of_routes,
-        r"|vhost\..+\.route\.(buy\@v1|buy\@v2)\.(upstream_rq_total|upstream_rq_completed|upstream_rq_5xx|upstream_rq_4xx|upstream_rq_retry|upstream_rq_time)"
+        r"|vhost\..+\.route\.(buy\@v1|buy\@v2)\.(upstream_rq_total|upstream_rq_completed|upstream_rq_([1-5]xx|101|304|401|403|404|429|timeout)|upstream_rq_retry|upstream_rq_time)"
     );
     assert_eq!(routes::filter(&BTreeMap::new()), "");
     let admin = "http://127.0.0.1:9901".parse().unwrap();
@@ -242,7 +249,7 @@ fn filter_matches_exactly_these_clusters() {
 /// An Envoy with this answer, in parts of 10,000 bytes.
 async fn answering(text: String) -> Url {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
+    let url = format!("http://{}/envoy-1/", listener.local_addr().unwrap());
     let text = Bytes::from(text);
     let answer = async move || {
         let starts = (0..text.len()).step_by(10_000);
@@ -252,8 +259,8 @@ async fn answering(text: String) -> Url {
     let info = r#"{"version": "1.40", "node": {"id": "edge-1", "cluster": "edge"}}"#;
     let info = get(async move || info);
     let app = Router::new()
-        .route("/stats", get(answer))
-        .route("/server_info", info);
+        .route("/envoy-1/stats", get(answer))
+        .route("/envoy-1/server_info", info);
     tokio::spawn(async move { axum::serve(listener, app).await });
     url.parse().unwrap()
 }
@@ -263,6 +270,7 @@ async fn counters_of_5000_clusters_are_read() {
     let names: Vec<String> = (0..5000).map(|n| format!("shop-service-{n}")).collect();
     let mut text = String::new();
     for name in &names {
+        writeln!(text, "cluster.{name}.upstream_rq_2xx: 40").unwrap();
         writeln!(text, "cluster.{name}.upstream_rq_completed: 40").unwrap();
     }
     let bins: Vec<String> = (10..50).map(|lower| format!("{lower},1:1")).collect();

@@ -4,7 +4,7 @@ use reqwest::Url;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::evidence::prometheus::{Prometheus, RequestError, StoreFiles};
+use crate::evidence::prometheus::{Prometheus, RequestError, StoreFiles, is_about_data};
 use crate::http_clients::Clients;
 use crate::http_clients::body::{BodyError, body};
 
@@ -70,8 +70,9 @@ impl GuardrailStore {
         let response = self.0.query(query).await?;
         let status = response.status().as_u16();
         let text = body(response, SIZE_LIMIT).await?;
-        let answer: Answer =
+        let mut answer: Answer =
             serde_json::from_slice(&text).map_err(|_| QueryError::Answer(status))?;
+        answer.warnings.retain(|warning| is_about_data(warning));
         match answer {
             Answer {
                 error: Some(error), ..

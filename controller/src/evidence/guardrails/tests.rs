@@ -50,6 +50,11 @@ async fn answer(
             answer["warnings"] = json!(["store 2 is away"]);
             answer
         }
+        "hinted" => {
+            let mut answer = vector(&["95"]);
+            answer["warnings"] = json!(["PromQL info: metric might not be a counter"]);
+            answer
+        }
         "partial" => {
             let mut answer = vector(&["0"]);
             answer["isPartial"] = json!(true);
@@ -94,6 +99,7 @@ async fn answers_are_one_value_none_or_an_error_in_the_words_of_the_store() {
         ("1.5", Ok(Some(1.5))),
         ("scalar", Ok(Some(7.0))),
         ("inf", Ok(Some(f64::INFINITY))),
+        ("hinted", Ok(Some(95.0))),
         ("none", Ok(None)),
         ("nan", Ok(None)),
         ("two", Err("returns 2 values")),

@@ -1,4 +1,4 @@
-//! Parses an answer of the query API to the newest scrape of each Envoy. A missing, contradictory or invalid
+//! Parses an answer of the query API to the newest complete scrape of each Envoy. A missing, contradictory or invalid
 //! value makes the Envoy unknown, with the reason. It never counts as zero.
 
 use std::collections::BTreeMap;
@@ -6,21 +6,22 @@ use std::io::Read;
 use std::sync::Arc;
 
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::samples::{Bin, Histogram, Statuses};
+use ombre_release::samples::{Bin, Histogram};
 use reqwest::StatusCode;
 use serde::Deserialize;
 
-use super::series::{
-    ACTIVE, BEGUN, BUCKETS, CLASSES, Counted, Counter, Counters, GRPC, Kind, REQUESTS, RETRIES,
-    STATUSES, Value,
-};
-use crate::evidence::envoy_stats::GrpcCalls;
-use crate::evidence::prometheus::RequestError;
+use super::complete::{self, CompleteScrape};
+use super::series::{BUCKETS, CLASSES, Counted, Counter, Counters, Kind, REQUESTS, Value};
+use crate::evidence::envoy_stats::{ClusterReader, Origin, Statistic};
+use crate::evidence::prometheus::{RequestError, excerpt, is_about_data};
 use crate::evidence::scrape::{ClusterTotals, EnvoyScrape, Scrape, SourceScrapes};
 use crate::http_clients::body::BodyError;
 
 /// With a larger difference of the clocks, the age of samples is not known.
 const AHEAD: Millis = Millis::from_secs(5);
+/// The bytes of an error that are read.
+const LONGEST_ERROR: u64 = 64 << 10;
+
 /// Why the whole answer cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AnswerError {
@@ -36,6 +37,14 @@ pub(crate) enum AnswerError {
     },
     #[error("the store answered {status}: {error}")]
     Refused { status: StatusCode, error: String },
+    #[error("the store answered {status}, and not as the query API of Prometheus: {body}")]
+    Failed { status: StatusCode, body: String },
+    #[error(
+        "the store answered {status}: {body}; send what it needs with `--evidence-token-file`, `--evidence-password-file` or `--evidence-headers-file`"
+    )]
+    Denied { status: StatusCode, body: String },
+    #[error("the store has only a part of the samples (`isPartial`)")]
+    Partial,
     /// Some samples may be missing.
     #[error("the store warns: {0}")]
     Warned(String),
@@ -46,12 +55,16 @@ pub(crate) enum AnswerError {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Body {
     status: String,
     #[serde(default)]
     error: String,
     #[serde(default)]
     warnings: Vec<String>,
+    /// What VictoriaMetrics says in place of a warning.
+    #[serde(default)]
+    is_partial: bool,
     data: Option<Data>,
 }
 
@@ -65,26 +78,26 @@ struct Data {
 /// What one scrape has of a cluster.
 #[derive(Default)]
 struct Counts {
-    requests: Option<u64>,
-    /// By the first digit of the status.
-    classes: BTreeMap<String, u64>,
-    statuses: Statuses,
-    /// Attempts that Envoy repeated.
-    retries: u64,
-    begun: u64,
-    active: u64,
-    calls: GrpcCalls,
+    reader: ClusterReader,
     /// The requests up to each latency in microseconds.
-    buckets: Vec<(u64, u64)>,
+    buckets: BTreeMap<u64, u64>,
 }
 
 /// Why one Envoy is unknown.
 #[derive(Debug, thiserror::Error)]
 enum Fault {
-    #[error("`{0}` has a value that is not a count")]
-    NoCount(&'static str),
+    #[error("a series of `{0}` has a value that is not a count")]
+    NoCount(String),
     #[error("`{0}` is missing")]
     Missing(&'static str),
+    #[error(
+        "`{BUCKETS}` is missing: keep the classic buckets in the store (`always_scrape_classic_histograms`), and `upstream_rq_time` in Envoy's `stats_config`"
+    )]
+    NoBuckets,
+    #[error(
+        "none of its recent scrapes has all series: is remote write behind, or dropping samples?"
+    )]
+    Incomplete,
     #[error("`{BUCKETS}` has edges or counts that do not rise")]
     Buckets,
     #[error("its samples are {0} ahead of this clock")]
@@ -101,17 +114,23 @@ pub(super) fn parse(
     node_label: Option<&str>,
     now: Moment,
 ) -> Result<SourceScrapes, AnswerError> {
+    if !status.is_success() {
+        return Err(refusal(body, status));
+    }
     let json = |source| AnswerError::Json { status, source };
     let body: Body = serde_json::from_reader(body).map_err(json)?;
     let data = match body.data {
-        Some(data) if body.status == "success" && status.is_success() => data,
+        Some(data) if body.status == "success" => data,
         _ => {
             let error = body.error.chars().take(300).collect();
             return Err(AnswerError::Refused { status, error });
         }
     };
-    if let Some(warning) = body.warnings.into_iter().next() {
+    if let Some(warning) = body.warnings.into_iter().find(|it| is_about_data(it)) {
         return Err(AnswerError::Warned(warning));
+    }
+    if body.is_partial {
+        return Err(AnswerError::Partial);
     }
     if data.result_type != "matrix" {
         return Err(AnswerError::Kind(data.result_type));
@@ -122,7 +141,8 @@ pub(super) fn parse(
         return Err(AnswerError::Empty);
     }
     let mut answer = SourceScrapes::default();
-    for (labels, counters) in envoys {
+    for (labels, mut counters) in envoys {
+        complete::forget_before_restart(&mut counters);
         answer.apart = answer.apart.max(apart(&counters));
         let name = labels.iter().map(|(name, it)| format!("{name}=\"{it}\""));
         let name = name.collect::<Vec<_>>().join(",");
@@ -142,11 +162,28 @@ pub(super) fn parse(
     Ok(answer)
 }
 
+/// Why the store refused, in its own words.
+fn refusal(body: impl Read, status: StatusCode) -> AnswerError {
+    let mut text = Vec::new();
+    // What has arrived of a body that breaks off is still worth showing.
+    let _ = body.take(LONGEST_ERROR).read_to_end(&mut text);
+    let error = serde_json::from_slice::<Body>(&text).ok();
+    let body = excerpt(error.as_ref().map_or(&text, |it| it.error.as_bytes()));
+    match status {
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => AnswerError::Denied { status, body },
+        _ if error.is_some() => AnswerError::Refused {
+            status,
+            error: body,
+        },
+        _ => AnswerError::Failed { status, body },
+    }
+}
+
 /// The time between the last two scrapes of an Envoy.
 fn apart(counters: &[Counter]) -> Option<Millis> {
     let requests = counters
         .iter()
-        .filter(|counter| counter.kind == Kind::Requests);
+        .filter(|counter| counter.kind == Kind::Count(Statistic::Requests));
     let apart = requests.filter_map(|counter| match counter.values.as_slice() {
         [.., Value(before, _), Value(last, _)] => Some(Millis::new(millis(last - before))),
         _ => None,
@@ -154,133 +191,96 @@ fn apart(counters: &[Counter]) -> Option<Millis> {
     apart.max()
 }
 
-/// The newest scrape of an Envoy.
+/// The newest complete scrape of an Envoy.
 fn newest(counters: &[Counter], now: Moment) -> Result<Scrape, Fault> {
-    // All samples of a scrape have the same time. An Envoy without any of the clusters has answered too.
-    let timed = counters
-        .iter()
-        .filter(|counter| [Kind::Requests, Kind::Uptime].contains(&counter.kind));
-    let times = timed.filter_map(|counter| Some(counter.values.last()?.0));
-    let scraped = times.max_by(f64::total_cmp);
-    let scraped = scraped.ok_or(Fault::Missing(REQUESTS))?;
-    let at = Moment::from_unix_millis(millis(scraped));
-    let ahead = at.since(now);
+    let times = complete::scrape_times(counters);
+    let last = times.first().ok_or(Fault::Missing(REQUESTS))?;
+    let ahead = Moment::from_unix_millis(millis(*last)).since(now);
     if ahead > AHEAD {
         return Err(Fault::Ahead(ahead));
     }
+    let CompleteScrape { at, late } =
+        complete::newest(counters, &times).ok_or(Fault::Incomplete)?;
     let mut uptime = None;
     let mut all: BTreeMap<&Counted, Counts> = BTreeMap::new();
     for counter in counters {
-        // A removed cluster has older samples, but none of the newest scrape.
         let mut values = counter.values.iter().rev();
-        let Some(Value(_, value)) = values.find(|Value(at, _)| *at == scraped) else {
-            continue;
-        };
-        if counter.kind == Kind::Uptime {
-            uptime = *value;
-            continue;
-        }
-        let cluster = all.entry(&counter.of).or_default();
-        match &counter.kind {
-            Kind::Requests => cluster.requests = Some(value.ok_or(Fault::NoCount(REQUESTS))?),
-            Kind::Class(class) => {
-                let value = value.ok_or(Fault::NoCount(CLASSES))?;
-                cluster.classes.insert(class.clone(), value);
-            }
-            Kind::Retries => cluster.retries = value.ok_or(Fault::NoCount(RETRIES))?,
-            Kind::Status(status) => {
-                let value = value.ok_or(Fault::NoCount(STATUSES))?;
-                match status.as_str() {
-                    "304" => cluster.statuses.not_modified = value,
-                    "401" => cluster.statuses.unauthorized = value,
-                    "403" => cluster.statuses.forbidden = value,
-                    "404" => cluster.statuses.not_found = value,
-                    "429" => cluster.statuses.too_many = value,
-                    _ => {}
-                }
-            }
-            Kind::Begun => cluster.begun = value.ok_or(Fault::NoCount(BEGUN))?,
-            Kind::Active => cluster.active = value.ok_or(Fault::NoCount(ACTIVE))?,
-            Kind::Calls(status) => {
-                cluster
-                    .calls
-                    .add(*status, value.ok_or(Fault::NoCount(GRPC))?);
-            }
-            Kind::Bucket(edge) => {
-                let value = value.ok_or(Fault::NoCount(BUCKETS))?;
-                let edge = edge.ok_or(Fault::Buckets)?;
-                cluster.buckets.push((edge, value));
-            }
-            Kind::Uptime | Kind::Other => {}
+        match values.find(|Value(time, _)| *time == at) {
+            Some(Value(_, value)) if counter.kind == Kind::Uptime => uptime = *value,
+            Some(Value(_, value)) => all.entry(&counter.of).or_default().add(counter, *value)?,
+            None => {}
         }
     }
-    let mut scrape = Scrape {
+    let (mut clusters, mut routes) = (Vec::new(), BTreeMap::new());
+    for (counted, counts) in all {
+        match counted {
+            Counted::Cluster(_) if counts.reader.heads.is_none() => {
+                return Err(Fault::Missing(REQUESTS));
+            }
+            Counted::Cluster(name) => clusters.push((name.clone(), counts.checked(counted)?)),
+            // Envoy creates most counters of a route with its first answer.
+            Counted::Route(name) => {
+                routes.insert(
+                    name.clone(),
+                    counts.checked(counted)?.finish(Origin::Scraped),
+                );
+            }
+        }
+    }
+    let mut clusters = ClusterReader::finish_all(clusters, Origin::Scraped);
+    for counted in late {
+        match counted {
+            Counted::Cluster(name) => clusters.insert(name.clone(), ClusterTotals::late()),
+            Counted::Route(name) => routes.insert(name.clone(), ClusterTotals::late()),
+        };
+    }
+    let at = Moment::from_unix_millis(millis(at));
+    Ok(Scrape {
         hosts: Default::default(),
         at,
         age: now.since(at),
         uptime,
         no_cluster: None,
-        clusters: BTreeMap::new(),
-        routes: BTreeMap::new(),
-    };
-    for (counted, counts) in all {
-        match counted {
-            Counted::Cluster(name) => {
-                scrape.clusters.insert(name.clone(), counts.totals()?);
-            }
-            Counted::Route(name, _) => {
-                let routes = scrape.routes.entry(name.clone()).or_default();
-                routes.add(&counts.totals_of_route()?);
-            }
-        }
-    }
-    Ok(scrape)
+        clusters,
+        routes,
+    })
 }
 
 impl Counts {
-    fn totals(self) -> Result<ClusterTotals, Fault> {
-        let requests = self.requests.ok_or(Fault::Missing(REQUESTS))?;
-        // Envoy creates the counter of a class with its first answer, so that none exists without requests.
-        if requests > 0 && self.classes.is_empty() {
-            return Err(Fault::Missing(CLASSES));
+    fn add(&mut self, counter: &Counter, value: Option<u64>) -> Result<(), Fault> {
+        let (Counted::Cluster(name) | Counted::Route(name)) = &counter.of;
+        let value = value.ok_or_else(|| Fault::NoCount(name.clone()));
+        match counter.kind {
+            Kind::Count(statistic) => self.reader.add(statistic, value?),
+            Kind::Bucket(edge) => {
+                let count = self.buckets.entry(edge.ok_or(Fault::Buckets)?).or_default();
+                *count = count.saturating_add(value?);
+            }
+            Kind::Uptime | Kind::Other => {}
         }
-        let of = |class: &str| self.classes.get(class).copied().unwrap_or(0);
-        if self.buckets.is_empty() && of("2") + of("3") > 0 {
-            return Err(Fault::Missing(BUCKETS));
-        }
-        let answered = requests.saturating_add(self.retries);
-        // Envoy writes the requests first. An error that came in between belongs to the next scrape.
-        let errors = of("5").min(requests).saturating_add(self.retries);
-        let open = self.begun.saturating_sub(self.active);
-        let mut totals = ClusterTotals {
-            requests: answered,
-            errors,
-            client_errors: of("4"),
-            statuses: Statuses {
-                redirects: of("3"),
-                ..self.statuses
-            },
-            abandoned: open.saturating_sub(answered),
-            latency: histogram(self.buckets)?,
-        };
-        self.calls.count_in(&mut totals);
-        Ok(totals)
+        Ok(())
     }
 
-    /// Envoy creates most counters of a route with its first answer.
-    fn totals_of_route(self) -> Result<ClusterTotals, Fault> {
-        let counts = Self {
-            requests: self.requests.or(Some(0)),
-            ..self
-        };
-        counts.totals()
+    /// The counters with their latencies, if the store has kept all series.
+    fn checked(self, of: &Counted) -> Result<ClusterReader, Fault> {
+        let mut reader = self.reader;
+        if reader.lacks_classes() {
+            return Err(Fault::Missing(CLASSES));
+        }
+        if !self.buckets.is_empty() {
+            reader.latency = Some(histogram(self.buckets)?);
+        }
+        // A route has no counter of answers that broke off, which have no latency either.
+        match matches!(of, Counted::Cluster(_)) && reader.lacks_latencies() {
+            true => Err(Fault::NoBuckets),
+            false => Ok(reader),
+        }
     }
 }
 
 /// The histogram of cumulative buckets.
-fn histogram(mut buckets: Vec<(u64, u64)>) -> Result<Histogram, Fault> {
-    buckets.sort_unstable();
-    if buckets.last().is_some_and(|(upper, _)| *upper != u64::MAX) {
+fn histogram(buckets: BTreeMap<u64, u64>) -> Result<Histogram, Fault> {
+    if !buckets.contains_key(&u64::MAX) {
         return Err(Fault::Buckets);
     }
     let mut bins = Vec::new();

@@ -6,8 +6,10 @@ use std::fmt;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::evidence::envoy_stats::micros;
+use crate::evidence::envoy_stats::{Statistic, micros};
 
+/// What the names of all series of clusters begin with.
+pub(super) const OF_CLUSTER: &str = "envoy_cluster_";
 /// All requests.
 pub(super) const REQUESTS: &str = "envoy_cluster_upstream_rq_completed";
 /// Requests by the first digit of their status.
@@ -20,7 +22,7 @@ pub(super) const STATUS: &str = "envoy_response_code";
 /// Every attempt, and those that are waited for.
 pub(super) const BEGUN: &str = "envoy_cluster_upstream_rq_total";
 pub(super) const ACTIVE: &str = "envoy_cluster_upstream_rq_active";
-/// gRPC calls by their status, which follows. Envoy counts them with the filter `grpc_stats`.
+/// gRPC calls by their status, which ends the name. Envoy counts them with the filter `grpc_stats`.
 pub(super) const GRPC: &str = "envoy_cluster_grpc_";
 /// Histograms of latencies.
 pub(super) const BUCKETS: &str = "envoy_cluster_upstream_rq_time_bucket";
@@ -28,7 +30,7 @@ pub(super) const BUCKETS: &str = "envoy_cluster_upstream_rq_time_bucket";
 pub(super) const UPTIME: &str = "envoy_server_uptime";
 
 /// What the names of all series of routes begin with.
-pub(super) const ROUTE: &str = "envoy_vhost_route_upstream_rq_";
+pub(super) const ROUTE: &str = "envoy_vhost_route_upstream_rq";
 /// The label with the name of a route.
 pub(super) const ROUTE_LABEL: &str = "envoy_route";
 
@@ -36,8 +38,8 @@ const CLUSTER: &str = "envoy_cluster_name";
 const VIRTUAL_HOST: &str = "envoy_virtual_host";
 const CLASS: &str = "envoy_response_code_class";
 const EDGE: &str = "le";
-/// The last values of a counter that are needed: for the newest scrape, and for the time between scrapes.
-const VALUES: usize = 3;
+/// What the labels begin with that have a part of the name of a gRPC method.
+const METHOD: &str = "envoy_grpc_bridge_";
 /// Larger integers are not exact in the floating point numbers of the API.
 const LARGEST: f64 = 9_007_199_254_740_992.0;
 
@@ -62,7 +64,7 @@ pub(super) struct Value(
     #[serde(deserialize_with = "count")] pub(super) Option<u64>,
 );
 
-/// One counter of an Envoy, with its last values.
+/// One counter of an Envoy, with its values, oldest first.
 pub(super) struct Counter {
     pub(super) kind: Kind,
     pub(super) of: Counted,
@@ -74,23 +76,14 @@ pub(super) struct Counter {
 pub(super) enum Counted {
     /// Those of the cluster with this name.
     Cluster(String),
-    /// Those of the critical route with this name, in one virtual host.
-    Route(String, String),
+    /// Those of the critical route with this name, in all virtual hosts.
+    Route(String),
 }
 
 /// What a counter counts.
 #[derive(PartialEq, Eq)]
 pub(super) enum Kind {
-    Requests,
-    /// Requests whose status begins with this digit.
-    Class(String),
-    Retries,
-    /// Requests with this status.
-    Status(String),
-    Begun,
-    Active,
-    /// gRPC calls with this status.
-    Calls(u8),
+    Count(Statistic),
     /// Requests up to this latency in microseconds; `None` for an impossible one.
     Bucket(Option<u64>),
     Uptime,
@@ -120,37 +113,45 @@ impl<'de> Visitor<'de> for Counters {
 }
 
 impl Counters {
-    fn add(&mut self, Series { mut metric, values }: Series) {
+    fn add(&mut self, series: Series) {
+        let Series {
+            mut metric,
+            mut values,
+        } = series;
         let mut label = |name: &str| metric.remove(name).unwrap_or_default();
         let (class, status, upper) = (label(CLASS), label(STATUS), label(EDGE));
-        let (cluster, route, host) = (label(CLUSTER), label(ROUTE_LABEL), label(VIRTUAL_HOST));
-        let name = label("__name__");
+        let (cluster, route, name) = (label(CLUSTER), label(ROUTE_LABEL), label("__name__"));
+        // Labels like `__type__` and `__unit__` describe the series, and not its Envoy.
+        metric.retain(|it, _| {
+            !(it == VIRTUAL_HOST || it.starts_with("__") || it.starts_with(METHOD))
+        });
         let of_route = name.strip_prefix(ROUTE);
-        let counter = Counter {
-            of: match of_route {
-                Some(_) => Counted::Route(route, host),
-                None => Counted::Cluster(cluster),
-            },
-            kind: match of_route.unwrap_or(&name) {
-                "completed" | REQUESTS => Kind::Requests,
-                "xx" | CLASSES => Kind::Class(class),
-                "retry" | RETRIES => Kind::Retries,
-                STATUSES => Kind::Status(status),
-                "time_bucket" | BUCKETS => Kind::Bucket(edge(&upper)),
-                UPTIME => Kind::Uptime,
-                BEGUN => Kind::Begun,
-                ACTIVE => Kind::Active,
-                name => match name.strip_prefix(GRPC).map(str::parse) {
-                    Some(Ok(status)) => Kind::Calls(status),
-                    _ => Kind::Other,
-                },
-            },
-            values: values
-                .get(values.len().saturating_sub(VALUES)..)
-                .unwrap_or_default()
-                .to_vec(),
+        let count = |statistic: Option<Statistic>| statistic.map_or(Kind::Other, Kind::Count);
+        let kind = match of_route.unwrap_or(&name) {
+            "_completed" => Kind::Count(Statistic::Requests),
+            "_xx" | CLASSES => count(class.parse().ok().map(Statistic::Class)),
+            "_retry" | RETRIES => Kind::Count(Statistic::Retries),
+            "_timeout" => Kind::Count(Statistic::Interrupted),
+            "" | STATUSES => count(status.parse().ok().map(Statistic::Status)),
+            "_time_bucket" | BUCKETS => Kind::Bucket(edge(&upper)),
+            UPTIME => Kind::Uptime,
+            name => count(of_cluster(name)),
         };
+        let of = match of_route {
+            Some(_) => Counted::Route(route),
+            None => Counted::Cluster(cluster),
+        };
+        values.shrink_to_fit();
+        let counter = Counter { kind, of, values };
         self.0.entry(metric).or_default().push(counter);
+    }
+}
+
+/// What a series of a cluster counts, if its name alone says so.
+fn of_cluster(name: &str) -> Option<Statistic> {
+    match name.strip_prefix(GRPC) {
+        Some(method) => Some(Statistic::Calls(method.rsplit('_').next()?.parse().ok()?)),
+        None => Statistic::named(name.strip_prefix(OF_CLUSTER)?),
     }
 }
 

@@ -18,7 +18,8 @@ use tokio::net::TcpListener;
 
 use crate::envoys::Envoys;
 use crate::evidence::collector::Collector;
-use crate::evidence::scrape::{ClusterTotals, Reading, Scrape};
+use crate::evidence::prometheus::StoreFiles;
+use crate::evidence::scrape::{ClusterTotals, Flaw, Reading, Scrape, Signs};
 
 /// Two Envoys, scraped every five seconds, as Prometheus 2.42 writes them, shortened. The second one
 /// has answered nothing yet.
@@ -73,8 +74,7 @@ fn answer_is_parsed_by_envoy_and_cluster() {
     assert_eq!(a.at, Moment::from_unix_millis(95_281));
     assert_eq!(a.age, Millis::new(719));
     assert_eq!(a.uptime, Some(65));
-    // A cluster that the newest scrape does not have is not there.
-    assert_eq!(a.clusters.keys().collect::<Vec<_>>(), ["c_80"]);
+    assert_eq!(a.clusters["gone"].flaw(), Some(Flaw::Late));
     let bin = |lower, width| Bin { lower, width };
     let latency = [
         (bin(0, 500), 2),
@@ -89,11 +89,18 @@ fn answer_is_parsed_by_envoy_and_cluster() {
         statuses: Statuses::default(),
         abandoned: 0,
         latency: latency.into_iter().collect(),
+        signs: Some(Signs {
+            server_errors: 4,
+            ..Signs::default()
+        }),
     };
     assert_eq!(a.clusters["c_80"], totals);
     assert_eq!(totals.latency.at_or_above(800_000), 3);
     let b = samples.envoys[1].scrape.as_deref().unwrap();
-    assert_eq!(b.clusters["c_80"], ClusterTotals::default());
+    assert_eq!(
+        (b.clusters["c_80"].requests, b.clusters["c_80"].flaw()),
+        (0, None)
+    );
     assert_eq!(b.uptime, None);
     let c = samples.envoys[2].scrape.as_deref().unwrap();
     assert!(
@@ -117,6 +124,91 @@ fn abandoned_requests_and_failed_calls_are_counted() {
     let totals = &first(&samples).unwrap().clusters["c_80"];
     // 40 were begun, 6 are waited for, and 9 answered. Of these 7 have a status of the server, and 4 have 5xx.
     assert_eq!((totals.abandoned, totals.errors), (25, 7));
+}
+
+#[test]
+fn labels_of_methods_and_types_make_no_other_envoy() {
+    let of_method = r#""envoy_cluster_grpc_Add_14","envoy_grpc_bridge_method":"Cart","envoy_grpc_bridge_service":"shop","__type__":"counter""#;
+    let hidden = HIDDEN
+        .replace(r#""envoy_cluster_grpc_14""#, of_method)
+        .replace("rq_active", "cx_destroy_remote_with_active_rq");
+    let hint = r#""warnings":["PromQL info: metric might not be a counter"],"data""#;
+    let text = edited("\"result\":[", &format!("\"result\":[{hidden}")).replace("\"data\"", hint);
+    let samples = read(&text).unwrap();
+    assert_eq!(samples.envoys.len(), 3);
+    let signs = first(&samples).unwrap().clusters["c_80"].signs.unwrap();
+    assert_eq!((signs.failed_calls, signs.broken), (7, 6));
+}
+
+/// An Envoy that was scraped at the seconds 91 to 95. Each series has its values there, or `-` without a sample.
+fn scraped([uptime, errors, requests, other]: [&str; 4]) -> String {
+    let cluster = |name| format!(r#","envoy_cluster_name":"{name}""#);
+    let class = format!(r#"{},"envoy_response_code_class":"5""#, cluster("v2"));
+    let series = [
+        (series::UPTIME, String::new(), uptime),
+        (series::CLASSES, class, errors),
+        (series::REQUESTS, cluster("v2"), requests),
+        (series::REQUESTS, cluster("v1"), other),
+    ];
+    let series = series.map(|(name, labels, values)| {
+        let values = (91..).zip(values.chars()).filter(|(_, it)| *it != '-');
+        let values: Vec<String> = values.map(|(at, it)| format!(r#"[{at},"{it}"]"#)).collect();
+        let values = values.join(",");
+        format!(r#"{{"metric":{{"__name__":"{name}"{labels}}},"values":[{values}]}}"#)
+    });
+    let series = series.join(",");
+    format!(r#"{{"status":"success","data":{{"resultType":"matrix","result":[{series}]}}}}"#)
+}
+
+#[test]
+fn newest_complete_scrape_is_read() {
+    let (up, idle) = ("12345", "00000");
+    for (case, series, expected) in [
+        ("complete", [up, up, up, idle], "95: 5 errors"),
+        ("errors are late", [up, "1234-", up, idle], "94: 4 errors"),
+        ("requests are late", [up, up, "12---", idle], "92: 2 errors"),
+        ("uptime is late", ["123--", up, up, idle], "93: 3 errors"),
+        ("holes", [up, "123-5", "1234-", idle], "93: 3 errors"),
+        ("first error", [up, "----1", "0000-", idle], "94: 0 errors"),
+        (
+            "only the uptime",
+            [up, "1----", "1----", "0----"],
+            "91: 1 errors",
+        ),
+        ("restart", ["78901", "123--", "12300", idle], "95: 0 errors"),
+        ("cluster is late", [up, "123--", "123--", idle], "95: late"),
+        (
+            "cluster was removed",
+            [up, "12---", "12---", idle],
+            "95: none",
+        ),
+    ] {
+        let samples = read(&scraped(series)).unwrap();
+        let scrape = first(&samples).unwrap_or_else(|| panic!("{case}: {samples:?}"));
+        let found = match scrape.clusters.get("v2") {
+            None => "none".to_owned(),
+            Some(totals) if totals.flaw() == Some(Flaw::Late) => "late".to_owned(),
+            Some(totals) => format!("{} errors", totals.errors),
+        };
+        let second = scrape.at.unix_millis() / 1000;
+        assert_eq!(format!("{second}: {found}"), expected, "{case}");
+    }
+}
+
+#[test]
+fn dots_in_names_are_reported() {
+    let samples = read(ANSWER).unwrap();
+    let problem = |request| problem(first(&samples).unwrap(), &request).unwrap_or_default();
+    let of_cluster = problem(ScrapeRequest {
+        clusters: Arc::new(vec!["shop.v2".to_owned()]),
+        ..ScrapeRequest::default()
+    });
+    assert!(of_cluster.contains("`shop.v2`"), "{of_cluster}");
+    let of_route = problem(ScrapeRequest {
+        routes: Arc::new([("buy@v2".to_owned(), "c:80".to_owned())].into()),
+        ..ScrapeRequest::default()
+    });
+    assert!(of_route.contains("its virtual host"), "{of_route}");
 }
 
 #[test]
@@ -261,6 +353,18 @@ fn invalid_answer_is_refused() {
         ("error with 200", 200, refused, "parse error"),
         ("answer with 503", 503, ANSWER, "503"),
         ("warning", 200, &warned, "a replica is down"),
+        (
+            "in part",
+            200,
+            &edited("\"data\"", "\"isPartial\":true,\"data\""),
+            "`isPartial`",
+        ),
+        (
+            "no tenant",
+            401,
+            "no org id\n",
+            "no org id; send what it needs with `--evidence-",
+        ),
         ("vector", 200, &edited("matrix", "vector"), "`vector`"),
         ("empty", 200, none, "no sample"),
         ("none of the clusters", 200, uptime, "no sample"),
@@ -290,8 +394,8 @@ fn query_selects_exactly_these_clusters() {
         interval: Millis::from_secs(1),
         stale: Millis::from_secs(15),
     };
-    let names = "envoy_cluster_upstream_rq_completed|envoy_cluster_upstream_rq_xx|envoy_cluster_upstream_rq|envoy_cluster_retry_upstream_rq_completed|envoy_cluster_upstream_rq_total|envoy_cluster_upstream_rq_active|envoy_cluster_grpc_([2-9]|1[0-6])|envoy_cluster_upstream_rq_time_bucket|envoy_server_uptime";
-    let codes = r#"envoy_response_code=~"|304|401|403|404|429""#;
+    let names = "envoy_cluster_upstream_rq_completed|envoy_cluster_upstream_rq_xx|envoy_cluster_upstream_rq|envoy_cluster_retry_upstream_rq_completed|envoy_cluster_upstream_rq_total|envoy_cluster_upstream_rq_active|envoy_cluster_upstream_(rq_timeout|rq_per_try_timeout|rq_per_try_idle_timeout|rq_rx_reset|cx_destroy_remote_with_active_rq|cx_protocol_error|rq_tx_reset|cx_destroy_local_with_active_rq)|envoy_cluster_grpc_(.+_)?([2-9]|1[0-6])|envoy_cluster_upstream_rq_time_bucket|envoy_server_uptime";
+    let codes = r#"envoy_response_code=~"|101|304|401|403|404|429""#;
     assert_eq!(
         query(&request, ""),
         format!(
@@ -301,8 +405,9 @@ fn query_selects_exactly_these_clusters() {
     request.clusters = Arc::new(vec!["c:80".to_owned()]);
     request.routes = Arc::new([("buy@v2".to_owned(), "c:80".to_owned())].into());
     request.stale = Millis::new(1500);
-    let names =
-        format!("{names}|envoy_vhost_route_upstream_rq_(total|completed|xx|retry|time_bucket)");
+    let names = format!(
+        "{names}|envoy_vhost_route_upstream_rq(|_total|_completed|_xx|_retry|_timeout|_time_bucket)"
+    );
     assert_eq!(
         query(&request, "job=\"edge\""),
         format!(
@@ -388,6 +493,40 @@ async fn prometheus_is_queried_for_all_envoys() {
         .collect();
     assert_eq!(form.len(), 1);
     assert_eq!(form["query"], query(&request, ""));
+}
+
+#[tokio::test]
+async fn store_gets_the_credentials_in_the_files() {
+    let tenant = async |headers: axum::http::HeaderMap| {
+        let [token, tenant] = ["authorization", "x-scope-orgid"].map(|name| headers.get(name));
+        (StatusCode::UNAUTHORIZED, format!("{token:?} {tenant:?}"))
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move { axum::serve(listener, Router::new().fallback(tenant)).await });
+    let dir = tempfile::tempdir().unwrap();
+    let file = |name: &str, text: &str| {
+        std::fs::write(dir.path().join(name), text).unwrap();
+        Some(dir.path().join(name))
+    };
+    let files = StoreFiles {
+        token: file("token", "t0k3n\n"),
+        password: None,
+        headers: file("headers", "X-Scope-OrgID: shop\n"),
+    };
+    let (clients, url) = (Clients::new(None).unwrap(), url.parse().unwrap());
+    let mut collector = Collector::of_store(&clients, url, files, "", None).unwrap();
+    let (request, envoys, clock) = (
+        ScrapeRequest::default(),
+        Envoys::default(),
+        Hand::at(NOW).start(),
+    );
+    let collected = collector.collect(&request, &envoys, &clock, Duration::from_secs(20));
+    let error = collected.await.sources.remove(0).error.unwrap();
+    assert!(
+        error.contains(r#"Some("Bearer t0k3n") Some("shop")"#),
+        "{error}"
+    );
 }
 
 #[tokio::test]

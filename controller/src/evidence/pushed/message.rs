@@ -1,6 +1,8 @@
 //! Reads a message of Envoy's OTLP sink: the statistics of one Envoy at one moment, cumulative since its start.
 
-use ombre_release::duration::Moment;
+use std::collections::BTreeMap;
+
+use ombre_release::duration::{Millis, Moment};
 use ombre_release::samples::{Bin, Histogram};
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
@@ -11,17 +13,22 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use serde::{Deserialize, Serialize};
 
 use super::export::ExportRequest;
-use crate::evidence::envoy_stats::{FetchError, StatsReader, micros};
+use crate::evidence::envoy_stats::{FetchError, LIVE, Origin, StatsReader, UPTIME, micros};
 use crate::evidence::scrape::{Scrape, ScrapeRequest};
 
 /// The attribute of the resource that names the Envoy.
 pub(super) const NODE: &str = "node";
 /// `node.id`s are not longer.
 const LONGEST_NODE: usize = 256;
+/// The characters that are kept of the reason for a refusal, which may quote the message.
+const LONGEST_REASON: usize = 400;
+/// A gauge that every cluster has.
+const HOSTS: &str = ".membership_total";
 
 /// The statistics of one Envoy.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct PushedScrape {
+    #[serde(with = "super::wire")]
     pub(super) scrape: Scrape,
     /// When the Envoy started, by its own clock, in nanoseconds since the Unix epoch. Unknown before its first request.
     pub(super) started: Option<u64>,
@@ -40,10 +47,40 @@ pub(super) enum MessageError {
         "`{0}` is a difference: leave out `report_counters_as_deltas` and `report_histograms_as_deltas`"
     )]
     Delta(String),
+    #[error("`{0}` lacks the name of its cluster: set `use_tag_extracted_name: false` in the sink")]
+    TagExtracted(String),
+    #[error("`{0}` has a prefix: leave out `prefix` in the sink")]
+    Prefixed(String),
+    #[error("its statistics arrive in parts: leave out `max_data_points_per_request` in the sink")]
+    Split,
     #[error("{0}: send OTLP, as `envoy.stat_sinks.open_telemetry` does")]
     Damaged(#[from] prost::DecodeError),
     #[error(transparent)]
     Statistic(#[from] FetchError),
+}
+
+impl PushedScrape {
+    /// What stands for a refused message, so that the status names the Envoy and the reason.
+    pub(super) fn refused(error: &MessageError, at: Moment) -> Self {
+        let scrape = Scrape {
+            at,
+            age: Millis::ZERO,
+            uptime: None,
+            no_cluster: None,
+            clusters: BTreeMap::new(),
+            routes: BTreeMap::new(),
+        };
+        Self {
+            scrape,
+            started: None,
+            problem: Some(error.to_string().chars().take(LONGEST_REASON).collect()),
+        }
+    }
+
+    /// Every other problem is that of a cluster.
+    pub(super) fn is_refused(&self) -> bool {
+        self.problem.is_some() && self.scrape.clusters.is_empty() && self.scrape.routes.is_empty()
+    }
 }
 
 /// The `node.id` of the Envoy that sent a message.
@@ -71,13 +108,14 @@ fn name(resource: &Resource) -> Option<&str> {
 /// The counters of what is asked for, which arrived at this time.
 ///
 /// # Errors
-/// When they are no cumulative counts.
+/// When they are no cumulative counts, or not under their full names.
 pub(super) fn read(
     message: &ExportRequest,
     request: &ScrapeRequest,
     at: Moment,
 ) -> Result<PushedScrape, MessageError> {
     let mut reader = StatsReader::new(request);
+    reader.origin = Origin::PushedInPart;
     let mut started = None;
     for metric in message.metrics() {
         let Metric { name, data, .. } = metric?;
@@ -90,6 +128,10 @@ pub(super) fn read(
                 }
             }
             Some(Data::Gauge(gauge)) => {
+                has_full_name(&name)?;
+                if name == LIVE {
+                    reader.origin = Origin::Pushed;
+                }
                 if let Some(point) = gauge.data_points.first() {
                     reader.counter(&name, count(point))?;
                 }
@@ -104,18 +146,33 @@ pub(super) fn read(
             _ => {}
         }
     }
-    reader.leave_early_errors();
     let untimed = reader.untimed();
     let mut scrape = reader.finish(at)?;
     scrape.add_idle_routes(&request.routes);
     Ok(PushedScrape {
         problem: scrape
             .lacks_candidate(&request.releases)
+            .or_else(|| scrape.flawed())
             .or(untimed)
             .or_else(|| scrape.uncounted(&request.routes)),
         scrape,
         started,
     })
+}
+
+/// Checks the gauges that every Envoy has.
+fn has_full_name(gauge: &str) -> Result<(), MessageError> {
+    let is_prefixed = match gauge.strip_suffix(HOSTS) {
+        Some("cluster") => return Err(MessageError::TagExtracted(gauge.to_owned())),
+        Some(cluster) => !cluster.starts_with("cluster.") && cluster.contains(".cluster"),
+        None => gauge
+            .strip_suffix(UPTIME)
+            .is_some_and(|it| it.ends_with('.')),
+    };
+    match is_prefixed {
+        true => Err(MessageError::Prefixed(gauge.to_owned())),
+        false => Ok(()),
+    }
 }
 
 fn is_cumulative(name: &str, temporality: i32) -> Result<(), MessageError> {

@@ -87,8 +87,12 @@ impl Receiver {
         }
         let wanted = self.statistics.wanted();
         let pushed = message::read(&message, &wanted, self.clock.now());
-        let pushed =
-            pushed.map_err(|error| logged(&node, Status::invalid_argument(error.to_string())))?;
+        let pushed = pushed.map_err(|error| {
+            let refused = message::PushedScrape::refused(&error, self.clock.now());
+            // The answer has the reason also where the table is full.
+            let _ = self.statistics.keep(&node, refused, Instant::now());
+            logged(&node, Status::invalid_argument(error.to_string()))
+        })?;
         let kept = self.statistics.keep(&node, pushed, Instant::now());
         kept.map_err(|error| logged(&node, Status::resource_exhausted(error.to_string())))?;
         Ok(tonic::Response::new(ExportMetricsServiceResponse::default()))

@@ -148,18 +148,20 @@ async fn waiting_ends_with_the_statistics() {
 fn rare_statistics_and_shared_names_are_reported() {
     let fixture = Fixture::new();
     let problem = |at| fixture.take(at).problem.unwrap_or_default();
-    fixture.push("a", 0.0, 1).unwrap();
-    assert_eq!(problem(0.0), "");
-    fixture.push("a", 5.0, 6).unwrap();
-    let rare = problem(5.0);
+    for (at, uptime) in [(0.0, 1), (2.0, 3), (4.0, 5)] {
+        fixture.push("a", at, uptime).unwrap();
+        assert_eq!(problem(at), "");
+    }
+    fixture.push("a", 6.0, 7).unwrap();
+    let rare = problem(6.0);
     assert!(rare.contains("`stats_flush_interval` to 1s"), "{rare}");
     let older = Message::of("a", 900).counter(COMPLETED, 5).build();
     let mut older =
         message::read(&ExportRequest::of(&older), &wanted(), Moment::default()).unwrap();
     older.started = older.started.map(|started| started - 1);
-    let refused = fixture.statistics.keep("a", older, fixture.at(5.5));
+    let refused = fixture.statistics.keep("a", older, fixture.at(6.5));
     assert_eq!(refused, Err(PushRefusal::SameName));
-    let shared = problem(6.0);
+    let shared = problem(7.0);
     let expected = "another Envoy pushes under this name";
     assert!(shared.contains(expected), "{shared}");
     fixture.push("a", 70.0, 71).unwrap();
@@ -189,4 +191,79 @@ fn number_of_envoys_is_bounded() {
     }
     assert_eq!(fixture.push("more", 0.0, 1), Err(PushRefusal::Full));
     fixture.push("7", 1.0, 2).unwrap();
+}
+
+#[test]
+fn pushes_that_other_controllers_got_are_no_alarm() {
+    let fixture = Fixture::new();
+    // As a follower it gets every third message. As the leader it gets the others too, after one more gap.
+    for second in [0_u32, 3, 6, 9, 12, 15, 16, 17, 20, 21] {
+        fixture.push("a", second.into(), second.into()).unwrap();
+        if second >= 12 {
+            for look in [0.0, 0.25, 0.5] {
+                let problem = fixture.take(f64::from(second) + look).problem;
+                assert_eq!(problem, None, "{second}");
+            }
+        }
+    }
+}
+
+#[test]
+fn parts_of_a_flush_are_no_evidence() {
+    let fixture = Fixture::new();
+    let mut part = Message::of("a", 1).cluster("shop", 1, 0).build();
+    part.resource_metrics[0].scope_metrics[0].metrics.remove(0);
+    let part = message::read(&ExportRequest::of(&part), &wanted(), Moment::default()).unwrap();
+    fixture.push("a", 0.0, 1).unwrap();
+    fixture.statistics.keep("a", part, fixture.at(0.0)).unwrap();
+    fixture.push("a", 1.0, 2).unwrap();
+    assert_eq!(fixture.requests(1.0), "a -");
+    let problem = fixture.take(1.0).problem.unwrap();
+    assert!(problem.contains("max_data_points_per_request"), "{problem}");
+    fixture.push("a", 20.0, 21).unwrap();
+    assert_eq!(fixture.requests(20.0), "a 21", "the sink was corrected");
+}
+
+#[test]
+fn forwarded_statistics_keep_their_format() {
+    let (follower, leader) = (Fixture::new(), Fixture::new());
+    let message = Message::of("a", 1).cluster("shop", 9, 0);
+    let message = message.counter("cluster.shop.upstream_rq_rx_reset", 4);
+    let message = ExportRequest::of(&message.build());
+    let pushed = message::read(&message, &wanted(), Moment::default()).unwrap();
+    let sent = pushed.scrape.clone();
+    let refused = PushedScrape::refused(&MessageError::Split, Moment::default());
+    for (node, pushed) in [("a", pushed), ("b", refused)] {
+        follower
+            .statistics
+            .keep(node, pushed, follower.at(0.0))
+            .unwrap();
+    }
+    let news = follower.statistics.news(follower.at(0.0));
+    assert!(
+        leader
+            .statistics
+            .take_over(&news, Moment::default(), leader.at(0.0))
+    );
+    assert_eq!(leader.requests(0.0), "a 9, b -");
+    assert_eq!(leader.take(0.0).envoys[0].scrape.as_deref(), Some(&sent));
+
+    // As release 2144a06 reads and writes it.
+    type Totals = BTreeMap<String, ([u64; 3], [u64; 6], u64, Vec<((u64, u64), u64)>)>;
+    type Counters = (Moment, Millis, Option<u64>, Option<u64>, Totals, Totals);
+    type Earlier = (String, Counters, Option<u64>, Option<String>, Duration);
+    let (mut earlier, _) = postcard::take_from_bytes::<Earlier>(&news).unwrap();
+    assert_eq!(
+        (earlier.1.4["shop"].0, earlier.4),
+        ([9, 0, 0], Duration::ZERO)
+    );
+    earlier.1.5.clear();
+    let news = postcard::to_allocvec(&earlier).unwrap();
+    assert!(
+        leader
+            .statistics
+            .take_over(&news, Moment::default(), leader.at(1.0))
+    );
+    let scrape = leader.take(1.0).envoys.remove(0).scrape.unwrap();
+    assert_eq!(scrape.clusters["shop"].signs, None);
 }

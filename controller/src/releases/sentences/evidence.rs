@@ -58,6 +58,7 @@ impl Evidence<'_> {
         let latency = self.settings.limits.latency;
         let slow = match sum.timed {
             0 => String::new(),
+            _ if sum.absent > 0 && sum.slow == 0 => format!(", and {} are unknown", sum.absent),
             timed => format!(
                 ", and {} took longer than {latency}",
                 percent(sum.slow, timed)

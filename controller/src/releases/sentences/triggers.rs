@@ -40,11 +40,15 @@ pub(in crate::releases) fn triggers(
         .zip(judgement.votes)
         .map(|(breach, votes)| {
             let (errors, slow) = (breach.errors, breach.slow);
+            let were_slow = match (slow.hits, judgement.candidate.absent) {
+                (0, 1..) => "an unknown share".to_owned(),
+                _ => ratio(slow.ratio),
+            };
             let text = format!(
                 "{} failed (limit {}) and {} were slow (limit {}); {} of the last {} checks were above, fires at {}",
                 ratio(errors.ratio),
                 fraction(errors.limit),
-                ratio(slow.ratio),
+                were_slow,
                 fraction(slow.limit),
                 votes.errors.max(votes.slow),
                 votes.of,

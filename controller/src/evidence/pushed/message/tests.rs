@@ -106,3 +106,20 @@ fn damaged_metric_is_refused() {
     let error = read(&prost::Message::decode(sent).unwrap(), &shop(), NOW).unwrap_err();
     assert!(error.to_string().contains("send OTLP"), "{error}");
 }
+
+#[test]
+fn changed_names_are_refused_with_the_option() {
+    for (gauge, option) in [
+        ("cluster.membership_total", Some("use_tag_extracted_name")),
+        ("envoy.server.uptime", Some("`prefix`")),
+        ("a.b.cluster.shop_1.membership_total", Some("`prefix`")),
+        ("cluster.a.cluster.local.membership_total", None),
+    ] {
+        let message = ExportRequest::of(&Message::of("e", 1).gauge(gauge, 1).build());
+        let error = read(&message, &shop(), NOW).err().map(|it| it.to_string());
+        let named = error
+            .as_ref()
+            .map(|it| option.filter(|option| it.contains(option)));
+        assert_eq!(named, option.map(Some), "{gauge}: {error:?}");
+    }
+}
