@@ -5,6 +5,7 @@ mod clock;
 mod configuration;
 mod envoy;
 mod module;
+mod statistics;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,7 @@ use std::time::Duration;
 use ombre_api::views::{Presence, Release};
 use reqwest::Url;
 use serde::Serialize;
+use serde_json::Value;
 
 use super::controller_client::{ControllerArgs, ControllerClient};
 use super::exit::Ended;
@@ -139,7 +141,11 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
     }
     let is_guarded = |it: &Release| it.guarded.unwrap_or(it.judgement.is_some());
     let read = status.envoys.iter().filter(|envoy| envoy.has_statistics);
+    let shadow = |release: &Value| release.pointer("/state/phase/shadow")?.as_f64();
+    let releases = services.json.get("services").and_then(Value::as_array);
+    let mut shadows = releases.into_iter().flatten().filter_map(shadow);
     Known {
+        has_shadow: shadows.any(|share| share > 0.0),
         serving: services
             .clusters
             .iter()

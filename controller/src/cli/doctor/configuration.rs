@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::module;
+use super::{module, statistics};
 use crate::cli::table::items;
 use crate::envoys::config_dump::{CLUSTER_HEADER, ConfigSummary, any, counts_grpc, managers};
 
@@ -15,6 +15,8 @@ pub(super) struct Known {
     pub(super) serving: Vec<String>,
     /// Whether no release is judged by statistics.
     pub(super) is_unguarded: bool,
+    /// Whether a release is in the shadow.
+    pub(super) has_shadow: bool,
     /// The `node.id` of each Envoy whose statistics the controller has, by whatever way.
     pub(super) read: Vec<String>,
 }
@@ -57,7 +59,7 @@ pub(super) fn check(dump: &Value, known: &Known) -> Vec<String> {
         5,
         "no listener has the filter `ombre.wasm` with the `root_id` worker, or the module with the `filter_name` ombre_worker",
     );
-    for manager in own {
+    for manager in &own {
         check_manager(manager, dump, &mut need);
     }
     let has_controller = any(Some(dump), &|value| {
@@ -69,15 +71,19 @@ pub(super) fn check(dump: &Value, known: &Known) -> Vec<String> {
         7,
         "the cluster `ombre_controller` is missing",
     );
-    let has_sink = any(bootstrap.get("stats_sinks"), &|value| {
-        value.get("cluster_name").and_then(Value::as_str) == Some(CONTROLLER)
-    });
+    let sinks = statistics::sinks(bootstrap, CONTROLLER);
     let is_read = node.is_some_and(|node| known.read.iter().any(|read| read == node));
     need(
-        has_sink || is_read || known.is_unguarded,
+        !sinks.is_empty() || is_read || known.is_unguarded,
         8,
         "its statistics are not pushed: without them, or `ombre serve --envoy-admin`, no release is judged",
     );
+    if !known.is_unguarded {
+        found.extend(statistics::check(&sinks, &own));
+    }
+    if known.has_shadow {
+        found.extend(statistics::check_mirror(dump));
+    }
     found.extend(module::check(dump, node));
     found.extend(ConfigSummary::of(dump).unknown_defaults(&known.serving));
     found

@@ -7,6 +7,9 @@ use super::clock;
 use super::configuration::{self, Known};
 use crate::cli::table::{field, items};
 use crate::envoys::config_dump;
+use crate::evidence::scrape::stat_name;
+use crate::evidence::{ClusterReader, Statistic};
+use crate::http_clients::address::admin_endpoint;
 use crate::http_clients::body::get;
 
 /// The statistics of thousands of clusters have some MiB.
@@ -16,14 +19,11 @@ const DAYS: u64 = 14;
 /// The statistics of a cluster without which nothing can be judged.
 const REQUESTS: &str = "upstream_rq_completed";
 const LATENCY: &str = "upstream_rq_time";
+const CLASSES: &str = "upstream_rq_2xx to upstream_rq_5xx for some of its answers";
 
 /// What to mend.
 pub(super) async fn check(client: &Client, admin: &Url, known: &Known) -> Vec<String> {
-    let ask = async |path: &str| {
-        let mut url = admin.clone();
-        url.set_path(path);
-        get(client, url, SIZE_LIMIT).await
-    };
+    let ask = async |path: &str| get(client, admin_endpoint(admin, path), SIZE_LIMIT).await;
     let dump = match config_dump::read(client, admin).await {
         Ok(dump) => dump,
         Err(error) => return vec![format!("{error:#}")],
@@ -44,22 +44,15 @@ pub(super) async fn check(client: &Client, admin: &Url, known: &Known) -> Vec<St
 /// The clusters whose statistics `stats_config` leaves out.
 pub(super) fn excluded(statistics: &str, serving: &[String]) -> Vec<String> {
     let clusters = serving.iter().filter_map(|cluster| {
-        let prefix = format!("cluster.{}.", cluster.replace(':', "_"));
-        let own: Vec<&str> = statistics
-            .lines()
-            .filter_map(|line| line.strip_prefix(&prefix))
-            .collect();
-        let find = |name: &str| {
-            let mut lines = own.iter().filter_map(|line| line.strip_prefix(name));
-            lines.find_map(|rest| rest.strip_prefix(':'))
-        };
-        let count = |name: &str| find(name).and_then(|value| value.trim().parse::<u64>().ok());
-        // Without any the cluster itself is missing, or all of its statistics are. Envoy makes the histogram with the first
-        // answer of the cluster, and the answers that it gives itself are 5xx.
-        let failed = count("upstream_rq_5xx").unwrap_or(0);
-        let is_timed = count(REQUESTS).is_none_or(|requests| requests > failed);
-        let needed = [(REQUESTS, true), (LATENCY, is_timed)].into_iter();
-        let missing = needed.filter(|(name, is_needed)| *is_needed && find(name).is_none());
+        let read = read(statistics, cluster);
+        // Without any the cluster itself is missing, or all of its statistics are.
+        let lacks = [
+            (REQUESTS, read.heads.is_none()),
+            (LATENCY, read.heads.is_none() && read.latency.is_none()),
+            (LATENCY, read.lacks_latencies()),
+            (CLASSES, read.has_unclassified_answers()),
+        ];
+        let missing = lacks.into_iter().filter(|(_, is_missing)| *is_missing);
         let missing: Vec<&str> = missing.map(|(name, _)| name).collect();
         (!missing.is_empty()).then(|| {
             format!(
@@ -69,6 +62,22 @@ pub(super) fn excluded(statistics: &str, serving: &[String]) -> Vec<String> {
         })
     });
     clusters.collect()
+}
+
+/// The statistics of one cluster.
+fn read(statistics: &str, cluster: &str) -> ClusterReader {
+    let prefix = format!("cluster.{}.", stat_name(cluster));
+    let lines = statistics.lines();
+    let mut read = ClusterReader::default();
+    for (name, value) in lines.filter_map(|line| line.strip_prefix(&prefix)?.split_once(':')) {
+        if name == LATENCY {
+            read.latency.get_or_insert_default();
+        } else if let (Some(statistic), Ok(value)) = (Statistic::named(name), value.trim().parse())
+        {
+            read.add(statistic, value);
+        }
+    }
+    read
 }
 
 /// The certificates that have ended, or end soon.

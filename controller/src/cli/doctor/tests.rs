@@ -6,6 +6,7 @@ use super::configuration::{Known, check};
 use super::envoy::{ending, excluded};
 
 const MINIMAL: &str = include_str!("../../../../envoy/minimal.yaml");
+const NAMES: &str = "use_tag_extracted_name: false";
 
 /// What an Envoy with this configuration shows.
 fn dump(configuration: &str) -> Value {
@@ -50,6 +51,18 @@ fn each_missing_place_is_named() {
             "grpc_stats",
             "grpc_stats.v3.FilterConfig",
             "other.v3.FilterConfig",
+        ),
+        ("`use_tag_extracted_name: false`", NAMES, ""),
+        ("`prefix`", NAMES, &format!("{NAMES}\n      prefix: envoy")),
+        (
+            "`max_data_points_per_request`",
+            NAMES,
+            &format!("{NAMES}\n      max_data_points_per_request: 8"),
+        ),
+        (
+            "`dynamic_stats: false`",
+            "v3.Router",
+            "v3.Router\n                      dynamic_stats: false",
         ),
     ] {
         let changed = MINIMAL.replace(from, to);
@@ -100,6 +113,50 @@ fn sound_installations_are_fine() {
         let changed = MINIMAL.replace(from, to);
         assert_ne!(changed, MINIMAL, "{name}");
         assert_eq!(check(&dump(&changed), &known), [] as [String; 0], "{name}");
+    }
+}
+
+#[test]
+fn earlier_sink_filter_is_named_only_where_it_matters() {
+    const EARLIER: &str = include_str!("../../../../tests/compat/2144a06/envoy/minimal.yaml");
+    let serving = known("my_service");
+    assert_eq!(check(&dump(EARLIER), &serving), [] as [String; 0]);
+    for (configuration, expected) in [(MINIMAL, 0), (EARLIER, 1)] {
+        let changed = configuration.replace("all_methods: false", "all_methods: true");
+        let found = check(&dump(&changed), &serving);
+        assert_eq!(found.len(), expected, "{found:?}");
+        assert!(found.iter().all(|it| it.contains("`regex`")), "{found:?}");
+    }
+}
+
+#[test]
+fn shadow_needs_the_mirror_policy() {
+    let mut known = known("my_service");
+    known.has_shadow = true;
+    let found = check(&dump(MINIMAL), &known);
+    assert!(
+        found.len() == 1 && found[0].contains("`request_mirror_policies`"),
+        "{found:?}"
+    );
+    let route = "cluster_header: x-ombre-cluster";
+    let copying =
+        format!("{route}, request_mirror_policies: [{{ cluster_header: x-ombre-shadow }}]");
+    let found = check(&dump(&MINIMAL.replace(route, &copying)), &known);
+    assert_eq!(found, [] as [String; 0]);
+}
+
+#[test]
+fn classes_of_statuses_must_add_up() {
+    for (classes, expected) in [
+        ("2xx: 500", 0),
+        ("2xx: 498", 0),
+        ("2xx: 350", 1),
+        ("200: 500", 1),
+    ] {
+        let lines = ["completed: 500", classes, "time: P0(1,1)"];
+        let text = lines.map(|line| format!("cluster.dns_a.upstream_rq_{line}\n"));
+        let found = excluded(&text.concat(), &["dns://a".to_owned()]);
+        assert_eq!(found.len(), expected, "{classes}: {found:?}");
     }
 }
 
