@@ -34,6 +34,7 @@ mod metadata;
 mod minimal;
 mod module;
 mod odd_requests;
+mod older_sources;
 mod ordinary;
 mod outcomes;
 mod promises;
