@@ -1,7 +1,7 @@
 //! What is known of the traffic: the outcomes that filters report, the statistics that Envoys push or that their admin
 //! addresses or a Prometheus have, and the values of guardrails. Nothing here decides.
 
-pub(crate) mod blind_spots;
+mod blind_spots;
 pub(crate) mod cluster_traffic;
 pub mod collector;
 mod counter_deltas;

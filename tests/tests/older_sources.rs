@@ -21,7 +21,7 @@ fn policy(steps: &str, latency: &str, interval: &str) -> String {
         r#"{SHOP}    rollout: {{ candidate: v2, weight: 50, steps: [{steps}], hold: 5m }}
     degrade:
       sustained: {{ latency: {latency} }}
-      evidence: {{ interval: {interval}, judge: {interval} }}
+      evidence: {{ source: statistics, interval: {interval}, judge: {interval} }}
 "#
     )
 }

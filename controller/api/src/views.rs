@@ -64,6 +64,21 @@ pub struct Release {
     pub unconfirmed: Vec<String>,
     pub judgement: Option<Judgement>,
     pub sync_log: Option<Backlog>,
+    pub state: Option<State>,
+}
+
+/// The stored state of a release.
+#[derive(Debug, Deserialize)]
+pub struct State {
+    pub phase: PhaseState,
+}
+
+/// The data of its phase.
+#[derive(Debug, Deserialize)]
+pub struct PhaseState {
+    /// The percentage of requests of which the candidate gets a copy.
+    #[serde(default)]
+    pub shadow: f64,
 }
 
 /// A hold, a trigger, a guardrail or a detail of the evidence, with its sentence.

@@ -14,7 +14,6 @@ use std::time::Duration;
 use ombre_api::views::{Presence, Release};
 use reqwest::Url;
 use serde::Serialize;
-use serde_json::Value;
 
 use super::controller_client::{ControllerArgs, ControllerClient};
 use super::exit::Ended;
@@ -141,11 +140,9 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
     }
     let is_guarded = |it: &Release| it.guarded.unwrap_or(it.judgement.is_some());
     let read = status.envoys.iter().filter(|envoy| envoy.has_statistics);
-    let shadow = |release: &Value| release.pointer("/state/phase/shadow")?.as_f64();
-    let releases = services.json.get("services").and_then(Value::as_array);
-    let mut shadows = releases.into_iter().flatten().filter_map(shadow);
+    let mut states = services.services.iter().flat_map(|it| &it.state);
     Known {
-        has_shadow: shadows.any(|share| share > 0.0),
+        has_shadow: states.any(|state| state.phase.shadow > 0.0),
         serving: services
             .clusters
             .iter()

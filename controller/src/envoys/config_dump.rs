@@ -57,7 +57,7 @@ impl ConfigSummary {
             .iter()
             .find(|cluster| self.uncounted.contains(*cluster))?;
         Some(format!(
-            "`{cluster}` speaks HTTP/2, and its failed gRPC calls count as good ones: add the filter `envoy.filters.http.grpc_stats` behind ombre (place [5] in envoy/minimal.yaml)"
+            "`{cluster}` speaks HTTP/2, and its statistics count failed gRPC calls as good ones: add the filter `envoy.filters.http.grpc_stats` behind ombre (place [5] in envoy/minimal.yaml)"
         ))
     }
 }

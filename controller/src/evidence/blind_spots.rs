@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use ombre_plan::share::Share;
-use ombre_release::fleet::Member;
-use ombre_release::machine::Phase;
+use ombre_release::fleet::{Member, ReleaseSamples};
 use ombre_release::samples::Sample;
 
 use super::counter_deltas::{Bucket, CounterDeltas, Doubt};
@@ -13,86 +12,29 @@ use super::scrape::Scrapes;
 /// So many copies should have reached a candidate that got none.
 const ENOUGH_COPIES: f64 = 20.0;
 
-/// Follows the counters of both versions of a release.
-#[derive(Default)]
-pub(crate) struct BlindSpots {
-    clusters: (String, String),
-    candidate: CounterDeltas,
-    stable: CounterDeltas,
-    /// The candidate on each critical route, by the route's name.
-    routes: BTreeMap<String, CounterDeltas>,
-    copies: Copies,
-}
-
 /// The copies of requests in the present shadow step.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-enum Copies {
+pub(super) enum Copies {
     #[default]
     NotWanted,
+    /// No Envoy has statistics.
+    Uncounted,
     /// None came, of about this many.
     Awaited(f64),
     Arriving,
 }
 
-impl BlindSpots {
-    /// Takes the counters of a whole tick.
-    pub(crate) fn tick(&mut self, member: &Member, scrapes: &Scrapes) {
-        let spec = &member.spec;
-        let (candidate, stable) = (&spec.candidate_cluster, &spec.stable_cluster);
-        if !member.is_judged() || (&self.clusters.0, &self.clusters.1) != (candidate, stable) {
-            *self = Self {
-                clusters: (candidate.clone(), stable.clone()),
-                ..Self::default()
-            };
-            return;
-        }
-        let settings = &spec.settings;
-        let usual = self.stable.tick(stable, scrapes, settings, None);
-        let other = Some(&self.stable);
-        let own = self.candidate.tick(candidate, scrapes, settings, other);
-        self.routes
-            .retain(|name, _| spec.critical.contains_key(name));
-        for (name, route) in &spec.critical {
-            let deltas = self.routes.entry(name.clone()).or_default();
-            deltas.tick_route((&route.candidate, candidate), scrapes, settings);
-        }
-        self.copies = match member.release.phase {
-            Phase::Verifying { shadow, .. } if shadow > Share::ZERO => {
-                self.copies.after(shadow, &own, &usual)
-            }
-            _ => Copies::NotWanted,
-        };
-    }
-
-    /// What a person has to change, if anything.
-    pub(crate) fn sentence(&self, member: &Member) -> Option<String> {
-        let candidate = &member.attempt.candidate;
-        if matches!(self.copies, Copies::Awaited(due) if due >= ENOUGH_COPIES) {
-            return Some(format!(
-                "{candidate} is in the shadow and gets no copies of requests: give Envoy's route `request_mirror_policies` (docs/release.md, \"The shadow\"), and send requests that change no data"
-            ));
-        }
-        let settings = &member.spec.settings;
-        let of_routes = self.routes.iter().filter_map(|(name, deltas)| {
-            let subject = format!("{candidate} on the route {name}");
-            Some((subject, deltas.doubt(settings)?))
-        });
-        let of_cluster = self.candidate.doubt(settings);
-        let of_cluster = of_cluster.map(|doubt| (candidate.clone(), doubt));
-        let (subject, doubt) = of_cluster.into_iter().chain(of_routes).next()?;
-        let cause = cause(doubt, &subject, member);
-        Some(format!("{candidate} takes no step, because {cause}"))
-    }
-}
-
 impl Copies {
-    fn after(self, shadow: Share, candidate: &Sample, stable: &Sample) -> Self {
+    /// Takes the samples of a whole tick, in which the candidate had this share of copies.
+    pub(super) fn after(self, shadow: Share, samples: &ReleaseSamples, scrapes: &Scrapes) -> Self {
         let due = match self {
+            _ if shadow == Share::ZERO => return Self::NotWanted,
+            _ if scrapes.is_empty() => return Self::Uncounted,
             Self::Arriving => return self,
             Self::Awaited(due) => due,
-            Self::NotWanted => 0.0,
+            Self::NotWanted | Self::Uncounted => 0.0,
         };
-        match (candidate, stable) {
+        match (&samples.candidate, &samples.stable) {
             (Sample::Counted(_), _) => Self::Arriving,
             (Sample::Idle, Sample::Counted(stable)) => {
                 Self::Awaited(due + shadow.fraction() * stable.requests as f64)
@@ -100,6 +42,38 @@ impl Copies {
             _ => Self::Awaited(due),
         }
     }
+}
+
+/// What an operator has to change, if anything. `routes` has the counters of critical routes by their names in statistics.
+pub(super) fn sentence(
+    member: &Member,
+    copies: Copies,
+    cluster: &CounterDeltas,
+    routes: &BTreeMap<String, CounterDeltas>,
+) -> Option<String> {
+    let candidate = &member.attempt.candidate;
+    let fix = match copies {
+        Copies::Uncounted => Some(
+            "only Envoy's statistics count copies of requests: add the stats sink (place [8] in envoy/minimal.yaml), or `--envoy-admin`",
+        ),
+        Copies::Awaited(due) if due >= ENOUGH_COPIES => Some(
+            "gets no copies of requests: give Envoy's route `request_mirror_policies` (docs/release.md, \"The shadow\"), and send requests that change no data",
+        ),
+        _ => None,
+    };
+    if let Some(fix) = fix {
+        return Some(format!("{candidate} is in the shadow and {fix}"));
+    }
+    let settings = &member.spec.settings;
+    let of_routes = member.spec.critical.iter().filter_map(|(name, route)| {
+        let subject = format!("{candidate} on the route {name}");
+        Some((subject, routes.get(&route.candidate)?.doubt(settings)?))
+    });
+    let of_cluster = cluster.doubt(settings);
+    let of_cluster = of_cluster.map(|doubt| (candidate.clone(), doubt));
+    let (subject, doubt) = of_cluster.into_iter().chain(of_routes).next()?;
+    let cause = cause(doubt, &subject, member);
+    Some(format!("{candidate} takes no step, because {cause}"))
 }
 
 fn cause(doubt: Doubt, subject: &str, member: &Member) -> String {

@@ -19,7 +19,7 @@ use super::outcomes::{OutcomeInbox, Reported, Reporters};
 use super::prometheus::{Prometheus, StoreFiles};
 use super::promql::{AnswerError, PromqlClient};
 use super::pushed::PushedStatistics;
-use super::scrape::{EnvoyScrape, ScrapeRequest, Scrapes, SourceScrapes};
+use super::scrape::{EnvoyScrape, Reading, ScrapeRequest, Scrapes, SourceScrapes};
 use super::unseen::SeenEnvoys;
 use crate::clock::Clock;
 use crate::envoys::Envoys;
@@ -39,6 +39,8 @@ pub struct Collector {
     pushed: Option<(Arc<PushedStatistics>, SourceStatus)>,
     /// The reports of filters, and their status once there are some.
     reporters: Option<(Reporters, SourceStatus)>,
+    /// Whether the filter of every Envoy with statistics reported in the last tick.
+    all_report: bool,
     envoys: EnvoySet,
 }
 
@@ -171,6 +173,7 @@ impl Collector {
             sources,
             pushed: None,
             reporters: None,
+            all_report: false,
             envoys: EnvoySet::default(),
         }
     }
@@ -184,6 +187,12 @@ impl Collector {
         clock: &Clock,
         patience: Duration,
     ) -> Collected {
+        let mut request = request.clone();
+        // Envoy needs routes of its own for critical ones only where its statistics count.
+        if self.all_report && !request.beside_reports {
+            request.routes = Arc::default();
+        }
+        let request = &request;
         let deadline = Instant::now() + patience;
         let now = clock.now();
         for source in &mut self.sources {
@@ -232,6 +241,10 @@ impl Collector {
     ) -> Option<Reported> {
         let (reporters, status) = self.reporters.as_mut()?;
         let reported = reporters.take(scrapes, &self.envoys.nodes(), serving, now);
+        let has_left = |reading: &Reading| *reading == Reading::Left;
+        self.all_report = reported
+            .as_ref()
+            .is_some_and(|it| it.statistics.values().all(has_left));
         let fresh = reported.as_ref().map(|it| &it.fresh);
         (status.envoys, status.nodes) = fresh.map(|it| (it.len(), it.names())).unwrap_or_default();
         status.answered = match (&reported, status.envoys) {
@@ -391,6 +404,7 @@ mod tests {
             releases: Arc::default(),
             interval: Millis::from_secs(1),
             stale: Millis::from_secs(1),
+            beside_reports: false,
         };
         for mut collector in [envoys, prometheus] {
             let patience = Duration::from_secs(20);

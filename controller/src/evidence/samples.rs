@@ -9,6 +9,7 @@ use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, RouteSamples};
 use ombre_release::samples::{CoverageMerge, Outcomes, Row, Sample};
 use ombre_release::settings::{EvidenceSource, Settings};
 
+use super::blind_spots::{self, Copies};
 use super::counter_deltas::CounterDeltas;
 use super::outcomes::{ReleaseTallies, Reported};
 use super::scrape::{Reading, Scrapes, stat_name};
@@ -26,6 +27,7 @@ pub(crate) struct ReleaseCounters {
     routes: BTreeMap<String, CounterDeltas>,
     /// What filters have reported since the last tick.
     tallies: ReleaseTallies,
+    copies: Copies,
     due: Moment,
 }
 
@@ -47,10 +49,10 @@ impl ReleaseCounters {
     ) -> Option<(ReleaseSamples, Option<Outcomes>)> {
         let spec = &member.spec;
         // Copies of requests never pass the filter.
-        let is_shadowing = member.release.decision().shadow > Share::ZERO;
+        let shadow = member.release.decision().shadow;
         let is_counted =
             member.is_judged() && spec.settings.evidence.source == EvidenceSource::Filter;
-        let reported = reported.filter(|_| is_counted && !is_shadowing);
+        let reported = reported.filter(|_| is_counted && shadow == Share::ZERO);
         match reported {
             Some(reported) => self.tallies.add(service, spec, reported),
             None => self.tallies = ReleaseTallies::default(),
@@ -64,7 +66,15 @@ impl ReleaseCounters {
             return None;
         }
         self.due = now.after(interval);
-        Some(self.since_last(spec, scrapes, reported))
+        let (samples, outcomes) = self.since_last(spec, scrapes, reported);
+        self.copies = self.copies.after(shadow, &samples, scrapes);
+        Some((samples, outcomes))
+    }
+
+    /// What Envoy's statistics cannot show of the release, and how to change that.
+    pub(crate) fn blind_spot(&self, member: &Member) -> Option<String> {
+        let sentence = || blind_spots::sentence(member, self.copies, &self.candidate, &self.routes);
+        member.is_judged().then(sentence)?
     }
 
     fn since_last(

@@ -38,7 +38,7 @@ pub(crate) struct Scrape {
     /// The counters of each critical route at each version, such as `purchases@v2`. Their requests count in the clusters
     /// too.
     pub routes: BTreeMap<String, ClusterTotals>,
-    /// The hosts of all its clusters. Controllers forward them in a way of their own.
+    /// The hosts of all its clusters. `pushed/wire.rs` forwards them.
     #[serde(skip)]
     pub hosts: Arc<EnvoyHosts>,
 }
@@ -174,6 +174,8 @@ pub(crate) struct ScrapeRequest {
     pub routes: Arc<BTreeMap<String, String>>,
     /// The clusters of the candidate and of the stable version of each release.
     pub releases: Arc<Vec<(String, String)>>,
+    /// Whether a release needs the statistics of Envoys whose filter reports.
+    pub beside_reports: bool,
     /// The time between two requests.
     pub interval: Millis,
     /// The age from which counters are not used.

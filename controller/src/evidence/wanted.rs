@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ombre_language::policy::Policy;
 use ombre_release::fleet::ReleaseSpec;
+use ombre_release::settings::EvidenceSource;
 
 use super::scrape::ScrapeRequest;
 
@@ -29,6 +30,10 @@ pub(crate) fn wanted_statistics(policy: &Policy) -> ScrapeRequest {
         clusters: Arc::new(serving_clusters(policy).into_keys().collect()),
         routes: Arc::new(specs.values().flat_map(critical_routes).collect()),
         releases: Arc::new(specs.values().map(clusters).collect()),
+        beside_reports: specs.values().any(|spec| {
+            spec.settings.evidence.source == EvidenceSource::Statistics
+                || spec.rules.shadow.is_some()
+        }),
         ..ScrapeRequest::default()
     }
 }

@@ -7,7 +7,6 @@ use ombre_release::fleet::Attempt;
 use super::release_metrics::ReleaseMetrics;
 use super::sentences::LastMove;
 use super::sync_log_applier::SyncLogApplier;
-use crate::evidence::blind_spots::BlindSpots;
 use crate::evidence::samples::ReleaseCounters;
 use crate::store::NewEntry;
 
@@ -18,8 +17,6 @@ pub(super) struct Runtime {
     pub(super) stored: Option<Attempt>,
     /// The counters of both versions at the last tick.
     pub(super) counters: ReleaseCounters,
-    /// What Envoy's statistics cannot show of it.
-    pub(super) blind_spots: BlindSpots,
     /// The revision under which filters got its newest decision.
     pub(super) published: Option<Revision>,
     /// While writes are being frozen: the Envoys that served when the freeze began.

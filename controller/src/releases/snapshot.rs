@@ -240,7 +240,7 @@ impl ServiceView {
                 .into_iter()
                 .chain(sentences::concerns(service, member))
                 .chain(needs)
-                .chain(runtime.blind_spots.sentence(member))
+                .chain(runtime.counters.blind_spot(member))
                 .collect(),
             envoys: Running::default(),
             held_by: holds.iter().map(|hold| hold.by).collect(),

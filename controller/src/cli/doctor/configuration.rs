@@ -124,7 +124,7 @@ fn check_manager(manager: &Value, dump: &Value, need: &mut impl FnMut(bool, u8, 
     need(
         counts_grpc(manager),
         5,
-        "the filter `envoy.filters.http.grpc_stats` is missing behind ombre: failed gRPC calls count as good ones",
+        "the filter `envoy.filters.http.grpc_stats` is missing behind ombre: its statistics count failed gRPC calls as good ones",
     );
 }
 

@@ -50,6 +50,7 @@ fn request(clusters: &[String]) -> ScrapeRequest {
         releases: Arc::default(),
         interval: Millis::from_secs(1),
         stale: Millis::from_secs(15),
+        beside_reports: false,
     }
 }
 

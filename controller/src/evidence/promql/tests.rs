@@ -393,6 +393,7 @@ fn query_selects_exactly_these_clusters() {
         releases: Arc::default(),
         interval: Millis::from_secs(1),
         stale: Millis::from_secs(15),
+        beside_reports: false,
     };
     let names = "envoy_cluster_upstream_rq_completed|envoy_cluster_upstream_rq_xx|envoy_cluster_upstream_rq|envoy_cluster_retry_upstream_rq_completed|envoy_cluster_upstream_rq_total|envoy_cluster_upstream_rq_active|envoy_cluster_upstream_(rq_timeout|rq_per_try_timeout|rq_per_try_idle_timeout|rq_rx_reset|cx_destroy_remote_with_active_rq|cx_protocol_error|rq_tx_reset|cx_destroy_local_with_active_rq)|envoy_cluster_grpc_(.+_)?([2-9]|1[0-6])|envoy_cluster_upstream_rq_time_bucket|envoy_server_uptime";
     let codes = r#"envoy_response_code=~"|101|304|401|403|404|429""#;
@@ -462,6 +463,7 @@ async fn prometheus_is_queried_for_all_envoys() {
         releases: Arc::default(),
         interval: Millis::from_secs(10),
         stale: Millis::from_secs(15),
+        beside_reports: false,
     };
     let patience = Duration::from_secs(20);
     // The age of samples is that by the machine's clock, also after it was changed.
@@ -541,6 +543,7 @@ async fn failed_query_is_reported() {
         releases: Arc::default(),
         interval: Millis::from_secs(1),
         stale: Millis::from_secs(15),
+        beside_reports: false,
     };
     let clock = Hand::at(NOW).start();
     let envoys = Envoys::default();

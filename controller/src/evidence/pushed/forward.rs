@@ -3,20 +3,14 @@
 
 use ombre_release::duration::{Millis, Moment};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 use super::message::PushedScrape;
 use super::{PushedStatistics, ScrapeRequest};
-use crate::evidence::scrape::{ClusterTotals, Scrape};
 
 /// The most bytes that are sent to the leader at once: those of 500 Envoys with 100 busy clusters. The others follow.
 const MOST: usize = 16 << 20;
-
-/// The format is shared with controllers of other releases, and has no room for another field. So an Envoy's hosts travel
-/// as the name of a route that begins with this, which those controllers never look up.
-const HOSTS: &str = "\u{1}hosts";
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Forwarded {
@@ -41,7 +35,7 @@ impl PushedStatistics {
             let forwarded = Forwarded {
                 node: node.clone(),
                 pushed: PushedScrape {
-                    scrape: packed(&envoy.scrape),
+                    scrape: (*envoy.scrape).clone(),
                     started: envoy.started,
                     problem: envoy.problem.clone(),
                 },
@@ -69,7 +63,6 @@ impl PushedStatistics {
                 mut pushed,
                 age,
             } = forwarded;
-            unpack(&mut pushed.scrape);
             // By the clock of this controller.
             let millis = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
             pushed.scrape.at = at.before(Millis::new(millis));
@@ -79,22 +72,4 @@ impl PushedStatistics {
         }
         true
     }
-}
-
-fn packed(scrape: &Scrape) -> Scrape {
-    let mut scrape = scrape.clone();
-    let hosts = serde_json::to_string(&*scrape.hosts).unwrap_or_default();
-    let name = format!("{HOSTS}{hosts}");
-    scrape.routes.insert(name, ClusterTotals::default());
-    scrape
-}
-
-fn unpack(scrape: &mut Scrape) {
-    scrape.routes.retain(|name, _| {
-        let packed = name.strip_prefix(HOSTS);
-        if let Some(Ok(hosts)) = packed.map(serde_json::from_str) {
-            scrape.hosts = Arc::new(hosts);
-        }
-        packed.is_none()
-    });
 }
