@@ -63,6 +63,7 @@ impl PushedScrape {
     /// What stands for a refused message, so that the status names the Envoy and the reason.
     pub(super) fn refused(error: &MessageError, at: Moment) -> Self {
         let scrape = Scrape {
+            hosts: Default::default(),
             at,
             age: Millis::ZERO,
             uptime: None,
