@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 
 use ombre_plan::decisions::{DecisionTable, Freeze, FreezeEnd, ServiceDecision};
 use ombre_plan::document::join;
+use ombre_plan::outcomes::Report;
 use proptest::prelude::*;
 
 use crate::process::{self, PlanSource};
-use fake_envoy::{Extension, Filter, envoy, value};
+use fake_envoy::{Extension, Filter, Headers, envoy, value};
 use script::{BY_CLUSTER, POLLER, decisions, policy};
 
 const NEVER: FreezeEnd = FreezeEnd::At(u64::MAX);
@@ -75,7 +76,8 @@ fn counter(name: &str) -> u64 {
 }
 
 fn reported(name: &str) -> String {
-    envoy(|it| value(it.calls.last().unwrap(), name))
+    let is_poll = |call: &&Headers| value(call, ":path") != Report::PATH;
+    envoy(|it| value(it.calls.iter().rfind(is_poll).unwrap(), name))
 }
 
 fn eventually(what: &str, mut holds: impl FnMut() -> bool) {

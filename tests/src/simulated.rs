@@ -130,7 +130,8 @@ async fn report(
         }
         let head = head.clone();
         let body = axum::body::Body::from(Report { head, batch }.encode());
-        let request = Request::post(format!("http://controller{}", Report::PATH));
+        let request = Request::post(format!("http://controller{}", Report::PATH))
+            .header("content-type", Report::MEDIA_TYPE);
         poll_fn(|cx| channel.poll_ready(cx)).await?;
         let answer = channel.call(request.body(Body::new(body))?).await?;
         ensure!(

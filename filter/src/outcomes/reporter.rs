@@ -158,7 +158,7 @@ fn send(host: &impl Uploads, uplink: &Uplink, report: &[u8]) -> Option<u32> {
         (":method", "POST"),
         (":path", Report::PATH),
         (":authority", &uplink.cluster),
-        ("content-type", "application/octet-stream"),
+        ("content-type", Report::MEDIA_TYPE),
         ("content-length", &length),
     ];
     headers.extend(authorization.as_deref().map(|it| ("authorization", it)));

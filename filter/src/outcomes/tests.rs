@@ -199,7 +199,9 @@ fn one_vm_reports_for_all_and_another_takes_over() {
 fn burst_of_failures_is_reported_at_once() {
     let [mut vm, _] = Vm::pair();
     vm.tick(0, "204");
-    ["404", "404", "500"].map(|status| vm.serve(status));
+    for status in ["404", "404", "500"] {
+        vm.serve(status);
+    }
     assert_eq!(vm.tick(50, "204"), None);
     vm.serve("500");
     assert_eq!(vm.tick(50, "204"), Some((2, 4)));

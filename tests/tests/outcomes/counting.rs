@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use axum::http::{HeaderMap, Request, Response};
-use ombre_plan::outcomes::Ending;
+use ombre_plan::outcomes::{Ending, Report};
 use ombre_release::fleet::Samples;
 use ombre_release::samples::Sample;
 use ombre_tests::client::{Ask, Connection, ask};
@@ -394,7 +394,8 @@ async fn reports_over_xds_have_the_token_of_the_bootstrap() -> Result<()> {
         let (mut anonymous, connection) =
             h2::client::handshake(TcpStream::connect(&address).await?).await?;
         let _connection = tokio::spawn(connection);
-        let report = Request::post(format!("http://{address}/v1/delivery/outcomes")).body(())?;
+        let report = Request::post(format!("http://{address}/v1/delivery/outcomes"));
+        let report = report.header("content-type", Report::MEDIA_TYPE).body(())?;
         let status = anonymous.send_request(report, true)?.0.await?.status();
         ensure!(status == 401, "{status}");
         recording

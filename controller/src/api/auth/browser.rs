@@ -2,6 +2,7 @@
 //! address, and adds the proofs that it has for that address, such as a client certificate.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use ombre_plan::outcomes::Report;
 
 use crate::api::errors::ApiError;
 
@@ -33,8 +34,9 @@ pub(in crate::api) fn check(
         let detail = "a web page of another origin cannot change anything here";
         return Err(ApiError::forbidden(detail));
     }
-    // Pages may send forms and texts without asking, but not JSON.
-    if !headers.get(header::CONTENT_TYPE).is_some_and(is_json) {
+    // Pages may send forms and texts without asking, but neither JSON nor a report.
+    let kind = headers.get(header::CONTENT_TYPE);
+    if !kind.is_some_and(|kind| is_json(kind) || kind == Report::MEDIA_TYPE) {
         let detail = "send the body as JSON, with `Content-Type: application/json`";
         return Err(ApiError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail));
     }

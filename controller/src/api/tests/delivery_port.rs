@@ -54,7 +54,8 @@ async fn bad_reports_are_refused_and_counted() {
         ("cut off", good[..6].to_vec(), 400),
         ("too large", vec![0; Report::LARGEST + 1], 413),
     ] {
-        let request = Request::post(Report::PATH).body(Body::from(body)).unwrap();
+        let request = Request::post(Report::PATH).header(header::CONTENT_TYPE, Report::MEDIA_TYPE);
+        let request = request.body(Body::from(body)).unwrap();
         assert_eq!(fixture.call(request).await.status(), status, "{name}");
     }
     let results = [ReportResult::Accepted, ReportResult::Refused];

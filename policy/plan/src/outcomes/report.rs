@@ -55,6 +55,8 @@ pub enum ReportError {
 impl Report {
     /// The path to which filters post it.
     pub const PATH: &str = "/v1/delivery/outcomes";
+    /// Its `Content-Type`.
+    pub const MEDIA_TYPE: &str = "application/vnd.ombre.outcomes";
     /// The most bytes of a report.
     pub const LARGEST: usize = 4 << 20;
 
