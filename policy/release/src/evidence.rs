@@ -44,7 +44,7 @@ pub struct Breakdown {
     pub undecided: Sides<f64>,
     /// Up to eight routes: those that hold the ramp, then those with most failures.
     pub routes: Vec<RouteCheck>,
-    /// Up to three users of each version who stand out.
+    /// The few users of each version who stand out.
     pub outliers: Vec<Outlier>,
     /// By route, the requests for the candidate that Envoy sent to another cluster lately.
     pub misrouted: BTreeMap<String, u64>,
@@ -121,8 +121,11 @@ impl EvidenceStage {
         }
         let Self { units, service, .. } = self;
         service.observe(totals, tick, units);
-        let is_compared =
-            |side, row: &Row| service.has(side, row) && !units.is_set_aside(side, row);
+        let is_compared = |side, row: &Row| {
+            service.is_settled(side, tick.now)
+                && service.has(side, row)
+                && !units.is_set_aside(side, row)
+        };
         self.routes.observe(tick, is_compared);
         let [_, left, _] = fading(&tick.settings.evidence, tick.settings.evidence.interval);
         for side in Side::BOTH {

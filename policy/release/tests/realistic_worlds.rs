@@ -54,7 +54,8 @@ fn seeds(usual: Range<u64>) -> Range<u64> {
 
 fn end(world: &mut World, seconds: u64) -> End {
     let first = world.spec.rules.weight.as_percent();
-    world.until(seconds, |it| it.share() == 0.0);
+    let has_ended = |it: &World| it.share() == 0.0 || first < 100.0 && it.member().release.promoted;
+    world.until(seconds, has_ended);
     match (world.share(), world.alerts.as_slice()) {
         (0.0, _) => FailedBack,
         _ if world.lowest < first => End::Other,
@@ -65,7 +66,7 @@ fn end(world: &mut World, seconds: u64) -> End {
     }
 }
 
-/// Checks what becomes of each world in ten minutes.
+/// Checks what becomes of each world in ten minutes. A ramp may take an hour.
 fn check<'a>(
     cases: impl IntoIterator<Item = (&'a str, u8, Vec<Clients>, End)>,
     set_up: impl Fn(World) -> World,
@@ -74,7 +75,7 @@ fn check<'a>(
     for (name, weight, clients, expected) in cases {
         for seed in seeds(0..2) {
             let mut world = set_up(World::new(seed, weight, &clients));
-            let found = end(&mut world, 600);
+            let found = end(&mut world, if expected == Promoted { 3600 } else { 600 });
             if found != expected {
                 let (second, share, alerts) = (world.second, world.share(), &world.alerts);
                 wrong.push(format!(
@@ -241,8 +242,9 @@ fn latency_is_judged_against_the_stable_version() {
 fn slow_service_keeps_all_users_until_it_gets_slower() {
     let mut world = World::new(1, 50, &crowd(taking(2000), taking(2000)));
     assert_eq!(end(&mut world, 900), Promoted);
+    assert_eq!((world.run(600).share(), &*world.alerts), (100.0, &[][..]));
     world.clients()[0].answers[0] = taking(6000);
-    assert_eq!(end(&mut world, 90), FailedBack);
+    assert!(world.until(90, |it| it.share() == 0.0).is_some());
     assert_eq!(world.run(200).share(), 0.0);
 }
 

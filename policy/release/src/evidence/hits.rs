@@ -58,7 +58,6 @@ impl Symptom {
             Self::Failed | Self::Abandoned => limits.errors,
             Self::Slow => limits.slow,
             Self::Refused => NOTICEABLE,
-            // These never take the place of another symptom.
             Self::Slower | Self::Faster => f64::INFINITY,
         };
         limit.max(1e-6)

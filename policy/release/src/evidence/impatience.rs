@@ -45,7 +45,7 @@ impl Impatience {
             self.settles[fell.other()] = tick.now;
         }
         let left = fading(evidence, evidence.interval);
-        let is_settled = Sides::of(|side| tick.now >= self.settles[side]);
+        let is_settled = Sides::of(|side| self.is_settled(side, tick.now));
         for side in Side::BOTH {
             let new = new[side] * f64::from(u8::from(is_settled[side]));
             // The longest horizon is what a version without traffic is remembered by.
@@ -59,6 +59,10 @@ impl Impatience {
         for side in Side::BOTH.into_iter().filter(|side| is_settled[*side]) {
             self.hangs[side] = self.has_more(side, tick);
         }
+    }
+
+    pub(super) fn is_settled(&self, side: Side, now: Moment) -> bool {
+        now >= self.settles[side]
     }
 
     fn has_more(&self, side: Side, tick: &TickRows<'_>) -> bool {

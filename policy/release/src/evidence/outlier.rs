@@ -24,6 +24,8 @@ const CERTAIN: (f64, f64) = (15.0, 10.0);
 const OVERDUE: f64 = 20.0;
 /// They do not exist when this many of their requests should have come in the unit's ticks.
 const COINCIDING: f64 = 12.0;
+/// This many units are more than the suspects.
+const MANY: usize = 6;
 /// A unit was well at the other version after this many requests,
 const WELL: f64 = 20.0;
 /// if that was not longer ago than this.
@@ -94,10 +96,14 @@ impl Examination<'_> {
             return None;
         }
         let (rest, others) = self.rest(symptom)?;
-        let lately = rest.map(|it| it.counts(symptom));
+        // One busy unit without the symptom must not make outliers of the crowd.
+        let lately = rest
+            .iter()
+            .chain(&self.ledger.crowd)
+            .map(|it| it.counts(symptom));
         let lately = lately.map(|(hits, trials)| wilson::lower(hits, trials));
         let usual = (rest[2].with(symptom) + 0.25) / (others + rest[2].with(symptom) + 1.0);
-        let usual = (TIMES * lately.into_iter().fold(usual, f64::max)).max(tolerated);
+        let usual = (TIMES * lately.fold(usual, f64::max)).max(tolerated);
         if self
             .record
             .window()
@@ -133,18 +139,24 @@ impl Examination<'_> {
         let size = |peer: &Record| peer.window().with(symptom) + peer.long().with(symptom) / 20.0;
         peers.sort_by(|one, other| size(other).total_cmp(&size(one)));
         peers.truncate(3);
-        let (mut rest, mut hidden) = (ledger.all, 0.0);
+        let (mut rest, mut hidden, mut of_peers) = (ledger.all, 0.0, 0.0);
         for suspect in peers.iter().chain([&record]) {
             rest = each(rest, suspect.seen, |rest, seen| rest - seen.hits);
             hidden += suspect.seen[2].hidden(symptom, 0.0);
         }
-        // Good requests in the shared row may be the suspects' own, but not in a tick in which they have rows.
-        let beside = record.beside.without(symptom);
-        let of_peers = peers.iter().map(|it| it.long().without(symptom));
-        let surely =
-            beside - of_peers.sum::<f64>() - (hidden - record.seen[2].hidden(symptom, 0.0));
-        let good = rest[2].without(symptom);
-        let others = (good - 1.5 * hidden).max(surely.min(good));
+        for seen in peers.iter().map(|peer| peer.seen[2]) {
+            of_peers += seen.per_tick(seen.hits.without(symptom) + seen.hidden(symptom, 0.0));
+        }
+        // Good requests in the shared row may be the suspects' own, but not in a tick in which they have rows, and not
+        // all of them if many units have been named.
+        let (good, beside) = (rest[2].without(symptom), record.beside.without(symptom));
+        let surely = (beside - of_peers * record.seen[2].present).min(good);
+        let mut named = ledger
+            .units
+            .values()
+            .filter(|it| self.now.since(it.record.at) <= REMEMBERED);
+        let of_many = named.nth(MANY - 1).map_or(0.0, |_| good / 2.0);
+        let others = (good - 1.5 * hidden).max(surely).max(of_many);
 
         let rate = others / ledger.ticks;
         let evidence = &self.settings.evidence;

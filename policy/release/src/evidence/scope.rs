@@ -138,6 +138,11 @@ impl Scope {
         sums
     }
 
+    /// Whether a version's requests are those of its present share.
+    pub(super) fn is_settled(&self, side: Side, now: Moment) -> bool {
+        self.impatience.is_settled(side, now)
+    }
+
     pub(super) fn hangs(&self, side: Side) -> bool {
         self.impatience.hangs[side]
     }

@@ -152,6 +152,7 @@ impl Units {
 
     fn seat(&mut self, side: Side, id: u32, finding: Option<Finding>, tick: &TickRows<'_>) {
         let slots = &mut self.slots[side];
+        slots.retain(|slot| slot.unit != id || !slot.is_by_pace());
         let held = slots.iter().position(|slot| slot.unit == id);
         let (Some(found), Some(unit)) = (finding, self.ledgers[side].units.get_mut(&id)) else {
             if let Some(slot) = held.and_then(|at| slots.get_mut(at)) {
@@ -173,16 +174,21 @@ impl Units {
             // Users who fail a few times each and leave are a fault of the version: they keep their slots.
             weight: match overdue > OVERDUE && count > 2.0 * OVERDUE {
                 true => 0.0,
+                // A few 4xx in a row come by chance, and must not keep a failing unit out.
+                false if found.symptom == Symptom::Refused && !found.is_certain => count,
                 false => count / found.symptom.tolerated(limits),
             },
         };
-        if held.is_none() && slots.len() < SLOTS {
+        // There are only a few dominant units, and they compete for no slot.
+        let competing = slots.iter().filter(|it| !it.is_by_pace()).count();
+        if held.is_none() && (slot.is_by_pace() || competing < SLOTS) {
             return slots.push(slot);
         }
         let taken = match held {
             Some(at) => slots.get_mut(at),
             None => slots
                 .iter_mut()
+                .filter(|it| !it.is_by_pace())
                 .min_by(|one, other| one.weight.total_cmp(&other.weight))
                 .filter(|lightest| lightest.weight * HEAVIER < slot.weight),
         };
