@@ -231,7 +231,9 @@ impl EvidenceStage {
                 let (others, all) = self.undecided[side];
                 others.requests / all.requests.max(1.0)
             }),
-            routes: self.routes.checks(settings),
+            routes: self
+                .routes
+                .checks(settings, self.service.is_settled(Side::Candidate, now)),
             outliers: self.units.outliers(),
             misrouted: self.routes.misrouted(),
         })

@@ -4,6 +4,7 @@
 //! Nothing here changes a release: each function returns proposals. The caller stores a proposal,
 //! hands it to [`Fleet::accept`], and only then performs its actions.
 
+mod concerns;
 mod critical;
 mod hosts;
 mod judging;
@@ -186,12 +187,8 @@ impl Fleet {
             member.amend(&mut proposal, now);
             proposal.changes().then_some(proposal)
         });
-        let proposals = proposals.collect();
-        for member in self.members.values_mut().filter(|_| !samples.early) {
-            member.note_concerns(now);
-        }
         Ticked {
-            proposals,
+            proposals: proposals.collect(),
             breakers,
         }
     }

@@ -132,8 +132,8 @@ impl Examination<'_> {
     fn rest(&self, symptom: Symptom) -> Option<(Horizons<Hits>, f64)> {
         let Self { ledger, record, .. } = *self;
         let is_like = |peer: &&Record| {
-            peer.long().with(symptom) >= FEWEST
-                && peer.ratio(symptom) * TIMES >= record.ratio(symptom)
+            let is_as_bad = peer.ratio(symptom) * TIMES >= record.ratio(symptom);
+            peer.stood_out || is_as_bad && peer.long().with(symptom) >= FEWEST
         };
         let mut peers: Vec<_> = self.peers.iter().copied().filter(is_like).collect();
         let size = |peer: &Record| peer.window().with(symptom) + peer.long().with(symptom) / 20.0;

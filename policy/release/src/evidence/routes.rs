@@ -111,11 +111,13 @@ impl Routes {
         }
     }
 
-    /// The routes that hold the ramp, then those with most failures.
-    pub(super) fn checks(&self, settings: &Settings) -> Vec<RouteCheck> {
+    /// The routes that hold the ramp, then those with most failures. Clients give up late, so abandoned requests say
+    /// nothing until a lowered share `is_settled`.
+    pub(super) fn checks(&self, settings: &Settings, is_settled: bool) -> Vec<RouteCheck> {
         let budget = LIKELY + (self.routes.len() as f64).ln();
         let routes = self.routes.iter();
-        let checks = routes.filter_map(|(name, route)| route.check(name, budget, settings));
+        let checks =
+            routes.filter_map(|(name, route)| route.check(name, budget, settings, is_settled));
         let mut checks: Vec<_> = checks.collect();
         checks.sort_by_key(|it| std::cmp::Reverse((it.holds, it.hits.candidate, it.hits.stable)));
         checks.truncate(MOST.1);
@@ -138,12 +140,20 @@ impl Routes {
 }
 
 impl Route {
-    fn check(&self, name: &str, budget: f64, settings: &Settings) -> Option<RouteCheck> {
+    fn check(
+        &self,
+        name: &str,
+        budget: f64,
+        settings: &Settings,
+        is_settled: bool,
+    ) -> Option<RouteCheck> {
         let Sides {
             candidate: [newest, long],
             stable,
         } = self.hits;
-        let worse = Symptom::ALL.into_iter().find_map(|symptom| {
+        let symptoms = Symptom::ALL.into_iter();
+        let mut symptoms = symptoms.filter(|it| is_settled || *it != Symptom::Abandoned);
+        let worse = symptoms.find_map(|symptom| {
             let is_worse = |hits: &Hits| is_worse(hits, &stable, symptom, budget, settings);
             let has_healed = || is_lower(newest.counts(symptom), long.counts(symptom));
             let found = Some(long).filter(|it| is_worse(it) && !has_healed());

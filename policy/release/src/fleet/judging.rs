@@ -7,7 +7,7 @@ use ombre_plan::share::Share;
 use super::critical::CriticalRoutes;
 use super::{Member, Proposal, ReleaseSamples, RouteSamples, Samples};
 use crate::duration::Moment;
-use crate::evidence::{Concern, Sides, Symptom, TickRows};
+use crate::evidence::{Sides, Symptom, TickRows};
 use crate::judge::{Assessment, Confidence, Judgement};
 use crate::machine::{Action, Alert, Phase};
 use crate::samples::{Row, Sample};
@@ -68,6 +68,8 @@ impl Member {
         now: Moment,
     ) -> Option<Judgement> {
         self.ticked = now;
+        let concerns: Vec<_> = self.concerns().collect();
+        self.alerts.observe(&concerns, now, &self.spec.settings);
         let trial = self.release.trial(now, &self.spec.rules);
         let critical = self.learn(samples, rows, trial.is_warmup);
         let Sides { candidate, stable } = self.stage.compared(None, totals(samples), rows);
@@ -157,23 +159,8 @@ impl Member {
         if self.stage.has_fault_followed() && proposal.after.acquit(now) {
             proposal.actions.push(Action::Alert(Alert::FaultFollowed));
         }
-        let is_known = |concern: &Concern| {
-            let mut known = self.alerted.iter();
-            known.any(|(it, at)| {
-                it == concern && now.since(*at) < self.spec.settings.guards.ask_after
-            })
-        };
-        let alerts = self.concerns().filter(|concern| !is_known(concern));
-        let alerts = alerts.map(|concern| Action::Alert(Alert::Concern(concern)));
-        proposal.actions.extend(alerts);
-    }
-
-    /// Notes that a person knows of the present concerns, so that one which comes and goes alerts once.
-    pub(super) fn note_concerns(&mut self, now: Moment) {
-        for concern in self.concerns().collect::<Vec<_>>() {
-            self.alerted.retain(|(known, _)| *known != concern);
-            self.alerted.push((concern, now));
-        }
+        let alerts = self.alerts.due(now).map(Alert::Concern);
+        proposal.actions.extend(alerts.map(Action::Alert));
     }
 
     /// Lets the candidate start again without its past.

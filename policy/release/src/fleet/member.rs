@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ombre_plan::share::Share;
 
+use super::concerns::ConcernAlerts;
 use super::critical::CriticalRoutes;
 use super::hosts::HostWatch;
 use super::{Attempt, ReleaseSpec};
@@ -34,8 +35,7 @@ pub struct Member {
     pub(super) whole: Judge,
     /// The breakers of its own requests: the candidate's and the stable version's.
     pub(super) breakers: [Watched; 2],
-    /// The concerns that a person was told of, and when each was last seen.
-    pub(super) alerted: Vec<(Concern, Moment)>,
+    pub(super) alerts: ConcernAlerts,
     pub(super) critical: CriticalRoutes,
     pub(super) guardrails: Guardrails,
     pub(super) ticked: Moment,
@@ -61,7 +61,7 @@ impl Member {
             judge,
             whole: Judge::of_outages(&spec.settings),
             breakers: Default::default(),
-            alerted: Vec::new(),
+            alerts: ConcernAlerts::default(),
             critical: CriticalRoutes::default(),
             guardrails: Guardrails::default(),
             spec,
