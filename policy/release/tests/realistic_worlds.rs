@@ -301,7 +301,12 @@ fn one_user_does_not_decide() {
             with(&[bot(0, 5.0, ending(Abandoned, 1.0))]),
             users,
         ),
-        ("slow exports", 5, with(&[bot(0, 5.0, taking(3000))]), users),
+        (
+            "slow exports",
+            5,
+            with(&[bot(0, 10.0, taking(3000))]),
+            users,
+        ),
         ("three bots", 5, with(&three), users),
         ("many users fail", 50, with(&many), FailedBack),
         (
@@ -368,7 +373,7 @@ fn large_tenant_is_not_forgotten() {
         ),
         (
             "it fails, and was well",
-            10,
+            25,
             vec![CROWD, tenant(50.0, 300.0, failing(1.0))],
             FailedBack,
         ),
@@ -618,11 +623,11 @@ fn every_named_route_is_watched() {
         .collect();
     let cases = [
         ("all are refused", 50, rare(1.4, refused, WELL), held),
-        ("all fail", 50, rare(0.3, failing(1.0), WELL), held),
+        ("all fail", 50, rare(0.2, failing(1.0), WELL), held),
         (
             "all hang",
             50,
-            rare(0.3, ending(Abandoned, 1.0), WELL),
+            rare(0.2, ending(Abandoned, 1.0), WELL),
             held,
         ),
         ("both refuse all", 50, rare(1.4, refused, refused), Promoted),

@@ -37,6 +37,8 @@ pub(super) struct Unit {
     pub(super) hit: [Moment; 3],
     /// Its rows that still count as evidence: those with a symptom, and all while it is dominant.
     pub(super) counted: VecDeque<(Moment, Row)>,
+    /// When it first stood out.
+    pub(super) found: Option<Moment>,
     /// Its record at the other version, whose ledger may forget it.
     pub(super) elsewhere: Option<Box<Record>>,
 }

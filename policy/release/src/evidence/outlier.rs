@@ -127,7 +127,7 @@ impl Examination<'_> {
         found.max_by(|one, other| one.0.total_cmp(&other.0))
     }
 
-    /// The requests of all others but three that may be outliers too, and how many of them surely lack the symptom. `None`
+    /// The requests of all others but a few that may be outliers too, and how many of them surely lack the symptom. `None`
     /// when no other user succeeds.
     fn rest(&self, symptom: Symptom) -> Option<(Horizons<Hits>, f64)> {
         let Self { ledger, record, .. } = *self;
@@ -138,7 +138,7 @@ impl Examination<'_> {
         let mut peers: Vec<_> = self.peers.iter().copied().filter(is_like).collect();
         let size = |peer: &Record| peer.window().with(symptom) + peer.long().with(symptom) / 20.0;
         peers.sort_by(|one, other| size(other).total_cmp(&size(one)));
-        peers.truncate(3);
+        peers.truncate(MANY - 1);
         let (mut rest, mut hidden, mut of_peers) = (ledger.all, 0.0, 0.0);
         for suspect in peers.iter().chain([&record]) {
             rest = each(rest, suspect.seen, |rest, seen| rest - seen.hits);

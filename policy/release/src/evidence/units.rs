@@ -9,16 +9,14 @@ use super::ledger::{Ledger, Record};
 use super::outlier::{Examination, FEWEST, Finding, Precedent, is_alike};
 use super::pace;
 use super::tick::{Side, Sides, TickRows};
-use crate::duration::Moment;
+use crate::duration::{Millis, Moment};
 use crate::samples::Row;
 use crate::settings::Settings;
 
-/// The most outliers of a version within the longest window. A fault of more units is the version's.
+/// The most outliers of a version at one time. A fault of more units is the version's.
 const SLOTS: usize = 3;
 /// An outlier takes the slot of one that is this many times lighter. Equals must not take turns, or all were set aside.
 const HEAVIER: f64 = 4.0;
-/// An outlier has stopped when this many of its hits are overdue.
-const OVERDUE: f64 = 10.0;
 /// A fault has followed its users when those with this part of it have it at the stable version.
 const MOST: f64 = 2.0 / 3.0;
 
@@ -57,6 +55,9 @@ struct Slot {
     /// `None` when it no longer stands out. It keeps the slot for the longest window.
     finding: Option<Finding>,
     weight: f64,
+    /// When it first stood out, and its last symptom as an outlier.
+    since: Moment,
+    hit: Moment,
 }
 
 /// Whose requests made a trigger fire.
@@ -161,39 +162,29 @@ impl Units {
             return;
         };
         unit.record.stood_out |= found.is_certain && Symptom::ALL.contains(&found.symptom);
-        let Settings {
-            evidence, limits, ..
-        } = tick.settings;
-        let window = unit.record.seen[1];
-        let silence = tick.now.since(unit.hit[0]).as_secs_f64() / evidence.interval.as_secs_f64();
-        let overdue = window.per_tick(window.hits.with(found.symptom)) * silence;
         let count = found.hits.with(found.symptom);
         let slot = Slot {
             unit: id,
             finding,
-            // Users who fail a few times each and leave are a fault of the version: they keep their slots.
-            weight: match overdue > OVERDUE && count > 2.0 * OVERDUE {
-                true => 0.0,
+            weight: match found.symptom {
                 // A few 4xx in a row come by chance, and must not keep a failing unit out.
-                false if found.symptom == Symptom::Refused && !found.is_certain => count,
-                false => count / found.symptom.tolerated(limits),
+                Symptom::Refused if !found.is_certain => count,
+                symptom => count / symptom.tolerated(&tick.settings.limits),
             },
+            since: *unit.found.get_or_insert(tick.now),
+            hit: unit.hit[0],
         };
-        // There are only a few dominant units, and they compete for no slot.
-        let competing = slots.iter().filter(|it| !it.is_by_pace()).count();
-        if held.is_none() && (slot.is_by_pace() || competing < SLOTS) {
+        let competes = |other: &Slot| other.competes_with(&slot, tick.settings.evidence.window);
+        slots.retain(|other| other.unit != id);
+        let rivals = slots.iter().filter(|other| competes(other));
+        let rivals = rivals.filter(|other| held.is_none() || other.since < slot.since);
+        if rivals.count() < SLOTS {
             return slots.push(slot);
         }
-        let taken = match held {
-            Some(at) => slots.get_mut(at),
-            None => slots
-                .iter_mut()
-                .filter(|it| !it.is_by_pace())
-                .min_by(|one, other| one.weight.total_cmp(&other.weight))
-                .filter(|lightest| lightest.weight * HEAVIER < slot.weight),
-        };
-        if let Some(taken) = taken {
-            *taken = slot;
+        let rivals = slots.iter_mut().filter(|other| competes(other));
+        let lightest = rivals.min_by(|one, other| one.weight.total_cmp(&other.weight));
+        if let Some(lightest) = lightest.filter(|it| it.weight * HEAVIER < slot.weight) {
+            *lightest = slot;
         }
     }
 
@@ -248,6 +239,16 @@ impl Units {
 }
 
 impl Slot {
+    /// Whether it keeps a newer outlier from a slot. One that has lasted for a `window` may have left since, and competes
+    /// only when it is seen a `window` later. Users who fail a few times each and leave are a fault of the version, and
+    /// always compete. Dominant units are few, and never do.
+    fn competes_with(&self, newer: &Self, window: Millis) -> bool {
+        let is_brief = self.hit.since(self.since) < window;
+        !self.is_by_pace()
+            && !newer.is_by_pace()
+            && (is_brief || self.hit >= newer.since.after(window))
+    }
+
     fn is_by_pace(&self) -> bool {
         self.finding
             .is_some_and(|it| !Symptom::ALL.contains(&it.symptom))
