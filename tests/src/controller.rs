@@ -98,7 +98,10 @@ impl Controller {
             .bearer_auth(self.token())
             .send()
             .await?;
-        Ok(answer.error_for_status()?.json().await?)
+        if let Err(error) = answer.error_for_status_ref() {
+            return Err(error).context(answer.text().await?);
+        }
+        Ok(answer.json().await?)
     }
 
     /// The socket that delivers documents to Envoys on this machine.

@@ -222,7 +222,9 @@ fn spawn(dir: &Path, settings: &[String]) -> Result<Process> {
         "fsync=off",
         "jit=off",
         "shared_buffers=16MB",
-        "max_connections=20",
+        "max_connections=100",
+        // A controller that gives a connection up in a partition cannot tell the server.
+        "tcp_keepalives_idle=10",
     ];
     for setting in settings.iter().map(String::as_str).chain(small) {
         command.args(["-c", setting]);
