@@ -268,6 +268,13 @@ async fn run(feed: Feed, row: &Row) -> Result<Vec<String>> {
             for writer in &writers {
                 writer.reaches("v2").await?;
             }
+            // No release waits for an Envoy that is cut off before its first confirmation has arrived.
+            eventually(LONG, "both Envoys have confirmed", async || {
+                let now = stack.controller.json("/v1/services/shop").await?;
+                ensure!(now.pointer("/envoys/running") == Some(&json!(2)), "{now:#}");
+                Ok(())
+            })
+            .await?;
             let change =
                 json!([{ "src_ver": "v2", "dst_ver": "v1", "pk": "a", "payload": 1, "ts": 1 }]);
             let (status, text) = stack
