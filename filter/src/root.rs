@@ -18,7 +18,7 @@ use crate::worker::Worker;
 
 const POLLER: &[u8] = b"poller";
 /// The controller's cluster in the bootstrap of an Envoy that it serves over xDS.
-const XDS_CLUSTER: &str = "ombre_controller";
+const XDS_CLUSTER: &str = "ombre_xds";
 
 thread_local! {
     /// Whether this VM runs the poller. If so it is on the main thread, and its workers serve no requests.

@@ -54,8 +54,8 @@ impl Recording {
         })
         .await?;
         let path = stack.dir().join("recording.jsonl");
-        let mut command = stack.controller.cli(&["record", "--recording"])?;
-        command.arg(&path);
+        let mut command = stack.controller.cli(&["record"])?;
+        command.arg("--recording").arg(&path);
         let log = stack.dir().join("record.log");
         let recording = Self(
             path,
