@@ -74,7 +74,8 @@ async fn named(stack: &Stack, cause: &str) -> Result<String> {
     let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
     eventually(LONG, &format!("the status names {cause}"), async || {
         let status = stack.controller.json("/v1/status").await?;
-        let needs = status["needs_person"].to_string();
+        let needs = status.get("needs_person").map(ToString::to_string);
+        let needs = needs.unwrap_or_default();
         ensure!(needs.contains(cause), "{needs}");
         Ok(())
     })
