@@ -96,6 +96,33 @@ impl Examination<'_> {
             return None;
         }
         let (rest, others) = self.rest(symptom)?;
+        self.by_rate(symptom, tolerated, (rest, others))
+            .or_else(|| self.by_share(symptom, &rest[2]))
+    }
+
+    /// At little traffic a handful of hits fires a trigger, and is too few for a rate. Then it tells that most of them
+    /// are those of one unit in a crowd, which is hardly seen without the symptom.
+    fn by_share(&self, symptom: Symptom, rest: &Hits) -> Option<(f64, Hits)> {
+        let own = *self.record.long();
+        let has_most = own.with(symptom) > rest.with(symptom)
+            && own.ratio(symptom) >= 0.5
+            && TIMES * rest.ratio(symptom) < 0.5
+            && rest.requests >= WELL;
+        (has_most && self.has_crowd()).then_some((LIKELY, own))
+    }
+
+    fn has_crowd(&self) -> bool {
+        let units = self.ledger.units.values();
+        let mut named = units.filter(|it| self.now.since(it.record.at) <= REMEMBERED);
+        named.nth(MANY - 1).is_some()
+    }
+
+    fn by_rate(
+        &self,
+        symptom: Symptom,
+        tolerated: f64,
+        (rest, others): (Horizons<Hits>, f64),
+    ) -> Option<(f64, Hits)> {
         // One busy unit without the symptom must not make outliers of the crowd.
         let lately = rest
             .iter()
@@ -137,8 +164,13 @@ impl Examination<'_> {
         };
         let mut peers: Vec<_> = self.peers.iter().copied().filter(is_like).collect();
         let size = |peer: &Record| peer.window().with(symptom) + peer.long().with(symptom) / 20.0;
-        peers.sort_by(|one, other| size(other).total_cmp(&size(one)));
-        peers.truncate(MANY - 1);
+        peers.sort_by(|one, other| {
+            let by_size = size(other).total_cmp(&size(one));
+            other.stood_out.cmp(&one.stood_out).then(by_size)
+        });
+        // Outliers that have left are still in the longest horizon.
+        let known = peers.iter().filter(|peer| peer.stood_out).count();
+        peers.truncate(known + 2);
         let (mut rest, mut hidden, mut of_peers) = (ledger.all, 0.0, 0.0);
         for suspect in peers.iter().chain([&record]) {
             rest = each(rest, suspect.seen, |rest, seen| rest - seen.hits);
@@ -151,11 +183,7 @@ impl Examination<'_> {
         // all of them if many units have been named.
         let (good, beside) = (rest[2].without(symptom), record.beside.without(symptom));
         let surely = (beside - of_peers * record.seen[2].present).min(good);
-        let mut named = ledger
-            .units
-            .values()
-            .filter(|it| self.now.since(it.record.at) <= REMEMBERED);
-        let of_many = named.nth(MANY - 1).map_or(0.0, |_| good / 2.0);
+        let of_many = if self.has_crowd() { good / 2.0 } else { 0.0 };
         let others = (good - 1.5 * hidden).max(surely).max(of_many);
 
         let rate = others / ledger.ticks;
