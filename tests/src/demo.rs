@@ -282,7 +282,7 @@ impl Demo {
         ticks.tick().await;
         let mut before = self.totals().await?;
         let mut refused = Vec::new();
-        while seconds.is_none_or(|limit| start.elapsed().as_secs() < limit) {
+        for _ in 0..seconds.unwrap_or(u64::MAX) {
             ticks.tick().await;
             self.tour
                 .follow(&self.policy, &self.v2, &mut self.controller)?;
