@@ -162,7 +162,9 @@ impl Installation {
     /// Sends users to a service whose candidate fails, until it has failed back.
     async fn outage(&self, service: &str) -> Result<()> {
         eventually(SOON, "the candidate fails back", async || {
-            self.users(&format!("/{service}/a"), 0..20).await?;
+            // Many at once: the fail-back needs fewer failures than the breaker, and ends them.
+            let path = format!("/{service}/a");
+            try_join_all((0..20).map(|it| self.users(&path, it * 5..it * 5 + 5))).await?;
             let release = self.get(&format!("/v1/services/{service}")).await?;
             let release = release.text().await?;
             ensure!(release.contains(r#""phase":"failed_back""#), "{release}");
