@@ -129,7 +129,8 @@ with_every_feed!(failing_purchases_fail_back, step_waits_for_purchases);
 
 #[tokio::test]
 async fn envoy_that_does_not_count_a_critical_route_is_named() -> Result<()> {
-    Stack::with(POLICY, async |stack| {
+    let policy = POLICY.replace("evidence: { ", "evidence: { source: statistics, ");
+    Stack::with(&policy, async |stack| {
         let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, customers())?;
         eventually(LONG, "the missing statistic is named", async || {
             let now = release(stack).await?;

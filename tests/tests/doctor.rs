@@ -20,7 +20,7 @@ services:
     default: v1
     unit: [mint]
     rollout: { candidate: v2, weight: 10 }
-    degrade: {}
+    degrade: { evidence: { source: statistics } }
 "#;
 
 /// What `ombre doctor` prints, with these arguments more.
@@ -89,7 +89,7 @@ async fn doctor_names_every_missing_place() -> Result<()> {
                 ("# [2] The poller", "# [8]", "(place [2]"),
                 ("                  # [5] The filter", "                  # Counts failed", "has the filter `ombre.wasm`"),
                 ("                  # Counts failed", "                  - name: envoy.filters.http.router", "`envoy.filters.http.grpc_stats` is missing"),
-                ("# [8] The statistics", "# The limits of `degrade`", "(place [8]"),
+                ("# [8] Optional statistics", "# The limits of `degrade`", "(place [8]"),
             ] {
                 let config = without(&config, from, to)?.replace("*ombre_vm", &vm);
                 stack.envoy.restart_with(&config)?;

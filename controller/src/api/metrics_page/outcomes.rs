@@ -33,12 +33,11 @@ pub(super) fn write(all: &[ServiceView], out: &mut SampleEncoder<'_>) -> fmt::Re
     out.gauges(
         "release_users_set_aside",
         "Users whose requests are left out of the evidence",
-        sides().filter_map(|(release, side)| {
-            let outliers = &release.judgement.as_ref()?.breakdown.as_ref()?.outliers;
-            let aside = outliers
-                .iter()
-                .filter(|it| it.set_aside && it.version == side);
-            Some((labels(release, side), aside.count()))
+        sides().map(|(release, side)| {
+            let breakdown = release.judgement.iter().flat_map(|it| &it.breakdown);
+            let outliers = breakdown.flat_map(|it| &it.outliers);
+            let aside = outliers.filter(|it| it.set_aside && it.version == side);
+            (labels(release, side), aside.count())
         }),
     )?;
     out.gauges(

@@ -33,6 +33,7 @@ const OPERATIONS: &[&str] = &[
     "GET /v1/session/provider",
     "GET /v1/status",
     "PATCH /v1/overrides",
+    "POST /v1/delivery/outcomes",
     "POST /v1/delivery/{kind}",
     "POST /v1/explain",
     "POST /v1/explain/trace",

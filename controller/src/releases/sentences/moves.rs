@@ -95,7 +95,7 @@ impl MoveContext<'_> {
             Assessment::Quiet(_) => evidence.in_favour(),
             Assessment::Unknown(_) | Assessment::Idle => None,
             Assessment::Fired(_) if is_unreachable(&proposal.after) => Some(format!(
-                "{}; that does not count towards the lock",
+                "{}; unreachable hosts do not count towards the lock",
                 evidence.against()
             )),
             Assessment::Breached

@@ -59,7 +59,7 @@ fn missing_hosts_are_named_as_the_reason() {
    0 begun: the release of v2 began with 10%, the rest has v1
    2 transition: v2 goes from 10% to 0%, and waits: an Envoy does not have its cluster
   11 transition: v2 went from 0% to 10%: it has a healthy host now
-  72 transition: v2 failed back from 10%: all 100 requests of v2 failed, of v1 none of 3000; hosts were unreachable; that does not count towards the lock";
+  72 transition: v2 failed back from 10%: all 100 requests of v2 failed, of v1 none of 3000; unreachable hosts do not count towards the lock";
     assert_eq!(lines(&story), expected);
 }
 

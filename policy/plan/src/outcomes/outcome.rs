@@ -83,6 +83,14 @@ impl Key {
         Ending::ALL.get(usize::from((self.0 >> 8) as u8)).copied()
     }
 
+    pub(super) fn is_unsuccessful(self) -> bool {
+        self.ending().is_some_and(|ending| !ending.is_success())
+    }
+
+    pub(super) fn is_slow(self) -> bool {
+        Latency::from_code(self.0 as u8).is_some_and(|latency| latency.is_slow)
+    }
+
     pub(super) const fn without_unit(self) -> Self {
         Self(self.0 & ((1 << UNIT_SHIFT) - 1))
     }

@@ -26,7 +26,7 @@ pub struct Tally {
 pub struct NamedUnits {
     /// Those with the most requests that did not succeed.
     pub failing: usize,
-    /// Those with the most requests, and at least two.
+    /// Those with the most requests, and at least two; and as many with the most slow requests.
     pub busy: usize,
 }
 
@@ -84,7 +84,9 @@ impl Tally {
 
     /// Whether at least two requests and a tenth of all have failed.
     pub(super) fn is_burst(&self) -> bool {
-        let failed = count(&self.cells, Ending::is_failure);
+        let failed = count(&self.cells, |key| {
+            key.ending().is_some_and(Ending::is_failure)
+        });
         failed >= 2 && failed >= count(&self.cells, |_| true) / 10
     }
 
@@ -133,7 +135,7 @@ impl Tally {
 
     /// The units that keep their name. The cells are sorted.
     fn outstanding(&self, named: NamedUnits) -> Vec<u32> {
-        let top = |most: usize, least: u64, is_counted: fn(Ending) -> bool| {
+        let top = |most: usize, least: u64, is_counted: fn(Key) -> bool| {
             let units = self
                 .cells
                 .chunk_by(|a, b| Key(a.0).unit() == Key(b.0).unit());
@@ -146,8 +148,10 @@ impl Tally {
             let top = ranks.into_iter().rev().take(most);
             top.map(|(_, unit)| unit as u32)
         };
-        let failing = top(named.failing, 1, |ending| !ending.is_success());
-        failing.chain(top(named.busy, 2, |_| true)).collect()
+        let mut kept: Vec<u32> = top(named.failing, 1, Key::is_unsuccessful).collect();
+        kept.extend(top(named.busy, 1, Key::is_slow));
+        kept.extend(top(named.busy, 2, |_| true));
+        kept
     }
 }
 
@@ -161,8 +165,7 @@ fn join(cells: &mut Vec<(u64, u64)>) {
     });
 }
 
-fn count(cells: &[(u64, u64)], is_counted: fn(Ending) -> bool) -> u64 {
-    let counted = cells.iter();
-    let counted = counted.filter(|(key, _)| Key(*key).ending().is_some_and(is_counted));
+fn count(cells: &[(u64, u64)], is_counted: fn(Key) -> bool) -> u64 {
+    let counted = cells.iter().filter(|(key, _)| is_counted(Key(*key)));
     counted.fold(0, |sum, (_, count)| sum.saturating_add(*count))
 }

@@ -66,7 +66,7 @@ fn fail_back_names_the_kinds_of_failure() {
         &text,
         &[
             "v2 failed back",
-            "; hosts were unreachable; that does not count towards the lock. It was suspected",
+            "; hosts were unreachable; unreachable hosts do not count towards the lock. It was suspected",
         ],
     );
     let rows = [unreachable, row(Ending::Abandoned, 16, 0)];

@@ -39,11 +39,13 @@ fn heavy_users_keep_their_name_among_many() {
             (0..3).for_each(|_| batch.add(V2, &outcome("all", 2, Ending::Ok, 5_000)));
         }
     }
+    batch.add(V2, &outcome("all", 3, Ending::Ok, 900_000));
     let bytes = sent(batch);
     assert!(bytes.len() < 200, "{} bytes", bytes.len());
     let read = Report::decode(&bytes).unwrap().batch;
     let of = |unit| count(&read, |it| it.unit.map(Fingerprint::get) == Some(unit));
-    assert_eq!((of(1), of(2), count(&read, |_| true)), (50, 150, 50_200));
+    assert_eq!([1, 2, 3].map(of), [50, 150, 1]);
+    assert_eq!(count(&read, |_| true), 50_201);
 }
 
 #[test]
