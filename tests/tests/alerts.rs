@@ -172,6 +172,7 @@ async fn metrics_and_docs_agree() -> Result<()> {
             }
             // Each metric has a sample, also before its first event. These describe requests, and there were none.
             let of_requests = [
+                "ombre_release_requests_total",
                 "ombre_release_latency_seconds",
                 "ombre_release_route_affected_ratio",
             ];

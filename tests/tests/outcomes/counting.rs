@@ -44,7 +44,11 @@ impl Recording {
     async fn start(stack: &Stack, envoys: u64) -> Result<Self> {
         eventually(LONG, "the filters report", async || {
             let services = stack.controller.json("/v1/services").await?;
-            let mut sources = services["sources"].as_array().into_iter().flatten();
+            let mut sources = services
+                .get("sources")
+                .and_then(Value::as_array)
+                .into_iter()
+                .flatten();
             let filter = sources.find(|source| source["url"] == "filter");
             ensure!(
                 filter.is_some_and(|it| it["proxies"] == envoys),

@@ -85,7 +85,8 @@ async fn document_is_valid_and_complete() {
             .flatten()
             .filter(|it| it["in"] == "path");
         assert_eq!(in_path.count(), wanted, "{name}");
-        assert!(operation["responses"]["200"].is_object(), "{name}");
+        let has = |status: &str| operation["responses"][status].is_object();
+        assert!(has("200") || has("204"), "{name}");
     }
     resolve_all(&document, &document);
     let deprecated = operations.values().filter(|it| it["deprecated"] == true);

@@ -97,18 +97,19 @@ fn format_is_that_of_released_filters() {
 }
 
 /// Workers, each with its requests as route, unit, ending and latency.
-fn workers() -> impl Strategy<Value = Vec<Vec<(u8, u64, usize, u64)>>> {
-    let request = (0..4_u8, 1..40_u64, 0..Ending::ALL.len(), 0..2_000_000_u64);
+fn workers() -> impl Strategy<Value = Vec<Vec<(u8, u64, Ending, u64)>>> {
+    let ending = prop::sample::select(Ending::ALL.to_vec());
+    let request = (0..4_u8, 1..40_u64, ending, 0..2_000_000_u64);
     prop::collection::vec(prop::collection::vec(request, 0..200), 1..4)
 }
 
-fn report_of(workers: &[Vec<(u8, u64, usize, u64)>]) -> Vec<u8> {
+fn report_of(workers: &[Vec<(u8, u64, Ending, u64)>]) -> Vec<u8> {
     let mut outbox = Vec::new();
     for requests in workers {
         let mut batch = Batch::default();
         for &(route, unit, ending, micros) in requests {
             let route = route.to_string();
-            batch.add(V2, &outcome(&route, unit, Ending::ALL[ending], micros));
+            batch.add(V2, &outcome(&route, unit, ending, micros));
         }
         batch.encode_into(&mut outbox);
     }
@@ -121,9 +122,9 @@ proptest! {
     #[test]
     fn every_request_arrives_with_route_and_ending(workers in workers()) {
         let read = Report::decode(&report_of(&workers)).unwrap().batch;
-        for (route, ending) in (0..4).flat_map(|it| (0..Ending::ALL.len()).map(move |n| (it, n))) {
+        for (route, ending) in (0..4).flat_map(|it| Ending::ALL.map(|ending| (it, ending))) {
             let sent = workers.iter().flatten().filter(|it| (it.0, it.2) == (route, ending));
-            let arrived = count(&read, |it| it.route == route.to_string() && it.ending == Ending::ALL[ending]);
+            let arrived = count(&read, |it| it.route == route.to_string() && it.ending == ending);
             prop_assert_eq!(arrived, sent.count() as u64);
         }
     }
