@@ -288,7 +288,8 @@ async fn counts_equal_the_clients(feed: Feed, requests: u64) -> Result<()> {
         }
         while !clients.is_empty() {
             stack.change_policy_on(&policy, &mut workers).await?;
-            let pause = tokio::time::timeout(Duration::from_millis(200), clients.join_next());
+            let pause = Duration::from_millis(requests / 20);
+            let pause = tokio::time::timeout(pause, clients.join_next());
             pause.await.ok().flatten().transpose()?.transpose()?;
         }
         recording
