@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
 use crate::duration::{Millis, Moment};
-use crate::samples::{Counts, Ending, Row, Sample};
+use crate::samples::{Counts, Ending, Row, Sample, Sum};
 use crate::settings::Settings;
 pub use hits::Symptom;
 use hits::{Hits, fading};
@@ -86,6 +86,29 @@ pub(crate) struct Retraction {
     /// The critical route whose sample had them; `None` for that of the service.
     pub(crate) route: Option<String>,
     pub(crate) counts: Counts,
+}
+
+/// Errors and slow requests of the candidate that only repeat those of a few users, each with its tick. They count towards
+/// a limit, but are no proof that it is exceeded beyond chance.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Repeats {
+    errors: Vec<(Moment, u64)>,
+    slow: Vec<(Moment, u64)>,
+}
+
+impl Repeats {
+    /// Takes them out of the counts after `since`.
+    pub(crate) fn discount(&self, sum: Sum, since: Moment) -> Sum {
+        let without = |all: u64, repeats: &[(Moment, u64)]| {
+            let within = repeats.iter().filter(|(at, _)| *at > since);
+            within.fold(all, |left, (_, count)| left.saturating_sub(*count))
+        };
+        Sum {
+            errors: without(sum.errors, &self.errors),
+            slow: without(sum.slow, &self.slow),
+            ..sum
+        }
+    }
 }
 
 impl Breakdown {
@@ -195,6 +218,12 @@ impl EvidenceStage {
             let is_kept = |row: &Row| !self.units.is_set_aside(side, row);
             self.service.sample(side, totals[side], rows[side], is_kept)
         })
+    }
+
+    /// Those among the compared requests after `since`, of a critical route or of the service.
+    pub(crate) fn repeats(&self, route: Option<&str>, since: Moment) -> Repeats {
+        let repeats = self.scope(route).map(|it| it.repeats(&self.units, since));
+        repeats.unwrap_or_default()
     }
 
     /// Whether the candidate has lately failed requests that are not compared.

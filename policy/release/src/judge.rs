@@ -1,6 +1,7 @@
 //! Turns samples into judgements: windows, votes and triggers lead to one assessment.
 //! Of it only the evidence of a step is stored ([`StepEvidence`]): after a restart the windows start empty.
 
+mod breach;
 mod early;
 mod fired;
 mod judgement;
@@ -9,14 +10,14 @@ mod recent;
 mod trial;
 mod votes;
 
-use super::settings::{RatioLimits, Settings};
+use super::settings::Settings;
 use super::triggers::drift::{self, DriftCheck};
 use super::triggers::outage::{self, OutageCheck};
 use super::triggers::relative::is_lower;
 use super::triggers::score::{self, ScoreCheck};
-use super::triggers::sustained::{self, Breach, BreachWindows};
+use super::triggers::sustained::Breach;
 use crate::duration::{Millis, Moment};
-use crate::evidence::{Retraction, Side};
+use crate::evidence::{Repeats, Retraction, Side, Sides};
 use crate::samples::{Histogram, Sample, Sum, Window};
 use crate::wilson;
 pub use judgement::{Assessment, Confidence, Judgement};
@@ -131,10 +132,26 @@ impl Judge {
     pub fn observe(
         &mut self,
         at: Moment,
-        mut candidate: Sample,
+        candidate: Sample,
         stable: Sample,
         trial: TrialSpan,
     ) -> Option<Judgement> {
+        let samples = Sides { candidate, stable };
+        self.observe_users(at, samples, trial, &|_| Repeats::default())
+    }
+
+    /// As [`Judge::observe`], where the users are known. `repeats` gives those after a time.
+    pub(crate) fn observe_users(
+        &mut self,
+        at: Moment,
+        samples: Sides<Sample>,
+        trial: TrialSpan,
+        repeats: &dyn Fn(Moment) -> Repeats,
+    ) -> Option<Judgement> {
+        let Sides {
+            mut candidate,
+            stable,
+        } = samples;
         if trial.is_warmup {
             forget_latency(&mut candidate);
         }
@@ -173,7 +190,7 @@ impl Judge {
         if due {
             self.judged = Some(at);
             self.trial.close(at);
-            return Some(self.judge(at, trial));
+            return Some(self.judge(at, trial, repeats));
         }
         // Between two judging ticks only an outage counts.
         let fired = self.outage_by_tick(at);
@@ -184,7 +201,12 @@ impl Judge {
         })
     }
 
-    fn judge(&mut self, at: Moment, trial: TrialSpan) -> Judgement {
+    fn judge(
+        &mut self,
+        at: Moment,
+        trial: TrialSpan,
+        repeats: &dyn Fn(Moment) -> Repeats,
+    ) -> Judgement {
         let stable = self.stable.sum(at, self.settings.evidence.longest);
         let has_traffic = self.stable.sum(at, self.settings.evidence.short).requests > 0;
         // One that was out will be repaired, and then it is no longer like this.
@@ -197,7 +219,7 @@ impl Judge {
         let latency = self.latency(at, judgement.span, short);
         judgement.latency = Some(latency);
         let (slow_limit, slow_allowed) = self.slow_limits(&judgement);
-        let breach = self.breach(&judgement, &grown, slow_limit);
+        let breach = self.breach(&judgement, &grown, slow_limit, repeats);
         judgement.score = self.score(at);
         judgement.drift = self.drift(&judgement);
         judgement.outage_window = self.settings.outage.as_ref().map(|settings| {
@@ -257,43 +279,6 @@ impl Judge {
             latency: None,
             breakdown: None,
         }
-    }
-
-    fn breach(&self, judgement: &Judgement, grown: &Sum, slow: f64) -> Breach {
-        let (at, evidence) = (judgement.at, &self.settings.evidence);
-        let shortest = evidence.window.as_secs_f64();
-        let longer = [4, 2, 1].map(|part| Millis::new(evidence.longest.get() / part));
-        let longer = longer.into_iter().filter(|span| *span > judgement.span);
-        let longer = longer.map(|span| (span, self.candidate.sum(at, span)));
-        let spans = std::iter::once((judgement.span, judgement.candidate)).chain(longer);
-        let spans = spans.map(|(span, sum)| (span.as_secs_f64() / shortest, sum));
-        let windows = BreachWindows {
-            long: &judgement.candidate,
-            grown,
-            short: &self.candidate.sum(at, evidence.short),
-            spans: &spans.collect::<Vec<_>>(),
-            stable: &self.stable.sum(at, evidence.longest),
-        };
-        let limits = RatioLimits {
-            slow,
-            ..self.settings.limits
-        };
-        sustained::breach(&limits, self.settings.guards.min_requests, &windows)
-    }
-
-    /// The short window for error ratios. It grows in proportion to the long one: at low traffic ten
-    /// seconds without an error prove nothing.
-    fn short(&self, at: Moment) -> (Millis, Sum) {
-        let evidence = &self.settings.evidence;
-        let part = |whole: u64| {
-            let product = u128::from(whole) * u128::from(evidence.short.get());
-            let part = product.checked_div(u128::from(evidence.window.get()));
-            part.and_then(|part| u64::try_from(part).ok())
-                .unwrap_or(whole)
-        };
-        let longest = Millis::new(part(evidence.longest.get()));
-        let enough = part(evidence.enough);
-        self.candidate.grown(at, evidence.short, longest, enough)
     }
 
     fn score(&self, at: Moment) -> Option<ScoreCheck> {

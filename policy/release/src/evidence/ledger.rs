@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::hits::{Hits, Horizons, Symptom, each, fading};
-use crate::duration::Moment;
+use crate::duration::{Millis, Moment};
 use crate::samples::Row;
 use crate::settings::{Evidence, RatioLimits, Settings};
 
@@ -13,6 +13,10 @@ const KEPT: usize = 32;
 const RETRACTABLE: usize = 16;
 /// A unit with this part of the requests is dominant.
 const DOMINANT: f64 = 0.25;
+/// This many units are more than the suspects.
+const MANY: usize = 6;
+/// What a unit did longer ago tells nothing about now.
+pub(super) const REMEMBERED: Millis = Millis::from_secs(3600);
 
 /// The requests of one version, and of some of its units.
 #[derive(Debug, Clone, Default)]
@@ -165,6 +169,13 @@ impl Ledger {
         self.crowd = each(self.crowd, left, |sum, left| sum * left + crowd);
         self.ticks = self.ticks * left[2] + 1.0;
         self.at = now;
+    }
+
+    /// Whether the version has more users than could be set aside.
+    pub(super) fn has_crowd(&self) -> bool {
+        let units = self.units.values();
+        let mut named = units.filter(|it| self.at.since(it.record.at) <= REMEMBERED);
+        named.nth(MANY - 1).is_some()
     }
 
     /// Bounds the memory. New units stay for a while, or no unit could become heavy.

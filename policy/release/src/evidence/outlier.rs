@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::hits::{Hits, Horizons, Symptom, each};
-use super::ledger::{Ledger, Record, Unit};
-use crate::duration::{Millis, Moment};
+use super::ledger::{Ledger, REMEMBERED, Record, Unit};
+use crate::duration::Moment;
 use crate::settings::Settings;
 use crate::wilson;
 
@@ -24,12 +24,8 @@ const CERTAIN: (f64, f64) = (15.0, 10.0);
 const OVERDUE: f64 = 20.0;
 /// They do not exist when this many of their requests should have come in the unit's ticks.
 const COINCIDING: f64 = 12.0;
-/// This many units are more than the suspects.
-const MANY: usize = 6;
-/// A unit was well at the other version after this many requests,
+/// A unit was well at the other version after this many requests, for as long as that is [`REMEMBERED`].
 const WELL: f64 = 20.0;
-/// if that was not longer ago than this.
-const REMEMBERED: Millis = Millis::from_secs(3600);
 
 /// How an outlier fared at the other version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
@@ -96,33 +92,6 @@ impl Examination<'_> {
             return None;
         }
         let (rest, others) = self.rest(symptom)?;
-        self.by_rate(symptom, tolerated, (rest, others))
-            .or_else(|| self.by_share(symptom, &rest[2]))
-    }
-
-    /// At little traffic a handful of hits fires a trigger, and is too few for a rate. Then it tells that most of them
-    /// are those of one unit in a crowd, which is hardly seen without the symptom.
-    fn by_share(&self, symptom: Symptom, rest: &Hits) -> Option<(f64, Hits)> {
-        let own = *self.record.long();
-        let has_most = own.with(symptom) > rest.with(symptom)
-            && own.ratio(symptom) >= 0.5
-            && TIMES * rest.ratio(symptom) < 0.5
-            && rest.requests >= WELL;
-        (has_most && self.has_crowd()).then_some((LIKELY, own))
-    }
-
-    fn has_crowd(&self) -> bool {
-        let units = self.ledger.units.values();
-        let mut named = units.filter(|it| self.now.since(it.record.at) <= REMEMBERED);
-        named.nth(MANY - 1).is_some()
-    }
-
-    fn by_rate(
-        &self,
-        symptom: Symptom,
-        tolerated: f64,
-        (rest, others): (Horizons<Hits>, f64),
-    ) -> Option<(f64, Hits)> {
         // One busy unit without the symptom must not make outliers of the crowd.
         let lately = rest
             .iter()
@@ -183,7 +152,7 @@ impl Examination<'_> {
         // all of them if many units have been named.
         let (good, beside) = (rest[2].without(symptom), record.beside.without(symptom));
         let surely = (beside - of_peers * record.seen[2].present).min(good);
-        let of_many = if self.has_crowd() { good / 2.0 } else { 0.0 };
+        let of_many = if ledger.has_crowd() { good / 2.0 } else { 0.0 };
         let others = (good - 1.5 * hidden).max(surely).max(of_many);
 
         let rate = others / ledger.ticks;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use ombre_plan::share::Share;
 
+use super::Repeats;
 use super::hits::Hits;
 use super::impatience::Impatience;
 use super::tick::{Side, Sides, TickRows};
@@ -103,6 +104,20 @@ impl Scope {
         }
         counts.errors = counts.errors.saturating_add(abandoned).min(counts.requests);
         Sample::fresh(counts)
+    }
+
+    /// The compared errors and slow requests of the candidate that repeat those of a few users.
+    pub(super) fn repeats(&self, units: &Units, since: Moment) -> Repeats {
+        let side = Side::Candidate;
+        let compared = |row: &Row, hits: u64| if self.has(side, row) { hits } else { 0 };
+        let errors = |row: &Row| {
+            row.count(Ending::is_failure)
+                .saturating_add(self.hung(side, row))
+        };
+        Repeats {
+            errors: units.repeats(since, |row| compared(row, errors(row))),
+            slow: units.repeats(since, |row| compared(row, row.slow)),
+        }
     }
 
     fn hung(&self, side: Side, row: &Row) -> u64 {

@@ -1,6 +1,8 @@
 //! One user does not decide: up to three outliers of each version are set aside. They are not forgotten, because one may
 //! be a large tenant that has met a real bug.
 
+use std::cmp::Reverse;
+
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -191,6 +193,31 @@ impl Units {
     pub(super) fn is_set_aside(&self, side: Side, row: &Row) -> bool {
         let mut slots = self.slots[side].iter();
         slots.any(|slot| Some(slot.unit) == row.unit && slot.is_set_aside())
+    }
+
+    /// The hits of the candidate's few most affected users after `since`, but for one of each. With little traffic a
+    /// handful of hits is a breach, long before their unit stands out.
+    pub(super) fn repeats(&self, since: Moment, hits: impl Fn(&Row) -> u64) -> Vec<(Moment, u64)> {
+        let (ledger, slots) = (&self.ledgers.candidate, &self.slots.candidate);
+        // The candidate's users are a sample of all, and at a low share too few of them are named.
+        if !(ledger.has_crowd() || self.ledgers.stable.has_crowd()) {
+            return Vec::new();
+        }
+        // An outlier is set aside, or counts in full.
+        let is_outlier = |id: u32| slots.iter().any(|it| it.unit == id && it.finding.is_some());
+        let units = ledger.units.iter().filter(|(id, _)| !is_outlier(**id));
+        let repeats = units.map(|(_, unit)| {
+            let rows = unit.counted.iter().filter(|(at, _)| *at > since);
+            let rows = rows.map(|(at, row)| (*at, hits(row)));
+            let mut rows: Vec<_> = rows.filter(|(_, count)| *count > 0).collect();
+            if let Some((_, newest)) = rows.last_mut() {
+                *newest -= 1;
+            }
+            rows
+        });
+        let mut repeats: Vec<_> = repeats.collect();
+        repeats.sort_by_key(|rows| Reverse(rows.iter().map(|it| u128::from(it.1)).sum::<u128>()));
+        repeats.into_iter().take(SLOTS).flatten().collect()
     }
 
     pub(super) fn outliers(&self) -> Vec<Outlier> {

@@ -6,7 +6,7 @@ use ombre_plan::share::Share;
 
 use super::RouteSamples;
 use crate::duration::Moment;
-use crate::evidence::Retraction;
+use crate::evidence::{EvidenceStage, Retraction, Sides};
 use crate::judge::{Assessment, Confidence, Judge, Judgement, TrialCheck, TrialSpan};
 use crate::settings::Settings;
 
@@ -42,6 +42,7 @@ impl CriticalRoutes {
     pub(super) fn judge(
         &mut self,
         samples: BTreeMap<String, RouteSamples>,
+        stage: &EvidenceStage,
         settings: &Settings,
         now: Moment,
         trial: TrialSpan,
@@ -50,7 +51,8 @@ impl CriticalRoutes {
         for (name, RouteSamples { candidate, stable }) in samples {
             let route = self.routes.entry(name.clone());
             let (judge, last) = route.or_insert_with(|| (Judge::new(every_tick(settings)), None));
-            let judged = judge.observe(now, candidate, stable, trial);
+            let repeats = |since| stage.repeats(Some(&name), since);
+            let judged = judge.observe_users(now, Sides { candidate, stable }, trial, &repeats);
             let Some(mut judgement) = judged else {
                 continue;
             };

@@ -72,8 +72,9 @@ impl Member {
         self.alerts.observe(&concerns, now, &self.spec.settings);
         let trial = self.release.trial(now, &self.spec.rules);
         let critical = self.learn(samples, rows, trial.is_warmup);
-        let Sides { candidate, stable } = self.stage.compared(None, totals(samples), rows);
-        let mut of_all = self.judge.observe(now, candidate, stable, trial);
+        let compared = self.stage.compared(None, totals(samples), rows);
+        let repeats = |since| self.stage.repeats(None, since);
+        let mut of_all = self.judge.observe_users(now, compared, trial, &repeats);
         if let Some(of_all) = &of_all {
             self.stable_serves = of_all.stable.requests > 0;
         }
@@ -90,7 +91,8 @@ impl Member {
             }
         }
         let settings = &self.spec.settings;
-        self.critical.judge(critical, settings, now, trial);
+        self.critical
+            .judge(critical, &self.stage, settings, now, trial);
         let fired = self.guardrails.fired(&self.spec.rules.guardrails, now);
         let fired = fired.filter(|_| self.release.phase.share() > Share::ZERO);
         // A guardrail speaks with the evidence of all requests: a critical route may say something more urgent.
