@@ -46,6 +46,20 @@ impl Judge {
             })
     }
 
+    /// A tick whose failures are related to the requests of one interval: the usual number, or the `present` one if that is
+    /// higher. Failures are reported at once and bring the good requests before them, so that their tick spans more time.
+    fn undiluted(&self, tick: OutageCheck, at: Moment, present: f64) -> OutageCheck {
+        let evidence = &self.settings.evidence;
+        let window = self.candidate.sum(at, evidence.window);
+        let ticks = window.observed.as_secs_f64() / evidence.interval.as_secs_f64();
+        let usual = window.requests as f64 / ticks.max(1.0);
+        let failed = (tick.errors as f64 / usual.max(present).max(1.0)).min(1.0);
+        OutageCheck {
+            ratio: tick.ratio.map(|ratio| ratio.max(failed)),
+            ..tick
+        }
+    }
+
     /// Checks what both versions did since the last tick, which ended `elapsed` ago. Returns a judgement
     /// only when the outage trigger fires. Nothing is kept: the next tick counts the same requests.
     ///
@@ -79,7 +93,10 @@ impl Judge {
         let account = outage::in_tick(settings, &since.candidate);
         let interval = self.settings.evidence.interval.as_secs_f64();
         let part = elapsed.as_secs_f64() / interval;
-        if !account.out || !self.fills_two_ticks(self.out, Some(account), part) {
+        let first = self
+            .out
+            .map(|it| self.undiluted(it, at, account.requests as f64 / part));
+        if !account.out || !self.fills_two_ticks(first, Some(account), part) {
             return None;
         }
         let fired = self.outage_since(&since);

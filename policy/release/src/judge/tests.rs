@@ -158,6 +158,8 @@ fn early_check_finds_an_outage_before_its_second_tick_ends() {
             250,
             false,
         ),
+        ("a longer tick", (1500, 750), (270, 270), &well, 270, true),
+        ("retries", (1500, 750), (540, 540), &well, 270, false),
         ("most of both", (1000, 800), (250, 200), &well, 250, true),
         ("too few requests", (1000, 1000), (5, 5), &well, 250, false),
         (
