@@ -53,8 +53,9 @@ impl SharedOutcomes {
         }
     }
 
-    /// Envoy has replaced the configuration, and dropped its calls.
-    pub const fn on_configure(&mut self) {
+    /// Envoy has replaced the configuration, which may have another uplink, and dropped its calls.
+    pub fn on_configure(&mut self) {
+        self.uplink = None;
         self.reporter.forget_call();
     }
 
@@ -82,8 +83,10 @@ impl SharedOutcomes {
         }
         let open = self.reporter.open();
         open.merge(&counted);
-        let outbox = host.update(OUTBOX, |all| (Vec::new(), all.to_vec()));
-        open.merge_encoded(&outbox.unwrap_or_default());
+        if host.read(OUTBOX).0.is_some_and(|all| !all.is_empty()) {
+            let outbox = host.update(OUTBOX, |all| (Vec::new(), all.to_vec()));
+            open.merge_encoded(&outbox.unwrap_or_default());
+        }
         if self.uplink.is_none() {
             let (bytes, _) = host.read(UPLINK);
             self.uplink = bytes.and_then(|bytes| postcard::from_bytes(&bytes).ok());

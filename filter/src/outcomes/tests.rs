@@ -143,17 +143,21 @@ struct Vm {
     outcomes: SharedOutcomes,
 }
 
+fn connect(envoy: &FakeHost, instance: u64) {
+    let uplink = Uplink {
+        cluster: "controller".to_owned(),
+        token: None,
+        node: "edge-1".to_owned(),
+        instance,
+    };
+    SharedOutcomes::connect(envoy, &uplink);
+}
+
 impl Vm {
     fn pair() -> [Self; 2] {
         let envoy = FakeHost::default();
         envoy.advance(1_000_000);
-        let uplink = Uplink {
-            cluster: "controller".to_owned(),
-            token: None,
-            node: "edge-1".to_owned(),
-            instance: 1,
-        };
-        SharedOutcomes::connect(&envoy, &uplink);
+        connect(&envoy, 1);
         [0, 1].map(|seed| {
             let host = FakeHost {
                 seed,
@@ -193,6 +197,18 @@ fn one_vm_reports_for_all_and_another_takes_over() {
     second.serve("200");
     assert_eq!(second.tick(900, "204"), None, "the lease holds");
     assert_eq!(second.tick(100, "204"), Some((1, 1)));
+}
+
+#[test]
+fn reporter_follows_a_new_configuration() {
+    let [mut vm, _] = Vm::pair();
+    vm.tick(0, "204");
+    connect(&vm.host, 2);
+    vm.outcomes.on_configure();
+    vm.tick(500, "204");
+    let uploads = vm.host.uploads.borrow();
+    let heads = uploads.iter().map(|it| Report::decode(it).unwrap().head);
+    assert_eq!(Vec::from_iter(heads.map(|it| it.instance)), [1, 2]);
 }
 
 #[test]

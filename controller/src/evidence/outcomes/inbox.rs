@@ -1,10 +1,10 @@
 //! The reports that have arrived and are not read yet. The leader's release loop takes them; a follower forwards them.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use ombre_plan::outcomes::Report;
+use parking_lot::{Mutex, MutexGuard};
 
 /// Older reports are dropped: they would look like the present.
 const OLDEST: Duration = Duration::from_secs(10);
@@ -62,7 +62,7 @@ impl OutcomeInbox {
 
     /// The queue, without the reports that are too old.
     fn queue(&self, now: Instant) -> MutexGuard<'_, Queue> {
-        let mut queue = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.0.lock();
         let is_old =
             |(arrived, ..): &mut (Instant, usize, Report)| now.duration_since(*arrived) >= OLDEST;
         while let Some((_, size, _)) = queue.reports.pop_front_if(is_old) {
