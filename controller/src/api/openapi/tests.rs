@@ -85,8 +85,9 @@ async fn document_is_valid_and_complete() {
             .flatten()
             .filter(|it| it["in"] == "path");
         assert_eq!(in_path.count(), wanted, "{name}");
-        let has = |status: &str| operation["responses"][status].is_object();
-        assert!(has("200") || has("204"), "{name}");
+        let is_report = operation["operationId"] == "report_outcomes";
+        let success = if is_report { "204" } else { "200" };
+        assert!(operation["responses"][success].is_object(), "{name}");
     }
     resolve_all(&document, &document);
     let deprecated = operations.values().filter(|it| it["deprecated"] == true);
