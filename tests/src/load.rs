@@ -83,9 +83,9 @@ impl Load {
         let (stop, stopping) = watch::channel(false);
         let mut tasks = JoinSet::new();
         for number in 0..connections {
-            // Connections begin at different shots, so that all kinds are always in progress.
-            let shots = shots.clone();
-            tasks.spawn(shoot(address, pace, shots, number, stopping.clone()));
+            // Connections begin far apart, so that every moment has all kinds of shots, and many users.
+            let (first, shots) = (number * ((shots.len() / connections) | 1), shots.clone());
+            tasks.spawn(shoot(address, pace, shots, first, stopping.clone()));
         }
         Ok(Self {
             stop,

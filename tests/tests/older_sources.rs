@@ -80,10 +80,11 @@ async fn named(stack: &Stack, cause: &str) -> Result<String> {
         Ok(())
     })
     .await?;
-    load.stop().await?;
     let admin = format!("http://{}", stack.envoy.admin());
     let mut doctor = stack.controller.cli(&["doctor", "--envoy-admin", &admin])?;
     let found = String::from_utf8(doctor.output()?.stdout)?;
+    // Findings fade without requests.
+    load.stop().await?;
     ensure!(found.contains(cause), "{found}");
     Ok(found)
 }
