@@ -36,7 +36,8 @@ struct InFlight {
 struct Response {
     destination: Destination,
     head: Head,
-    at_us: u64,
+    /// When the head of a stream came. Reading the clock is a call of the host, which other responses do not need.
+    stream_us: Option<u64>,
 }
 
 /// Ids come from Envoy, so that no client can make them collide.
@@ -68,7 +69,7 @@ impl Recorder {
         open.response = Some(Response {
             destination: destination(host, &open.request, buffer),
             head,
-            at_us: host.now_us(),
+            stream_us: (head.body != Body::Whole).then(|| host.now_us()),
         });
     }
 
@@ -120,8 +121,7 @@ impl Recorder {
 impl InFlight {
     /// Up to the head of a stream, and up to the end of any other response.
     fn latency(&self, now_us: u64) -> u64 {
-        let stream = self.response.filter(|it| it.head.body != Body::Whole);
-        let until = stream.map_or(now_us, |it| it.at_us);
+        let until = self.response.and_then(|it| it.stream_us).unwrap_or(now_us);
         until.saturating_sub(self.started_us)
     }
 
