@@ -413,7 +413,7 @@ fn every_ramp_ends_or_asks() {
     ramps_end_or_ask(6 * 3600, 0..5);
 }
 
-/// Days of each rate, with seeds that no rule was tuned with.
+/// Seven days of each rate, with seeds that no rule was tuned with.
 mod long {
     macro_rules! healthy_weeks {
         ($($name:ident: $rate:expr),+) => {
@@ -437,7 +437,7 @@ mod long {
 
     #[test]
     fn every_ramp_ends_or_asks_with_other_seeds() {
-        super::ramps_end_or_ask(86_400, 1_000..1_020);
+        super::ramps_end_or_ask(7 * 86_400, 1_000..1_020);
     }
 }
 
