@@ -2,7 +2,7 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help run test test-unit test-all test-envoys soak check bench bench-quick build release console wasm module envoy clean
+.PHONY: help run test test-unit test-all test-envoys soak check bench bench-quick build install release console wasm module envoy clean
 
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -44,7 +44,12 @@ bench-quick: ## the same in a few minutes, with wider intervals
 build: wasm ## build the filter and the programs for production
 	@cargo build --locked --release -p ombre-controller --bin ombre
 
-release: ## make what people download, in target/dist: program, filter, module, checksums, SBOM
+PREFIX ?= $(HOME)/.local
+install: build ## build the program, which carries the filter, and copy it to ~/.local/bin (PREFIX=/usr/local: there)
+	@install -D target/release/ombre "$(DESTDIR)$(PREFIX)/bin/ombre"
+	@echo "installed $(DESTDIR)$(PREFIX)/bin/ombre"
+
+release: ## make what people download, in target/dist: archive, program, filter, module, checksums, SBOM
 	@.ci/release
 
 console: ## build the console after an edit of it: controller/console/dist, which is committed

@@ -1,4 +1,4 @@
-# The cluster of a controller on another machine. It replaces `ombre_controller` in envoy.yaml or minimal.yaml.
+# The cluster of a controller on another machine. It replaces `ombre_controller` in the other examples.
 # Start the controller with
 # `ombre serve --delivery-listen 0.0.0.0:8601 --delivery-tls-cert .. --delivery-tls-key .. --delivery-tls-client-ca ..`.
 # The tests start an Envoy with this cluster. They replace only the address and the paths.

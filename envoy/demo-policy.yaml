@@ -10,7 +10,7 @@ services:
       - { name: shop-api, path: "/api/{version}/{*rest}" }
       - { name: shop-pages, path: "/shop/{*rest}" }
 
-    # The versions that can serve them. The clusters are in envoy/envoy.yaml.
+    # The versions that can serve them. The clusters and their twin routes are in envoy/minimal.yaml.
     versions:
       - { name: v1, cluster: demo_v1, stage: prod, build_id: bld-9a3f2e1 }
       - { name: v2, cluster: demo_v2, stage: canary, build_id: bld-b71c004 }

@@ -13,10 +13,12 @@ pub mod console;
 pub mod controller_client;
 pub mod credentials;
 pub mod doctor;
+pub mod embedded;
 pub mod envoys;
 pub mod exit;
 pub mod explain;
 pub mod guardrail_args;
+mod help;
 pub mod history;
 pub mod init;
 pub mod migrate;
@@ -26,6 +28,7 @@ pub mod plan;
 mod propagation;
 pub mod record;
 pub mod recover;
+pub mod run;
 pub mod schema;
 pub mod serve;
 pub mod server_args;
@@ -74,7 +77,7 @@ pub struct Cli {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> Ended {
-    let matches = without_empty_variables(Cli::command()).try_get_matches();
+    let matches = without_empty_variables(help::grouped(Cli::command())).try_get_matches();
     let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(error) => return refuse(&error),
@@ -131,13 +134,19 @@ fn problem(text: &str) -> String {
 /// The subcommands.
 #[derive(Debug, clap::Subcommand)]
 pub enum Subcommand {
-    /// Write a first policy from an Envoy's clusters and routes, and the lines that this Envoy needs.
+    /// Add ombre to an Envoy's configuration. Writes a new configuration, a policy that moves no request, and the filter.
     Init(init::InitArgs),
     /// Check the controller and its Envoys from end to end, and say what to mend. Exits with 0 when all is well, and with 2
     /// when something is not.
     Doctor(doctor::DoctorArgs),
     /// Run the controller: watch the policy files, deliver them to Envoy and move releases.
     Serve(Box<serve::ServeArgs>),
+    /// Run the controller and an Envoy for a policy with `clusters` and `listeners`. Ctrl-C ends both.
+    Run(Box<run::RunArgs>),
+    /// Write the filter that Envoy loads to a file.
+    Filter(embedded::FilterArgs),
+    /// Print an example of an Envoy configuration or a policy.
+    Example(embedded::ExampleArgs),
     /// Check policy files. Exits with 0 when they are valid, else with 1.
     Validate(validate::ValidateArgs),
     /// Show what policy files would change, and whom they would move. Exits with 0 when nothing changes, with 2 when
@@ -164,9 +173,9 @@ pub enum Subcommand {
     Approve(commands::ApproveArgs),
     /// Take no further step by itself until `resume`. A candidate that fails is still failed back.
     Pause(commands::PauseArgs),
-    /// Allow automatic moves again. After an aborted fail-back, return to the phase before it.
+    /// End a pause. After an aborted fail-back, return to the phase before it.
     Resume(commands::CommandArgs),
-    /// Fail a release back now. It stays failed back until `resume`.
+    /// Fail a release back now. It stays failed back until `promote`.
     Rollback(commands::RollbackArgs),
     /// Set the candidate's share of the traffic and keep it.
     SetWeight(commands::SetWeightArgs),
@@ -219,6 +228,9 @@ impl Cli {
             Subcommand::Init(args) => init::run(&args, output),
             Subcommand::Doctor(args) => return doctor::run(&args, output),
             Subcommand::Serve(args) => serve::run(*args),
+            Subcommand::Run(args) => run::run(*args, output),
+            Subcommand::Filter(args) => embedded::write_filter(&args, output),
+            Subcommand::Example(args) => embedded::print_example(&args, output),
             Subcommand::Validate(args) => validate::run(&args, output),
             Subcommand::Plan(args) => return plan::run(&args, output),
             Subcommand::Explain(args) => explain::run(&args, output),

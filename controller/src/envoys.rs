@@ -6,6 +6,7 @@ pub(crate) mod config_dump;
 pub mod config_watch;
 mod counts;
 mod elsewhere;
+mod entry;
 mod envoy_id;
 pub mod grpc_access;
 pub mod long_poll;
@@ -35,6 +36,7 @@ use crate::store::EnvoyName;
 use crate::timestamp;
 pub use counts::{AppliedDecisions, Behind, EnvoyCounts};
 use elsewhere::Elsewhere;
+pub use entry::{EntryReport, RewriteCheck};
 pub use envoy_id::EnvoyId;
 use envoy_id::{LONGEST_NAME, text};
 use long_poll::Poll;
@@ -92,6 +94,9 @@ pub struct Envoy {
     pub switches: Option<String>,
     /// The number of documents that it rejected.
     pub rejected: Option<u64>,
+    /// What a filter entry says of itself.
+    #[serde(flatten)]
+    pub entry: EntryReport,
     /// When its process connected first.
     #[serde(serialize_with = "timestamp::serialize")]
     #[schema(value_type = String)]
@@ -309,6 +314,7 @@ impl Envoy {
             filter: None,
             sequence: None,
             rejected: None,
+            entry: EntryReport::default(),
             first_seen: now,
             last_seen: now,
             left: false,
@@ -379,16 +385,6 @@ fn remove_oldest(table: &mut BTreeMap<EnvoyId, Envoy>) {
     let mut silent: Vec<_> = table.values().map(silence).collect();
     let (_, &mut last, _) = silent.select_nth_unstable(REMOVED_AT_ONCE - 1);
     table.retain(|_, envoy| silence(envoy) > last);
-}
-
-/// Parses `<policy revision>/<decisions revision>`.
-fn applied(text: &str) -> Revisions {
-    let number = |text: &str| text.parse().ok().map(Revision::new);
-    let (policy, decisions) = text.split_once('/').unwrap_or((text, ""));
-    Revisions {
-        policy: number(policy),
-        decisions: number(decisions),
-    }
 }
 
 #[cfg(test)]

@@ -115,6 +115,8 @@ pub struct Engine {
     sources: Vec<SourceStatus>,
     /// The Envoys that serve and whose counters are not read.
     unseen: Vec<String>,
+    /// The Envoys with a worker that bypasses the filter. Its requests are not seen either.
+    bypassed: Vec<String>,
     inbox: mpsc::Receiver<Message>,
     outbox: mpsc::Sender<Message>,
     snapshot: watch::Sender<Arc<ReleaseSnapshot>>,

@@ -20,7 +20,7 @@ use crate::envoys::cluster_check::ClusterCheck;
 use crate::envoys::config_watch::ConfigWatch;
 use crate::envoys::grpc_access::GrpcAccess;
 use crate::envoys::xds::Xds;
-use crate::envoys::{Envoys, long_poll};
+use crate::envoys::{Envoys, RewriteCheck, long_poll};
 use crate::evidence::collector::Collector;
 use crate::evidence::guardrails::GuardrailStore;
 use crate::evidence::pushed::{PushedStatistics, Receiver};
@@ -104,7 +104,10 @@ impl Server {
 
         // These finish what they write before the lease is given up.
         let writers = TaskTracker::new();
-        let check = ClusterCheck::new(&self.clients, self.envoy_admins)?;
+        let check = RewriteCheck {
+            envoys: Arc::clone(&app.envoys),
+            and: ClusterCheck::new(&self.clients, self.envoy_admins)?,
+        };
         let (publisher, metrics) = (Arc::clone(&app.publisher), Arc::clone(&app.metrics));
         let loader = Loader::new(self.policies, self.policy_set, publisher, metrics, check);
         writers.spawn(loader.run(stop.clone()));

@@ -1,10 +1,11 @@
-//! The plugin configuration of both roles: JSON, or for a worker over xDS its documents. Unknown fields
+//! The plugin configuration of each role: JSON, or for a worker over xDS its documents. Unknown fields
 //! are errors, because a misspelt one would otherwise be ignored.
 
 use std::{env, fmt};
 
 use ombre_plan::active::ApplyError;
 use ombre_plan::document::DocumentError;
+use ombre_plan::routing::SHORTEST_SECRET;
 use ombre_plan::switches::Switches;
 use serde::{Deserialize, Serialize};
 
@@ -31,9 +32,51 @@ pub struct PollerConfig {
     pub token: Option<Token>,
 }
 
+/// The configuration of a filter entry that needs no other part: `{"cluster": "ombre_controller", "secret": ".."}`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EntryConfig {
+    /// The controller's Envoy cluster.
+    pub cluster: String,
+    /// As [`PollerConfig::token`].
+    pub token: Option<Token>,
+    /// The first part of the value that twin routes match. Without it routes use `cluster_header`.
+    pub secret: Option<Token>,
+    /// The clusters of the routes that have twins. Without the list, a crashed worker may reach any cluster.
+    pub originals: Option<Vec<String>>,
+}
+
+/// The environment variable with the token, which Envoy's `/config_dump` then does not show.
+const TOKEN_VARIABLE: &str = "OMBRE_ENVOY_TOKEN";
+
 /// A secret, which `Debug` does not show.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token(pub String);
+
+impl Token {
+    /// The token in Envoy's environment.
+    pub fn of_environment() -> Option<Self> {
+        let token = env::var(TOKEN_VARIABLE).ok()?.trim().to_owned();
+        (!token.is_empty()).then_some(Self(token))
+    }
+
+    /// Checks the secret of twin routes.
+    ///
+    /// # Errors
+    /// When it could be guessed, or is not valid in the value of the header.
+    pub fn check_secret(&self) -> Result<(), WeakSecret> {
+        let is_valid = |byte: u8| byte.is_ascii_graphic() && byte != b'/';
+        let is_strong = self.0.len() >= SHORTEST_SECRET && self.0.bytes().all(is_valid);
+        is_strong.then_some(()).ok_or(WeakSecret)
+    }
+}
+
+/// The secret of twin routes cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "`secret` needs {SHORTEST_SECRET} or more visible ASCII characters, and no `/`: use the output of `openssl rand -hex 16`"
+)]
+pub struct WeakSecret;
 
 impl fmt::Debug for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -47,9 +90,12 @@ impl fmt::Debug for Token {
 pub enum ConfigError {
     /// It is not the JSON of a worker.
     #[error(
-        "plugin configuration of root_id `worker`: {0}; it takes no fields: leave `configuration` out"
+        "plugin configuration: {0}; write {{\"cluster\": \"<the controller's Envoy cluster>\", \"secret\": \"<that of the twin routes>\"}}, or beside a bootstrap poller leave `configuration` out"
     )]
     Worker(#[source] serde_json::Error),
+    /// Its secret cannot be used.
+    #[error("plugin configuration: {0}")]
+    Secret(#[from] WeakSecret),
     /// It is not the JSON of the poller.
     #[error(
         "plugin configuration of root_id `poller`: {0}; write {{\"cluster\": \"<the controller's Envoy cluster>\"}}"
@@ -93,7 +139,22 @@ impl PollerConfig {
     /// # Errors
     /// When it is not an object with `cluster`, and has more than `token` beside it.
     pub fn parse(bytes: &[u8]) -> Result<Self, ConfigError> {
-        serde_json::from_slice(bytes).map_err(ConfigError::Poller)
+        let mut config: Self = serde_json::from_slice(bytes).map_err(ConfigError::Poller)?;
+        config.token = config.token.or_else(Token::of_environment);
+        Ok(config)
+    }
+}
+
+impl EntryConfig {
+    /// Reads the configuration of a filter entry.
+    ///
+    /// # Errors
+    /// When it has no `cluster`, an unknown field or a weak secret.
+    pub fn parse(bytes: &[u8]) -> Result<Self, ConfigError> {
+        let mut config: Self = serde_json::from_slice(bytes).map_err(ConfigError::Worker)?;
+        config.secret.iter().try_for_each(Token::check_secret)?;
+        config.token = config.token.or_else(Token::of_environment);
+        Ok(config)
     }
 }
 

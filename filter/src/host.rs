@@ -18,6 +18,12 @@ pub trait SharedMemory {
     /// Writes the value. With `expected` it writes only if the key still has that version, and returns
     /// whether it did. Creating a key is not atomic: the host compares only existing keys.
     fn write(&self, key: &str, value: &[u8], expected: Option<u32>) -> bool;
+    /// Creates an empty key unless it exists. Call this while Envoy configures, which it does on one thread first.
+    fn create(&self, key: &str) {
+        if self.read(key).1.is_none() {
+            self.write(key, &[], None);
+        }
+    }
     /// Changes a value that others change too, starting again when one of them was faster. `None`: too many
     /// write at once.
     fn update<T>(&self, key: &str, mut change: impl FnMut(&[u8]) -> (Vec<u8>, T)) -> Option<T> {
@@ -123,6 +129,14 @@ pub trait HttpStream {
     fn set_trace(&self, trace: &str);
     /// Answers the request instead of the upstream.
     fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]);
+}
+
+/// The head of the current response.
+pub trait HttpResponse {
+    /// Replaces a header.
+    fn set_response_header(&self, name: &[u8], value: &[u8]);
+    /// Adds a header beside those of the same name.
+    fn add_response_header(&self, name: &[u8], value: &[u8]);
 }
 
 /// Envoy's counters and histograms.

@@ -1,16 +1,21 @@
 //! The filter inside Envoy: translates proxy-wasm callbacks into calls of `ombre_plan` and performs
-//! the result. One module has two roles, chosen by `root_id`: `poller`, one per Envoy, fetches
-//! documents from the controller; every other root is a worker, which runs them on its requests.
-//! Only `root` and `host/wasm` need Envoy. Everything else compiles and is tested natively.
+//! the result. In each Envoy one poller fetches documents from the controller, and workers run them on
+//! their requests. The poller is an elected VM of the filter entry, or a bootstrap extension.
+//! Only `root`, `vm` and `host/wasm` need Envoy. Everything else compiles and is tested natively.
 //!
-//! The dynamic module (`module/`) uses [`config`], [`documents`], [`metrics`], [`outcomes`], [`poller`] and [`stream`] too.
+//! The dynamic module (`module/`) uses [`config`], [`documents`], [`entry`], [`metrics`], [`outcomes`], [`poller`] and [`stream`] too.
 
 pub mod config;
+pub mod crashes;
 pub mod documents;
+pub mod election;
+pub mod entry;
 pub mod host;
+mod lease;
 pub mod metrics;
 pub mod outcomes;
 pub mod poller;
+mod request_table;
 pub mod shared_documents;
 mod shared_turns;
 pub mod shared_workers;
@@ -20,9 +25,11 @@ pub mod worker_registry;
 
 #[cfg(target_arch = "wasm32")]
 mod root;
+#[cfg(target_arch = "wasm32")]
+mod vm;
 
 #[cfg(target_arch = "wasm32")]
-mod entry {
+mod start {
     proxy_wasm::main! {{
         proxy_wasm::set_log_level(proxy_wasm::types::LogLevel::Info);
         proxy_wasm::set_root_context(|id| Box::new(super::root::Root::new(id)));

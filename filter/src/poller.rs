@@ -218,6 +218,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
         self.reported = Some(self.report);
         self.sequence += 1;
         let (format, sequence) = (FORMAT.to_string(), self.sequence.to_string());
+        let crashed = self.workers.crashed();
         let mut headers = vec![
             (":method", "POST"),
             (":path", &path),
@@ -235,8 +236,15 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             ("x-ombre-switches", &self.switches),
             ("x-ombre-rejected", &rejected),
         ];
-        if let Some(authorization) = &self.authorization {
-            headers.push(("authorization", authorization));
+        for (name, value) in [
+            ("authorization", self.authorization.as_deref()),
+            (
+                "x-ombre-routing",
+                self.workers.is_by_match().then_some("match"),
+            ),
+            ("x-ombre-crashed", crashed.as_deref()),
+        ] {
+            headers.extend(value.map(|value| (name, value)));
         }
         self.host
             .send(&self.config.cluster, &headers, &body, TIMEOUT)

@@ -1,36 +1,25 @@
-//! The SDK's root contexts: reads the role from `plugin_root_id`, and forwards each callback to it.
+//! The SDK's root contexts: each finds its role in its configuration, and forwards callbacks to it.
 
-use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use proxy_wasm::hostcalls;
 use proxy_wasm::traits::{Context, RootContext};
 use proxy_wasm::types::{BufferType, MapType};
 
-use crate::config::{ConfigError, PollerConfig, Token, WorkerConfig, switches};
+use crate::config::{ConfigError, EntryConfig, PollerConfig, Token, WorkerConfig, switches};
+use crate::election::Candidate;
+use crate::entry::Form;
 use crate::host::wasm::WasmHost;
 use crate::host::{Entropy, Timer};
-use crate::outcomes::{self, Recorder, SharedOutcomes, Uplink};
+use crate::outcomes::{self, SharedOutcomes, Uplink};
 use crate::poller::{Poller, Workers};
 use crate::shared_workers::WorkerSet;
-use crate::stream::{Edited, Flow};
-use crate::worker::Worker;
+use crate::vm::with_vm;
+use crate::worker::FIRST_TICK;
 
 const POLLER: &[u8] = b"poller";
 /// The controller's cluster in the bootstrap of an Envoy that it serves over xDS.
 const XDS_CLUSTER: &str = "ombre_xds";
-
-thread_local! {
-    /// Whether this VM runs the poller. If so it is on the main thread, and its workers serve no requests.
-    static HAS_POLLER: Cell<bool> = const { Cell::new(false) };
-    /// The worker of this VM, shared by its roots. There are several roots when listeners configure the
-    /// filter differently, and after a configuration was replaced: the build does not export the callback
-    /// by which Envoy ends a root, because Envoy would then make it for each request too.
-    static WORKER: RefCell<Option<Worker<WasmHost>>> = const { RefCell::new(None) };
-    static OUTCOMES: RefCell<SharedOutcomes> = RefCell::new(SharedOutcomes::new(&WasmHost));
-    /// The root of the newest configuration that came over xDS.
-    static NEWEST: Cell<Option<u32>> = const { Cell::new(None) };
-}
 
 /// A root context and its role.
 pub(crate) struct Root {
@@ -40,7 +29,10 @@ pub(crate) struct Root {
 
 enum Role {
     Unconfigured,
+    /// Decides requests by the documents of a bootstrap poller, or of its configuration.
     Worker,
+    /// Decides requests, and polls when it is elected.
+    Entry(Box<Candidate<WasmHost>>),
     Poller(Box<Poller<WasmHost, WorkerSet>>),
 }
 
@@ -52,139 +44,145 @@ impl Root {
             role: Role::Unconfigured,
         }
     }
+
+    /// Worker and poller each set the one timer of this root. The shorter period must win.
+    fn set_timer(&self) {
+        let counting = with_vm(|vm| vm.report_period()).flatten();
+        let counting = counting.map(|_| outcomes::TICK);
+        let polling = match &self.role {
+            Role::Entry(candidate) => Some(candidate.period()),
+            Role::Worker => None,
+            Role::Poller(_) | Role::Unconfigured => return,
+        };
+        if let Some(period) = counting.into_iter().chain(polling).min() {
+            WasmHost.tick_every(period);
+        }
+    }
+
+    fn stop(&mut self) {
+        if let Role::Entry(candidate) = &mut self.role {
+            candidate.resign();
+        }
+        WasmHost.tick_every(Duration::ZERO);
+    }
 }
 
 impl Role {
     fn configured(root: u32) -> Result<Self, ConfigError> {
         let configuration = hostcalls::get_buffer(BufferType::PluginConfiguration, 0, usize::MAX);
         let configuration = configuration.ok().flatten().unwrap_or_default();
-        let switches = switches();
+        let node = String::from_utf8_lossy(&property(&["xds", "node", "id"])).into_owned();
         if property(&["plugin_root_id"]) == POLLER {
             let config = PollerConfig::parse(&configuration)?;
-            HAS_POLLER.set(true);
-            let node = connect(&config.cluster, config.token.clone());
-            let poller = Poller::new(
-                WasmHost,
-                WorkerSet::new(&WasmHost),
-                config,
-                &node,
-                &switches,
-            );
+            with_vm(|vm| vm.has_poller = true);
+            connect(&config.cluster, config.token.clone(), &node);
+            let workers = WorkerSet::new(&WasmHost);
+            let poller = Poller::new(WasmHost, workers, config, &node, &switches());
             return Ok(Self::Poller(Box::new(poller)));
         }
-        let config = WorkerConfig::parse(&configuration)?;
-        WORKER.with_borrow_mut(|worker| {
-            let worker = worker.get_or_insert_with(|| Worker::new(WasmHost, switches));
-            match config {
-                WorkerConfig::Documents(joined) => {
-                    worker.on_documents(joined)?;
-                    connect(XDS_CLUSTER, None);
-                    take_over(root);
-                    tick_if_counting(worker);
-                }
-                WorkerConfig::Poller => worker.on_configure().map_err(ConfigError::Poll)?,
+        let add = |form, config| with_vm(|vm| vm.add_root(root, form, config)).unwrap_or(Ok(()));
+        if let Ok(config) = WorkerConfig::parse(&configuration) {
+            add(Form::Listener, config)?;
+            if config != WorkerConfig::Poller {
+                connect(XDS_CLUSTER, None, &node);
             }
-            Ok(Self::Worker)
-        })
+            return Ok(Self::Worker);
+        }
+        let config = EntryConfig::parse(&configuration)?;
+        let form = config
+            .secret
+            .clone()
+            .map_or(Form::ClusterHeader, Form::Match);
+        add(form, WorkerConfig::Poller)?;
+        let node = match node.is_empty() {
+            true => format!("envoy-{:08x}", instance() as u32),
+            false => node,
+        };
+        connect(&config.cluster, config.token.clone(), &node);
+        let candidate = Candidate::new(WasmHost, config, node, switches());
+        Ok(Self::Entry(Box::new(candidate)))
     }
 }
 
-/// Tells the VMs of this Envoy where reports go, and returns its `node.id`.
-fn connect(cluster: &str, token: Option<Token>) -> String {
-    let node = property(&["xds", "node", "id"]);
-    let drawn = u128::from_le_bytes(WasmHost.entropy()) as u64;
+/// Tells the VMs of this Envoy where reports go.
+fn connect(cluster: &str, token: Option<Token>, node: &str) {
     let uplink = Uplink {
         cluster: cluster.to_owned(),
         token,
-        node: String::from_utf8_lossy(&node).into_owned(),
-        instance: WorkerSet::default().instance(&WasmHost, drawn),
+        node: node.to_owned(),
+        instance: instance(),
     };
     SharedOutcomes::connect(&WasmHost, &uplink);
-    uplink.node
 }
 
-/// Stops the timer of the root that this one replaces. Envoy would keep it running after that root has ended.
-fn take_over(root: u32) {
-    let replaced = NEWEST.replace(Some(root)).filter(|old| *old != root);
-    if replaced.is_some_and(|old| hostcalls::set_effective_context(old).is_ok()) {
-        WasmHost.tick_every(Duration::ZERO);
-        let _ = hostcalls::set_effective_context(root);
-    }
-    with_outcomes(SharedOutcomes::on_configure);
-}
-
-/// Counting needs more ticks than anything else that a worker does.
-fn tick_if_counting(worker: &Worker<WasmHost>) {
-    if worker.report_period().is_some() && !HAS_POLLER.get() {
-        WasmHost.tick_every(outcomes::TICK);
-    }
-}
-
-fn with_outcomes(call: impl FnOnce(&mut SharedOutcomes)) {
-    OUTCOMES.with(|outcomes| outcomes.try_borrow_mut().map(|mut it| call(&mut it)).ok());
-}
-
-/// Calls the recorder of this VM.
-pub(crate) fn record(call: impl FnOnce(&mut Recorder)) {
-    with_outcomes(|outcomes| call(&mut outcomes.recorder));
-}
-
-/// Calls the worker if there is one. Callbacks do not overlap, so it is never borrowed here; if it were,
-/// a skipped callback would do less harm than a panic, which ends the VM.
-fn with_worker<T>(call: impl FnOnce(&mut Worker<WasmHost>) -> T) -> Option<T> {
-    WORKER.with(|worker| worker.try_borrow_mut().ok()?.as_mut().map(call))
-}
-
-/// Decides the current request. Without a worker it passes.
-pub(crate) fn on_request_headers(request: u32) -> Flow {
-    let flow = with_worker(|worker| {
-        let flow = worker.on_request_headers();
-        if let Some(counted) = worker.take_counted() {
-            record(|recorder| recorder.on_request(&WasmHost, request.into(), counted));
-        }
-        flow
-    });
-    flow.unwrap_or(Flow::Continue(Edited::Nothing))
+/// The random number of this Envoy process.
+fn instance() -> u64 {
+    let drawn = u128::from_le_bytes(WasmHost.entropy()) as u64;
+    WorkerSet::default().instance(&WasmHost, drawn)
 }
 
 impl Context for Root {
     fn on_http_call_response(&mut self, token: u32, headers: usize, size: usize, _: usize) {
-        let Role::Poller(poller) = &mut self.role else {
-            return with_outcomes(|it| it.on_response(&WasmHost, token, &status(headers)));
-        };
-        poller.on_response(token, &status(headers), || {
+        let status = status(headers);
+        let body = || {
             let body = hostcalls::get_buffer(BufferType::HttpCallResponseBody, 0, size);
             body.ok().flatten().unwrap_or_default()
-        });
+        };
+        with_vm(|vm| vm.outcomes.on_response(&WasmHost, token, &status));
+        match &mut self.role {
+            Role::Poller(poller) => poller.on_response(token, &status, body),
+            Role::Entry(candidate) => {
+                candidate.on_response(token, &status, body);
+                self.set_timer();
+            }
+            Role::Worker | Role::Unconfigured => {}
+        }
+    }
+
+    /// Envoy would keep the timer of this root running.
+    fn on_done(&mut self) -> bool {
+        self.stop();
+        let successor = with_vm(|vm| vm.remove_root(self.id)).flatten();
+        if successor.is_some_and(|root| hostcalls::set_effective_context(root).is_ok()) {
+            WasmHost.tick_every(FIRST_TICK);
+            let _ = hostcalls::set_effective_context(self.id);
+        }
+        true
     }
 }
 
 impl RootContext for Root {
     fn on_configure(&mut self, _: usize) -> bool {
-        let role = Role::configured(self.id).inspect_err(|error| log::error!("{error}"));
-        role.map(|role| self.role = role).is_ok()
+        match Role::configured(self.id) {
+            Ok(role) => self.role = role,
+            Err(error) => {
+                log::error!("{error}");
+                return false;
+            }
+        }
+        // An entry keeps the early first tick of its worker.
+        if matches!(self.role, Role::Worker) {
+            self.set_timer();
+        }
+        true
     }
 
     fn on_tick(&mut self) {
-        match &mut self.role {
-            Role::Poller(poller) => poller.on_tick(),
-            Role::Worker => {
-                with_worker(|worker| {
-                    worker.on_tick(self.id, HAS_POLLER.get());
-                    let period = worker.report_period().filter(|_| !HAS_POLLER.get());
-                    with_outcomes(|outcomes| outcomes.on_tick(&WasmHost, period));
-                    tick_if_counting(worker);
-                });
-            }
-            Role::Unconfigured => {}
+        if let Role::Poller(poller) = &mut self.role {
+            return poller.on_tick();
         }
+        if with_vm(|vm| vm.on_tick(self.id)) == Some(false) {
+            return self.stop();
+        }
+        if let Role::Entry(candidate) = &mut self.role {
+            candidate.on_tick();
+        }
+        self.set_timer();
     }
 
     fn on_queue_ready(&mut self, queue: u32) {
-        with_worker(|worker| {
-            worker.on_wake(queue);
-            tick_if_counting(worker);
-        });
+        with_vm(|vm| vm.on_wake(queue));
+        self.set_timer();
     }
 }
 

@@ -3,6 +3,7 @@
 use ombre_plan::document::{Kind, Revision};
 use ombre_plan::filter_kind::FilterKind;
 
+use crate::crashes::VmCount;
 use crate::documents::{Inbox, LatestRevisions};
 use crate::host::{Clock, Queues, SharedMemory};
 use crate::metrics::FilterMetrics;
@@ -18,6 +19,17 @@ pub(crate) const INSTANCE: &str = "ombre/instance";
 #[derive(Clone, Debug, Default)]
 pub struct WorkerSet {
     workers: Vec<LiveWorker>,
+    /// `None` beside a bootstrap poller.
+    entry: Option<EntryVms>,
+}
+
+/// The VMs of a filter entry.
+#[derive(Clone, Debug)]
+pub(crate) struct EntryVms {
+    pub(crate) vms: VmCount,
+    pub(crate) is_by_match: bool,
+    /// Where the requests of a crashed worker go: clusters with a space between them, or `*` for any.
+    pub(crate) originals: String,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +45,13 @@ impl WorkerSet {
     pub fn new(host: &impl SharedMemory) -> Self {
         worker_registry::prepare(host);
         Self::default()
+    }
+
+    pub(crate) fn of_entry(host: &impl SharedMemory, entry: EntryVms) -> Self {
+        Self {
+            entry: Some(entry),
+            ..Self::new(host)
+        }
     }
 
     /// Reads every status again, and removes workers whose heartbeat has stopped.
@@ -98,11 +117,25 @@ impl<H: SharedMemory + Queues + Clock> Workers<H> for WorkerSet {
         self.wake(host);
     }
 
+    fn is_by_match(&self) -> bool {
+        self.entry.as_ref().is_some_and(|entry| entry.is_by_match)
+    }
+
+    fn crashed(&self) -> Option<String> {
+        let EntryVms { vms, originals, .. } = self.entry.as_ref()?;
+        (vms.crashed > 0).then(|| format!("{} {originals}", vms.crashed))
+    }
+
     fn report(&mut self, host: &H) -> WorkersReport {
         self.refresh(host, host.now_ms());
+        let count = self.entry.as_mut().map_or(self.workers.len(), |entry| {
+            entry.vms.refresh(host);
+            // The VM of Envoy's main thread serves no requests.
+            entry.vms.running.saturating_sub(1)
+        });
         let all = || self.workers.iter().map(|worker| worker.status);
         WorkersReport {
-            count: self.workers.len(),
+            count,
             applied: LatestRevisions {
                 policy: all().map(|it| it.policy).min().unwrap_or_default(),
                 decisions: all().map(|it| it.decisions).min().unwrap_or_default(),

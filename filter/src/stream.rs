@@ -4,9 +4,12 @@
 use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::CountedRequest;
+use ombre_plan::routing::{ROUTE_HEADER, Routing, route_value};
 use ombre_plan::trace::TraceWriter;
 use ombre_plan::verdict::{Edit, Refusal, Routed, Verdict};
 
+use crate::config::Token;
+use crate::entry::{Form, ResponseHeaders};
 use crate::host::{Counters, Entropy, HttpStream};
 use crate::metrics::{FilterEvent, FilterMetrics};
 
@@ -39,6 +42,8 @@ pub struct RequestBuffers {
     headers: Vec<u8>,
     scratch: Scratch,
     counted: Option<CountedRequest>,
+    route: Vec<u8>,
+    response: ResponseHeaders,
 }
 
 impl RequestBuffers {
@@ -51,74 +56,142 @@ impl RequestBuffers {
     pub const fn take_counted(&mut self) -> Option<CountedRequest> {
         self.counted.take()
     }
+
+    /// The headers that the response to the last request is to get from the filter, if any.
+    pub fn take_response(&mut self) -> Option<ResponseHeaders> {
+        let ResponseHeaders(headers) = &mut self.response;
+        // A copy has the right size at once, and the buffer keeps its capacity.
+        let copy = (!headers.is_empty()).then(|| ResponseHeaders(headers.clone()));
+        headers.clear();
+        copy
+    }
 }
 
-/// Decides the current request of the host.
+/// Decides the current request of the host, behind a listener that has ombre's lines.
 pub fn decide(
     host: &(impl HttpStream + Counters + Entropy),
     plan: &PlanSnapshot,
     metrics: &FilterMetrics,
     buffers: &mut RequestBuffers,
 ) -> Flow {
-    let RequestBuffers {
-        headers,
-        scratch,
-        counted,
-    } = buffers;
+    decide_in(&Form::Listener, host, plan, metrics, buffers)
+}
+
+/// Decides the current request of the host.
+pub fn decide_in(
+    form: &Form,
+    host: &(impl HttpStream + Counters + Entropy),
+    plan: &PlanSnapshot,
+    metrics: &FilterMetrics,
+    buffers: &mut RequestBuffers,
+) -> Flow {
     let meter = metrics.on(host);
-    host.request_headers(headers);
-    if headers.is_empty() {
-        // Not seen in practice. The request goes to the stable cluster, which the listener has set.
-        meter.event(FilterEvent::HeadersUnreadable);
-        return Flow::Continue(Edited::Nothing);
+    host.request_headers(&mut buffers.headers);
+    let mut edited = Edited::Nothing;
+    if form.remove_forged(host, buffers.headers()) {
+        edited = Edited::Headers;
+        host.request_headers(&mut buffers.headers);
     }
-    let headers = HeaderMap::new(headers);
+    if buffers.headers.is_empty() {
+        // Not seen in practice. The request goes where it goes without the filter.
+        meter.event(FilterEvent::HeadersUnreadable);
+        return Flow::Continue(edited);
+    }
+    let headers = HeaderMap::new(&buffers.headers);
     let is_traced = plan.is_traced(headers);
-    let mut verdict = plan.decide(headers, scratch, || host.entropy());
+    let mut verdict = plan.decide_for(form.routing(), headers, &mut buffers.scratch, || {
+        host.entropy()
+    });
     for count in verdict.counts() {
         meter.count(count);
     }
-    let mut trace = is_traced.then(|| TraceWriter::new(&verdict));
-    let edited = match verdict {
+    let mut writer = Writer {
+        host,
+        form,
+        trace: is_traced.then(|| TraceWriter::new(&verdict)),
+        route: &mut buffers.route,
+        response: &mut buffers.response,
+    };
+    let written = match verdict {
         Verdict::Pass => remove_tokens(host, plan, headers),
         Verdict::Route(ref mut routed) => {
-            let edited = write(host, routed, trace.as_mut());
-            *counted = routed.counted();
-            edited
+            buffers.counted = routed.counted();
+            // Envoy would select the route again by the new path, and skip the checks of the first one.
+            match form.routing() == Routing::Match && routed.is_rewritten() {
+                true => remove_tokens(host, plan, headers),
+                false => writer.write(routed),
+            }
         }
         Verdict::Refuse(refusal) => {
             remove_tokens(host, plan, headers);
-            refuse(host, headers, &refusal, trace);
+            refuse(host, headers, &refusal, writer.trace);
             return Flow::Answered;
         }
     };
-    if let Some(trace) = trace {
-        host.set_trace(&trace.into_text());
-    }
-    Flow::Continue(edited)
+    writer.finish();
+    Flow::Continue(edited.max(written))
 }
 
-fn write(
-    host: &impl HttpStream,
-    routed: &mut Routed<'_>,
-    mut trace: Option<&mut TraceWriter>,
-) -> Edited {
-    let mut edited = Edited::Headers;
-    routed.write(|edit| {
-        if let Some(trace) = &mut trace {
-            trace.header(edit);
-        }
-        match edit {
-            Edit::Set(name, value) => {
-                if DESTINATION.contains(&name) {
-                    edited = Edited::Destination;
-                }
-                host.set_request_header(name, value);
+/// Carries out the edits of a decision in the form that the listener expects.
+struct Writer<'w, H> {
+    host: &'w H,
+    form: &'w Form,
+    trace: Option<TraceWriter>,
+    route: &'w mut Vec<u8>,
+    response: &'w mut ResponseHeaders,
+}
+
+impl<H: HttpStream> Writer<'_, H> {
+    fn write(&mut self, routed: &mut Routed<'_>) -> Edited {
+        let (service, mut edited) = (routed.service(), Edited::Headers);
+        routed.write(|edit| {
+            if let Some(trace) = &mut self.trace {
+                trace.header(edit);
             }
-            Edit::Remove(name) => host.remove_request_header(name),
+            match edit {
+                Edit::Set(name, value) => {
+                    if DESTINATION.contains(&name) {
+                        edited = Edited::Destination;
+                    }
+                    self.set(service, name, value);
+                }
+                Edit::Remove(name) => self.host.remove_request_header(name),
+            }
+        });
+        edited
+    }
+
+    #[inline(never)] // Every edit of a plan calls it.
+    fn set(&mut self, service: &str, name: &str, value: &[u8]) {
+        match (self.form, name.strip_prefix("x-ombre-")) {
+            (Form::Listener, _) => self.host.set_request_header(name, value),
+            (Form::Match(Token(secret)), Some("cluster")) => {
+                self.route.clear();
+                for piece in route_value(secret, service, "") {
+                    self.route.extend_from_slice(piece.as_bytes());
+                }
+                self.route.extend_from_slice(value);
+                self.host.set_request_header(ROUTE_HEADER, self.route);
+            }
+            (_, Some(name @ ("set-cookie" | "vary" | "cache-control"))) => {
+                self.response.push(name, value);
+            }
+            (_, own) => {
+                if own == Some("decision") {
+                    self.response.push(name, value);
+                }
+                self.host.set_request_header(name, value);
+            }
         }
-    });
-    edited
+    }
+
+    fn finish(self) {
+        match (self.trace.map(TraceWriter::into_text), self.form) {
+            (None, _) => {}
+            (Some(trace), Form::Listener) => self.host.set_trace(&trace),
+            (Some(trace), _) => self.response.push("x-ombre-trace", trace.as_bytes()),
+        }
+    }
 }
 
 /// Removes tokens from a request that has no other edits, for upstreams and Envoy's access log.

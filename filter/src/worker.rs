@@ -10,6 +10,7 @@ use ombre_plan::outcomes::CountedRequest;
 use ombre_plan::switches::Switches;
 
 use crate::documents::{ActiveDocuments, Inbox, LatestRevisions};
+use crate::entry::{Form, ResponseHeaders};
 use crate::host::EnvoyHost;
 use crate::metrics::FilterMetrics;
 use crate::stream::{self, Flow, RequestBuffers};
@@ -17,10 +18,9 @@ use crate::worker_registry::{self, WorkerEntry, WorkerStatus};
 
 /// Envoy first runs each new configuration in a throw-away VM, which must not register a queue. That VM
 /// never ticks, so a worker registers at its first tick. Soon, because nothing wakes it before.
-const FIRST_TICK: Duration = Duration::from_millis(20);
+pub(crate) const FIRST_TICK: Duration = Duration::from_millis(20);
 const TICK: Duration = Duration::from_secs(1);
-/// A root that has not ticked for this long has ended: the filter does not export the callback by which
-/// Envoy would say so (`filter/link`).
+/// A root that has not ticked for this long has been replaced.
 const SILENT_MS: u64 = 3500;
 
 /// A worker and its host.
@@ -125,8 +125,25 @@ impl<H: EnvoyHost> Worker<H> {
 
     /// Decides the current request of its host.
     pub fn on_request_headers(&mut self) -> Flow {
+        self.on_request_headers_in(&Form::Listener)
+    }
+
+    /// The same behind any listener.
+    pub fn on_request_headers_in(&mut self, form: &Form) -> Flow {
         let plan = self.documents.active().snapshot();
-        stream::decide(&self.host, plan, &self.metrics, &mut self.buffers)
+        stream::decide_in(form, &self.host, plan, &self.metrics, &mut self.buffers)
+    }
+
+    /// As [`RequestBuffers::take_response`].
+    pub fn take_response(&mut self) -> Option<ResponseHeaders> {
+        self.buffers.take_response()
+    }
+
+    /// A root has ended. If it consumed the queue, the next tick of another root registers a new one.
+    pub fn on_root_end(&mut self, root: u32) {
+        if let Some(registration) = self.registration.as_mut().filter(|it| it.root == root) {
+            registration.seen_ms = 0;
+        }
     }
 
     /// As [`RequestBuffers::take_counted`].
@@ -167,7 +184,8 @@ impl<H: EnvoyHost> Worker<H> {
         });
     }
 
-    fn unregister(&mut self) {
+    /// Leaves the list of workers, so that no confirmation waits for this one.
+    pub fn unregister(&mut self) {
         if let Some(registration) = self.registration.take() {
             worker_registry::remove(&self.host, registration.entry.id);
         }

@@ -14,8 +14,8 @@ use std::time::Duration;
 use std::{ptr, slice};
 
 use ombre_filter::host::{
-    Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpStream, Timer,
-    Uploads,
+    Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpResponse,
+    HttpStream, Timer, Uploads,
 };
 use ombre_filter::stream::Flow;
 use ombre_plan::headers::HeaderMap;
@@ -86,6 +86,7 @@ callbacks! {
     http_get_cluster_name(Opaque, &mut Buffer<'_>) -> bool;
     http_filter_get_attribute_int(Opaque, u32, &mut u64) -> bool;
     http_set_header(Opaque, u32, Buffer<'_>, Buffer<'_>) -> bool;
+    http_add_header(Opaque, u32, Buffer<'_>, Buffer<'_>) -> bool;
     http_set_filter_state_bytes(Opaque, Buffer<'_>, Buffer<'_>) -> bool;
     http_send_response(Opaque, u32, *const Header<'_>, usize, Buffer<'_>, Buffer<'_>);
     http_clear_route_cache(Opaque);
@@ -221,6 +222,16 @@ impl HttpStream for Host<Request> {
     fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]) {
         let (all, body, details) = (lend_headers(&headers), lend(body), lend("ombre"));
         unsafe { http_send_response(self.envoy, status, all.as_ptr(), all.len(), body, details) };
+    }
+}
+
+impl HttpResponse for Host<Request> {
+    fn set_response_header(&self, name: &[u8], value: &[u8]) {
+        unsafe { http_set_header(self.envoy, RESPONSE_HEADERS, lend(name), lend(value)) };
+    }
+
+    fn add_response_header(&self, name: &[u8], value: &[u8]) {
+        unsafe { http_add_header(self.envoy, RESPONSE_HEADERS, lend(name), lend(value)) };
     }
 }
 
@@ -383,6 +394,7 @@ hooks! {
     fn http_filter_response_headers(envoy: Opaque, _: Opaque, _: bool) -> u32 {
         let host = Host::of_request(envoy);
         outcomes::record(|recorder| recorder.on_response_headers(&host, host.id()));
+        ModuleFilter::with_responses(|responses| responses.on_response_headers(&host, host.id()));
         0
     }
 
@@ -395,6 +407,7 @@ hooks! {
     fn http_filter_stream_complete(envoy: Opaque, _: Opaque) {
         let host = Host::of_request(envoy);
         outcomes::record(|recorder| recorder.on_end(&host, host.id()));
+        ModuleFilter::with_responses(|responses| responses.on_end(host.id()));
     }
 
     fn bootstrap_extension_config_new(envoy: Opaque, _: Buffer<'_>, config: Buffer<'_>) -> Option<Box<Extension>> {

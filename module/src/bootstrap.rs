@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ombre_filter::config::PollerConfig;
+use ombre_filter::config::{PollerConfig, Token};
 use ombre_filter::documents::{Inbox, LatestRevisions};
 use ombre_filter::metrics::FilterMetrics;
 use ombre_filter::outcomes::{Reporter, TICK, Uplink};
@@ -57,6 +57,7 @@ impl<H: BootstrapHost> Bootstrap<H> {
             token,
             xds,
         } = BootstrapConfig::parse(config)?;
+        let token = token.or_else(Token::of_environment);
         let uplink = Uplink {
             cluster: cluster.clone(),
             token: token.clone(),
@@ -206,5 +207,9 @@ impl<H: BootstrapHost> Workers<H> for WorkerThreads {
             applied,
             rejected: self.plan.rejected(),
         }
+    }
+
+    fn is_by_match(&self) -> bool {
+        ModuleFilter::is_any_matched()
     }
 }

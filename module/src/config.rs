@@ -3,7 +3,7 @@
 
 use std::io;
 
-use ombre_filter::config::{DOCUMENTS, Token};
+use ombre_filter::config::{DOCUMENTS, Token, WeakSecret};
 use ombre_plan::active::ApplyError;
 use serde::Deserialize;
 
@@ -22,7 +22,7 @@ pub(crate) struct BootstrapConfig {
 }
 
 /// `filter_config` of the filter.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum FilterConfig<'a> {
     /// The documents come from the poller.
     Polled(FilterOptions),
@@ -30,12 +30,14 @@ pub(crate) enum FilterConfig<'a> {
     Documents(&'a [u8]),
 }
 
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct FilterOptions {
     /// No route of Envoy matches a header that the filter writes, but for the cluster and the path. A request that
     /// keeps both then keeps its route.
     pub(crate) routes_by_cluster_only: bool,
+    /// The first part of the value that twin routes match. With it the listener needs no other lines of ombre's.
+    pub(crate) secret: Option<Token>,
 }
 
 /// Why a configuration was rejected. Envoy does not start with it; over xDS it keeps the one before.
@@ -47,6 +49,8 @@ pub(crate) enum ModuleConfigError {
     Bootstrap(#[source] serde_json::Error),
     #[error("`filter_config`: {0}; leave it out, or write {{\"routes_by_cluster_only\": true}}")]
     Filter(#[source] serde_json::Error),
+    #[error("`filter_config`: {0}")]
+    Secret(#[from] WeakSecret),
     #[error("`filter_config`: {0}; use the controller and the module of one release")]
     Documents(#[from] ApplyError),
     #[error("the thread that ends freezes cannot start: {0}; allow Envoy one more thread")]
@@ -65,9 +69,12 @@ impl<'a> FilterConfig<'a> {
         match bytes {
             [] => Ok(Self::Polled(FilterOptions::default())),
             _ if bytes.starts_with(DOCUMENTS) => Ok(Self::Documents(bytes)),
-            _ => serde_json::from_slice(bytes)
-                .map(Self::Polled)
-                .map_err(ModuleConfigError::Filter),
+            _ => {
+                let options: FilterOptions =
+                    serde_json::from_slice(bytes).map_err(ModuleConfigError::Filter)?;
+                options.secret.iter().try_for_each(Token::check_secret)?;
+                Ok(Self::Polled(options))
+            }
         }
     }
 }

@@ -1,15 +1,17 @@
-//! One configuration of the HTTP filter. All workers use it at once, and it keeps nothing of a request.
+//! One configuration of the HTTP filter. All workers use it at once; what it keeps of a request is in their threads.
 
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use ombre_filter::entry::{Form, PendingResponses};
 use ombre_filter::host::Counters;
 use ombre_filter::metrics::FilterMetrics;
 use ombre_filter::stream::{self, DESTINATION, Edited, Flow, RequestBuffers};
 use ombre_plan::active::PlanSnapshot;
 use ombre_plan::document::{Revision, open, split};
 use ombre_plan::headers::HeaderMap;
+use ombre_plan::routing::ROUTE_HEADER;
 
 use crate::config::{FilterConfig, FilterOptions, ModuleConfigError};
 use crate::host::RequestHost;
@@ -20,9 +22,12 @@ use crate::shared_plan::SharedPlan;
 
 /// The number of filters that decide by the poller's documents.
 static POLLED: AtomicUsize = AtomicUsize::new(0);
+/// The number of filters whose routes follow decisions by match.
+static MATCHED: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
     static BUFFERS: RefCell<RequestBuffers> = RefCell::default();
+    static RESPONSES: RefCell<PendingResponses> = RefCell::default();
 }
 
 /// A configured filter.
@@ -30,7 +35,8 @@ thread_local! {
 pub(crate) struct ModuleFilter {
     plan: Arc<SharedPlan>,
     source: PlanSource,
-    options: FilterOptions,
+    form: Form,
+    routes_by_cluster_only: bool,
     metrics: FilterMetrics,
     panics: PanicCounter,
 }
@@ -39,8 +45,8 @@ impl ModuleFilter {
     /// Applies the documents of the configuration, if it has any.
     pub(crate) fn new(host: &impl Counters, config: &[u8]) -> Result<Self, ModuleConfigError> {
         let config = FilterConfig::parse(config)?;
-        let (source, options) = match config {
-            FilterConfig::Polled(options) => (PlanSource::Poller, options),
+        let (source, options) = match &config {
+            FilterConfig::Polled(options) => (PlanSource::Poller, options.clone()),
             FilterConfig::Documents(joined) => (
                 PlanSource::of_xds(policy_revision(joined)),
                 FilterOptions::default(),
@@ -53,10 +59,12 @@ impl ModuleFilter {
         } else {
             POLLED.fetch_add(1, Ordering::Relaxed);
         }
+        MATCHED.fetch_add(options.secret.is_some().into(), Ordering::Relaxed);
         Ok(Self {
             plan,
             source,
-            options,
+            form: options.secret.map_or(Form::Listener, Form::Match),
+            routes_by_cluster_only: options.routes_by_cluster_only,
             metrics,
             panics,
         })
@@ -67,22 +75,37 @@ impl ModuleFilter {
         POLLED.load(Ordering::Relaxed) > 0
     }
 
+    /// Whether the routes of any filter follow decisions by match.
+    pub(crate) fn is_any_matched() -> bool {
+        MATCHED.load(Ordering::Relaxed) > 0
+    }
+
+    /// Calls the responses that this thread waits for, if any filter adds their headers itself.
+    pub(crate) fn with_responses(call: impl FnOnce(&mut PendingResponses)) {
+        if Self::is_any_matched() {
+            RESPONSES.with_borrow_mut(call);
+        }
+    }
+
     /// Decides the current request of the host. After a panic the request goes to the default cluster.
     pub(crate) fn on_request_headers(&self, host: &impl RequestHost) -> Flow {
         let flow = BUFFERS.with_borrow_mut(|buffers| {
             let flow = self.plan.read(|plan| {
-                panics::catch(|| stream::decide(host, plan, &self.metrics, buffers))
+                panics::catch(|| stream::decide_in(&self.form, host, plan, &self.metrics, buffers))
                     .unwrap_or_else(|| restore(host, plan, buffers.headers()))
             });
             if let Some(counted) = buffers.take_counted() {
                 outcomes::record(|recorder| recorder.on_request(host, host.id(), counted));
+            }
+            if let Some(headers) = buffers.take_response() {
+                Self::with_responses(|responses| responses.keep(host.id(), headers));
             }
             flow
         });
         self.panics.update(host);
         let may_have_other_route = match flow {
             Flow::Continue(Edited::Destination) => true,
-            Flow::Continue(Edited::Headers) => !self.options.routes_by_cluster_only,
+            Flow::Continue(Edited::Headers) => !self.routes_by_cluster_only,
             Flow::Continue(Edited::Nothing) | Flow::Answered => false,
         };
         if may_have_other_route {
@@ -97,6 +120,7 @@ impl Drop for ModuleFilter {
         if self.source == PlanSource::Poller {
             POLLED.fetch_sub(1, Ordering::Relaxed);
         }
+        MATCHED.fetch_sub((self.form != Form::Listener).into(), Ordering::Relaxed);
     }
 }
 
@@ -126,7 +150,7 @@ fn restore(host: &impl RequestHost, plan: &PlanSnapshot, sent: HeaderMap<'_>) ->
     }
     for name in DESTINATION
         .into_iter()
-        .chain(["x-ombre-decision", "x-ombre-shadow"])
+        .chain([ROUTE_HEADER, "x-ombre-decision", "x-ombre-shadow"])
     {
         match sent.single(name.as_bytes()).value() {
             Some(value) => host.set_request_header(name, value),

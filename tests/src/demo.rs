@@ -116,8 +116,7 @@ impl Demo {
         let traffic = listeners.traffic.address();
         let xds = xds.then(|| Xds::prepare(dir, traffic, [v1.address(), v2.address()]));
         let xds = xds.transpose()?;
-        let arguments = xds.as_ref().map(Xds::arguments).transpose()?;
-        let mut arguments = arguments.unwrap_or_default();
+        let mut arguments = xds.as_ref().map(Xds::arguments).unwrap_or_default();
         let several = (controllers > 1).then(Several::prepare);
         let mut several = several.transpose()?;
         arguments.extend(several.iter().flat_map(Several::arguments));
@@ -138,9 +137,10 @@ impl Demo {
         if let Some(several) = &mut several {
             several.add(controllers, &settings)?;
         }
-        let example = match native {
-            true => Example::Native,
-            false => Example::Full,
+        let example = match (native, &several) {
+            (true, _) => Example::Native,
+            (false, Some(_)) => Example::Full,
+            (false, None) => Example::Entry,
         };
         let config = match &xds {
             Some(_) => {

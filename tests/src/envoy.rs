@@ -71,9 +71,13 @@ pub enum Example {
     Native,
     /// `envoy/lifecycle.yaml`: authentication, limits, CORS and errors around the filter.
     Lifecycle,
-    /// `envoy/minimal.yaml`, to which a second cluster and the admin interface are added, as in the
+    /// `envoy/eight-places.yaml`, to which a second cluster and the admin interface are added, as in the
     /// configuration of its users.
-    Minimal,
+    EightPlaces,
+    /// `envoy/minimal.yaml` with a `node.id` and [`SECRET`].
+    Entry,
+    /// The same with twins for any service. `OMBRE_TEST_FORM=entry` makes it the default of all tests.
+    EntryForAll,
 }
 
 /// The ports of an Envoy. They are chosen before it starts, because the controller needs them too.
@@ -102,14 +106,15 @@ pub struct Envoy {
     settings: Settings,
     config: PathBuf,
     log: PathBuf,
+    arguments: Vec<String>,
     http: reqwest::Client,
 }
 
 /// The controller's address in the files that users copy.
 pub const CONTROLLER: &str = "pipe: { path: ombre-run/delivery.sock }";
 
-/// What `envoy/minimal.yaml` leaves to the Envoy that it is added to. It ends with its clusters.
-const AROUND_MINIMAL: &str = "
+/// What `envoy/eight-places.yaml` leaves to the Envoy that it is added to. It ends with its clusters.
+const AROUND_EIGHT_PLACES: &str = "
     - name: demo_v2
       type: STATIC
       load_assignment:
@@ -119,7 +124,18 @@ admin:
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
 ";
 
+/// The secret of twin routes.
+pub const SECRET: &str = "f3a1c97be2d04856a7b1";
+
 impl Example {
+    /// The one for tests that name none.
+    pub fn of_environment() -> Self {
+        match std::env::var("OMBRE_TEST_FORM").as_deref() {
+            Ok("entry") => Self::EntryForAll,
+            _ => Self::Full,
+        }
+    }
+
     /// Its text, with the example values.
     ///
     /// # Errors
@@ -129,19 +145,38 @@ impl Example {
             Self::Full => ("envoy/envoy.yaml", ""),
             Self::Native => ("envoy/native.yaml", ""),
             Self::Lifecycle => ("envoy/lifecycle.yaml", ""),
-            Self::Minimal => ("envoy/minimal.yaml", AROUND_MINIMAL),
+            Self::EightPlaces => ("envoy/eight-places.yaml", AROUND_EIGHT_PLACES),
+            Self::Entry | Self::EntryForAll => (
+                "envoy/minimal.yaml",
+                "node: { id: envoy-1, cluster: ombre }\n",
+            ),
         };
         let path = binaries::workspace().join(name);
         let text = std::fs::read_to_string(&path)
             .with_context(|| format!("`{}` cannot be read", path.display()))?;
+        let socket = "pipe:\n                      path: ombre-run/delivery.sock";
+        let mut text = text
+            .replace(socket, CONTROLLER)
+            .replace("replace-this-secret", SECRET);
+        if self == Self::EntryForAll {
+            for cluster in [STABLE, CANARY] {
+                let any = format!("safe_regex: {{ regex: '{SECRET}/.*/{cluster}' }}");
+                let route = format!("route:\n                            cluster: {cluster}");
+                text = text.replace(&format!("exact: {SECRET}/shop/{cluster}"), &any);
+                text = text.replace(
+                    &route,
+                    &format!("route: {{ cluster: {cluster}, timeout: 15s }}"),
+                );
+            }
+        }
         Ok(text + around)
     }
 
     /// The cluster that takes everything by default.
     pub const fn stable(self) -> &'static str {
         match self {
-            Self::Full | Self::Native | Self::Lifecycle => STABLE,
-            Self::Minimal => "my_service",
+            Self::Full | Self::Native | Self::Lifecycle | Self::Entry | Self::EntryForAll => STABLE,
+            Self::EightPlaces => "my_service",
         }
     }
 }
@@ -175,13 +210,14 @@ impl Envoy {
         let text = settings.config.text(&listeners)?;
         std::fs::write(&config, text)
             .with_context(|| format!("`{}` cannot be written", config.display()))?;
-        let process = settings.spawn(&config, &log)?;
+        let process = settings.spawn(&config, &log, &[])?;
         Ok(Self {
             process,
             listeners,
             settings,
             config,
             log,
+            arguments: Vec::new(),
             http: http::client()?,
         })
     }
@@ -277,6 +313,18 @@ impl Envoy {
         Ok(envoy)
     }
 
+    /// Gives its next start these arguments more.
+    pub fn set_arguments(&mut self, arguments: &[&str]) {
+        self.arguments = arguments.iter().map(|it| (*it).to_owned()).collect();
+    }
+
+    /// Adds a variable to the environment of its next start.
+    pub fn set_variable(&mut self, name: &str, value: &str) {
+        self.settings
+            .environment
+            .push((name.to_owned(), value.to_owned()));
+    }
+
     /// Ends it and starts it again with another configuration, on the same ports.
     ///
     /// # Errors
@@ -300,7 +348,9 @@ impl Envoy {
     /// As [`Envoy::start`].
     pub fn restart(&mut self) -> Result<()> {
         self.process.kill()?;
-        self.process = self.settings.spawn(&self.config, &self.log)?;
+        self.process = self
+            .settings
+            .spawn(&self.config, &self.log, &self.arguments)?;
         Ok(())
     }
 
@@ -426,8 +476,8 @@ impl Config {
             (port(9002), port(canary.port())),
         ];
         let mut text = match module::default_filter() {
-            FilterKind::Wasm => template.replace("target/ombre.wasm", &wasm),
-            FilterKind::Module => module::in_place_of_wasm(template)?,
+            FilterKind::Module if !template.contains(SECRET) => module::in_place_of_wasm(template)?,
+            _ => template.replace("target/ombre.wasm", &wasm),
         };
         for (number, (example, _)) in marks.iter().enumerate() {
             ensure!(
@@ -445,7 +495,7 @@ impl Config {
 }
 
 impl Settings {
-    fn spawn(&self, config: &Path, log: &Path) -> Result<Process> {
+    fn spawn(&self, config: &Path, log: &Path, more: &[String]) -> Result<Process> {
         let (mut command, group) = match &self.launcher {
             Launcher::Program(path) => (Command::new(path), Group::Shared),
             Launcher::FuncE => {
@@ -454,7 +504,7 @@ impl Settings {
                 (command, Group::Own)
             }
         };
-        command.arg("-c").arg(config);
+        command.arg("-c").arg(config).args(more);
         command.env(module::SEARCH_PATH, module::folder());
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         // Several Envoys run on one machine, and none is ever replaced hot.

@@ -87,7 +87,7 @@ impl Setup {
     pub fn new(policy: &str) -> Self {
         Self {
             policy: policy.to_owned(),
-            example: Example::default(),
+            example: Example::of_environment(),
             feed: Feed::of_environment(),
             timeout: TIMEOUT,
             environment: Vec::new(),
@@ -436,7 +436,7 @@ impl Stack {
         let mut sections = String::new();
         if has_xds {
             ensure!(
-                example == Example::Full && edits.is_empty(),
+                example == Example::of_environment() && edits.is_empty(),
                 "there is no file to take or to edit"
             );
             arguments.extend(feed::serving()?);

@@ -45,7 +45,7 @@ fn without(config: &str, from: &str, to: &str) -> Result<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn doctor_names_every_missing_place() -> Result<()> {
     let setup = Setup::new(POLICY)
-        .example(Example::Minimal)
+        .example(Example::EightPlaces)
         .admin(String::new());
     setup
         .run(async |stack| {
@@ -118,7 +118,7 @@ async fn doctor_names_clocks_and_the_own_certificate() -> Result<()> {
     let [cert, key] =
         ["old.pem", "old.key"].map(|name| dir.path().join(name).display().to_string());
     let setup = Setup::new(POLICY)
-        .example(Example::Minimal)
+        .example(Example::EightPlaces)
         .arguments(&["--delivery-listen", "127.0.0.1:0"])
         .arguments(&["--delivery-tls-cert", &cert, "--delivery-tls-key", &key]);
     setup
@@ -152,7 +152,7 @@ async fn status_names_an_envoy_that_does_not_fit_the_policy() -> Result<()> {
         })
         .await
     };
-    let setup = Setup::new(POLICY).example(Example::Minimal);
+    let setup = Setup::new(POLICY).example(Example::EightPlaces);
     setup
         .run(async |stack| {
             let cluster = "    - name: demo_v2\n";
@@ -177,7 +177,7 @@ async fn status_names_an_envoy_that_does_not_fit_the_policy() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn init_writes_a_policy_that_fits_the_envoy() -> Result<()> {
-    let setup = Setup::new(POLICY).example(Example::Minimal);
+    let setup = Setup::new(POLICY).example(Example::EightPlaces);
     setup
         .run(async |stack| {
             let plain = stack

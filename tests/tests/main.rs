@@ -1,5 +1,6 @@
 //! The end-to-end tests, in one program so that the harness is linked once.
 
+mod adoption;
 mod agreement;
 mod alerts;
 mod approvals;
@@ -15,6 +16,8 @@ mod decisions;
 mod delivery;
 mod demo;
 mod doctor;
+mod eight_places;
+mod entry;
 mod envoys;
 mod evidence;
 mod explain_in_band;
@@ -27,11 +30,11 @@ mod hops;
 mod hostile;
 mod identity;
 mod inputs;
+mod installed;
 mod last_good;
 mod leader;
 mod lifecycle;
 mod metadata;
-mod minimal;
 mod module;
 mod odd_requests;
 mod older_sources;

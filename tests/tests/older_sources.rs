@@ -184,7 +184,7 @@ mod long {
             .edit("(uptime|live)", "uptime");
         let check = async |stack: &mut Stack| {
             let found = named(stack, "end without a complete answer").await?;
-            ensure!(!found.contains("evidence from pushed"), "{found}");
+            ensure!(!found.contains("statistics that Envoys push"), "{found}");
             Ok(())
         };
         with_candidate(earlier, CUT).await?.run(check).await

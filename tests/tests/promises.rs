@@ -2,7 +2,7 @@
 //! broken file. docs/failures.md lists every promise with its tests.
 
 mod descriptors;
-mod filter_crash;
+pub(crate) mod filter_crash;
 mod hot_restart;
 mod long;
 mod partition;

@@ -488,7 +488,7 @@ async fn upstream_gets_the_path_as_it_was_sent(feed: Feed) -> Result<()> {
 
 #[tokio::test]
 async fn every_example_keeps_the_path() -> Result<()> {
-    let minimal = Setup::new(&projects("my_service")).example(Example::Minimal);
+    let minimal = Setup::new(&projects("my_service")).example(Example::EightPlaces);
     minimal
         .run(async |stack| check_paths(stack, &[]).await)
         .await?;

@@ -7,7 +7,7 @@ use std::net::{SocketAddr, TcpStream};
 
 use anyhow::{Context, Result, ensure};
 
-use super::cases::{self, Build, Case, Kind, Policy};
+use super::cases::{self, Build, Case, Frame, Kind, Policy};
 use super::load::{connect, read};
 use super::mix;
 use super::setup::Setup;
@@ -35,6 +35,17 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
         let address = listener(case).context("a case without a listener")?;
         let same = |other: &&(BTreeSet<String>, &BTreeSet<String>)| other.0 == *other.1;
         match case.kind {
+            _ if matches!(case.frame, Frame::Guard | Frame::Twins) => {
+                let upstream = |lines: &BTreeSet<String>| {
+                    lines.iter().find(|it| it.starts_with("demo_v")).cloned()
+                };
+                let got = received(address, &requests)?;
+                let is_same = got
+                    .iter()
+                    .zip(&due)
+                    .all(|(got, due)| upstream(got).is_some() && upstream(got) == upstream(due));
+                ensure!(is_same, "`{}` chooses other versions", case.name);
+            }
             // A build with its own controller is of another release, and may decide by other rules.
             Kind::Ombre(
                 _,

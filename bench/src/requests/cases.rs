@@ -1,6 +1,5 @@
 //! The compared cases. Each is the part of a listener's configuration in which it differs from the others.
-//! All cases get the same requests. All but the first two share a frame, as in `envoy/envoy.yaml`: the
-//! guard, which removes and sets headers before routing, and one route by `x-ombre-cluster`.
+//! All cases get the same requests. What stands around a case's filter is its [`Frame`].
 
 use std::path::{Path, PathBuf};
 
@@ -16,6 +15,9 @@ pub(crate) const LARGE: &str = "ombre wasm, 10,000 routes";
 pub(crate) const MODULE: &str = "ombre module, demo policy";
 const MODULE_ANY_ROUTES: &str = "ombre module, route selected again";
 pub(crate) const MODULE_LARGE: &str = "ombre module, 10,000 routes";
+const ENTRY: &str = "ombre wasm, one entry";
+const MODULE_ROUTING: &str = "ombre module, routing header alone";
+const MODULE_TWINS: &str = "ombre module, routing header alone, twin routes";
 pub(crate) const LUA: &str = "Lua, same decisions";
 pub(crate) const COUNTED: &str = "ombre wasm, counted";
 pub(crate) const MODULE_COUNTED: &str = "ombre module, counted";
@@ -24,11 +26,17 @@ const LUA_COUNTED: &str = "Lua, counted";
 pub(crate) const BUILD: &str = "ombre, build ";
 const LUA_OWN: &str = "Lua, own 32-bit hash";
 const EXT_PROC: &str = "ext_proc, same decisions";
+/// The secret of twin routes, as long as that of `ombre init`.
+const SECRET: &str = "6f1d0c7a9b3e42d58a7c1e90b4f2d365";
+
 /// The cluster of the external processor.
 pub(crate) const PROCESSOR: &str = "processor";
 
 /// The pairs whose ratios are printed.
-pub(crate) const COMPARED: [(&str, &str); 18] = [
+pub(crate) const COMPARED: [(&str, &str); 21] = [
+    (ENTRY, DEMO),
+    (MODULE_ROUTING, NATIVE),
+    (MODULE_TWINS, NATIVE),
     (COUNTED, LUA_COUNTED),
     (MODULE_COUNTED, LUA_COUNTED),
     (COUNTED, DEMO),
@@ -63,6 +71,21 @@ pub(crate) const OVERVIEW: [(&str, &str); 5] = [
 pub(crate) struct Case {
     pub(crate) name: String,
     pub(crate) kind: Kind,
+    pub(crate) frame: Frame,
+}
+
+/// What a listener has beside the filter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Frame {
+    /// Its own routes.
+    None,
+    /// As in `envoy/envoy.yaml`: the guard, which removes and sets headers before routing, one route by
+    /// `x-ombre-cluster`, and the headers of the response.
+    Full,
+    /// The same without the headers of the response.
+    Guard,
+    /// As in `envoy/minimal.yaml`.
+    Twins,
 }
 
 /// Another build of ombre.
@@ -109,6 +132,8 @@ pub(crate) enum Policy {
     Demo,
     /// The demo policy with `degrade`.
     Counted,
+    /// The demo policy with the routing header alone.
+    Routing,
     Large,
 }
 
@@ -130,6 +155,9 @@ pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
         (MODULE, module(Policy::Demo, true, None)),
         (MODULE_ANY_ROUTES, module(Policy::Demo, false, None)),
         (MODULE_LARGE, module(Policy::Large, true, None)),
+        (ENTRY, Kind::Ombre(Policy::Demo, None)),
+        (MODULE_ROUTING, module(Policy::Routing, true, None)),
+        (MODULE_TWINS, module(Policy::Routing, true, None)),
         (LUA, Kind::Lua { own_hash: false }),
         (LUA_OWN, Kind::Lua { own_hash: true }),
         (COUNTED, Kind::Ombre(Policy::Counted, None)),
@@ -146,7 +174,18 @@ pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
         (format!("{BUILD}{}", build.name), kind)
     });
     let all = fixed.into_iter().chain(builds);
-    all.map(|(name, kind)| Case { name, kind }).collect()
+    let frame = |name: &str| match name {
+        NONE | NATIVE => Frame::None,
+        MODULE_ROUTING => Frame::Guard,
+        ENTRY | MODULE_TWINS => Frame::Twins,
+        _ => Frame::Full,
+    };
+    all.map(|(name, kind)| Case {
+        frame: frame(&name),
+        name,
+        kind,
+    })
+    .collect()
 }
 
 /// Files that the cases need.
@@ -165,9 +204,14 @@ impl Case {
         self.name.replace([' ', ','], "-")
     }
 
-    /// Whether the case has the frame.
-    pub(crate) fn is_framed(&self) -> bool {
-        !matches!(self.kind, Kind::Nothing | Kind::Native)
+    /// The cluster of its fake controller.
+    pub(crate) fn controller(&self) -> String {
+        format!("controller-{}", self.vm_id())
+    }
+
+    /// The secret of its twin routes.
+    fn secret(&self) -> Option<&'static str> {
+        (self.frame == Frame::Twins).then_some(SECRET)
     }
 
     /// The wasm VM of this case, if it has one.
@@ -209,18 +253,25 @@ impl Case {
             ..
         } = self.kind
         {
+            let options = match self.secret() {
+                Some(secret) => json!({ "secret": secret }),
+                None => json!({ "routes_by_cluster_only": routes_by_cluster_only }),
+            };
             return Some(json!({ "name": "module", "typed_config": {
                 "@type": "type.googleapis.com/envoy.extensions.filters.http.dynamic_modules.v3.DynamicModuleFilter",
                 "dynamic_module_config": { "name": self.vm_id() },
-                "filter_config": string_value(&json!({ "routes_by_cluster_only": routes_by_cluster_only })),
+                "filter_config": string_value(&options),
             }}));
         }
         let vm = self.vm(files)?;
+        let entry =
+            |secret| string_value(&json!({ "cluster": self.controller(), "secret": secret }));
         Some(json!({ "name": "wasm", "typed_config": {
             "@type": "type.googleapis.com/envoy.extensions.filters.http.wasm.v3.Wasm",
             "config": {
                 "name": self.vm_id(),
                 "root_id": "worker",
+                "configuration": self.secret().map(entry),
                 "vm_config": vm,
                 "failure_policy": "FAIL_RELOAD",
             },
@@ -232,6 +283,13 @@ impl Case {
         match self.kind {
             Kind::Nothing => json!([{ "match": { "prefix": "/" }, "route": to("demo_v1") }]),
             Kind::Native => native_routes(),
+            _ if self.frame == Frame::Twins => {
+                let twin = |cluster| {
+                    let header = json!({ "name": "x-ombre-route", "string_match": { "exact": format!("{SECRET}/shop/{cluster}") } });
+                    json!({ "match": { "prefix": "/", "headers": [header] }, "route": to(cluster) })
+                };
+                json!([twin("demo_v1"), twin("demo_v2"), { "match": { "prefix": "/" }, "route": to("demo_v1") }])
+            }
             _ => {
                 json!([{ "match": { "prefix": "/" }, "route": { "cluster_header": "x-ombre-cluster", "timeout": "15s" } }])
             }

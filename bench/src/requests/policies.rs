@@ -14,6 +14,19 @@ pub(crate) fn demo() -> Result<String> {
     std::fs::read_to_string(&path).with_context(|| format!("`{}` cannot be read", path.display()))
 }
 
+/// The demo's service with no header but that for routing. Its responses show no decision, so another service refuses
+/// `/ready/v9` to show that the policy has arrived.
+pub(crate) fn routing() -> Result<String> {
+    let headers = "headers: { version: x-api-version, stage: x-env-stage }";
+    let text = demo()?.replace(
+        headers,
+        "headers: { send: routing }\n    caching: untouched",
+    );
+    Ok(
+        text + "  - { name: ready, routes: [{ name: ready, path: \"/ready/{version}\" }], versions: [{ name: v1, cluster: demo_v1 }], default: v1, on_unknown: reject }\n"
+    )
+}
+
 /// The demo's service with an experiment, among 10,000 routes. Some of them belong to it, the others to 19
 /// more services with an experiment each. The demo's requests are decided as under the demo policy, and
 /// their users are also in the experiment.

@@ -15,7 +15,7 @@ use ombre_tests::process::{Group, Process};
 use ombre_tests::{binaries, module};
 use tempfile::TempDir;
 
-use super::cases::{Case, Kind};
+use super::cases::{Case, Kind, Policy};
 use super::{load, processor};
 
 const SOON: Duration = Duration::from_secs(60);
@@ -148,8 +148,23 @@ impl Setup {
 /// Whether the listener answers, and the filter of the case decides.
 fn ready(case: &Case, address: SocketAddr, answers: Answers) -> Result<()> {
     let mut stream = load::connect(address)?;
-    std::io::Write::write_all(&mut stream, PROBE)?;
     let mut buffer = Vec::new();
+    if matches!(
+        case.kind,
+        Kind::Module {
+            policy: Policy::Routing,
+            ..
+        }
+    ) {
+        std::io::Write::write_all(&mut stream, b"GET /ready/v9 HTTP/1.1\r\nhost: a\r\n\r\n")?;
+        let status = load::read(&mut stream, &mut buffer)?.status;
+        ensure!(
+            (400..500).contains(&status),
+            "no policy yet: status {status}"
+        );
+        return Ok(());
+    }
+    std::io::Write::write_all(&mut stream, PROBE)?;
     let answer = load::read(&mut stream, &mut buffer)?;
     ensure!(
         answer.status == answers.status(),

@@ -118,6 +118,15 @@ pub struct Service {
     pub overrides: Vec<String>,
     /// Since when no request has come, in words. `null` when some do, or when that is not known.
     pub silence: Option<String>,
+    /// The clusters of its versions.
+    #[serde(default)]
+    pub clusters: Vec<String>,
+    /// The cluster of its default version.
+    #[serde(default)]
+    pub default_cluster: String,
+    /// Whether `tag` is one of its color sources.
+    #[serde(default)]
+    pub reads_tag: bool,
 }
 
 /// The part of the users that a version gets.

@@ -11,6 +11,7 @@ use super::App;
 use super::auth::scoped::service_of;
 use super::envoy_views::EnvoyView;
 use crate::access::Principal;
+use crate::evidence::collector::PUSHED;
 use crate::policies::publish::{PublisherStatus, RejectedFile};
 use crate::releases::ReleaseSnapshot;
 use crate::timestamp;
@@ -68,7 +69,10 @@ fn sources(snapshot: &ReleaseSnapshot) -> impl Iterator<Item = Attention> {
         .iter()
         .filter_map(|source| Some((source, source.error.as_ref()?)));
     failed.map(|(source, error)| {
-        let text = format!("evidence from {}: {error}", source.url);
+        let text = match source.url.as_str() {
+            PUSHED => format!("statistics that Envoys push: {error}"),
+            url => format!("evidence from {url}: {error}"),
+        };
         Attention::new(&source.url, text)
     })
 }

@@ -18,10 +18,8 @@ use super::{App, body};
 use crate::access::Principal;
 use crate::clock::wall;
 use crate::files::StoredFiles;
-use crate::policies::hosts::KnownHosts;
 use crate::policies::preview::{InForce, Preview, ServicePreview, preview_with_hosts};
-use crate::policies::publish::ActivePolicy;
-use crate::store::{IncludedFile, PolicyFile, StoredRelease};
+use crate::store::{IncludedFile, PolicyFile};
 
 /// A preview takes up to some seconds of a core, and the release loop needs the others.
 static ONE_AT_A_TIME: Semaphore = Semaphore::const_new(1);
@@ -88,7 +86,8 @@ pub async fn post(
             asker.check_service(service)?;
         }
         let releases = store.read(|store| store.releases())?;
-        let found = compare(&active, releases.into_values(), &files, &hosts);
+        let in_force = InForce::of(&active, releases.into_values());
+        let found = preview_with_hosts(&in_force, &files, &hosts, wall());
         let found = found.map_err(|problems| refused(&problems, &files, &asker))?;
         Ok::<Preview, ApiError>(found)
     });
@@ -105,22 +104,6 @@ pub async fn post(
         text: preview.to_string(),
         preview,
     }))
-}
-
-fn compare(
-    active: &ActivePolicy,
-    releases: impl Iterator<Item = StoredRelease>,
-    files: &[PolicyFile],
-    hosts: &KnownHosts,
-) -> Result<Preview, Problems> {
-    let releases = releases.map(|it| (it.service, (it.attempt, it.release)));
-    let in_force = InForce {
-        files: &active.files,
-        compiled: &active.compiled,
-        releases: releases.collect(),
-        overrides: active.deciders.overrides.clone(),
-    };
-    preview_with_hosts(&in_force, files, hosts, wall())
 }
 
 /// A principal of some services sees the problems of its own files.

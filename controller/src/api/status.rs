@@ -121,8 +121,9 @@ fn policy_status(
     let services = policy
         .services()
         .zip(policy.traffic(&active.decided.decisions))
-        .filter(|((name, _), _)| principal.services.contain(name));
-    let services = services.map(|((name, versions), (_, traffic))| {
+        .zip(policy.needs())
+        .filter(|(((name, _), _), _)| principal.services.contain(name));
+    let services = services.map(|(((name, versions), (_, traffic)), needs)| {
         let set = active.overrides.iter().filter(|it| it.service == name);
         let set = set.filter(|it| overrides::holds(it, now));
         let traffic = traffic.into_iter().map(|part| Traffic {
@@ -139,6 +140,9 @@ fn policy_status(
                 .map(|entry| overrides::sentence(entry, &active.decided.without_effect))
                 .collect(),
             silence: requests.none_since(name),
+            clusters: needs.clusters.into_iter().map(str::to_owned).collect(),
+            default_cluster: needs.default_cluster.to_owned(),
+            reads_tag: needs.reads_tag,
         }
     });
     let loaded = active.files.iter();

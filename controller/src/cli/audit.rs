@@ -3,12 +3,13 @@
 use ombre_api::records::AuditRecord;
 use ombre_api::views::{Page, Whole};
 use ombre_release::duration::Moment;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::controller_client::{ControllerArgs, ControllerClient, service_name, typed};
 use super::output::OutputFormat;
 use super::table::{optional, plain, table};
 use super::values::since;
+use crate::terminal::escaped;
 use crate::timestamp::short;
 
 /// Entries that are asked for at once.
@@ -27,6 +28,9 @@ pub struct AuditArgs {
     /// Only entries about this service.
     #[arg(long)]
     pub service: Option<String>,
+    /// The largest number of entries. Without it, all.
+    #[arg(long)]
+    pub limit: Option<usize>,
 }
 
 /// Prints the whole audit log since a time, newest first.
@@ -45,6 +49,7 @@ pub fn run(args: &AuditArgs, output: OutputFormat) -> anyhow::Result<()> {
         let page: Page<_> = typed(client.get(&format!("{query}{before}")))?;
         let known = entries.len();
         entries.extend(page.entries);
+        entries.truncate(args.limit.unwrap_or(usize::MAX));
         if entries.len() < known + PAGE {
             break;
         }
@@ -71,15 +76,34 @@ fn audit_text(records: &[Whole<AuditRecord>]) -> String {
             entry.action.clone(),
             optional(entry.service.as_ref()),
             outcome,
-            plain(&entry.detail),
+            detail(&entry.detail),
         ]);
     }
     table(&rows).trim_end().to_owned()
 }
 
+/// The fields that have a value. A command reads as it is typed: `set-weight 45`.
+fn detail(detail: &Value) -> String {
+    let Some(fields) = detail.as_object() else {
+        return plain(detail);
+    };
+    let fields = fields.iter().filter(|(_, value)| !value.is_null());
+    let fields = fields.map(|(name, value)| match name.as_str() {
+        "command" => plain(value).replacen(':', "", 1).replace('_', "-"),
+        _ => format!("{}: {}", escaped(name), plain(value)),
+    });
+    fields.collect::<Vec<_>>().join(", ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn command_reads_as_it_is_typed() {
+        let given = json!({ "command": { "set_weight": 45 }, "reason": "more", "request": null });
+        assert_eq!(detail(&given), "set-weight 45, reason: more");
+    }
 
     #[test]
     fn control_characters_forge_no_row() {

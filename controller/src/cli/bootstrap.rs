@@ -31,7 +31,7 @@ pub fn run(args: &BootstrapArgs, output: OutputFormat) -> anyhow::Result<()> {
     output.print(&json, bootstrap.trim_end())
 }
 
-fn bootstrap(args: &BootstrapArgs, token: Option<&str>) -> String {
+pub(super) fn bootstrap(args: &BootstrapArgs, token: Option<&str>) -> String {
     let BootstrapArgs {
         id,
         cluster,
@@ -292,7 +292,7 @@ fn tls_socket(args: &BootstrapArgs, ca: &str, host: &str) -> String {
 }
 
 /// A text in double quotes, escaped for YAML. The arguments reject control characters.
-struct Quoted<'a>(&'a str);
+pub(super) struct Quoted<'a>(pub(super) &'a str);
 
 impl fmt::Display for Quoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -475,7 +475,7 @@ mod tests {
             let text = std::fs::read_to_string(path).unwrap();
             serde_saphyr::from_str::<Value>(&text).unwrap()
         };
-        let examples = ["envoy.yaml", "minimal.yaml", "lifecycle.yaml"].map(read);
+        let examples = ["envoy.yaml", "eight-places.yaml", "lifecycle.yaml"].map(read);
         for example in examples.into_iter().chain([parsed(&[])]) {
             let filter = at(&example, &format!("{SINK}{FILTER}"));
             assert_eq!(*filter, Value::from(pushed_filter()));

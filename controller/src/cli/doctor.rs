@@ -3,6 +3,7 @@
 
 mod clock;
 mod configuration;
+mod entry;
 mod envoy;
 mod module;
 mod statistics;
@@ -52,6 +53,8 @@ struct Checkup {
     fine: Vec<String>,
     /// What to mend, the most important first.
     mend: Vec<String>,
+    /// What was not checked.
+    skipped: Vec<String>,
 }
 
 /// Checks everything that answers.
@@ -59,9 +62,8 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let mut checkup = Checkup::default();
     let known = controller(args, &mut checkup);
     if args.envoy_admins.is_empty() {
-        checkup.fine.push(
-            "no Envoy was looked at: `--envoy-admin http://127.0.0.1:9901` checks its configuration"
-                .to_owned(),
+        checkup.skipped.push(
+            "Envoy's configuration: `--envoy-admin http://127.0.0.1:9901` checks it".to_owned(),
         );
     }
     let clients = Clients::new(args.at.trust.ca_file.as_deref())?;
@@ -98,7 +100,14 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
 fn text(checkup: &Checkup) -> String {
     let fine = checkup.fine.iter().map(|text| format!("fine: {text}"));
     let mend = checkup.mend.iter().map(|text| format!("mend: {text}"));
-    fine.chain(mend).collect::<Vec<_>>().join("\n")
+    let skipped = checkup
+        .skipped
+        .iter()
+        .map(|text| format!("not checked: {text}"));
+    fine.chain(skipped)
+        .chain(mend)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Asks the controller what is wrong, and what it knows.
@@ -129,7 +138,7 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
         .iter()
         .any(|it| it.presence == Presence::Serving)
     {
-        checkup.mend.push("no Envoy is connected to the controller: each needs the poller and the cluster `ombre_controller`, places [2] and [7] in envoy/minimal.yaml".to_owned());
+        checkup.mend.push("no Envoy is connected to the controller: each needs the filter and the cluster `ombre_controller`, which `ombre init` adds".to_owned());
     }
     checkup.mend.extend(clock::of_controller(&status));
     if checkup.mend.len() == before {
@@ -150,5 +159,6 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
             .collect(),
         is_unguarded: !services.services.iter().any(is_guarded),
         read: read.map(|envoy| envoy.name.clone()).collect(),
+        services: status.view.policy.map_or_else(Vec::new, |it| it.services),
     }
 }

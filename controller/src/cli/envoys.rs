@@ -69,7 +69,7 @@ fn envoys_text(answer: &Envoys, verbose: bool, now: Moment) -> String {
         ]);
     }
     if rows.len() == 1 {
-        return "no Envoy has connected: each needs the filter and the cluster `ombre_controller`, as in envoy/minimal.yaml".to_owned();
+        return "no Envoy has connected: each needs the filter and the cluster `ombre_controller`, which `ombre init` adds".to_owned();
     }
     let text = table(&rows);
     if !verbose {

@@ -1,33 +1,51 @@
-//! `ombre init`: writes a first policy from what an Envoy has, and the lines that this Envoy needs.
+//! `ombre init`: adds ombre to an Envoy's configuration, with a policy that moves no request.
 
-mod guess;
-mod routes;
+mod adoption;
+mod coverage;
+mod document;
+mod dump;
+mod insertions;
+mod paths;
+mod policy;
+mod services;
+mod tables;
+#[cfg(test)]
+mod tests;
+mod twins;
 
-use std::fs::OpenOptions;
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::fmt::Write as _;
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow, ensure};
 use reqwest::Url;
 use serde_json::json;
+use similar::TextDiff;
 
 use super::controller_client::{TrustArgs, runtime};
+use super::embedded;
 use super::output::OutputFormat;
 use super::values::address;
 use crate::envoys::config_dump;
 use crate::http_clients::Clients;
-use guess::Guess;
+use crate::http_clients::address::shown;
+use adoption::{Adoption, Installation};
+use document::Document;
 
 /// How long the Envoy has to answer.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
-/// What an Envoy needs, with `my_service` in place of the default cluster.
-const ENVOY: &str = include_str!("../../../envoy/minimal.yaml");
+const MOST_MIB: u64 = 16;
+const SOCKET: &str = "ombre-run/delivery.sock";
 
 /// `ombre init`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct InitArgs {
-    /// The admin address of an Envoy that routes to your services. Its clusters and routes are read, and nothing is changed.
+    /// An Envoy's configuration file, in YAML or JSON. It is not changed.
+    #[arg(long, value_name = "FILE", conflicts_with = "envoy_admin")]
+    pub envoy_config: Option<PathBuf>,
+    /// Read the configuration of a running Envoy at this admin address instead. Nothing is changed.
     #[arg(
         long = "envoy-admin",
         value_name = "URL",
@@ -35,46 +53,159 @@ pub struct InitArgs {
         value_parser = address
     )]
     pub envoy_admin: Url,
-    /// The directory for `policy.yaml` and `ombre-envoy.yaml`. Files that are there are not overwritten.
-    #[arg(default_value = ".")]
-    pub directory: PathBuf,
+    /// The directory for `policy.yaml`, `ombre-envoy.yaml` and `ombre.wasm`. Files that are there are not overwritten.
+    /// Default: that of --envoy-config, else the current one.
+    pub directory: Option<PathBuf>,
+    /// The socket at which Envoy reaches the controller. Default: `ombre-run/delivery.sock` in the directory.
+    #[arg(long, value_name = "PATH")]
+    pub local_socket: Option<PathBuf>,
     /// Trusted certificate authorities.
     #[command(flatten)]
     pub trust: TrustArgs,
 }
 
-/// Writes both files.
+/// Writes the files, and prints what differs from the original.
 pub fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
-    let client = Clients::new(args.trust.ca_file.as_deref())?.direct(TIME_LIMIT)?;
-    let dump = runtime()?.block_on(config_dump::read(&client, &args.envoy_admin));
-    let dump = dump.with_context(|| format!("nothing from {}", args.envoy_admin))?;
-    let guess = Guess::of(&dump);
-    let (policy, envoy) = (
-        args.directory.join("policy.yaml"),
-        args.directory.join("ombre-envoy.yaml"),
+    let (source, document) = read(args)?;
+    let beside = args.envoy_config.as_deref().and_then(Path::parent);
+    let directory = args
+        .directory
+        .as_deref()
+        .or(beside)
+        .unwrap_or(Path::new("."));
+    let [policy, envoy, filter, dynamic] = [
+        "policy.yaml",
+        "ombre-envoy.yaml",
+        "ombre.wasm",
+        "ombre-dynamic.yaml",
+    ]
+    .map(|name| directory.join(name));
+    let installation = Installation {
+        filter: absolute(&filter)?.display().to_string(),
+        socket: socket(args, directory)?.display().to_string(),
+        secret: secret()?,
+    };
+    let adoption = Adoption::of(&document, &installation)?;
+    let mut files = vec![
+        (&policy, adoption.policy.as_bytes()),
+        (&envoy, adoption.envoy.as_bytes()),
+    ];
+    files.extend(
+        adoption
+            .dynamic
+            .iter()
+            .map(|text| (&dynamic, text.as_bytes())),
     );
-    write(&policy, &guess.policy())?;
-    write(
-        &envoy,
-        &ENVOY.replace("my_service", guess.default_cluster()),
-    )?;
-    let (policy, envoy) = (policy.display().to_string(), envoy.display().to_string());
-    let text = format!(
-        "wrote `{policy}`, with the services that this Envoy routes to: read it, and name the new versions
-wrote `{envoy}`: copy its places [1] to [8] into your Envoy's configuration
-then: ombre validate {policy}
-      ombre serve --policy {policy}
-      ombre doctor --envoy-admin {}",
-        args.envoy_admin
+    if fs::read(&filter).ok().as_deref() != Some(embedded::filter()?) {
+        files.push((&filter, embedded::filter()?));
+    }
+    write(&files)?;
+
+    let [policy, envoy, filter, dynamic] =
+        [policy, envoy, filter, dynamic].map(|it| it.display().to_string());
+    let difference = TextDiff::configure()
+        .timeout(TIME_LIMIT)
+        .diff_lines(&adoption.original, &adoption.envoy);
+    let difference = difference
+        .unified_diff()
+        .header(&source, &envoy)
+        .to_string();
+    let difference = difference
+        .replace(&installation.secret, "<secret>")
+        .replace('\r', "");
+    let mut text = format!("{difference}\nwrote `{envoy}`, `{policy}` and `{filter}`\n");
+    if adoption.dynamic.is_some() {
+        let _ = writeln!(
+            text,
+            "wrote `{dynamic}`: the listeners and routes that your control plane has to send"
+        );
+    }
+    for note in &adoption.notes {
+        let _ = writeln!(text, "note: {note}");
+    }
+    for route in &adoption.left {
+        let _ = writeln!(text, "left to Envoy: {route}");
+    }
+    let socket = installation.socket;
+    let option = match absolute(SOCKET)? == Path::new(&socket) {
+        true => String::new(),
+        false => format!(" --local-socket {socket}"),
+    };
+    let _ = write!(
+        text,
+        "next: ombre serve --policy {policy}{option}\n      envoy -c {envoy}"
     );
-    output.print(&json!({ "policy": policy, "envoy": envoy }), text)
+    let answer = json!({
+        "policy": policy,
+        "envoy": envoy,
+        "filter": filter,
+        "dynamic": adoption.dynamic.map(|_| dynamic),
+        "local_socket": socket,
+        "difference": difference,
+        "notes": adoption.notes,
+        "left_to_envoy": adoption.left,
+    });
+    output.print(&answer, text)
 }
 
-fn write(path: &Path, text: &str) -> anyhow::Result<()> {
-    let name = path.display();
-    let mut options = OpenOptions::new();
-    let file = options.write(true).create_new(true).open(path);
-    let mut file = file.with_context(|| format!("cannot write `{name}`"))?;
-    file.write_all(text.as_bytes())
-        .with_context(|| format!("cannot write `{name}`"))
+/// The configuration, and where it is from.
+fn read(args: &InitArgs) -> anyhow::Result<(String, Document)> {
+    let Some(path) = &args.envoy_config else {
+        let admin = shown(&args.envoy_admin);
+        let client = Clients::new(args.trust.ca_file.as_deref())?.direct(TIME_LIMIT)?;
+        let dump = runtime()?.block_on(config_dump::read(&client, &args.envoy_admin));
+        let dump =
+            dump.with_context(|| format!("nothing from {admin} (--envoy-config reads a file)"))?;
+        return Ok((admin, dump::document(&dump)));
+    };
+    let name = path.display().to_string();
+    let document = read_text(path).and_then(|text| Document::parse(&text));
+    let document = document.with_context(|| format!("cannot read `{name}`"))?;
+    Ok((name, document))
+}
+
+fn read_text(path: &Path) -> anyhow::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?
+        .take((MOST_MIB << 20) + 1)
+        .read_to_end(&mut bytes)?;
+    ensure!(
+        bytes.len() as u64 <= MOST_MIB << 20,
+        "it is larger than {MOST_MIB} MiB"
+    );
+    String::from_utf8(bytes)
+        .map_err(|_| anyhow!("it is not UTF-8: save it as UTF-8, in YAML or JSON"))
+}
+
+fn socket(args: &InitArgs, directory: &Path) -> anyhow::Result<PathBuf> {
+    let socket = absolute(
+        args.local_socket
+            .clone()
+            .unwrap_or_else(|| directory.join(SOCKET)),
+    )?;
+    ombre_listen::check_path(&socket).context("name another socket with --local-socket")?;
+    Ok(socket)
+}
+
+fn secret() -> anyhow::Result<String> {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).map_err(|error| anyhow!("no random numbers: {error}"))?;
+    Ok(hex::encode(bytes))
+}
+
+/// Writes nothing if one of the files exists.
+fn write(files: &[(&PathBuf, &[u8])]) -> anyhow::Result<()> {
+    for (path, _) in files {
+        let name = path.display();
+        ensure!(
+            !path.exists(),
+            "`{name}` exists: remove it, or name another directory"
+        );
+    }
+    for (path, bytes) in files {
+        let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
+        let written = folder.and_then(|()| File::create_new(path)?.write_all(bytes));
+        written.with_context(|| format!("cannot write `{}`", path.display()))?;
+    }
+    Ok(())
 }

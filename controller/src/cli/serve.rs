@@ -8,11 +8,14 @@ mod local_socket_args;
 mod process;
 mod store_args;
 
+use std::future::pending;
 use std::sync::Arc;
 
 use ombre_listen::BoundListener;
+use ombre_xds::resources::FilterCode;
 use tokio::sync::watch;
 
+use super::embedded;
 use crate::api::deprecated;
 use crate::envoys::xds::Xds;
 use crate::evidence::collector::Collector;
@@ -32,13 +35,28 @@ use process::StopSignals;
 
 /// Serves until SIGTERM or Ctrl-C.
 pub fn run(args: ServeArgs) -> anyhow::Result<()> {
+    run_beside(args, || Ok(pending()))
+}
+
+/// Calls `start` once all addresses are bound, and also stops when its future ends with a reason.
+pub(super) fn run_beside<F: Future<Output = &'static str>>(
+    args: ServeArgs,
+    start: impl FnOnce() -> anyhow::Result<F>,
+) -> anyhow::Result<()> {
     logging::start(args.log_format);
     tokio::runtime::Runtime::new()?.block_on(async {
         process::raise_file_limit();
         process::survive_file_size_limit()?;
         // From here on a signal ends the controller in order, also while it starts.
         let signals = StopSignals::listen()?;
-        open(args)?.run(signals.received()).await
+        let (server, other) = (open(args)?, start()?);
+        let end = async {
+            tokio::select! {
+                signal = signals.received() => signal,
+                reason = other => reason,
+            }
+        };
+        server.run(end).await
     })
 }
 
@@ -56,8 +74,14 @@ fn open(args: ServeArgs) -> anyhow::Result<Server> {
     let bind = |config| BoundListener::open(config, &stopped);
     let api = bind(args.api.config())?;
     let delivery = args.delivery.config().map(bind).transpose()?;
-    let bind = |wasm| Xds::bind(args.xds.config(), wasm, &stopped);
-    let mut xds = args.xds_wasm.clone().map(bind).transpose()?;
+    let code = match args.xds_wasm.clone() {
+        Some(path) => Some(FilterCode::File(path)),
+        None if args.xds.config().is_some() => Some(FilterCode::Inline(embedded::filter()?)),
+        None if args.local.local_socket == args.local.xds_socket() => None,
+        None => embedded::filter().ok().map(FilterCode::Inline),
+    };
+    let bind = |code| Xds::bind(args.xds.config(), code, &stopped);
+    let mut xds = code.map(bind).transpose()?;
 
     let secret = args.webhook_secret_file.as_deref();
     let gates = GateClient::new(&clients, secret)?;

@@ -43,7 +43,7 @@ pub struct WaitArgs {
 /// How a release can end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum WaitFor {
-    /// The candidate has its share and keeps it, also below 100 %.
+    /// The candidate has its share and keeps it, also at 0 %, before its release has begun. Pipelines use `promoted`.
     Stable,
     /// The candidate has all users.
     Promoted,
@@ -183,19 +183,24 @@ impl<'a> Wanted<'a> {
             ..
         } = last;
         let service = self.service;
+        let stands = match (phase, *share) {
+            (PhaseName::Stable, Share::ZERO) => {
+                "has no users, and its release has not begun (`--for promoted` waits until it has all)".to_owned()
+            }
+            (PhaseName::Stable, Share::FULL) => format!("is stable at {share}, with all users"),
+            (PhaseName::FailedBack, _) => "has failed back".to_owned(),
+            _ => format!("is {phase} at {share}"),
+        };
         let (outcome, text) = match ended {
             Ended::TimeUp => (
                 "time_up",
-                format!("{service}: the time is up, and {candidate} is {phase} at {share}: {next}"),
+                format!("{service}: the time is up, and {candidate} {stands}: {next}"),
             ),
-            Ended::Done => (
-                "reached",
-                format!("{service}: {candidate} is {phase} at {share}"),
-            ),
+            Ended::Done => ("reached", format!("{service}: {candidate} {stands}")),
             Ended::Otherwise | Ended::Failed => (
                 "ended_otherwise",
                 format!(
-                    "{service}: {candidate} is {phase} at {share}: {next}; `ombre history {service}` says why"
+                    "{service}: {candidate} {stands}: {next}; `ombre history {service}` says why"
                 ),
             ),
         };

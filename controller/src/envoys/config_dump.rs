@@ -13,6 +13,8 @@ use crate::http_clients::body::get;
 const SIZE_LIMIT: usize = 256 << 20;
 /// Where the filter writes the cluster of a request.
 pub(crate) const CLUSTER_HEADER: &str = "x-ombre-cluster";
+/// The usual name of the controller's cluster.
+pub(crate) const CONTROLLER: &str = "ombre_controller";
 
 /// The parts of a configuration that have to fit the policy.
 #[derive(Debug, Default)]
@@ -45,7 +47,7 @@ impl ConfigSummary {
             .filter(|cluster| !serving.is_empty() && !serving.contains(cluster));
         let sentence = |cluster| {
             format!(
-                "its default cluster `{cluster}` serves no version of the policy, and gets all requests when Envoy starts without the controller: name that of the stable version (place [4] in envoy/minimal.yaml)"
+                "its default cluster `{cluster}` serves no version of the policy, and gets all requests when Envoy starts without the controller: name that of the stable version (place [4] in `ombre example eight-places`)"
             )
         };
         unknown.map(sentence).collect()
@@ -57,7 +59,7 @@ impl ConfigSummary {
             .iter()
             .find(|cluster| self.uncounted.contains(*cluster))?;
         Some(format!(
-            "`{cluster}` speaks HTTP/2, and its statistics count failed gRPC calls as good ones: add the filter `envoy.filters.http.grpc_stats` behind ombre (place [5] in envoy/minimal.yaml)"
+            "`{cluster}` speaks HTTP/2, and its statistics count failed gRPC calls as good ones: add the filter `envoy.filters.http.grpc_stats` behind ombre (place [5] in `ombre example eight-places`)"
         ))
     }
 }
@@ -93,6 +95,25 @@ pub(crate) fn managers(dump: &Value) -> Vec<&Value> {
     found
 }
 
+/// Whether this configures ombre's filter, in any form.
+pub(crate) fn is_ombre(value: &Value) -> bool {
+    value["root_id"] == "worker"
+        || value["filter_name"] == "ombre_worker"
+        || entry_settings(value).is_some()
+}
+
+/// The settings of a filter that needs no other lines of its listener, if this configures one.
+pub(crate) fn entry_settings(value: &Value) -> Option<Value> {
+    let parsed = |field: &str| serde_json::from_str::<Value>(value[field]["value"].as_str()?).ok();
+    let wasm = parsed("configuration")
+        .filter(|it| it["cluster"].is_string() && value.to_string().contains("ombre"));
+    let module = || {
+        parsed("filter_config")
+            .filter(|it| it["secret"].is_string() && value["filter_name"] == "ombre_worker")
+    };
+    wasm.or_else(module)
+}
+
 /// Whether it counts the statuses of gRPC calls.
 pub(crate) fn counts_grpc(manager: &Value) -> bool {
     any(Some(manager), &|value| {
@@ -115,7 +136,8 @@ pub(crate) fn any(value: Option<&Value>, is_meant: &dyn Fn(&Value) -> bool) -> b
     found
 }
 
-fn default_cluster(manager: &Value) -> Option<&str> {
+/// The cluster that its early header mutation names.
+pub(crate) fn default_cluster(manager: &Value) -> Option<&str> {
     let mut found = None;
     visit(
         manager.get("early_header_mutation_extensions")?,

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use ombre_plan::filter_kind::FilterKind;
 use serde::{Deserialize, Serialize};
 
-use super::{Envoy, EnvoyId, Envoys, REMOVE_AFTER, Revisions, XdsStatus};
+use super::{EntryReport, Envoy, EnvoyId, Envoys, REMOVE_AFTER, Revisions, XdsStatus};
 use crate::store::EnvoyName;
 
 /// What other controllers reported last, by their names.
@@ -40,6 +40,9 @@ struct ReportedEnvoy {
     /// Whether it has a poll or a stream.
     is_connected: bool,
     ages: Ages,
+    /// It follows the list of Envoys, where release 2144a06 does not look.
+    #[serde(skip)]
+    entry: EntryReport,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -64,7 +67,10 @@ impl Envoys {
         let now = Instant::now();
         let envoys = self.own(now).into_iter().filter(|envoy| !envoy.is_missing);
         let mut reported: Vec<_> = envoys.map(|envoy| ReportedEnvoy::of(envoy, now)).collect();
-        let encode = |envoys: &[ReportedEnvoy]| postcard::to_allocvec(envoys).unwrap_or_default();
+        let encode = |envoys: &[ReportedEnvoy]| {
+            let entries = Vec::from_iter(envoys.iter().map(|envoy| &envoy.entry));
+            postcard::to_allocvec(&(envoys, entries)).unwrap_or_default()
+        };
         let body = encode(&reported);
         for envoy in &mut reported {
             envoy.ages = Ages::default();
@@ -76,9 +82,13 @@ impl Envoys {
     /// Takes a report of another controller, in place of its last one. Whether it can be read: the other controller may
     /// be of another release.
     pub(crate) fn hear(&self, controller: &str, body: &[u8], now: Instant) -> bool {
-        let Ok(envoys) = postcard::from_bytes(body) else {
+        let Ok((mut envoys, rest)) = postcard::take_from_bytes::<Vec<ReportedEnvoy>>(body) else {
             return false;
         };
+        let entries: Vec<EntryReport> = postcard::from_bytes(rest).unwrap_or_default();
+        for (envoy, entry) in envoys.iter_mut().zip(entries) {
+            envoy.entry = entry;
+        }
         let report = Report {
             envoys,
             received: now,
@@ -149,6 +159,7 @@ impl ReportedEnvoy {
             confirmed: envoy.confirmed,
             format: envoy.format,
             xds: envoy.xds,
+            entry: envoy.entry,
         }
     }
 
@@ -173,6 +184,7 @@ impl ReportedEnvoy {
             left: self.left,
             replaced: self.replaced,
             xds: self.xds.clone(),
+            entry: self.entry.clone(),
             format: self.format,
             confirmed: self.confirmed,
             ..Envoy::new(EnvoyId { name, instance }, now)

@@ -6,7 +6,7 @@ use axum::http::HeaderMap;
 use ombre_plan::document::Revision;
 
 use super::envoy_id::{LONGEST_NAME, text};
-use super::{Envoy, Revisions, applied};
+use super::{EntryReport, Envoy, Revisions};
 
 const LONGEST_SWITCHES: usize = 1024;
 
@@ -29,6 +29,7 @@ impl Envoy {
         self.workers = header("x-ombre-workers").and_then(|text| text.parse().ok());
         self.rejected = header("x-ombre-rejected").and_then(|text| text.parse().ok());
         self.switches = text(headers, "x-ombre-switches", LONGEST_SWITCHES).map(str::to_owned);
+        self.entry = EntryReport::of(headers);
         self.filter = header("x-ombre-filter").unwrap_or("wasm").parse().ok();
     }
 }
@@ -37,4 +38,14 @@ impl Envoy {
 pub(super) fn applied_revisions(headers: &HeaderMap) -> Revisions {
     let header = text(headers, "x-ombre-applied", LONGEST_NAME);
     header.map(applied).unwrap_or_default()
+}
+
+/// Parses `<policy revision>/<decisions revision>`.
+pub(super) fn applied(text: &str) -> Revisions {
+    let number = |text: &str| text.parse().ok().map(Revision::new);
+    let (policy, decisions) = text.split_once('/').unwrap_or((text, ""));
+    Revisions {
+        policy: number(policy),
+        decisions: number(decisions),
+    }
 }

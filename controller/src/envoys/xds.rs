@@ -12,6 +12,7 @@ use axum::Router;
 use ombre_listen::{BoundListener, ListenConfig, ListenError};
 use ombre_xds::archive::Archive;
 use ombre_xds::registry::Registry;
+use ombre_xds::resources::FilterCode;
 use ombre_xds::server::{Limits, Server};
 use tokio::sync::{broadcast, watch};
 use tonic::service::Routes;
@@ -33,26 +34,25 @@ const PENDING_CLUSTERS: usize = 1024;
 /// An xDS server that is bound and does not serve yet.
 pub struct Xds {
     listeners: Vec<BoundListener>,
-    wasm: String,
+    wasm: FilterCode,
     registry: Arc<Registry>,
     clusters: broadcast::Sender<String>,
 }
 
 impl Xds {
-    /// Binds the address for other machines, if there is one. `wasm` is the path of the filter on the machines of the
-    /// Envoys.
+    /// Binds the address for other machines, if there is one. `wasm` is where Envoys get the filter.
     ///
     /// # Errors
     /// As [`BoundListener::open`].
     pub fn bind(
         config: Option<ListenConfig>,
-        wasm: String,
+        wasm: impl Into<FilterCode>,
         stop: &watch::Receiver<bool>,
     ) -> Result<Self, ListenError> {
         let listener = config.map(|config| BoundListener::open(config, stop));
         Ok(Self {
             listeners: listener.transpose()?.into_iter().collect(),
-            wasm,
+            wasm: wasm.into(),
             registry: Arc::new(Registry::new(MOST_ENVOYS, MOST_STREAMS_EACH)),
             clusters: broadcast::Sender::new(PENDING_CLUSTERS),
         })

@@ -54,10 +54,10 @@ pub(super) fn sentence(
     let candidate = &member.attempt.candidate;
     let fix = match copies {
         Copies::Uncounted => Some(
-            "only Envoy's statistics count copies of requests: add the stats sink (place [8] in envoy/minimal.yaml), or `--envoy-admin`",
+            "only Envoy's statistics count copies of requests: add the stats sink (place [8] in `ombre example eight-places`), or `--envoy-admin`",
         ),
         Copies::Awaited(due) if due >= ENOUGH_COPIES => Some(
-            "gets no copies of requests: give Envoy's route `request_mirror_policies` (docs/release.md, \"The shadow\"), and send requests that change no data",
+            "gets no copies of requests: give Envoy's route `request_mirror_policies` (see \"The shadow\" in the manual), and send requests that change no data",
         ),
         _ => None,
     };

@@ -27,7 +27,7 @@ use crate::http_clients::Clients;
 use crate::http_clients::address::shown;
 
 /// The source of pushed statistics, in place of an address.
-const PUSHED: &str = "pushed";
+pub(crate) const PUSHED: &str = "pushed";
 /// The same for the reports of filters.
 const FILTER: &str = "filter";
 

@@ -92,7 +92,7 @@ impl Scrape {
             self.clusters.contains_key(&stat_name(cluster)) && !self.routes.contains_key(*route)
         })?;
         Some(format!(
-            "the critical route `{route}` is not counted, and without it no release takes a step: give Envoy a route with `stat_prefix: {route}` (docs/policy.md, \"Critical routes\")"
+            "the critical route `{route}` is not counted, and without it no release takes a step: give Envoy a route with `stat_prefix: {route}` (see \"Critical routes\" in the manual)"
         ))
     }
 }

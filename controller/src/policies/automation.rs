@@ -20,12 +20,30 @@ pub fn by_itself_now(member: &Member) -> String {
         {
             "ombre fails back. It does not raise the share, because a person set it: `ombre promote` begins that again".to_owned()
         }
-        _ => by_itself(&member.spec),
+        Phase::Stable { share: Share::ZERO } if ramp == Ramp::Automatic && !release.waits => {
+            parked(&member.spec)
+        }
+        _ => once_begun(&member.spec),
     }
 }
 
 /// What happens without a person.
 pub fn by_itself(spec: &ReleaseSpec) -> String {
+    let rules = &spec.rules;
+    match rules.ramp == Ramp::Automatic && rules.weight == Share::ZERO && rules.shadow.is_none() {
+        true => parked(spec),
+        false => once_begun(spec),
+    }
+}
+
+fn parked(spec: &ReleaseSpec) -> String {
+    format!(
+        "nothing at 0%, which waits for `ombre promote`; then {}",
+        once_begun(spec)
+    )
+}
+
+fn once_begun(spec: &ReleaseSpec) -> String {
     let MovePolicy {
         ramp,
         steps,

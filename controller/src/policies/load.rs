@@ -203,12 +203,14 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
         let published = spawn_blocking(move || {
             let compiled = Compiled::new(loaded, &publisher.slots());
             let size = compiled.policy.size();
+            let releases = publisher.store().read(|store| store.releases());
             (
                 size,
+                Vec::from_iter(releases.unwrap_or_default().into_values()),
                 publisher.publish_policy(compiled, selection.files, reloads),
             )
         });
-        let ((services, versions, routes), published) = published.await?;
+        let ((services, versions, routes), releases, published) = published.await?;
         if matches!(published, Ok(PublishOutcome::Outdated)) {
             // It is loaded again at the next look.
             return Ok(());
@@ -216,13 +218,16 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
         // Only now: a file that is not refused any more is active.
         self.report(selection.rejected);
         self.unstored = published.is_err();
+        // Also an edit that filters do not see, such as one of `degrade`.
+        if let Some(before) = before.filter(|_| published.is_ok()) {
+            let publisher = Arc::clone(&self.publisher);
+            drop(spawn_blocking(move || {
+                publisher.record_edit_of(&before, releases)
+            }));
+        }
         match published {
             Ok(PublishOutcome::Published(revision)) => {
                 info!(%revision, services, versions, routes, "policy published");
-                if let Some(before) = before {
-                    let publisher = Arc::clone(&self.publisher);
-                    drop(spawn_blocking(move || publisher.record_edit(&before)));
-                }
             }
             Ok(PublishOutcome::Unchanged(revision)) => {
                 info!(%revision, "policy files read: filters run the same policy already");

@@ -10,18 +10,20 @@ use std::path::Path;
 use ombre_language::changes::{FieldChange, ServiceChange, Side, changed_services, other_changes};
 use ombre_language::decisions::{CandidateDecision, Overrides};
 use ombre_language::problem::{Problem, Problems};
+use ombre_plan::decisions::DecisionTable;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Circumstances, Fleet, Reconciled};
 use ombre_release::machine::{Event, Jitter, Outside, Release};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::automation::by_itself;
+use super::automation::by_itself_now;
 use super::compiled::{Compiled, Deciders};
 use super::hosts::KnownHosts;
+use super::publish::ActivePolicy;
 use crate::files::StoredFiles;
 use crate::schemas;
-use crate::store::PolicyFile;
+use crate::store::{PolicyFile, StoredRelease};
 pub use release::{ReleaseChange, ReleaseEffect};
 pub(super) use text::moved_users;
 
@@ -35,6 +37,23 @@ pub struct InForce<'a> {
     pub releases: BTreeMap<String, (Attempt, Release)>,
     /// What people decided beside them.
     pub overrides: Overrides,
+}
+
+impl<'a> InForce<'a> {
+    /// The active policy with the stored releases.
+    pub(crate) fn of(
+        active: &'a ActivePolicy,
+        releases: impl Iterator<Item = StoredRelease>,
+    ) -> Self {
+        Self {
+            files: &active.files,
+            compiled: &active.compiled,
+            releases: releases
+                .map(|it| (it.service, (it.attempt, it.release)))
+                .collect(),
+            overrides: active.deciders.overrides.clone(),
+        }
+    }
 }
 
 /// What policy files would change.
@@ -128,7 +147,7 @@ pub(crate) fn preview_with_hosts(
     let services = changed_services(side_before, side_after, &moved).into_iter();
     let services = services.map(|change| ServicePreview {
         release: releases.get(&change.service).cloned(),
-        by_itself: specs.get(&change.service).map(by_itself),
+        by_itself: fleet.member(&change.service).map(by_itself_now),
         change,
     });
     let services: Vec<ServicePreview> = services.collect();
@@ -193,6 +212,19 @@ fn paths(files: &[PolicyFile], is_wanted: impl Fn(&PolicyFile) -> bool) -> BTree
     wanted.map(|file| file.path.as_str()).collect()
 }
 
+/// What will hold once the release loop has followed another policy.
+pub(super) fn decisions_under(
+    in_force: &InForce<'_>,
+    after: &Compiled,
+    now: Moment,
+) -> DecisionTable {
+    let mut fleet = Fleet::restore(in_force.releases.clone());
+    for compiled in [in_force.compiled, after] {
+        follow(&mut fleet, compiled, in_force.overrides.outside(now), now);
+    }
+    decide(&fleet, after, &in_force.overrides, now)
+}
+
 /// Lets the releases follow a policy, as the release loop does.
 fn follow(fleet: &mut Fleet, compiled: &Compiled, outside: Outside, now: Moment) -> Reconciled {
     let circumstances = Circumstances {
@@ -222,12 +254,7 @@ fn decisions(fleet: &Fleet) -> BTreeMap<String, CandidateDecision> {
     all.collect()
 }
 
-fn decide(
-    fleet: &Fleet,
-    compiled: &Compiled,
-    overrides: &Overrides,
-    now: Moment,
-) -> ombre_plan::decisions::DecisionTable {
+fn decide(fleet: &Fleet, compiled: &Compiled, overrides: &Overrides, now: Moment) -> DecisionTable {
     let deciders = Deciders {
         releases: decisions(fleet),
         overrides: overrides.clone(),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ombre_plan::document::Revision;
 use ombre_plan::share::Share;
 use ombre_release::fleet::Member;
-use ombre_release::machine::Phase;
+use ombre_release::machine::{Phase, WriteOwner};
 
 use super::Engine;
 use super::runtime::Runtime;
@@ -70,5 +70,19 @@ impl Engine {
     /// The Envoys that have yet to confirm a decision, or why none can.
     pub(super) fn unconfirmed(&self, runtime: &Runtime) -> Vec<String> {
         unconfirmed(&self.envoys, &self.store, runtime)
+    }
+
+    /// The Envoys whose crashed workers may let writes through to a frozen candidate, each with what to do.
+    pub(super) fn bypassing_freeze(&self, member: &Member, runtime: &Runtime) -> Vec<String> {
+        if member.release.phase.owner() != WriteOwner::None {
+            return Vec::new();
+        }
+        let awaited = self.envoys.list().into_iter().filter(|envoy| {
+            let was_serving = || !envoy.is_out() && runtime.awaited.contains(&envoy.id.to_string());
+            envoy.may_bypass_to(&member.spec.candidate_cluster)
+                && (envoy.presence == Presence::Serving || was_serving())
+        });
+        let named = |envoy: Envoy| format!("a restart of {}, whose filter has crashed", envoy.id);
+        awaited.map(named).collect()
     }
 }

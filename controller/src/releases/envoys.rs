@@ -40,6 +40,8 @@ impl Engine {
         {
             seen.include(&reported.fresh);
         }
+        let bypassed = envoys.iter().filter(|envoy| envoy.is_bypassed());
+        self.bypassed = bypassed.map(|envoy| envoy.id.to_string()).collect();
         let grace = self.period();
         self.unseen = match self.sources.is_empty() {
             true => Vec::new(),

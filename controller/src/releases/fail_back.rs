@@ -15,10 +15,13 @@ impl Engine {
     pub(super) async fn confirm_fail_backs(&mut self) {
         for service in self.in_phase(&[PhaseName::Freezing, PhaseName::Preparing]) {
             let runtime = self.runtimes.get(&service);
-            let is_confirmed = runtime.is_some_and(|runtime| self.unconfirmed(runtime).is_empty());
             let Some(member) = self.fleet.member(&service) else {
                 continue;
             };
+            let is_confirmed = runtime.is_some_and(|runtime| {
+                self.unconfirmed(runtime).is_empty()
+                    && self.bypassing_freeze(member, runtime).is_empty()
+            });
             let decision_id = member.release.decision_id;
             if member.release.phase.name() == PhaseName::Freezing {
                 self.confirm_freeze(&service, decision_id, is_confirmed)

@@ -116,7 +116,7 @@ impl Engine {
         Circumstances {
             now: self.now(),
             jitter: Jitter::new(jitter()),
-            unseen: self.unseen.len(),
+            unseen: self.unseen.len() + self.bypassed.len(),
             outside: self.outside(self.blackout().as_ref()),
             confirmed: known.and_then(|(member, runtime)| {
                 confirmations::share(&self.envoys, &self.store, member, runtime)

@@ -191,11 +191,14 @@ impl Engine {
             now: self.now(),
             circuits: self.fleet.circuits(member),
             unseen: &self.unseen,
+            bypassed: &self.bypassed,
             ..from_elsewhere
         };
         let mut view = ServiceView::of(service, member, runtime, &around);
         if waits {
             view.unconfirmed = self.unconfirmed(runtime);
+            let bypassing = self.bypassing_freeze(member, runtime);
+            view.unconfirmed.extend(bypassing);
         }
         view
     }

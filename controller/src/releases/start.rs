@@ -57,6 +57,7 @@ impl Engine {
             followed: None,
             sources: Vec::new(),
             unseen: Vec::new(),
+            bypassed: Vec::new(),
             inbox,
             outbox,
             snapshot: handle.snapshot.clone(),

@@ -92,7 +92,7 @@ impl Engine {
         let mut samples = Samples {
             interval: self.scrape_request().interval,
             jitter: jitter(),
-            unseen: self.unseen.len(),
+            unseen: self.unseen.len() + self.bypassed.len(),
             outside: self.circumstances(None).outside,
             guardrails: self.guardrails.take_new(),
             hosts: self.follow_hosts(scrapes),

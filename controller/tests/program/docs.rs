@@ -5,8 +5,8 @@ use ombre_controller::cli::Cli;
 
 use super::*;
 
-const PAGES: [&str; 6] = [
-    "first-canary.md",
+/// The e2e test `tutorial` runs first-canary.md.
+const PAGES: [&str; 5] = [
     "first-experiment.md",
     "life-of-a-service.md",
     "three-in-the-morning.md",

@@ -19,11 +19,26 @@ use prost::Message;
 use crate::node::Node;
 use crate::snapshot::{Resource, Revisions, Snapshot, Type};
 
+/// Where an Envoy gets ombre.wasm.
+#[derive(Clone, Debug)]
+pub enum FilterCode {
+    /// From this path on its machine.
+    File(String),
+    /// In every version of the resource.
+    Inline(&'static [u8]),
+}
+
+impl From<String> for FilterCode {
+    fn from(path: String) -> Self {
+        Self::File(path)
+    }
+}
+
 /// The filter.
 #[derive(Clone, Debug)]
-pub struct Extension {
-    /// The path of ombre.wasm on Envoy's machine.
-    pub wasm: String,
+pub struct Extension<Code = String> {
+    /// The path of ombre.wasm on Envoy's machine, or any [`FilterCode`].
+    pub wasm: Code,
     /// The policy and the decisions, in the format of the filter's configuration.
     pub configuration: Vec<u8>,
     /// Their revisions.
@@ -53,7 +68,11 @@ impl NodeGroup {
 }
 
 /// All resources of a group: the clusters, the filter, its listeners and their routes.
-pub fn of(policy: &Policy, extension: &Extension, group: &NodeGroup) -> Snapshot {
+pub fn of(
+    policy: &Policy,
+    extension: &Extension<impl Clone + Into<FilterCode>>,
+    group: &NodeGroup,
+) -> Snapshot {
     let mut snapshot = filter(extension, group.filter);
     for cluster in policy.clusters() {
         let message = cluster::message(cluster);
@@ -75,9 +94,13 @@ pub fn of(policy: &Policy, extension: &Extension, group: &NodeGroup) -> Snapshot
 }
 
 /// Only the filter, for Envoys that cannot have the rest yet.
-pub fn filter(extension: &Extension, kind: FilterKind) -> Snapshot {
+pub fn filter(extension: &Extension<impl Clone + Into<FilterCode>>, kind: FilterKind) -> Snapshot {
     let mut snapshot = Snapshot::new(extension.revisions);
-    let message = extension::message(extension, kind);
+    let message = extension::message(
+        extension.wasm.clone().into(),
+        &extension.configuration,
+        kind,
+    );
     insert(&mut snapshot, Type::Extension, extension::NAME, &message);
     snapshot
 }

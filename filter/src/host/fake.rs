@@ -8,8 +8,8 @@ use std::time::Duration;
 use ombre_plan::headers::HeaderMap;
 
 use super::{
-    Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpStream,
-    Queues, SharedMemory, Timer, Uploads,
+    Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpResponse,
+    HttpStream, Queues, SharedMemory, Timer, Uploads,
 };
 
 /// A call to the controller.
@@ -58,6 +58,8 @@ pub(crate) struct FakeHost {
     pub(crate) request: RefCell<Vec<u8>>,
     /// The request headers that were set, or removed (`None`).
     pub(crate) edits: RefCell<Vec<(String, Option<Vec<u8>>)>>,
+    /// The headers of the response.
+    pub(crate) response: RefCell<Vec<(String, String)>>,
     /// The trace for the response.
     pub(crate) trace: RefCell<Option<String>>,
     /// The responses by the filter.
@@ -194,6 +196,10 @@ impl HttpStream for FakeHost {
 
     fn remove_request_header(&self, name: &str) {
         self.edits.borrow_mut().push((name.to_owned(), None));
+        self.request.replace_with(|request| {
+            let kept = HeaderMap::new(request).iter();
+            HeaderMap::encode(&Vec::from_iter(kept.filter(|it| it.0 != name.as_bytes())))
+        });
     }
 
     fn set_trace(&self, trace: &str) {
@@ -206,6 +212,20 @@ impl HttpStream for FakeHost {
             headers: owned(&headers),
             body: String::from_utf8_lossy(body).into_owned(),
         });
+    }
+}
+
+impl HttpResponse for FakeHost {
+    fn set_response_header(&self, name: &[u8], value: &[u8]) {
+        self.response
+            .borrow_mut()
+            .retain(|it| it.0.as_bytes() != name);
+        self.add_response_header(name, value);
+    }
+
+    fn add_response_header(&self, name: &[u8], value: &[u8]) {
+        let texts = [name, value].map(|it| String::from_utf8_lossy(it).into_owned());
+        self.response.borrow_mut().push(texts.into());
     }
 }
 

@@ -11,8 +11,8 @@ use proxy_wasm::hostcalls;
 use proxy_wasm::types::{MapType, MetricType};
 
 use super::{
-    Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpStream,
-    Queues, SharedMemory, Timer, Uploads,
+    Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpResponse,
+    HttpStream, Queues, SharedMemory, Timer, Uploads,
 };
 
 /// Envoy prefixes this property: `%FILTER_STATE(wasm.ombre_trace:PLAIN)%` reads it (`envoy/envoy.yaml`).
@@ -49,6 +49,34 @@ unsafe extern "C" {
         value: *const u8,
         value_size: usize,
     ) -> u32;
+    fn proxy_add_header_map_value(
+        map: u32,
+        name: *const u8,
+        name_size: usize,
+        value: *const u8,
+        value_size: usize,
+    ) -> u32;
+}
+
+type WriteHeader = unsafe extern "C" fn(u32, *const u8, usize, *const u8, usize) -> u32;
+
+/// The status is ignored: the call fails only without a header map, and there is one during the callback.
+#[inline(always)]
+fn write_header(write: WriteHeader, map: MapType, name: &[u8], value: &[u8]) {
+    #[expect(
+        unsafe_code,
+        reason = "an import of the ABI: it reads the two slices that it gets"
+    )]
+    // SAFETY: both are borrowed until it returns.
+    let _ = unsafe {
+        write(
+            map as u32,
+            name.as_ptr(),
+            name.len(),
+            value.as_ptr(),
+            value.len(),
+        )
+    };
 }
 
 impl SharedMemory for WasmHost {
@@ -168,21 +196,8 @@ impl HttpStream for WasmHost {
     }
 
     fn set_request_header(&self, name: &str, value: &[u8]) {
-        #[expect(
-            unsafe_code,
-            reason = "an import of the ABI: it reads the two slices that it gets"
-        )]
-        // SAFETY: both are borrowed until it returns. The status is ignored: the call fails only without a
-        // header map, and there is one during this callback.
-        let _ = unsafe {
-            proxy_replace_header_map_value(
-                MapType::HttpRequestHeaders as u32,
-                name.as_ptr(),
-                name.len(),
-                value.as_ptr(),
-                value.len(),
-            )
-        };
+        let map = MapType::HttpRequestHeaders;
+        write_header(proxy_replace_header_map_value, map, name.as_bytes(), value);
     }
 
     fn remove_request_header(&self, name: &str) {
@@ -195,6 +210,18 @@ impl HttpStream for WasmHost {
 
     fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]) {
         let _ = hostcalls::send_http_response(status, headers, Some(body));
+    }
+}
+
+impl HttpResponse for WasmHost {
+    fn set_response_header(&self, name: &[u8], value: &[u8]) {
+        let map = MapType::HttpResponseHeaders;
+        write_header(proxy_replace_header_map_value, map, name, value);
+    }
+
+    fn add_response_header(&self, name: &[u8], value: &[u8]) {
+        let map = MapType::HttpResponseHeaders;
+        write_header(proxy_add_header_map_value, map, name, value);
     }
 }
 

@@ -1,12 +1,10 @@
 //! Follows the counted requests of one thread from their start to their end.
 
-use std::collections::HashMap;
-use std::hash::{BuildHasherDefault, Hasher};
-
 use ombre_plan::outcomes::{Batch, CountedRequest, Ending};
 
 use super::ending::{Body, Destination, Head, ending};
 use crate::host::{Clock, Exchange, ExchangeNumber, ExchangeText};
+use crate::request_table::RequestTable;
 
 /// A stream that is open for this long counts as a success: some stay open for days.
 const OPEN_STREAM_US: u64 = 5_000_000;
@@ -17,7 +15,7 @@ const SWEEP_US: u64 = 1_000_000;
 /// The requests in flight, and those that have ended since the last [`Recorder::take`].
 #[derive(Debug, Default)]
 pub struct Recorder {
-    in_flight: HashMap<u64, InFlight, BuildHasherDefault<IdHasher>>,
+    in_flight: RequestTable<InFlight>,
     ended: Batch,
     swept_us: u64,
     buffer: Vec<u8>,
@@ -39,10 +37,6 @@ struct Response {
     /// When the head of a stream came. Reading the clock is a call of the host, which other responses do not need.
     stream_us: Option<u64>,
 }
-
-/// Ids come from Envoy, so that no client can make them collide.
-#[derive(Default)]
-struct IdHasher(u64);
 
 impl Recorder {
     /// A request begins. `id` names it until it ends.
@@ -174,20 +168,4 @@ fn read_grpc_status(
 fn number(host: &impl Exchange, text: ExchangeText, buffer: &mut Vec<u8>) -> Option<u64> {
     host.text(text, buffer);
     str::from_utf8(buffer).ok()?.parse().ok()
-}
-
-impl Hasher for IdHasher {
-    fn write(&mut self, bytes: &[u8]) {
-        bytes.iter().for_each(|byte| self.write_u64((*byte).into()));
-    }
-
-    /// Addresses differ in their middle bits and counters in their lowest; the table uses both ends of the hash.
-    fn write_u64(&mut self, id: u64) {
-        let mixed = (self.0 ^ id).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        self.0 = mixed ^ mixed >> 32;
-    }
-
-    fn finish(&self) -> u64 {
-        self.0
-    }
 }

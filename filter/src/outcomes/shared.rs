@@ -3,18 +3,16 @@
 
 use std::time::Duration;
 
-use ombre_plan::outcomes::{NamedUnits, Report};
+use ombre_plan::outcomes::{Batch, NamedUnits, Report};
 
 use super::{Recorder, Reporter, Uplink};
 use crate::host::{Entropy, SharedMemory, Uploads};
-use crate::shared_documents::{decode_numbers, encode_numbers};
+use crate::lease::Lease;
 
 // The keys have the number of their format, because VMs of two releases overlap during an update.
 const OUTBOX: &str = "ombre/outcomes/1";
 const LEASE: &str = "ombre/reporter/1";
 const UPLINK: &str = "ombre/uplink/1";
-/// A VM that has not renewed the lease for this long has crashed, or was replaced.
-const LEASE_MS: u64 = 1000;
 
 /// What one VM counts, and its reporter.
 #[derive(Debug)]
@@ -22,8 +20,7 @@ pub struct SharedOutcomes {
     /// Follows the requests of this VM.
     pub recorder: Recorder,
     reporter: Reporter,
-    /// Names this VM in the lease.
-    id: u64,
+    lease: Lease,
     /// Read when this VM gets the lease.
     uplink: Option<Uplink>,
 }
@@ -34,7 +31,7 @@ impl SharedOutcomes {
         Self {
             recorder: Recorder::default(),
             reporter: Reporter::new(host),
-            id: (u128::from_le_bytes(host.entropy()) >> 64) as u64,
+            lease: Lease::new(host, LEASE),
             uplink: None,
         }
     }
@@ -46,11 +43,8 @@ impl SharedOutcomes {
             &postcard::to_allocvec(uplink).unwrap_or_default(),
             None,
         );
-        for key in [OUTBOX, LEASE] {
-            if memory.read(key).1.is_none() {
-                memory.write(key, &[], None);
-            }
-        }
+        memory.create(OUTBOX);
+        memory.create(LEASE);
     }
 
     /// Envoy has replaced the configuration, which may have another uplink, and dropped its calls.
@@ -62,24 +56,12 @@ impl SharedOutcomes {
     /// Hands in what was counted, and reports if this VM holds the lease. `period` is the time between two reports;
     /// without one nothing is counted any more.
     pub fn on_tick(&mut self, host: &(impl SharedMemory + Uploads), period: Option<Duration>) {
-        let mut counted = self.recorder.take(host.now_us());
+        let counted = self.recorder.take(host.now_us());
         let Some(period) = period else {
             return;
         };
-        if !self.holds_lease(host) {
-            self.uplink = None;
-            counted.merge(&self.reporter.resign());
-            if !counted.is_empty() {
-                counted.trim(NamedUnits::OPEN);
-                host.update(OUTBOX, |before| {
-                    let mut after = before.to_vec();
-                    if after.len() < Report::LARGEST {
-                        counted.encode_into(&mut after);
-                    }
-                    (after, ())
-                });
-            }
-            return;
+        if !self.lease.hold(host) {
+            return self.hand_in(host, counted);
         }
         let open = self.reporter.open();
         open.merge(&counted);
@@ -101,13 +83,27 @@ impl SharedOutcomes {
         self.reporter.on_response(host, token, status);
     }
 
-    /// Renews the lease, or takes it if it has expired.
-    fn holds_lease(&self, host: &(impl SharedMemory + Uploads)) -> bool {
-        let (lease, seen) = host.read(LEASE);
-        let mut lease = decode_numbers(lease.as_deref().unwrap_or_default());
-        let (holder, renewed, now) = (lease.next(), lease.next(), host.now_ms());
-        let is_free = renewed.is_none_or(|renewed| now.abs_diff(renewed) >= LEASE_MS);
-        (holder == Some(self.id) || is_free)
-            && host.write(LEASE, &encode_numbers(&[self.id, now]), seen)
+    /// This VM ends: another one reports what it has counted.
+    pub fn on_end(&mut self, host: &(impl SharedMemory + Uploads)) {
+        let counted = self.recorder.take(host.now_us());
+        self.hand_in(host, counted);
+        self.lease.release(host);
+    }
+
+    /// Appends what this VM has not reported to the outbox.
+    fn hand_in(&mut self, memory: &impl SharedMemory, mut counted: Batch) {
+        self.uplink = None;
+        counted.merge(&self.reporter.resign());
+        if counted.is_empty() {
+            return;
+        }
+        counted.trim(NamedUnits::OPEN);
+        memory.update(OUTBOX, |before| {
+            let mut after = before.to_vec();
+            if after.len() < Report::LARGEST {
+                counted.encode_into(&mut after);
+            }
+            (after, ())
+        });
     }
 }

@@ -27,6 +27,14 @@ pub trait Workers<H> {
     );
     /// What they run now.
     fn report(&mut self, host: &H) -> WorkersReport;
+    /// Whether their routes follow decisions by match.
+    fn is_by_match(&self) -> bool {
+        false
+    }
+    /// If any had crashed at the last report: their number, then the clusters that their requests may reach.
+    fn crashed(&self) -> Option<String> {
+        None
+    }
 }
 
 /// What polls say of the workers.

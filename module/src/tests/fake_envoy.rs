@@ -274,6 +274,11 @@ export! {
         })
     }
 
+    http_add_header: fn(_: Opaque, _: u32, name: Bytes, value: Bytes) -> bool {
+        envoy(|it| it.headers.push([name, value].map(copy)));
+        true
+    }
+
     http_set_filter_state_bytes: fn(_: Opaque, name: Bytes, value: Bytes) -> bool { copy(name) != copy(value) }
 
     http_send_response: fn(_: Opaque, status: u32, headers: *const [Bytes; 2], count: usize, body: Bytes, _: Bytes) -> () {

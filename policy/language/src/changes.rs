@@ -108,7 +108,12 @@ impl Side<'_> {
                 ..Policy::default()
             };
             let plan = compile(&policy, side.slots).encode(&DecisionTable::default());
-            (plan, policy.releases())
+            let degrade = side.service(name).and_then(|it| it.degrade.as_ref());
+            (
+                plan,
+                policy.releases(),
+                degrade.map(|it| it.settings.clone()),
+            )
         };
         alone(self) != alone(other)
     }

@@ -114,6 +114,7 @@ fn service(written: &Service, slots: &SlotTables) -> ServicePlan {
         extension: ServiceExtension {
             new_major: written.new_major,
             shared_color: written.shared_color.clone(),
+            sent: written.headers.sent,
         },
     }
 }

@@ -18,7 +18,7 @@ mod vocabulary;
 
 use std::collections::BTreeMap;
 
-use ombre_plan::vocabulary::{Caching, NewMajor, OnUnknown, UnitSource};
+use ombre_plan::vocabulary::{Caching, NewMajor, OnUnknown, SentHeaders, UnitSource};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -42,7 +42,7 @@ pub use sources::{
     NamedColorSource, NamedVersionSource, RawColorSource, RawMediaTypes, RawVersionSource,
 };
 pub use verification::{RawToken, RawVerification, Secret};
-use vocabulary::{CachingWord, NewMajorWord, OnUnknownWord, UnitSourceWord};
+use vocabulary::{CachingWord, NewMajorWord, OnUnknownWord, SentHeadersWord, UnitSourceWord};
 pub use vocabulary::{Hint, Metadata, Minors};
 
 /// A policy file of ombre.
@@ -183,6 +183,10 @@ pub enum WritesWord {
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawHeaders {
+    /// Which headers requests get: `all`, or only those for `routing`, which costs less. Default: `all`.
+    #[serde(default)]
+    #[schemars(with = "SentHeadersWord")]
+    pub send: SentHeaders,
     /// The number of the version that serves the request. Default: `x-ombre-version`.
     pub version: Option<String>,
     /// Its stage. Default: `x-ombre-stage`.

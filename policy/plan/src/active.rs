@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use crate::classify::Scratch;
-use crate::classify::classify;
+use crate::classify::{Guards, classify};
 use crate::decisions::{DecisionTable, FreezeEnd};
 use crate::document::{self, DocumentError, Kind, Revision};
 use crate::headers::{HeaderMap, Single};
 use crate::plan::Plan;
+use crate::routing::Routing;
 use crate::switches::Switches;
 use crate::token::{DEBUG_HEADER, STAGE_HEADER, SentToken};
 use crate::verdict::Verdict;
@@ -195,17 +196,23 @@ impl PlanSnapshot {
         scratch: &'a mut Scratch,
         entropy: impl Fn() -> [u8; 16],
     ) -> Verdict<'a> {
+        self.decide_for(Routing::ClusterHeader, headers, scratch, entropy)
+    }
+
+    /// [`Self::decide`] for an Envoy that follows decisions in this way.
+    pub fn decide_for<'a>(
+        &'a self,
+        routing: Routing,
+        headers: HeaderMap<'a>,
+        scratch: &'a mut Scratch,
+        entropy: impl Fn() -> [u8; 16],
+    ) -> Verdict<'a> {
         let plan = self.plan.as_deref();
         let (decisions, switches) = (&self.decisions, &self.switches);
-        let disables_routes = self.disables_routes;
-        classify(
-            plan,
-            decisions,
-            disables_routes,
-            switches,
-            headers,
-            scratch,
-            entropy,
-        )
+        let guards = Guards {
+            disables_routes: self.disables_routes,
+            is_by_match: routing == Routing::Match,
+        };
+        classify(plan, decisions, guards, switches, headers, scratch, entropy)
     }
 }

@@ -27,11 +27,20 @@ pub struct Scratch {
     cohorts: Vec<Cohort>,
 }
 
-/// Without a plan only the switches apply. `disables_routes` says whether the decisions disable any route.
+/// What the check for disabled paths needs to know beside the decisions.
+#[derive(Clone, Copy)]
+pub(crate) struct Guards {
+    /// Whether the decisions disable any route.
+    pub(crate) disables_routes: bool,
+    /// Whether Envoy's own routes choose the service, so that no `..` leads to another one's cluster.
+    pub(crate) is_by_match: bool,
+}
+
+/// Without a plan only the switches apply.
 pub(crate) fn classify<'a>(
     plan: Option<&'a Plan>,
     decisions: &DecisionTable,
-    disables_routes: bool,
+    guards: Guards,
     switches: &'a Switches,
     headers: HeaderMap<'a>,
     scratch: &'a mut Scratch,
@@ -45,11 +54,12 @@ pub(crate) fn classify<'a>(
     let request = RequestView::read(headers);
     let mut segments = Segments::new();
     let is_plain = path::split(request.path, path, &mut segments);
-    if !is_plain | disables_routes | switches.disable_paths() {
+    if !is_plain | guards.disables_routes | switches.disable_paths() {
         let disabled = Disabled {
             plan,
             switches,
-            decisions: disables_routes.then_some(decisions),
+            decisions: guards.disables_routes.then_some(decisions),
+            refuses_dots: plan.is_some() && (!guards.is_by_match || decisions.has_freezes()),
         };
         if let Some(refusal) = disabled.refuse(&request, &segments, is_plain, buffer) {
             return Verdict::Refuse(refusal);

@@ -19,6 +19,7 @@ pub mod pattern;
 pub mod plan;
 pub mod query;
 mod request;
+pub mod routing;
 pub mod share;
 pub mod slots;
 pub mod switches;

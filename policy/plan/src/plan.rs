@@ -15,7 +15,7 @@ use crate::headers::{HeaderMap, Single};
 use crate::outcomes::CountingPlan;
 use crate::request::{Field, RequestView};
 use crate::token::TokenPlan;
-use crate::vocabulary::{Caching, Methods, Writes};
+use crate::vocabulary::{Caching, Methods, SentHeaders, Writes};
 pub use builder::{NodeId, PlanBuilder};
 use paths::{AskedMethod, Paths};
 pub use service::{
@@ -92,7 +92,11 @@ impl Plan {
         let base = (self, decisions, &self.debug);
         let extensions: Vec<_> = self.services.iter().map(|it| &it.extension).collect();
         let absent = ServiceExtension::default();
+        let sent: Vec<SentHeaders> = extensions.iter().map(|it| it.sent).collect();
         let encoded = match extensions.iter().all(|it| **it == absent) {
+            _ if sent.contains(&SentHeaders::Routing) => {
+                postcard::to_allocvec(&(base, extensions, &self.counting, sent))
+            }
             _ if self.counting.period().is_some() => {
                 postcard::to_allocvec(&(base, extensions, &self.counting))
             }
@@ -124,7 +128,13 @@ impl Plan {
                 }
             }
             if !rest.is_empty() {
-                plan.counting = postcard::from_bytes(rest)?;
+                (plan.counting, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                let sent: Vec<SentHeaders> = postcard::from_bytes(rest)?;
+                for (service, sent) in plan.services.iter_mut().zip(sent) {
+                    service.extension.sent = sent;
+                }
             }
             plan.collect_token_headers();
             Ok((plan, decisions))

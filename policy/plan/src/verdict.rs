@@ -177,6 +177,16 @@ impl<'a> Routed<'a> {
         &self.choice.serving.name
     }
 
+    /// The name of its service.
+    pub fn service(&self) -> &'a str {
+        &self.service.name
+    }
+
+    /// Whether the upstream is to get another path than the client sent.
+    pub fn is_rewritten(&self) -> bool {
+        self.route.rewrite_for(self.choice.version).is_some()
+    }
+
     /// What to remember until the request ends, if its service is counted.
     pub fn counted(&self) -> Option<CountedRequest> {
         let service = self.plan.counting.service(self.route.service)?;

@@ -117,6 +117,17 @@ pub enum Caching {
     Untouched,
 }
 
+/// Which headers the filter writes to the requests of a service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SentHeaders {
+    /// Also the decision, the color, the version's metadata, groups and features.
+    #[default]
+    All,
+    /// Only those that Envoy needs to route the request.
+    Routing,
+}
+
 /// A set of request methods. The plan numbers the methods that its routes name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Methods(u64);

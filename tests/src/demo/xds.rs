@@ -44,9 +44,8 @@ impl Xds {
     }
 
     /// The controller's arguments for xDS.
-    pub(super) fn arguments(&self) -> Result<Vec<String>> {
-        let policy = ["--policy".to_owned(), self.policy.display().to_string()];
-        Ok(policy.into_iter().chain(feed::serving()?).collect())
+    pub(super) fn arguments(&self) -> Vec<String> {
+        vec!["--policy".to_owned(), self.policy.display().to_string()]
     }
 
     /// The bootstrap configuration of Envoy, with the controller's socket.

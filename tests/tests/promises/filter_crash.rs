@@ -17,12 +17,12 @@ use walrus::{ConstExpr, FunctionBuilder, Module, ValType};
 use crate::promises::shop;
 
 /// A VM dies with this request of its own.
-const DEADLY: i32 = 40;
+pub(crate) const DEADLY: i32 = 40;
 /// Requests on each worker.
 const REQUESTS: usize = 400;
 
 /// Writes the filter with a trap in it: the callback for requests counts them, and dies at [`DEADLY`].
-fn write_mortal_filter(path: &Path) -> Result<()> {
+pub(crate) fn write_mortal_filter(path: &Path) -> Result<()> {
     const CALLBACK: &str = "proxy_on_request_headers";
     let mut module = Module::from_file(binaries::wasm()?)?;
     let callback = module.exports.get_func(CALLBACK)?;

@@ -11,7 +11,7 @@ use ombre_tests::{binaries, module};
 use serde_json::{Value, json};
 
 use super::Answers;
-use crate::requests::cases::{Case, Files, Kind, PROCESSOR, Policy, string_value};
+use crate::requests::cases::{Case, Files, Frame, Kind, PROCESSOR, Policy, string_value};
 use crate::requests::{delivery, policies, upstream};
 
 /// The configuration for all cases, which listen on these ports.
@@ -76,6 +76,7 @@ pub(super) fn of(
         let text = match policy {
             Policy::Demo => policies::demo()?,
             Policy::Counted => policies::demo()? + "    degrade: {}\n",
+            Policy::Routing => policies::routing()?,
             Policy::Large => policies::large()?,
         };
         let program = build.as_ref().and_then(|build| build.controller.as_deref());
@@ -83,9 +84,10 @@ pub(super) fn of(
             Some(program) => delivery::sealed_by(program, &text)?,
             None => delivery::sealed(text)?,
         };
-        let name = format!("controller-{}", case.vm_id());
+        let name = case.controller();
         clusters.push(cluster(&name, Some(delivery::start(document)?)));
         pollers.push(match case.vm(&files) {
+            Some(_) if case.frame == Frame::Twins => continue,
             Some(vm) => wasm_poller(&name, &vm),
             None => module_poller(&name, &case.vm_id()),
         });
@@ -165,10 +167,11 @@ fn listener(case: &Case, port: &Port, files: &Files<'_>) -> Value {
         { "header": { "key": "vary", "value": "%REQ(x-ombre-vary)%" }, "append_action": "APPEND_IF_EXISTS_OR_ADD" },
         { "header": { "key": "cache-control", "value": "%REQ(x-ombre-cache-control)%" }, "append_action": "APPEND_IF_EXISTS_OR_ADD" },
     ]);
-    let (header_mutation, response_headers) = if case.is_framed() {
-        (header_mutation, response_headers)
-    } else {
-        (json!([]), json!([]))
+    let (header_mutation, response_headers, removed) = match case.frame {
+        Frame::None => (json!([]), json!([]), json!([])),
+        Frame::Full => (header_mutation, response_headers, json!([])),
+        Frame::Guard => (header_mutation, json!([]), json!([])),
+        Frame::Twins => (json!([]), json!([]), json!(["x-ombre-route"])),
     };
     let router = json!({ "name": "router", "typed_config": { "@type": "type.googleapis.com/envoy.extensions.filters.http.router.v3.Router" } });
     let filters: Vec<Value> = case.filter(files).into_iter().chain([router]).collect();
@@ -189,6 +192,7 @@ fn listener(case: &Case, port: &Port, files: &Files<'_>) -> Value {
             "route_config": {
                 "name": case.name,
                 "virtual_hosts": [{ "name": "all", "domains": ["*"], "routes": case.routes() }],
+                "request_headers_to_remove": removed,
                 "response_headers_to_add": response_headers,
             },
         }}]}],

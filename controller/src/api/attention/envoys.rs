@@ -51,6 +51,12 @@ fn of_one(view: &EnvoyView) -> Vec<Attention> {
         }
         Presence::Serving | Presence::Left => {}
     }
+    if envoy.is_bypassed() {
+        texts.push(format!(
+            "the filter has crashed on {} of the workers of {name}, whose requests now take the original routes: restart this Envoy, and report the crash with its log",
+            envoy.entry.crashed_workers
+        ));
+    }
     let streams = envoy.xds.iter().flat_map(|xds| &xds.streams);
     for (kind, status) in streams.flat_map(|stream| &stream.types) {
         if let Some(RefusedVersion { text, since, .. }) = &status.refused {

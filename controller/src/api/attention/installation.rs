@@ -35,6 +35,12 @@ pub(super) fn all(app: &App, status: &PublisherStatus) -> Vec<Attention> {
             format!("the Envoy at {admin}: {text}"),
         ));
     }
+    let active = status.active.iter();
+    let rewrites = active.flat_map(|active| app.envoys.refused_rewrites(&active.compiled.policy));
+    found.extend(rewrites.map(|problem| {
+        let text = format!("{problem} (until then it sends these requests to the original route)");
+        Attention::new(&problem.file, text)
+    }));
     found
 }
 

@@ -39,7 +39,7 @@ pub(super) fn check(sinks: &[&Value], managers: &[&Value]) -> Vec<String> {
     if sinks.iter().any(|sink| has_earlier_filter(sink)) {
         found.extend(options.iter().map(|option| {
             format!(
-                "its sink drops the counters that `{option}` needs, which hides failures: copy the sink's `regex` (place [8] in envoy/minimal.yaml)"
+                "its sink drops the counters that `{option}` needs, which hides failures: copy the sink's `regex` (place [8] in `ombre example eight-places`)"
             )
         }));
     }
@@ -54,7 +54,7 @@ pub(super) fn check_mirror(dump: &Value) -> Option<String> {
     });
     (!copies).then(|| {
         format!(
-            "no route has `request_mirror_policies` with `cluster_header: {SHADOW_HEADER}`, so a candidate in the shadow gets no copies: add it (docs/release.md, \"The shadow\")"
+            "no route has `request_mirror_policies` with `cluster_header: {SHADOW_HEADER}`, so a candidate in the shadow gets no copies: add it (see \"The shadow\" in the manual)"
         )
     })
 }
@@ -79,7 +79,7 @@ fn check_sink(sink: &Value) -> Vec<String> {
     }
     let sentence = |fix| {
         format!(
-            "the controller cannot use what its sink pushes: {fix} (place [8] in envoy/minimal.yaml)"
+            "the controller cannot use what its sink pushes: {fix} (place [8] in `ombre example eight-places`)"
         )
     };
     fixes.into_iter().map(sentence).collect()

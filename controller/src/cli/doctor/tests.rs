@@ -1,11 +1,12 @@
-//! Each thing that `ombre doctor` names, set up by leaving it out of `envoy/minimal.yaml`.
+//! Each thing that `ombre doctor` names, set up by leaving it out of an example.
 
+use ombre_api::messages::Service;
 use serde_json::{Value, json};
 
 use super::configuration::{Known, check};
 use super::envoy::{ending, excluded};
 
-const MINIMAL: &str = include_str!("../../../../envoy/minimal.yaml");
+const MINIMAL: &str = include_str!("../../../../envoy/eight-places.yaml");
 const NAMES: &str = "use_tag_extracted_name: false";
 
 /// What an Envoy with this configuration shows.
@@ -181,4 +182,119 @@ fn ended_certificates_are_named() {
     assert_eq!(found.len(), 2, "{found:?}");
     assert!(found[0].contains("`own.pem` has ended"), "{found:?}");
     assert!(found[1].contains("`next.pem` ends in 3 days"), "{found:?}");
+}
+
+/// A policy with one service, whose default version is the first.
+fn serving(name: &str, clusters: &[&str], reads_tag: bool) -> Service {
+    let service = json!({
+        "name": name, "file": "", "versions": [], "traffic": [], "overrides": [],
+        "clusters": clusters, "default_cluster": clusters[0], "reads_tag": reads_tag,
+    });
+    serde_json::from_value(service).expect("a service")
+}
+
+#[test]
+fn each_mistake_of_a_filter_entry_is_named() {
+    let entry =
+        include_str!("../../../../envoy/minimal.yaml").replace("replace-this-secret", "sesame");
+    let found = |configuration: &str, clusters: &[&str], reads_tag| {
+        let services = vec![serving("shop", clusters, reads_tag)];
+        check(
+            &dump(configuration),
+            &Known {
+                services,
+                ..Known::default()
+            },
+        )
+        .join("\n")
+    };
+    let both = ["demo_v1", "demo_v2"];
+    assert_eq!(found(&entry, &both, false), "");
+    let last =
+        "prefix: /\n                          route:\n                            cluster: demo_v1";
+    for (from, to, expected) in [
+        ("sesame", "replace-this-secret", "`secret` of the example"),
+        (
+            "- name: ombre_controller",
+            "- name: other",
+            "`ombre_controller` is missing",
+        ),
+        ("- x-ombre-route", "- other", "upstreams get the secret"),
+        (
+            "exact: sesame/shop/demo_v2",
+            "exact: other/shop/demo_v2",
+            "another secret",
+        ),
+        (
+            "  cluster: demo_v2",
+            "  cluster: demo_v1",
+            "has another cluster",
+        ),
+        ("name: x-ombre-route", "name: other", "no route has twins"),
+        (
+            r#""secret":"#,
+            r#""originals": ["other"], "secret":"#,
+            "lacks `demo_v1`",
+        ),
+        (r#", "secret": "sesame""#, "", "has no `secret`"),
+        (
+            last,
+            &format!("{last}\n{:26}typed_per_filter_config: {{ rbac: {{}} }}", ""),
+            "other checks",
+        ),
+        (
+            last,
+            &last.replace("cluster: demo_v1", "cluster_header: x-ombre-cluster"),
+            "early header mutation",
+        ),
+    ] {
+        let found = found(&entry.replace(from, to), &both, false);
+        assert!(
+            found.contains(expected) && !found.contains("sesame"),
+            "{to}: {found}"
+        );
+    }
+    for (clusters, reads_tag, expected) in [
+        (&["demo_v1", "demo_v3"], false, "no twin for `demo_v3`"),
+        (&["demo_v2", "demo_v1"], false, "does not lead to `demo_v2`"),
+        (&both, true, "color source `tag`"),
+    ] {
+        let found = found(&entry, clusters, reads_tag);
+        assert!(found.contains(expected), "{found}");
+    }
+}
+
+#[test]
+fn default_cluster_is_compared_with_default_versions() {
+    let route = "route: { cluster_header: x-ombre-cluster }";
+    let two = MINIMAL.replace(route, &format!("{route}\n{:24}- {route}", ""));
+    let own = || serving("shop", &["my_service"], false);
+    for (name, configuration, services, expected) in [
+        ("same", MINIMAL, vec![own()], ""),
+        (
+            "N9",
+            MINIMAL,
+            vec![serving("shop", &["new", "my_service"], false)],
+            "the default version of shop has `new`",
+        ),
+        (
+            "Q16",
+            &two,
+            vec![own(), serving("blog", &["blog"], false)],
+            "also gets the requests of blog",
+        ),
+    ] {
+        let found = check(
+            &dump(configuration),
+            &Known {
+                services,
+                ..Known::default()
+            },
+        )
+        .join("\n");
+        assert!(
+            found.contains(expected) && found.is_empty() == expected.is_empty(),
+            "{name}: {found}"
+        );
+    }
 }

@@ -111,7 +111,8 @@ pub struct ServeArgs {
     /// xDS, for Envoys that get their whole configuration from here.
     #[command(flatten)]
     pub xds: XdsListenerArgs,
-    /// Serve xDS. This is the path of ombre.wasm on the machines of the Envoys.
+    /// The path of ombre.wasm on the machines of Envoys that are served over xDS. Without it every update carries the
+    /// filter, about 400 KiB.
     #[arg(long, value_name = "FILE", env = "OMBRE_XDS_WASM")]
     pub xds_wasm: Option<String>,
     /// Post every transition, alert and command of a release to this address, as JSON. Repeat it for several.

@@ -138,7 +138,6 @@ pub struct XdsListenerArgs {
         id = "xds-listen",
         long = "xds-listen",
         value_name = "ADDRESS",
-        requires = "xds_wasm",
         env = "OMBRE_XDS_LISTEN"
     )]
     listen: Option<SocketAddr>,
@@ -226,10 +225,11 @@ mod tests {
     }
 
     #[test]
-    fn xds_needs_the_filter() {
+    fn xds_needs_no_path_of_the_filter() {
         let serve = ["ombre", "serve", "--policy", "p"];
         for (options, valid) in [
-            (&["--xds-listen", "127.0.0.1:1"][..], false),
+            (&["--xds-listen", "127.0.0.1:1"][..], true),
+            (&["--xds-listen", "no address"], false),
             (&["--xds-wasm", "w"], true),
             (&["--xds-listen", "127.0.0.1:1", "--xds-wasm", "w"], true),
         ] {

@@ -14,7 +14,7 @@ const GROUPS: &str = "/etc/group";
 #[derive(Clone, Debug, clap::Args)]
 pub struct LocalSocketArgs {
     /// Deliver policy, shares and overrides to Envoys on this machine over this Unix socket, which needs no token and serves
-    /// nothing else. With --xds-wasm, `xds.sock` beside it serves xDS. The folder is for these sockets alone. It is
+    /// nothing else. `xds.sock` beside it serves xDS. The folder is for these sockets alone. It is
     /// created if it is not there.
     #[arg(
         long,
@@ -33,7 +33,12 @@ impl LocalSocketArgs {
     /// Checks the path, before anything is served.
     pub fn check(&self) -> anyhow::Result<()> {
         self.named(check_path(&self.local_socket))?;
-        self.named(check_path(&self.folder().join(XDS_SOCKET)))
+        self.named(check_path(&self.xds_socket()))
+    }
+
+    /// The path of the socket for xDS.
+    pub fn xds_socket(&self) -> PathBuf {
+        self.folder().join(XDS_SOCKET)
     }
 
     /// Binds the socket for delivery, and the one for xDS if it is wanted.

@@ -2,12 +2,12 @@
 
 use ombre_api::messages::Traffic;
 use ombre_api::views::{Envoy, Line, Release, Whole};
-use ombre_release::duration::Moment;
+use ombre_release::duration::{Millis, Moment};
 use serde::Serialize;
 
 use super::{not_running, traffic, urgent};
 use crate::cli::table::{age, plain, table};
-use crate::timestamp::short;
+use crate::timestamp::{short, span};
 
 /// The parts of a judgement that only `--verbose` shows.
 const INTERNALS: [&str; 8] = [
@@ -124,9 +124,18 @@ fn evidence(release: &Release, row: &mut impl FnMut(&str, &str)) {
         if sum.absent > 0 {
             counts = format!("{counts}, {} unknown", sum.absent);
         }
-        row(version, &format!("{counts} in {}", judged.span));
+        let window = judged
+            .span
+            .parse()
+            .map_or_else(|_| judged.span.clone(), rounded);
+        row(version, &format!("{counts} in {window}"));
     }
     for Line { name, text } in release.details.iter().chain(&release.triggers) {
         row(name, text);
     }
+}
+
+/// To the nearest second: a window is a few milliseconds longer than its setting.
+fn rounded(window: Millis) -> String {
+    span(Millis::from_secs(((window.get() + 500) / 1000).max(1)))
 }

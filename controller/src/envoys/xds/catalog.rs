@@ -2,19 +2,20 @@
 //! Envoy could see.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{Revision, join};
 use ombre_plan::filter_kind::FilterKind;
 use ombre_xds::node::Node;
-use ombre_xds::resources::{self, Extension, NodeGroup};
+use ombre_xds::resources::{self, Extension, FilterCode, NodeGroup};
 use ombre_xds::server::Catalog;
 use ombre_xds::snapshot::{Revisions, Snapshot};
 use tokio::sync::watch;
 use tracing::warn;
 
 use crate::clock::wall;
+use crate::logging::LogLimit;
 use crate::policies::compiled::{Compiled, Deciders};
 use crate::policies::provisional::SyncedServices;
 use crate::policies::publish::{ActivePolicy, Publisher};
@@ -24,10 +25,14 @@ use crate::policies::published::{EarlierDocuments, SealedPair};
 /// clusters through more changes gets newer decisions only with the newest policy.
 const MOST_REPLACED: usize = 8;
 
+static EMPTY: LogLimit = LogLimit::new();
+
 /// The catalog for one state of the publisher.
 struct Offer {
     now: ActivePolicy,
-    extension: Extension,
+    wasm: FilterCode,
+    /// Made when the first Envoy needs it: most controllers serve none over xDS.
+    extension: OnceLock<Extension<FilterCode>>,
     made: Mutex<HashMap<NodeGroup, Arc<Snapshot>>>,
     /// The first revision with the decisions of this moment: a new policy alone gives them a new revision.
     decided: Revision,
@@ -48,15 +53,12 @@ impl Offer {
     fn new(
         now: ActivePolicy,
         earlier: Option<EarlierDocuments>,
-        wasm: String,
+        wasm: FilterCode,
         before: Option<&Self>,
     ) -> Self {
-        let revisions = Revisions {
-            policy: now.revision,
-            decisions: now.decisions_revision,
-        };
         let mut offer = Self {
-            extension: extension(wasm, &now.compiled, &now.decided.table, revisions),
+            wasm,
+            extension: OnceLock::new(),
             decided: now.decisions_revision,
             now,
             made: Mutex::default(),
@@ -84,6 +86,16 @@ impl Offer {
         offer
     }
 
+    fn extension(&self) -> &Extension<FilterCode> {
+        let Self { now, wasm, .. } = self;
+        let revisions = Revisions {
+            policy: now.revision,
+            decisions: now.decisions_revision,
+        };
+        let make = || extension(wasm.clone(), &now.compiled, &now.decided.table, revisions);
+        self.extension.get_or_init(make)
+    }
+
     /// The filter of a replaced policy with the decisions of this moment.
     fn with_new_decisions(&self, kind: FilterKind, replaced: &ActivePolicy) -> Snapshot {
         let decided = replaced
@@ -93,7 +105,7 @@ impl Offer {
             policy: replaced.revision,
             decisions: self.decided,
         };
-        let wasm = self.extension.wasm.clone();
+        let wasm = self.wasm.clone();
         let compiled = &replaced.compiled;
         resources::filter(&extension(wasm, compiled, &decided.table, revisions), kind)
     }
@@ -117,11 +129,11 @@ fn lock<T>(made: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 fn extension(
-    wasm: String,
+    wasm: FilterCode,
     compiled: &Compiled,
     table: &DecisionTable,
     revisions: Revisions,
-) -> Extension {
+) -> Extension<FilterCode> {
     let (policy, decisions) = (revisions.policy, revisions.decisions);
     let pair = SealedPair::new(&compiled.plan, table, policy, decisions);
     Extension {
@@ -134,11 +146,16 @@ fn extension(
 impl Catalog for Offer {
     fn snapshot(&self, node: &Node) -> Arc<Snapshot> {
         let policy = &self.now.compiled.policy;
+        if policy.clusters().is_empty() && EMPTY.pass(node.id()) {
+            warn!(
+                "the policy has no `clusters` and `listeners`: Envoys that are served over xds have no listener"
+            );
+        }
         let group = NodeGroup::of(policy, node);
         let mut made = lock(&self.made);
         let snapshot = made
             .entry(group)
-            .or_insert_with_key(|group| Arc::new(resources::of(policy, &self.extension, group)));
+            .or_insert_with_key(|group| Arc::new(resources::of(policy, self.extension(), group)));
         Arc::clone(snapshot)
     }
 
@@ -150,7 +167,7 @@ impl Catalog for Offer {
         let mut replaced = self.replaced.iter();
         let filter = match replaced.find(|replaced| replaced.revision == policy) {
             // Only clusters or listeners have changed.
-            None if policy == self.now.revision => resources::filter(&self.extension, kind),
+            None if policy == self.now.revision => resources::filter(self.extension(), kind),
             Some(replaced) if self.decided > replaced.decisions_revision => {
                 self.with_new_decisions(kind, replaced)
             }
@@ -172,7 +189,7 @@ impl Catalog for Offer {
                 policy: Revision::PROVISIONAL,
                 decisions: Revision::PROVISIONAL,
             };
-            let wasm = self.extension.wasm.clone();
+            let wasm = self.wasm.clone();
             let filter = || resources::filter(&extension(wasm, compiled, &table, revisions), kind);
             (table != decided.table).then(filter).map(Arc::new)
         });
@@ -186,7 +203,7 @@ impl Catalog for Offer {
         let mut made = lock(&self.substitute);
         let filter = made.entry(kind).or_insert_with(|| {
             let extension = Extension {
-                wasm: self.extension.wasm.clone(),
+                wasm: self.wasm.clone(),
                 configuration: join(&policy.bytes, &decisions.bytes),
                 revisions: Revisions {
                     policy: policy.revision,
@@ -202,10 +219,11 @@ impl Catalog for Offer {
 /// Offers a catalog now, and after each change until `stop` becomes true.
 pub(super) async fn follow(
     publisher: Arc<Publisher>,
-    wasm: String,
+    wasm: impl Into<FilterCode>,
     offer: watch::Sender<Option<Arc<dyn Catalog>>>,
     mut stop: watch::Receiver<bool>,
 ) {
+    let wasm = wasm.into();
     let mut changes = publisher.changes();
     let mut offered: Option<Arc<Offer>> = None;
     loop {
@@ -215,12 +233,6 @@ pub(super) async fn follow(
                 .as_ref()
                 .is_none_or(|before| differs(&before.now, &now))
         {
-            let clusters = now.compiled.policy.clusters();
-            if clusters.is_empty() && offered.is_none() {
-                warn!(
-                    "the policy has no `clusters` and `listeners`: Envoys that are served over xds have no listener"
-                );
-            }
             let earlier = publisher.documents().earlier();
             let next = Offer::new(now, earlier, wasm.clone(), offered.as_deref());
             let next = Arc::new(next);

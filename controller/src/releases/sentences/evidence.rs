@@ -1,6 +1,7 @@
 //! What the evidence says, in one clause: by which requests a candidate is worse, by which it is good, and how many are
 //! missing.
 
+use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
 use ombre_release::evidence::Side;
 use ombre_release::fleet::Attempt;
@@ -197,8 +198,13 @@ impl Evidence<'_> {
     }
 }
 
-/// What a step of the ramp still needs: `about 520 more good requests of v2 (8m 40s at 1/s)`.
-pub(in crate::releases) fn lacking(judgement: &Judgement, candidate: &str) -> Option<String> {
+/// What a step of the ramp still needs: `about 520 more good requests of v2 (8m 40s at 1/s)`. `new_share` is
+/// that of a step which is younger than the window, so that the rate in the window is mostly that of the step before.
+pub(in crate::releases) fn lacking(
+    judgement: &Judgement,
+    candidate: &str,
+    new_share: Option<Share>,
+) -> Option<String> {
     let missing = judgement.trial?.missing;
     if missing == 0 {
         return None;
@@ -206,7 +212,12 @@ pub(in crate::releases) fn lacking(judgement: &Judgement, candidate: &str) -> Op
     let route = judgement.route.iter();
     let route = route.map(|route| format!(" on the route {route}"));
     let route: String = route.collect();
-    let time = match per_second(&judgement.candidate) {
+    let [own, stable] = [&judgement.candidate, &judgement.stable].map(per_second);
+    let of_service = [own, stable].into_iter().flatten().reduce(|a, b| a + b);
+    let expected = new_share
+        .zip(of_service)
+        .map(|(share, rate)| share.fraction() * rate);
+    let time = match expected.filter(|rate| *rate > 0.0).or(own) {
         Some(rate) => {
             let millis = missing as f64 / rate * 1000.0;
             let rate = rounded(rate);

@@ -82,8 +82,9 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
                     pause.actor, pause.reason
                 )
             });
-            let resume = command("resume", service);
-            let text = format!("{}: {resume} lets it go on", by.unwrap_or_default());
+            let [promote, resume] = ["promote", "resume"].map(|verb| command(verb, service));
+            let by = by.unwrap_or_default();
+            let text = format!("{by}: {promote} takes the next step, and {resume} ends the pause");
             (text, false)
         }
         Hold::Observing => {
@@ -153,6 +154,13 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             (text, true)
         }
         Hold::StableFailed => (alert(Alert::StableFailed(Trigger::Outage)), true),
+        Hold::UnseenEnvoys if !around.bypassed.is_empty() => {
+            let names = around.bypassed.join(", ");
+            let text = format!(
+                "{candidate} takes no step while requests bypass a crashed filter: restart {names}"
+            );
+            (text, true)
+        }
         Hold::UnseenEnvoys => {
             let names = unseen.join(", ");
             let text = format!(

@@ -239,7 +239,7 @@ pub(in crate::releases) fn began(attempt: &Attempt, release: &Release) -> String
     }
     match release.moved_by {
         MovedBy::Policy => {
-            format!("the release of {candidate} began with {share}, the rest has {stable}")
+            format!("the release of {candidate} began with {share}, and {stable} serves the rest")
         }
         MovedBy::Command | MovedBy::Evidence => {
             format!("{candidate} came back with the {share} that it had")

@@ -27,7 +27,7 @@ pub(in crate::releases) fn held_by(member: &Member, around: &Surroundings<'_>) -
         policy: &member.spec.rules,
         now: around.now,
         circuits: around.circuits,
-        unseen: around.unseen.len(),
+        unseen: around.unseen.len() + around.bypassed.len(),
         outside: member.outside(around.outside, around.now),
         permit: member.deferred(),
         confidence: match assessment {
@@ -71,7 +71,7 @@ pub(in crate::releases) fn next(
         Phase::Stable { .. } => {
             let (candidate, stable) = (&member.attempt.candidate, &member.attempt.stable);
             format!(
-                "write `default: {candidate}` in the policy and remove its `rollout`, name the cluster of {candidate} as the default in Envoy's own file, and then switch {stable} off"
+                "write `default: {candidate}` in the policy and remove its `rollout`, name the cluster of {candidate} in Envoy's original route or as its default cluster, and then switch {stable} off"
             )
         }
         Phase::Suspect { .. } if release.unguarded_until.is_some_and(|until| now < until) => {
@@ -134,7 +134,9 @@ pub(in crate::releases) fn next(
                 (None, None) if now >= *until => format!("{next} when the stable version serves"),
                 (None, None) => format!("{next} {rest}"),
                 (Some(_), _) => format!("{next} when it is unlocked, {rest} at the earliest"),
-                (None, Some(_)) => format!("{next} when it is resumed, {rest} at the earliest"),
+                (None, Some(_)) => format!(
+                    "{next} when it is resumed, {rest} at the earliest, or by `ombre promote`"
+                ),
             }
         }
         Phase::Verifying { since, shadow, .. } => {
@@ -163,7 +165,10 @@ pub(in crate::releases) fn next(
             let earliest = earliest(now, since.after(rules.hold));
             let step = step_from(member, *share);
             let judgement = member.judgement.as_ref();
-            let lacking = judgement.and_then(|it| lacking(it, &member.attempt.candidate));
+            let lacking = judgement.and_then(|it| {
+                let new_share = (now.since(*since) < it.span).then_some(*share);
+                lacking(it, &member.attempt.candidate, new_share)
+            });
             let lacking = lacking.unwrap_or_else(|| "good evidence".to_owned());
             let above = above_the_limit(member);
             let approval = match holds.contains(&Hold::Approval) {
@@ -196,8 +201,8 @@ fn above_the_limit(member: &Member) -> String {
 /// What a step waits for that ombre does not take by itself. A lock refuses `promote` too.
 const fn by_person(member: &Member) -> &'static str {
     match member.release.locked {
-        Some(_) => "a person unlocks and promotes it",
-        None => "a person promotes it",
+        Some(_) => "a person runs `ombre unlock` and `ombre promote`",
+        None => "a person runs `ombre promote`",
     }
 }
 

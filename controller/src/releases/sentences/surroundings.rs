@@ -16,6 +16,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) circuits: Circuits,
     /// The Envoys that serve and whose counters are not read.
     pub(crate) unseen: &'a [String],
+    /// The Envoys with a worker that bypasses the filter.
+    pub(crate) bypassed: &'a [String],
     /// What keeps all releases from going forward.
     pub(crate) blackout: Option<&'a OverrideEntry>,
     /// What the release knows from elsewhere.

@@ -24,7 +24,7 @@ fn slow_candidate_is_told_with_its_numbers() {
     story.pass(60, GOOD, GOOD);
     story.pass(60, [30, 0, 27], GOOD);
     let expected = "\
-   0 begun: the release of v2 began with 10%, the rest has v1
+   0 begun: the release of v2 began with 10%, and v1 serves the rest
   66 transition: v2 is suspected at 10%: 6.3% of 2580 requests of v2 took longer than 800ms (limit 1%), of v1 none of 3000
   86 transition: v2 failed back from 10%: 59% of 1180 requests of v2 took longer than 800ms (limit 1%), of v1 none of 3000. It was suspected for 20s";
     assert_eq!(lines(&story), expected);
@@ -37,7 +37,7 @@ fn failing_candidate_is_told_with_its_numbers() {
     story.pass(5, [100, 96, 0], GOOD);
     story.pass(400, GOOD, GOOD);
     let expected = "\
-   0 begun: the release of v2 began with 10%, the rest has v1
+   0 begun: the release of v2 began with 10%, and v1 serves the rest
  301 transition: v2 went from 10% to 25%: of 30000 requests of v2 none failed, and none took longer than 800ms
  401 transition: v2 is suspected at 25%: 96% of 100 requests of v2 failed, of v1 none of 3000
  402 transition: v2 failed back from 25%: 96% of 100 requests of v2 failed, of v1 none of 3000. It was suspected for 1s
@@ -56,7 +56,7 @@ fn missing_hosts_are_named_as_the_reason() {
     story.hosts = Some(HostStatus::NoHealthyHost);
     story.pass(5, [100, 100, 0], GOOD);
     let expected = "\
-   0 begun: the release of v2 began with 10%, the rest has v1
+   0 begun: the release of v2 began with 10%, and v1 serves the rest
    2 transition: v2 goes from 10% to 0%, and waits: an Envoy does not have its cluster
   11 transition: v2 went from 0% to 10%: it has a healthy host now
   72 transition: v2 failed back from 10%: all 100 requests of v2 failed, of v1 none of 3000; unreachable hosts do not count towards the lock";
@@ -131,7 +131,7 @@ fn commands_are_told_with_person_and_reason() {
         story.command(command);
     }
     let expected = "\
-   0 begun: the release of v2 began with 10%, the rest has v1
+   0 begun: the release of v2 began with 10%, and v1 serves the rest
    0 command: ann promoted v2 (because)
    0 transition: v2 went from 10% to 25%: ann asked for it (because)
    0 command: ann gave v2 40% (because)

@@ -2,7 +2,7 @@
 
 use envoy_types::pb::envoy::config::core::v3::async_data_source::Specifier;
 use envoy_types::pb::envoy::config::core::v3::{
-    AsyncDataSource, BackoffStrategy, TypedExtensionConfig,
+    AsyncDataSource, BackoffStrategy, DataSource, TypedExtensionConfig, data_source,
 };
 use envoy_types::pb::envoy::extensions::dynamic_modules::v3::DynamicModuleConfig;
 use envoy_types::pb::envoy::extensions::filters::http::dynamic_modules::v3::DynamicModuleFilter;
@@ -17,7 +17,7 @@ use ombre_plan::filter_kind::FilterKind;
 use ombre_release::duration::Millis;
 use prost::Name;
 
-use super::Extension;
+use super::FilterCode;
 use super::proto::{duration, file};
 
 /// The name of the filter and of its resource.
@@ -26,14 +26,18 @@ pub(super) const NAME: &str = "ombre";
 /// The time before a crashed VM is replaced.
 const BACKOFF: Millis = Millis::new(20);
 
-pub(super) fn message(extension: &Extension, kind: FilterKind) -> TypedExtensionConfig {
+pub(super) fn message(
+    code: FilterCode,
+    configuration: &[u8],
+    kind: FilterKind,
+) -> TypedExtensionConfig {
     let documents = pack_any(BytesValue {
-        value: extension.configuration.clone(),
+        value: configuration.to_vec(),
     });
     TypedExtensionConfig {
         name: NAME.to_owned(),
         typed_config: Some(match kind {
-            FilterKind::Wasm => pack_any(wasm(&extension.wasm, documents)),
+            FilterKind::Wasm => pack_any(wasm(code, documents)),
             FilterKind::Module => pack_any(module(documents)),
         }),
     }
@@ -62,7 +66,7 @@ fn module(documents: Any) -> DynamicModuleFilter {
     }
 }
 
-fn wasm(path: &str, documents: Any) -> Wasm {
+fn wasm(code: FilterCode, documents: Any) -> Wasm {
     let plugin = PluginConfig {
         name: NAME.to_owned(),
         root_id: "worker".to_owned(),
@@ -75,7 +79,7 @@ fn wasm(path: &str, documents: Any) -> Wasm {
                 ..BackoffStrategy::default()
             }),
         }),
-        vm: Some(Vm::VmConfig(vm(path))),
+        vm: Some(Vm::VmConfig(vm(code))),
         ..PluginConfig::default()
     };
     Wasm {
@@ -84,13 +88,20 @@ fn wasm(path: &str, documents: Any) -> Wasm {
 }
 
 /// Does not depend on the policy, so that a new one needs no new VM.
-fn vm(wasm: &str) -> VmConfig {
+fn vm(code: FilterCode) -> VmConfig {
+    let code = match code {
+        FilterCode::File(path) => file(&path),
+        FilterCode::Inline(bytes) => DataSource {
+            specifier: Some(data_source::Specifier::InlineBytes(bytes.to_vec())),
+            ..DataSource::default()
+        },
+    };
     let keys = ["ROUTE_VERSION", "ROUTE_FEATURES", "DISABLE_ROUTES"];
     VmConfig {
         vm_id: NAME.to_owned(),
         runtime: "envoy.wasm.runtime.v8".to_owned(),
         code: Some(AsyncDataSource {
-            specifier: Some(Specifier::Local(file(wasm))),
+            specifier: Some(Specifier::Local(code)),
         }),
         environment_variables: Some(EnvironmentVariables {
             host_env_keys: keys.map(str::to_owned).into(),

@@ -13,7 +13,9 @@ const RAREST: u64 = 500;
 
 /// Lets filters count this service, if it is judged by them. Call it before the service is added.
 pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
-    let settings = service.degrade.as_ref().map(|degrade| &degrade.settings);
+    // Between releases `degrade` has nothing to judge.
+    let degrade = service.rollout.as_ref().and(service.degrade.as_ref());
+    let settings = degrade.map(|degrade| &degrade.settings);
     let Some(settings) = settings.filter(|it| it.evidence.source == EvidenceSource::Filter) else {
         return;
     };

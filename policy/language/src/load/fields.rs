@@ -127,7 +127,7 @@ impl FieldReader<'_> {
         found: &mut BTreeMap<String, Written>,
     ) {
         match &node.value {
-            YamlNode::Map(entries) => {
+            YamlNode::Map(entries) if !entries.is_empty() => {
                 for (key, inner) in entries {
                     let is_secret = is_secret || SECRETS.contains(&key.as_str());
                     let is_experiment = matches!(key.as_str(), "experiment" | "experiments");
@@ -150,7 +150,7 @@ impl FieldReader<'_> {
                     self.read(item, &format!("{at}[{name}]"), is_secret, found);
                 }
             }
-            YamlNode::List(_) | YamlNode::Leaf(_) => {
+            YamlNode::Map(_) | YamlNode::List(_) | YamlNode::Leaf(_) => {
                 let text = self.text(node);
                 found.insert(at.to_owned(), Written { text, is_secret });
             }
@@ -204,6 +204,7 @@ impl FieldReader<'_> {
                 let items: Vec<String> = items.iter().map(|item| self.text(item)).collect();
                 format!("[{}]", items.join(", "))
             }
+            YamlNode::Map(entries) if entries.is_empty() => "{}".to_owned(),
             YamlNode::Map(entries) => {
                 let entries = entries.iter();
                 let entries = entries.map(|(key, inner)| format!("{key}: {}", self.text(inner)));

@@ -29,9 +29,6 @@ impl Degrade {
         candidate: Option<u8>,
         default: Option<u8>,
     ) -> Self {
-        if service.rollout.is_none() {
-            at.error("needs a candidate: add `rollout` to the service");
-        }
         let fallback_at = at.key("fallback");
         let fallback = raw.fallback.as_ref();
         let fallback = fallback.and_then(|it| find_version(&fallback_at, &service.versions, it));

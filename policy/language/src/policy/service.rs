@@ -2,7 +2,9 @@
 
 use ombre_plan::color::Color;
 use ombre_plan::plan::{SharedColorSource, VerificationPlan};
-use ombre_plan::vocabulary::{ColorSource, NewMajor, OnUnknown, UnitSource, VersionSource};
+use ombre_plan::vocabulary::{
+    ColorSource, NewMajor, OnUnknown, SentHeaders, UnitSource, VersionSource,
+};
 
 use super::degrade::Degrade;
 use super::experiment::{Layer, check_features_size, layers, units};
@@ -122,6 +124,11 @@ impl Service {
             given => units(&unit_at, given),
         };
         let headers = Headers::validate(&at.key("headers"), raw);
+        let experiments = layers.iter().flat_map(|layer| &layer.experiments);
+        let mut groups = experiments.flat_map(|experiment| &experiment.groups);
+        if headers.sent == SentHeaders::Routing && groups.any(|it| !it.features.is_empty()) {
+            at.key("headers.send").error("`routing` sends no features, and an experiment has some: write `all`, or remove the features");
+        }
         let color_sources = color_sources(&at.key("color_sources"), raw, &headers.color);
         let service = Self {
             name: raw.name.clone(),

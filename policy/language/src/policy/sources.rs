@@ -1,7 +1,7 @@
 //! Where requests carry versions and colors, and the headers that upstreams get.
 
 use ombre_plan::plan::SharedColorSource;
-use ombre_plan::vocabulary::{ColorSource, MediaTypes, VersionSource};
+use ombre_plan::vocabulary::{ColorSource, MediaTypes, SentHeaders, VersionSource};
 
 use super::names::{check_name, header_name};
 use crate::raw::{
@@ -22,6 +22,7 @@ const FEATURES_HEADER: &str = "x-ombre-features";
 /// The names of headers that upstreams get, in lower case.
 #[derive(Clone, Debug)]
 pub(crate) struct Headers {
+    pub(crate) sent: SentHeaders,
     pub(crate) color: String,
     pub(crate) features: String,
     version: String,
@@ -49,6 +50,7 @@ impl Headers {
             }
         };
         let headers = Self {
+            sent: raw.send,
             color: COLOR_HEADER.to_owned(),
             version: own("version", &raw.version, "x-ombre-version"),
             stage: own("stage", &raw.stage, "x-ombre-stage"),

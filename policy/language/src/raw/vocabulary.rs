@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use ombre_plan::vocabulary::{Caching, NewMajor, OnUnknown};
+use ombre_plan::vocabulary::{Caching, NewMajor, OnUnknown, SentHeaders};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +29,7 @@ macro_rules! words {
 
 words!(NewMajorWord, [NewMajor::OnRequest, NewMajor::ByShare]);
 words!(OnUnknownWord, [OnUnknown::Default, OnUnknown::Reject]);
+words!(SentHeadersWord, [SentHeaders::All, SentHeaders::Routing]);
 words!(
     CachingWord,
     [Caching::Vary, Caching::Private, Caching::Untouched]

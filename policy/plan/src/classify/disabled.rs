@@ -15,6 +15,8 @@ pub(super) struct Disabled<'a, 'd> {
     pub(super) switches: &'d Switches,
     /// `None` when they disable no route.
     pub(super) decisions: Option<&'d DecisionTable>,
+    /// Whether an unresolved `..` is refused also while nothing is disabled.
+    pub(super) refuses_dots: bool,
 }
 
 impl<'a> Disabled<'a, '_> {
@@ -50,7 +52,7 @@ impl<'a> Disabled<'a, '_> {
                 }
             }
         }
-        let is_guarded = self.plan.is_some() || is_any_disabled;
+        let is_guarded = self.refuses_dots || is_any_disabled;
         (hides_dots && is_guarded).then(|| refusal(RefusalReason::AmbiguousPath, 400, None))
     }
 

@@ -7,7 +7,9 @@ use crate::share::Share;
 use crate::slots::{SlotRange, lookup};
 use crate::token::TokenPlan;
 use crate::version::{RequestedVersion, VersionNumber};
-use crate::vocabulary::{ColorSource, NewMajor, OnUnknown, Secure, UnitSource, VersionSource};
+use crate::vocabulary::{
+    ColorSource, NewMajor, OnUnknown, Secure, SentHeaders, UnitSource, VersionSource,
+};
 
 /// A service as classification needs it. The number of a version is its position in `versions`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -54,6 +56,9 @@ pub struct ServiceExtension {
     pub new_major: NewMajor,
     /// Read after all of `color_sources`.
     pub shared_color: Option<SharedColorSource>,
+    /// Which headers its requests get. It is encoded in a section of its own.
+    #[serde(skip)]
+    pub sent: SentHeaders,
 }
 
 /// A color source that applications also use for their own values.
@@ -186,6 +191,7 @@ impl Default for ServiceExtension {
         Self {
             new_major: NewMajor::ByShare,
             shared_color: None,
+            sent: SentHeaders::All,
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::path;
 use crate::plan::RewritePart;
 use crate::request::{BAGGAGE_KEY, Field};
 use crate::switches::FeatureSwitch;
-use crate::vocabulary::{Caching, ColorSource, Secure};
+use crate::vocabulary::{Caching, ColorSource, Secure, SentHeaders};
 
 /// A change of the request's headers. Names are in lower case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,20 +22,23 @@ impl Routed<'_> {
     /// Gives every change of the request's headers to `edit`.
     pub fn write(&mut self, mut edit: impl FnMut(Edit<'_>)) {
         self.write_cluster(&mut edit);
-        for name in &self.service.headers.guarded {
-            if self.request.headers.single(name.as_bytes()) != Single::Absent {
-                edit(Edit::Remove(name));
-            }
+        if !self.service.headers.guarded.is_empty() {
+            self.remove_guarded(&mut edit);
         }
-        self.write_decision(&mut edit);
-        self.write_color(&mut edit);
-        self.write_metadata(&mut edit);
-        if !self.cohorts.is_empty() {
-            self.write_cohorts(&mut edit);
+        let informs_upstream = self.service.extension.sent == SentHeaders::All;
+        if informs_upstream {
+            self.write_decision(&mut edit);
+            self.write_color(&mut edit);
+            self.write_metadata(&mut edit);
+            if !self.cohorts.is_empty() {
+                self.write_cohorts(&mut edit);
+            }
         }
         if let ResolvedUnit::Minted(unit) = self.choice.unit {
             self.write_cookie(unit, &mut edit);
-            self.forward_cookie(unit, &mut edit);
+            if informs_upstream {
+                self.forward_cookie(unit, &mut edit);
+            }
         }
         self.write_caching(&mut edit);
         if self.route.options.rewrites.is_some() {
@@ -43,6 +46,23 @@ impl Routed<'_> {
         }
         for header in self.plan.sent_tokens(self.request.headers) {
             edit(Edit::Remove(header));
+        }
+    }
+
+    /// Removes the client's own values of headers that the policy names, also where a `_` stands for a `-`: many servers
+    /// read both as the same header.
+    fn remove_guarded(&self, edit: &mut impl FnMut(Edit<'_>)) {
+        let fold = |byte: u8| if byte == b'_' { b'-' } else { byte };
+        for (sent, _) in self.request.headers.iter() {
+            let is_sent = |name: &String| {
+                name.len() == sent.len()
+                    && name.bytes().map(fold).eq(sent.iter().map(|it| fold(*it)))
+            };
+            if self.service.headers.guarded.iter().any(is_sent)
+                && let Ok(sent) = str::from_utf8(sent)
+            {
+                edit(Edit::Remove(sent));
+            }
         }
     }
 

@@ -1,4 +1,4 @@
-//! `envoy/minimal.yaml` contains all that an existing Envoy needs for ombre.
+//! `envoy/eight-places.yaml` contains all that an existing Envoy needs for ombre.
 
 use anyhow::{Result, ensure};
 use ombre_tests::client::Ask;
@@ -17,9 +17,9 @@ services:
 "#;
 
 #[tokio::test]
-async fn minimal_configuration_is_enough() -> Result<()> {
+async fn eight_places_are_enough() -> Result<()> {
     Setup::new(POLICY)
-        .example(Example::Minimal)
+        .example(Example::EightPlaces)
         .run(async |stack| {
             let page = Ask::get("/shop/a").header("x-ombre-cluster", "nowhere");
             let answer = stack.ask(&page).await?;

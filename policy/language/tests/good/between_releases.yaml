@@ -15,5 +15,4 @@ services:
     detect: [accept, path, header, query]
     colors: { canary-v2: v2 }
     unit: [{ header: x-user-id }, { cookie: uid }, mint]
-    experiment: ab-strategy.yaml
     degrade: { fallback: v1 }

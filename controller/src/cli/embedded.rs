@@ -1,0 +1,80 @@
+//! What the program carries: `ombre filter` and `ombre example`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use serde_json::{Value, json};
+
+use super::output::OutputFormat;
+
+/// Empty in a debug build without the wasm toolchain.
+static FILTER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/ombre.wasm"));
+
+/// `ombre filter`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct FilterArgs {
+    /// The file. One that exists is replaced in one step, so an Envoy never reads half of it.
+    #[arg(default_value = "ombre.wasm")]
+    pub file: PathBuf,
+}
+
+/// `ombre example`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ExampleArgs {
+    /// The example.
+    pub name: Example,
+}
+
+/// The examples.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub enum Example {
+    /// An Envoy without ombre, to try `ombre init` on.
+    Plain,
+    /// An Envoy with one filter entry and twin routes.
+    Minimal,
+    /// An Envoy that routes by `cluster_header` and pushes its statistics.
+    EightPlaces,
+    /// The controller's cluster for an Envoy on another machine.
+    ControllerOverTls,
+    /// A policy for `ombre run`.
+    RunPolicy,
+}
+
+/// The filter.
+pub(super) fn filter() -> anyhow::Result<&'static [u8]> {
+    ensure!(
+        !FILTER.is_empty(),
+        "this program was built without its filter: run `rustup target add wasm32-wasip1` and build it again"
+    );
+    Ok(FILTER)
+}
+
+/// Writes the filter.
+pub fn write_filter(args: &FilterArgs, output: OutputFormat) -> anyhow::Result<()> {
+    let name = args.file.display().to_string();
+    replace(&args.file, filter()?).with_context(|| format!("cannot write `{name}`"))?;
+    output.print(&json!({ "filter": name }), format!("wrote `{name}`"))
+}
+
+/// Prints an example.
+pub fn print_example(args: &ExampleArgs, output: OutputFormat) -> anyhow::Result<()> {
+    let text = match args.name {
+        Example::Plain => include_str!("../../../envoy/plain.yaml"),
+        Example::Minimal => include_str!("../../../envoy/minimal.yaml"),
+        Example::EightPlaces => include_str!("../../../envoy/eight-places.yaml"),
+        Example::ControllerOverTls => include_str!("../../../envoy/controller-over-tls.yaml"),
+        Example::RunPolicy => include_str!("../../../envoy/run-policy.yaml"),
+    };
+    output.print_raw(&serde_saphyr::from_str::<Value>(text)?, text)
+}
+
+fn replace(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+    // A rename would replace `/dev/stdout` itself.
+    if fs::symlink_metadata(path).is_ok_and(|it| !it.is_file()) {
+        return fs::write(path, bytes);
+    }
+    let new = path.with_added_extension("new");
+    fs::write(&new, bytes)?;
+    fs::rename(new, path)
+}

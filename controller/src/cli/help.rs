@@ -1,0 +1,110 @@
+//! Groups the commands, and the options of the controller, by task.
+
+use std::fmt::Write as _;
+
+use clap::{Arg, Command};
+
+const COMMANDS: [(&str, &str); 7] = [
+    (
+        "Get started",
+        "init run serve doctor filter example bootstrap",
+    ),
+    (
+        "Write policies",
+        "validate plan explain assign schema simulate record",
+    ),
+    (
+        "Watch releases",
+        "status why envoys wait history audit console",
+    ),
+    (
+        "Move a release",
+        "promote approve pause resume rollback set-weight follow-policy unlock",
+    ),
+    ("Override", "override route blackout"),
+    (
+        "Administer",
+        "token backup restore migrate accept-store recover",
+    ),
+    ("Help", "completions man"),
+];
+
+/// Each heading with the beginnings of its options. The first match counts.
+const OPTIONS: [(&str, &str); 7] = [
+    ("Policy", "policy"),
+    ("Evidence", "envoy-admin evidence- promql- guardrail"),
+    ("Envoys", "local-socket delivery- xds-"),
+    (
+        "API and console",
+        "listen api- access console oidc- session",
+    ),
+    ("Notifications", "webhook slack-"),
+    ("Audit log", "audit-"),
+    ("Storage", "state-dir store sync-log- lease name"),
+];
+
+/// The same command line with grouped help.
+pub(super) fn grouped(command: Command) -> Command {
+    let mut list = String::new();
+    for (heading, names) in COMMANDS {
+        let _ = writeln!(list, "{heading}:");
+        for found in names
+            .split(' ')
+            .filter_map(|name| command.find_subcommand(name))
+        {
+            let about = found
+                .get_about()
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            let summary = about.split(". ").next().unwrap_or_default();
+            let _ = writeln!(list, "  {:14} {summary}", found.get_name());
+        }
+        list.push('\n');
+    }
+    let template = "{about}\n\n{usage-heading} {usage}\n\nLIST\
+        Options:\n{options}{after-help}";
+    let with_headings = |controller: Command| controller.mut_args(with_heading);
+    command
+        .help_template(template.replace("LIST", &list))
+        .mut_subcommand("serve", with_headings)
+        .mut_subcommand("run", with_headings)
+}
+
+fn with_heading(arg: Arg) -> Arg {
+    let name = arg.get_long().unwrap_or_default();
+    let mut groups = OPTIONS.into_iter();
+    match groups.find(|(_, starts)| starts.split(' ').any(|start| name.starts_with(start))) {
+        Some((heading, _)) => arg.help_heading(heading),
+        None => arg,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    #[test]
+    fn every_command_is_in_one_group() {
+        let command = Cli::command();
+        let mut all = Vec::from_iter(command.get_subcommands().map(Command::get_name));
+        let mut listed = Vec::from_iter(COMMANDS.iter().flat_map(|(_, names)| names.split(' ')));
+        all.sort_unstable();
+        listed.sort_unstable();
+        assert_eq!(listed, all);
+    }
+
+    #[test]
+    fn few_options_of_the_controller_have_no_group() {
+        let command = grouped(Cli::command());
+        let options = command
+            .find_subcommand("serve")
+            .expect("known")
+            .get_arguments();
+        let other = options.filter(|arg| arg.get_help_heading().is_none());
+        let other = Vec::from_iter(other.filter_map(Arg::get_long));
+        assert_eq!(other, ["ca-file", "log-format"]);
+    }
+}

@@ -1,0 +1,126 @@
+//! From an Envoy's configuration to the texts that `ombre init` writes.
+
+use anyhow::Context;
+use ombre_language::load::{SourceFile, load};
+use ombre_language::policy::SlotTables;
+use ombre_plan::active::ActivePlan;
+use ombre_plan::decisions::DecisionTable;
+use ombre_plan::document::Revision;
+use ombre_plan::switches::Switches;
+use serde_json::Value;
+
+use super::coverage::Claims;
+use super::document::{Document, Part};
+use super::dump::DYNAMIC;
+use super::policy::FirstPolicy;
+use super::services::Services;
+use super::tables::Routing;
+use super::{insertions, twins};
+use crate::files::Reader;
+use crate::policies::compiled::Compiled;
+
+/// The request headers that the filter edits, beside its own.
+const EDITED: [&str; 3] = ["cookie", "baggage", "x-envoy-traffic-color"];
+
+/// What is particular to one installation.
+pub(super) struct Installation {
+    /// The path of ombre.wasm.
+    pub(super) filter: String,
+    /// The path of the controller's socket.
+    pub(super) socket: String,
+    /// The secret of twin routes.
+    pub(super) secret: String,
+}
+
+/// The result.
+pub(super) struct Adoption {
+    /// The configuration before, in the layout of `envoy`.
+    pub(super) original: String,
+    pub(super) envoy: String,
+    /// The resources of a control plane, if they change.
+    pub(super) dynamic: Option<String>,
+    pub(super) policy: String,
+    /// The routes that stay Envoy's own.
+    pub(super) left: Vec<String>,
+    pub(super) notes: Vec<String>,
+}
+
+impl Adoption {
+    pub(super) fn of(document: &Document, installation: &Installation) -> anyhow::Result<Self> {
+        let root = Part::root(&document.value);
+        let routing = Routing::of(&root);
+        let services = Services::of(&routing);
+        let claims = Claims::of(&routing, &services);
+        let everything = document.value.to_string().to_ascii_lowercase();
+        let policy = FirstPolicy {
+            services: &services,
+            claims: &claims,
+            keeps_headers: EDITED.iter().any(|name| everything.contains(name)),
+            warnings: &[],
+        };
+        let Compiled { plan, warnings, .. } = compile(policy.to_string())?;
+        let mut active = ActivePlan::new(Switches::default());
+        active.replace(plan, Revision::new(1), DecisionTable::default());
+
+        let added = twins::insertions(&root, &routing, (&services, &claims), installation);
+        let (mut before, mut after) = (
+            document.value.clone(),
+            insertions::applied(document, &added),
+        );
+        let adopted = routing.managers.iter().filter(|it| it.has_ombre);
+        let mut notes = Vec::from_iter(adopted.map(|it| {
+            format!(
+                "{} has ombre's filter already, and is unchanged",
+                it.listener
+            )
+        }));
+        let in_place =
+            insertions::applied_to_text(document, &added, &after).zip(document.text.clone());
+        if in_place.is_none() && document.text.is_some() {
+            notes.push("the configuration could not be extended in place: it is written anew, without comments and anchors".to_owned());
+        }
+        if everything.contains("[redacted]") {
+            notes.push(
+                "Envoy does not show its secrets: replace each `[redacted]`, or use --envoy-config"
+                    .to_owned(),
+            );
+        }
+        let (was, dynamic) = (take_dynamic(&mut before), take_dynamic(&mut after));
+        let (envoy, original) = match in_place {
+            Some(texts) => texts,
+            None => (
+                serde_saphyr::to_string(&after)?,
+                serde_saphyr::to_string(&before)?,
+            ),
+        };
+        Ok(Self {
+            original,
+            envoy,
+            dynamic: (dynamic != was)
+                .then(|| serde_saphyr::to_string(&dynamic))
+                .transpose()?,
+            left: claims.left(&routing, &services, &mut active),
+            policy: FirstPolicy {
+                warnings: &warnings,
+                ..policy
+            }
+            .to_string(),
+            notes,
+        })
+    }
+}
+
+pub(super) fn compile(text: String) -> anyhow::Result<Compiled> {
+    let name = "policy.yaml".to_owned();
+    let loaded = load(&[SourceFile { name, text }], &Reader::default());
+    let loaded = loaded.context(
+        "these routes exceed what one policy can have: run `ombre init` on a part of them",
+    )?;
+    Ok(Compiled::new(loaded, &SlotTables::default()))
+}
+
+fn take_dynamic(configuration: &mut Value) -> Option<Value> {
+    let mut dynamic = configuration.as_object_mut()?.remove(DYNAMIC)?;
+    dynamic.as_object_mut()?.remove("clusters");
+    Some(dynamic)
+}

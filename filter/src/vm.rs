@@ -1,0 +1,154 @@
+//! What the roots of one wasm VM share: a worker, and the requests in flight. There are several roots when listeners
+//! configure the filter differently, and while requests of a replaced configuration last.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use crate::config::{ConfigError, WorkerConfig, switches};
+use crate::crashes::Heartbeat;
+use crate::entry::{Form, PendingResponses};
+use crate::host::wasm::WasmHost;
+use crate::outcomes::SharedOutcomes;
+use crate::stream::{Edited, Flow};
+use crate::worker::Worker;
+
+thread_local! {
+    static VM: RefCell<Vm> = RefCell::new(Vm {
+        has_poller: false,
+        outcomes: SharedOutcomes::new(&WasmHost),
+        roots: Vec::new(),
+        worker: None,
+        heartbeat: None,
+        responses: PendingResponses::default(),
+    });
+}
+
+/// The state of this VM.
+pub(crate) struct Vm {
+    /// Whether it runs the bootstrap poller. If so it is on the main thread, and serves no requests.
+    pub(crate) has_poller: bool,
+    pub(crate) outcomes: SharedOutcomes,
+    /// The roots that decide requests, oldest first.
+    roots: Vec<(u32, Form)>,
+    worker: Option<Worker<WasmHost>>,
+    /// While one of the roots is a filter entry.
+    heartbeat: Option<Heartbeat>,
+    responses: PendingResponses,
+}
+
+/// Calls the VM. Callbacks do not overlap, so it is never borrowed here; if it were, a skipped callback would do less harm
+/// than a panic, which ends the VM.
+pub(crate) fn with_vm<T>(call: impl FnOnce(&mut Vm) -> T) -> Option<T> {
+    VM.with(|vm| vm.try_borrow_mut().ok().map(|mut vm| call(&mut vm)))
+}
+
+impl Vm {
+    pub(crate) fn add_root(
+        &mut self,
+        root: u32,
+        form: Form,
+        config: WorkerConfig<'_>,
+    ) -> Result<(), ConfigError> {
+        let worker = self
+            .worker
+            .get_or_insert_with(|| Worker::new(WasmHost, switches()));
+        match config {
+            WorkerConfig::Documents(joined) => worker.on_documents(joined)?,
+            WorkerConfig::Poller => worker.on_configure().map_err(ConfigError::Poll)?,
+        }
+        if is_entry(&form) {
+            self.heartbeat
+                .get_or_insert_with(|| Heartbeat::new(&WasmHost));
+        }
+        self.roots.push((root, form));
+        self.outcomes.on_configure();
+        Ok(())
+    }
+
+    /// Returns the root that has to tick in its place.
+    pub(crate) fn remove_root(&mut self, root: u32) -> Option<u32> {
+        let at = self.roots.iter().position(|(id, _)| *id == root)?;
+        let (_, form) = self.roots.remove(at);
+        let worker = self.worker.as_mut()?;
+        worker.on_root_end(root);
+        self.outcomes.on_configure();
+        if self.roots.is_empty() {
+            worker.unregister();
+            self.outcomes.on_end(&WasmHost);
+        }
+        if self.newest(true).is_none()
+            && let Some(heartbeat) = self.heartbeat.take()
+        {
+            heartbeat.end(&WasmHost);
+        }
+        self.newest(is_entry(&form))
+    }
+
+    /// Does the periodic work, unless a newer root does. Returns whether this one is to go on ticking.
+    pub(crate) fn on_tick(&mut self, root: u32) -> bool {
+        let is_newest = [true, false]
+            .map(|it| self.newest(it))
+            .contains(&Some(root));
+        let Some(worker) = self.worker.as_mut().filter(|_| is_newest) else {
+            return false;
+        };
+        worker.on_tick(root, self.has_poller);
+        if let Some(heartbeat) = &mut self.heartbeat {
+            heartbeat.beat(&WasmHost);
+        }
+        let period = self.report_period();
+        self.outcomes.on_tick(&WasmHost, period);
+        true
+    }
+
+    pub(crate) fn on_wake(&mut self, queue: u32) {
+        if let Some(worker) = &mut self.worker {
+            worker.on_wake(queue);
+        }
+    }
+
+    /// The time between two reports; `None` when this VM counts nothing.
+    pub(crate) fn report_period(&self) -> Option<Duration> {
+        self.worker
+            .as_ref()?
+            .report_period()
+            .filter(|_| !self.has_poller)
+    }
+
+    /// Decides a request of this root.
+    pub(crate) fn on_request_headers(&mut self, root: u32, id: u64) -> Flow {
+        let found = self.roots.iter().rev().find(|(known, _)| *known == root);
+        let (Some(worker), Some((_, form))) = (&mut self.worker, found) else {
+            return Flow::Continue(Edited::Nothing);
+        };
+        let flow = worker.on_request_headers_in(form);
+        if let Some(counted) = worker.take_counted() {
+            self.outcomes.recorder.on_request(&WasmHost, id, counted);
+        }
+        if let Some(headers) = worker.take_response() {
+            self.responses.keep(id, headers);
+        }
+        flow
+    }
+
+    pub(crate) fn on_response_headers(&mut self, id: u64) {
+        self.outcomes.recorder.on_response_headers(&WasmHost, id);
+        self.responses.on_response_headers(&WasmHost, id);
+    }
+
+    pub(crate) fn on_request_end(&mut self, id: u64) {
+        self.outcomes.recorder.on_end(&WasmHost, id);
+        self.responses.on_end(id);
+    }
+
+    /// The newest of the roots that are filter entries, or of the others.
+    fn newest(&self, wants_entry: bool) -> Option<u32> {
+        let mut roots = self.roots.iter().rev();
+        let found = roots.find(|(_, form)| is_entry(form) == wants_entry);
+        found.map(|(id, _)| *id)
+    }
+}
+
+fn is_entry(form: &Form) -> bool {
+    *form != Form::Listener
+}

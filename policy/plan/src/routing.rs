@@ -1,0 +1,25 @@
+//! How an Envoy follows the filter's choice of a cluster.
+
+use serde::{Deserialize, Serialize};
+
+/// The header that twin routes match.
+pub const ROUTE_HEADER: &str = "x-ombre-route";
+/// The fewest characters of a secret.
+pub const SHORTEST_SECRET: usize = 16;
+
+/// The two forms of routes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Routing {
+    /// A route takes its cluster from `x-ombre-cluster`.
+    #[default]
+    ClusterHeader,
+    /// Each route has a twin in front of it for every cluster, which matches [`ROUTE_HEADER`].
+    Match,
+}
+
+/// The value of [`ROUTE_HEADER`], in pieces. The secret keeps clients from choosing a twin while the filter is down. The
+/// service keeps a twin from following the decision for another service with the same cluster.
+pub const fn route_value<'a>(secret: &'a str, service: &'a str, cluster: &'a str) -> [&'a str; 5] {
+    [secret, "/", service, "/", cluster]
+}
