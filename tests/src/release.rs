@@ -187,3 +187,19 @@ pub async fn decisions_arrive(stack: &Stack) -> Result<()> {
     })
     .await
 }
+
+/// What a command prints, on both outputs.
+pub fn printed(stack: &Stack, arguments: &[&str]) -> Result<String> {
+    let output = stack.controller.cli(arguments)?.output()?;
+    Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
+}
+
+/// Waits until a command prints this, and returns all that it prints.
+pub async fn prints(stack: &Stack, arguments: &[&str], expected: &str) -> Result<String> {
+    eventually(LONG, expected, async || {
+        let text = printed(stack, arguments)?;
+        ensure!(text.contains(expected), "{text}");
+        Ok(text)
+    })
+    .await
+}

@@ -11,7 +11,7 @@ use ombre_tests::client::{Ask, ask};
 use ombre_tests::envoy::{Example, SECRET};
 use ombre_tests::module::in_place_of_wasm;
 use ombre_tests::poll::eventually;
-use ombre_tests::release::{LONG, SHOP, decisions_arrive};
+use ombre_tests::release::{LONG, SHOP, decisions_arrive, prints};
 use ombre_tests::stack::{Setup, Stack};
 use serde_json::json;
 
@@ -38,15 +38,6 @@ fn forged(path: &str, secret: &str) -> Ask {
         .header("x_ombre_route", &route);
     ask.header("X-Ombre-Cluster", "demo_v2")
         .header("x_ombre_group", "forged")
-}
-
-async fn prints(stack: &Stack, arguments: &[&str], expected: &str) -> Result<()> {
-    eventually(LONG, expected, async || {
-        let printed = String::from_utf8(stack.controller.cli(arguments)?.output()?.stdout)?;
-        ensure!(printed.contains(expected), "{printed}");
-        Ok(())
-    })
-    .await
 }
 
 /// Waits until one Envoy serves, and both of its workers run the newest decisions. It sends no request.
@@ -134,6 +125,7 @@ async fn entry_decides_answers_and_reports_without_a_node_id() -> Result<()> {
                 "has all that ombre needs",
             )
             .await
+            .map(drop)
         })
         .await
 }

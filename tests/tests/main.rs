@@ -33,6 +33,7 @@ mod inputs;
 mod installed;
 mod last_good;
 mod leader;
+mod life;
 mod lifecycle;
 mod metadata;
 mod module;

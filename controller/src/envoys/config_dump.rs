@@ -104,7 +104,8 @@ pub(crate) fn is_ombre(value: &Value) -> bool {
 
 /// The settings of a filter that needs no other lines of its listener, if this configures one.
 pub(crate) fn entry_settings(value: &Value) -> Option<Value> {
-    let parsed = |field: &str| serde_json::from_str::<Value>(value[field]["value"].as_str()?).ok();
+    let parsed =
+        |field: &str| serde_json::from_str::<Value>(value.get(field)?.get("value")?.as_str()?).ok();
     let wasm = parsed("configuration")
         .filter(|it| it["cluster"].is_string() && value.to_string().contains("ombre"));
     let module = || {

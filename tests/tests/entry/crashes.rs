@@ -4,11 +4,13 @@ use anyhow::{Context, Result, ensure};
 use ombre_tests::binaries;
 use ombre_tests::client::Connection;
 use ombre_tests::poll::eventually;
-use ombre_tests::release::{LONG, SHOP, command, held, phase, release, synced_policy, text};
+use ombre_tests::release::{
+    LONG, SHOP, command, held, phase, prints, release, synced_policy, text,
+};
 use ombre_tests::stack::Stack;
 use serde_json::json;
 
-use super::{all_follow, forged, page, prints, setup};
+use super::{all_follow, forged, page, setup};
 use crate::promises::filter_crash::{DEADLY, write_mortal_filter};
 
 /// Restarts Envoy with a filter that crashes on one worker, and returns a connection to that worker.

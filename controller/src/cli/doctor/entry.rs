@@ -43,7 +43,7 @@ pub(super) fn removes_forged(manager: &Value) -> bool {
 pub(super) fn check(manager: &Value, dump: &Value, known: &Known) -> BTreeSet<String> {
     let (settings, mut found) = (settings(manager).unwrap_or_default(), BTreeSet::new());
     let mut need = |is_there: bool, text: String| found.extend((!is_there).then_some(text));
-    if let Some(cluster) = settings["cluster"].as_str() {
+    if let Some(cluster) = settings.get("cluster").and_then(Value::as_str) {
         let is_cluster =
             |it: &Value| it.get("load_assignment").is_some() || is_of_type(it, ".Cluster");
         let is_there = any(Some(dump), &|it| it["name"] == cluster && is_cluster(it));
@@ -72,7 +72,7 @@ pub(super) fn check(manager: &Value, dump: &Value, known: &Known) -> BTreeSet<St
             ),
         );
     }
-    let Some(secret) = settings["secret"].as_str() else {
+    let Some(secret) = settings.get("secret").and_then(Value::as_str) else {
         need(by_header, "the filter has no `secret`, and no route has `cluster_header: x-ombre-cluster`: it decides, and Envoy does not follow".to_owned());
         return found;
     };

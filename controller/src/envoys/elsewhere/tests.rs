@@ -42,6 +42,24 @@ fn tell(from: &Envoys, leader: &Envoys) {
 }
 
 #[test]
+fn leader_learns_of_crashed_workers_unless_the_report_is_of_an_earlier_release() {
+    let (other, leader) = (Envoys::default(), Envoys::default());
+    let mut headers = headers("1", "1/1");
+    headers.insert("x-ombre-crashed", "2 shop_v1".parse().unwrap());
+    other.polled(&headers, Kind::Decisions, Revision::new(0), Instant::now());
+    tell(&other, &leader);
+    assert_eq!(leader.list()[0].entry.crashed_workers, 2);
+
+    let earlier: Vec<ReportedEnvoy> = postcard::from_bytes(&other.report().body).unwrap();
+    assert!(leader.hear(
+        "b",
+        &postcard::to_allocvec(&earlier).unwrap(),
+        Instant::now()
+    ));
+    assert_eq!(leader.list()[0].entry, EntryReport::default());
+}
+
+#[test]
 fn leader_knows_what_others_serve() {
     let (leader, other) = (Arc::new(Envoys::default()), Arc::new(Envoys::default()));
     let first = polls(&leader, "1", "5/7");

@@ -299,6 +299,16 @@ mod tests {
         }
     }
 
+    fn at_start(now: Moment) -> Circumstances {
+        Circumstances {
+            now,
+            jitter: Jitter::new(0.0),
+            confirmed: None,
+            unseen: 0,
+            outside: Default::default(),
+        }
+    }
+
     fn listed(holds: Vec<Hold>) -> Vec<&'static str> {
         let holds = holds.into_iter().filter(|hold| !hold.is_routine());
         holds.map(Into::into).collect()
@@ -313,6 +323,41 @@ mod tests {
     }
 
     #[test]
+    fn estimate_of_a_new_step_follows_its_share() {
+        let policy = format!("{}    degrade: {{}}\n", text("canary"));
+        let at = |second: u64| Moment::from_unix_millis(1_000_000_000 + second * 1000);
+        let mut fleet = Fleet::default();
+        let begun = fleet.reconcile(&compiled_of(&policy).policy.releases(), &at_start(at(0)));
+        accept(&mut fleet, &begun.proposals);
+        let sample = |requests| {
+            Sample::fresh(Counts {
+                requests,
+                timed: requests,
+                ..Counts::default()
+            })
+        };
+        for second in 1..=10 {
+            let both = ReleaseSamples {
+                candidate: sample(1),
+                stable: sample(99),
+                critical: BTreeMap::new(),
+            };
+            let samples = Samples {
+                interval: Millis::from_secs(1),
+                releases: [("shop".to_owned(), both)].into(),
+                ..Samples::default()
+            };
+            fleet.tick(&samples, at(second));
+        }
+        let around = Surroundings {
+            now: at(5),
+            ..Surroundings::default()
+        };
+        let text = next(fleet.member("shop").unwrap(), &[], None, &around);
+        assert!(text.contains(" at 10/s)"), "{text}");
+    }
+
+    #[test]
     fn fail_back_that_waits_for_other_services_is_held_by_them() {
         let policy = format!("{}    degrade: {{}}\n", text("canary"));
         let releases = compiled_of(&policy).policy.releases();
@@ -324,14 +369,7 @@ mod tests {
             now,
             ..Surroundings::default()
         };
-        let circumstances = Circumstances {
-            now: at(0),
-            jitter: Jitter::new(0.0),
-            confirmed: None,
-            unseen: 0,
-            outside: Default::default(),
-        };
-        let begun = fleet.reconcile(&specs.into(), &circumstances);
+        let begun = fleet.reconcile(&specs.into(), &at_start(at(0)));
         accept(&mut fleet, &begun.proposals);
         let sample = |errors| {
             Sample::fresh(Counts {
