@@ -77,7 +77,12 @@ pub struct Cli {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> Ended {
-    let matches = without_empty_variables(help::grouped(Cli::command())).try_get_matches();
+    // `-h` keeps the flat list of commands, which scripts may read.
+    let command = match env::args_os().any(|arg| arg == "-h") {
+        true => Cli::command(),
+        false => help::grouped(Cli::command()),
+    };
+    let matches = without_empty_variables(command).try_get_matches();
     let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(error) => return refuse(&error),

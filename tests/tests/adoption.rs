@@ -1,5 +1,10 @@
 //! Adopting ombre moves no request: real Envoys before and after `ombre init`, with random route tables.
 
+#![expect(
+    clippy::indexing_slicing,
+    reason = "a test that cannot go on must stop"
+)]
+
 mod tables;
 
 use std::collections::BTreeMap;

@@ -1,5 +1,10 @@
 //! One filter entry with twin routes, as in `envoy/minimal.yaml`.
 
+#![expect(
+    clippy::indexing_slicing,
+    reason = "a test that cannot go on must stop"
+)]
+
 mod crashes;
 mod updates;
 

@@ -321,6 +321,9 @@ async fn status_shows_active_policy_and_last_error() {
         ],
         "overrides": [],
         "silence": null,
+        "clusters": ["stable", "a"],
+        "default_cluster": "stable",
+        "reads_tag": false,
     }]);
     assert_eq!(status["policy"]["services"], services);
     assert_eq!(

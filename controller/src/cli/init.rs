@@ -7,6 +7,7 @@ mod dump;
 mod insertions;
 mod paths;
 mod policy;
+mod routes;
 mod services;
 mod tables;
 #[cfg(test)]
@@ -20,6 +21,7 @@ use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
+use clap::builder::ArgPredicate;
 use reqwest::Url;
 use serde_json::json;
 use similar::TextDiff;
@@ -31,8 +33,9 @@ use super::values::address;
 use crate::envoys::config_dump;
 use crate::http_clients::Clients;
 use crate::http_clients::address::shown;
-use adoption::{Adoption, Installation};
+use adoption::Adoption;
 use document::Document;
+use twins::Installation;
 
 /// How long the Envoy has to answer.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
@@ -54,7 +57,11 @@ pub struct InitArgs {
     )]
     pub envoy_admin: Url,
     /// The directory for `policy.yaml`, `ombre-envoy.yaml` and `ombre.wasm`. Files that are there are not overwritten.
-    /// Default: that of --envoy-config, else the current one.
+    /// With --envoy-config the default is the directory of that file.
+    #[arg(
+        default_value = ".",
+        default_value_if("envoy_config", ArgPredicate::IsPresent, None)
+    )]
     pub directory: Option<PathBuf>,
     /// The socket at which Envoy reaches the controller. Default: `ombre-run/delivery.sock` in the directory.
     #[arg(long, value_name = "PATH")]

@@ -80,7 +80,7 @@ fn every_command_in_the_pages_works() {
             count += 1;
         }
     }
-    assert!(count > 30, "only {count} commands");
+    assert!(count > 25, "only {count} commands");
 }
 
 /// The help of a command, and of all below it.

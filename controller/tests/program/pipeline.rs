@@ -16,7 +16,7 @@ const EXPERIMENT: &str =
     "    experiment: { experiment: look, groups: [{ name: dark, weight: 100 }] }\n";
 
 /// Each command in an order in which it has something to answer, and its exit code.
-const COMMANDS: [(&str, &[&str], i32); 43] = [
+const COMMANDS: [(&str, &[&str], i32); 45] = [
     ("validate", &["policy.yaml"], 0),
     ("plan", &["policy.yaml"], 0),
     ("plan", &["next.yaml"], 2),
@@ -29,6 +29,8 @@ const COMMANDS: [(&str, &[&str], i32); 43] = [
     ),
     ("token create", &[], 0),
     ("schema", &[], 0),
+    ("filter", &[], 0),
+    ("example", &["minimal"], 0),
     ("status", &[], 0),
     ("status", &["shop"], 0),
     ("why", &["shop"], 0),
@@ -74,8 +76,9 @@ const COMMANDS: [(&str, &[&str], i32); 43] = [
     ("bootstrap", &["--node", "e1", "--cluster", "edge"], 0),
 ];
 /// Those with tests of their own: they write files, need a database, or run until they are ended.
-const OTHERS: [&str; 7] = [
+const OTHERS: [&str; 8] = [
     "serve",
+    "run",
     "record",
     "backup",
     "restore",

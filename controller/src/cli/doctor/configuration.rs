@@ -40,7 +40,7 @@ pub(super) fn check(dump: &Value, known: &Known) -> Vec<String> {
     found.extend(
         entries
             .iter()
-            .flat_map(|manager| entry::check(manager, dump, known)),
+            .flat_map(|manager| entry::check(manager, dump, &known.services)),
     );
     if known.has_shadow {
         found.extend(statistics::check_mirror(dump));

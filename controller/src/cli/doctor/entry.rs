@@ -6,7 +6,6 @@ use ombre_api::messages::Service;
 use ombre_plan::routing::ROUTE_HEADER;
 use serde_json::Value;
 
-use super::configuration::Known;
 use crate::cli::table::items;
 use crate::envoys::config_dump::{CLUSTER_HEADER, any, entry_settings, is_of_type, visit};
 
@@ -40,7 +39,7 @@ pub(super) fn removes_forged(manager: &Value) -> bool {
 }
 
 /// What to fix. No sentence has the secret.
-pub(super) fn check(manager: &Value, dump: &Value, known: &Known) -> BTreeSet<String> {
+pub(super) fn check(manager: &Value, dump: &Value, services: &[Service]) -> BTreeSet<String> {
     let (settings, mut found) = (settings(manager).unwrap_or_default(), BTreeSet::new());
     let mut need = |is_there: bool, text: String| found.extend((!is_there).then_some(text));
     if let Some(cluster) = settings.get("cluster").and_then(Value::as_str) {
@@ -63,7 +62,7 @@ pub(super) fn check(manager: &Value, dump: &Value, known: &Known) -> BTreeSet<St
     let removes_tag = any(manager.get("early_header_mutation_extensions"), &|it| {
         it["remove"] == "x-traffic-tag"
     });
-    if let Some(service) = known.services.iter().find(|it| it.reads_tag) {
+    if let Some(service) = services.iter().find(|it| it.reads_tag) {
         need(
             removes_tag,
             format!(
@@ -93,7 +92,7 @@ pub(super) fn check(manager: &Value, dump: &Value, known: &Known) -> BTreeSet<St
                     route,
                     &std::mem::take(&mut twins),
                     &settings,
-                    known,
+                    services,
                     &mut need,
                 );
                 continue;
@@ -121,7 +120,7 @@ fn check_route(
     original: &Value,
     twins: &[Twin<'_>],
     settings: &Value,
-    known: &Known,
+    services: &[Service],
     need: &mut impl FnMut(bool, String),
 ) {
     let clusters = clusters(original);
@@ -142,7 +141,7 @@ fn check_route(
         clusters: versions,
         default_cluster,
         ..
-    } in known.services.iter().filter(has_twins)
+    } in services.iter().filter(has_twins)
     {
         for cluster in versions {
             let is_there = twins

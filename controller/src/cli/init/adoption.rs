@@ -12,25 +12,16 @@ use serde_json::Value;
 use super::coverage::Claims;
 use super::document::{Document, Part};
 use super::dump::DYNAMIC;
+use super::insertions;
 use super::policy::FirstPolicy;
 use super::services::Services;
 use super::tables::Routing;
-use super::{insertions, twins};
+use super::twins::{self, Installation};
 use crate::files::Reader;
 use crate::policies::compiled::Compiled;
 
 /// The request headers that the filter edits, beside its own.
 const EDITED: [&str; 3] = ["cookie", "baggage", "x-envoy-traffic-color"];
-
-/// What is particular to one installation.
-pub(super) struct Installation {
-    /// The path of ombre.wasm.
-    pub(super) filter: String,
-    /// The path of the controller's socket.
-    pub(super) socket: String,
-    /// The secret of twin routes.
-    pub(super) secret: String,
-}
 
 /// The result.
 pub(super) struct Adoption {

@@ -8,8 +8,9 @@ use ombre_language::explain::{Question, explain};
 use ombre_plan::active::ActivePlan;
 
 use super::paths::{PathMatch, PolicyPath, policy_host, probe_host};
+use super::routes::{Action, Route};
 use super::services::{Service, Services};
-use super::tables::{Action, Route, Routing, Table};
+use super::tables::{Routing, Table};
 
 /// The most patterns that a policy has at one place of a path.
 const MOST_PATTERNS: usize = 16;

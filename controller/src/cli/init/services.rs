@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::tables::{Action, Destination, Route, Routing};
+use super::routes::{Action, Destination, Route};
+use super::tables::Routing;
 
 /// 100 % in thousandths of a percent, the finest share of a policy.
 pub(super) const ALL: u64 = 100_000;

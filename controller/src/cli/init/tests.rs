@@ -2,9 +2,10 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::adoption::{Adoption, Installation, compile};
+use super::adoption::{Adoption, compile};
 use super::document::Document;
 use super::dump;
+use super::twins::Installation;
 use crate::envoys::config_dump::visit;
 
 const PLAIN: &str = include_str!("../../../../envoy/plain.yaml");

@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use ombre_plan::routing::{ROUTE_HEADER, route_value};
 use serde_json::{Map, Value, json};
 
-use super::adoption::Installation;
 use super::coverage::Claims;
 use super::document::{Part, is_field};
 use super::insertions::Insertion;
+use super::routes::{Action, Destination};
 use super::services::{Service, Services};
-use super::tables::{Action, Destination, Manager, Routing};
+use super::tables::{Manager, Routing};
 use crate::envoys::config_dump::CONTROLLER;
 
 /// Filters that edit no request. Ombre stands before all others: Envoy selects the route again after it, and their edits
@@ -26,6 +26,16 @@ const READ_ONLY: [&str; 8] = [
     ".Buffer",
     "grpc_stats.v3.FilterConfig",
 ];
+
+/// What is particular to one installation.
+pub(super) struct Installation {
+    /// The path of ombre.wasm.
+    pub(super) filter: String,
+    /// The path of the controller's socket.
+    pub(super) socket: String,
+    /// The secret of twin routes.
+    pub(super) secret: String,
+}
 
 /// All additions, in the order of the configuration within each list.
 pub(super) fn insertions<'v>(
@@ -154,7 +164,7 @@ fn filter(
         },
     } });
     // Envoy selects the route when a filter next asks for it. RBAC without rules asks, and does nothing else.
-    let select = json!({ "name": "ombre_select_route", "typed_config": {
+    let select = json!({ "name": "select_route", "typed_config": {
         "@type": "type.googleapis.com/envoy.extensions.filters.http.rbac.v3.RBAC",
     } });
     let is_last = next
