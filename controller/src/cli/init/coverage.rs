@@ -122,7 +122,7 @@ impl Claims {
                         "a policy cannot express its conditions".to_owned()
                     }
                     (.., Some(path)) => format!(
-                        "in part, such as `{path}`: another listener or host has the same paths, or too many prefixes end without a `/`"
+                        "the policy does not decide requests such as `{path}`, because another listener or host has the same paths, or too many prefixes end without a `/`"
                     ),
                 };
                 let (path, hosts) = (route.path, table.domains.join(", "));
@@ -166,7 +166,7 @@ impl Claims {
                 for (at, route) in reached(table, probe) {
                     let service = services.of_route(route).and_then(|at| services.all.get(at));
                     if service.map(|it| &it.name) != decided.as_ref() {
-                        missed.entry(at).or_insert_with(|| probe.clone());
+                        missed.entry(at).or_insert_with(|| format!("{host}{probe}"));
                     }
                 }
             }

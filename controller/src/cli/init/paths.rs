@@ -8,7 +8,7 @@ use ombre_language::template::Template;
 use super::document::Part;
 
 /// A piece of a path that no route is likely to name.
-const ANYTHING: &str = "~any";
+const ANYTHING: &str = "~any-path";
 
 /// The paths that a route matches.
 #[derive(Clone, Copy, Debug)]
@@ -141,7 +141,7 @@ pub(super) fn policy_host(domain: &str) -> Option<String> {
 
 /// One host that a domain matches.
 pub(super) fn probe_host(domain: &str) -> String {
-    domain.trim_end_matches(":*").replace('*', "any")
+    domain.trim_end_matches(":*").replace('*', "any-host")
 }
 
 /// How well a domain matches a host, if at all. Envoy prefers names to `*.shop` to `shop.*` to `*`, and longer domains.

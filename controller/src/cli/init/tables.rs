@@ -68,17 +68,31 @@ impl<'v> Routing<'v> {
                 listener.items("filter_chains"),
                 listener.items("default_filter_chain"),
             ];
-            let filters = chains
-                .iter()
-                .flatten()
-                .flat_map(|chain| chain.items("filters"));
-            let configs = filters.filter_map(|filter| filter.get("typed_config"));
-            for manager in configs.filter(|it| is_of_type(it.value, "HttpConnectionManager")) {
-                routing.add(manager, &name, &discovered, &reader);
+            for chain in chains.iter().flatten() {
+                let configs = chain
+                    .items("filters")
+                    .into_iter()
+                    .filter_map(|it| it.get("typed_config"));
+                for manager in configs.filter(|it| is_of_type(it.value, "HttpConnectionManager")) {
+                    let known = routing.tables.len();
+                    routing.add(manager, &name, &discovered, &reader);
+                    routing.name_by_sni(known, chain);
+                }
             }
         }
         routing.find_other_hosts();
         routing
+    }
+
+    /// Clients of a filter chain that is chosen by SNI send that name as their host. `from` is the chain's first table.
+    fn name_by_sni(&mut self, from: usize, chain: &Part<'v>) {
+        let names = chain.items("filter_chain_match.server_names");
+        if let Some([only]) = self.tables.get_mut(from..)
+            && only.domains == ["*"]
+        {
+            only.domains
+                .extend(names.iter().filter_map(|it| it.value.as_str()));
+        }
     }
 
     /// A policy knows neither listeners nor ports, so a host that it names also counts where Envoy has only a wildcard.

@@ -298,6 +298,21 @@ fn routes_get_twins_of_their_own_clusters_or_are_named() {
 }
 
 #[test]
+fn filter_chains_that_sni_chooses_are_not_merged() {
+    let chains = ["a", "b"].map(|name| {
+        let table = json!({ "route_config": { "virtual_hosts": [{ "domains": ["*"], "routes": [route("/", name)] }] } });
+        let mut chain = listener(table)["filter_chains"][0].take();
+        chain["filter_chain_match"] = json!({ "server_names": [format!("{name}.example.com")] });
+        chain
+    });
+    let config = json!({ "static_resources": { "listeners": [{ "filter_chains": chains }] } });
+    let adoption = adopt(&Document::parse(&config.to_string()).expect("valid"));
+    assert_eq!(Vec::from_iter(twins(&adoption.envoy)), ["a/a", "b/b"]);
+    let expected = "name: b.1, path: \"/{*rest}\", hosts: [\"b.example.com\"]";
+    assert!(adoption.policy.contains(expected), "{}", adoption.policy);
+}
+
+#[test]
 fn original_text_is_kept_however_it_is_written() {
     let route = "- match: { prefix: / }";
     let decimal = format!(
