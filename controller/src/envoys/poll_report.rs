@@ -41,7 +41,7 @@ pub(super) fn applied_revisions(headers: &HeaderMap) -> Revisions {
 }
 
 /// Parses `<policy revision>/<decisions revision>`.
-pub(super) fn applied(text: &str) -> Revisions {
+fn applied(text: &str) -> Revisions {
     let number = |text: &str| text.parse().ok().map(Revision::new);
     let (policy, decisions) = text.split_once('/').unwrap_or((text, ""));
     Revisions {

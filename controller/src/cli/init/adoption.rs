@@ -1,7 +1,7 @@
 //! From an Envoy's configuration to the texts that `ombre init` writes.
 
 use anyhow::Context;
-use ombre_language::load::{SourceFile, load};
+use ombre_language::load::load_text;
 use ombre_language::policy::SlotTables;
 use ombre_plan::active::ActivePlan;
 use ombre_plan::decisions::DecisionTable;
@@ -17,7 +17,6 @@ use super::policy::FirstPolicy;
 use super::services::Services;
 use super::tables::Routing;
 use super::twins::{self, Installation};
-use crate::files::Reader;
 use crate::policies::compiled::Compiled;
 
 /// The request headers that the filter edits, beside its own.
@@ -49,7 +48,7 @@ impl Adoption {
             keeps_headers: EDITED.iter().any(|name| everything.contains(name)),
             warnings: &[],
         };
-        let Compiled { plan, warnings, .. } = compile(policy.to_string())?;
+        let Compiled { plan, warnings, .. } = compile(&policy.to_string())?;
         let mut active = ActivePlan::new(Switches::default());
         active.replace(plan, Revision::new(1), DecisionTable::default());
 
@@ -101,10 +100,8 @@ impl Adoption {
     }
 }
 
-pub(super) fn compile(text: String) -> anyhow::Result<Compiled> {
-    let name = "policy.yaml".to_owned();
-    let loaded = load(&[SourceFile { name, text }], &Reader::default());
-    let loaded = loaded.context(
+pub(super) fn compile(text: &str) -> anyhow::Result<Compiled> {
+    let loaded = load_text(text).context(
         "these routes exceed what one policy can have: run `ombre init` on a part of them",
     )?;
     Ok(Compiled::new(loaded, &SlotTables::default()))

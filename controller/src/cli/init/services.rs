@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ombre_plan::share::Share;
+
 use super::routes::{Action, Destination, Route};
 use super::tables::Routing;
 
 /// 100 % in thousandths of a percent, the finest share of a policy.
-pub(super) const ALL: u64 = 100_000;
+pub(super) const ALL: u64 = Share::FULL.slots() as u64;
 /// Leaves room for the numbers in the names of routes.
 const LONGEST_NAME: usize = 52;
 

@@ -18,7 +18,7 @@ fn adopt(document: &Document) -> Adoption {
         secret: "secret".to_owned(),
     };
     let adoption = Adoption::of(document, &installation).expect("adopted");
-    let compiled = compile(adoption.policy.clone()).expect("valid");
+    let compiled = compile(&adoption.policy).expect("valid");
     assert_eq!(compiled.warnings, [], "{}", adoption.policy);
     adoption
 }
