@@ -467,3 +467,20 @@ async fn freeze_is_not_confirmed_while_the_store_cannot_be_written() {
     fixture.tick().await;
     assert_eq!(fixture.shown().0, PhaseName::Draining);
 }
+
+#[tokio::test]
+async fn a_crashed_worker_counts_as_an_unseen_envoy() {
+    let mut fixture = Fixture::new().await;
+    for (crashed, unseen) in [(None, 0), (Some("1 *"), 1), (None, 0)] {
+        let mut headers = HeaderMap::new();
+        headers.insert("x-ombre-node", "edge-1".parse().unwrap());
+        if let Some(crashed) = crashed {
+            headers.insert("x-ombre-crashed", crashed.parse().unwrap());
+        }
+        let envoys = &fixture.engine.envoys;
+        envoys.polled(&headers, Kind::Decisions, Revision::new(0), Instant::now());
+        fixture.tick().await;
+        let circumstances = fixture.engine.circumstances(None);
+        assert_eq!(circumstances.unseen, unseen, "{crashed:?}");
+    }
+}

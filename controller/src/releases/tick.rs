@@ -89,11 +89,12 @@ impl Engine {
         early: bool,
         now: Moment,
     ) -> Samples {
+        let circumstances = self.circumstances(None);
         let mut samples = Samples {
             interval: self.scrape_request().interval,
             jitter: jitter(),
-            unseen: self.unseen.len() + self.bypassed.len(),
-            outside: self.circumstances(None).outside,
+            unseen: circumstances.unseen,
+            outside: circumstances.outside,
             guardrails: self.guardrails.take_new(),
             hosts: self.follow_hosts(scrapes),
             early,
