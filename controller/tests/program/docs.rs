@@ -5,8 +5,8 @@ use ombre_controller::cli::Cli;
 
 use super::*;
 
-/// The e2e test `tutorial` runs first-canary.md.
-const PAGES: [&str; 5] = [
+const PAGES: [&str; 6] = [
+    "first-canary.md",
     "first-experiment.md",
     "life-of-a-service.md",
     "three-in-the-morning.md",
@@ -52,10 +52,15 @@ fn every_command_in_the_pages_works() {
     let mut count = 0;
     for page in PAGES {
         for line in commands(page) {
-            // They run until they are ended, or need an Envoy.
-            if ["ombre serve", "ombre init"]
-                .iter()
-                .any(|name| line.starts_with(name))
+            // They run until they are ended, or need an Envoy or the tutorial's files. The e2e test `installed` runs them.
+            if [
+                "ombre serve",
+                "ombre init",
+                "ombre wait",
+                "ombre plan draft/",
+            ]
+            .iter()
+            .any(|name| line.starts_with(name))
             {
                 continue;
             }
@@ -80,7 +85,7 @@ fn every_command_in_the_pages_works() {
             count += 1;
         }
     }
-    assert!(count > 25, "only {count} commands");
+    assert!(count > 30, "only {count} commands");
 }
 
 /// The help of a command, and of all below it.
