@@ -1,10 +1,13 @@
 //! The experiment groups of units, without a request: for joining results with groups, and for checking an
 //! assignment before it is live. Envoys compute the same slots and groups.
 
-use std::io::{self, BufRead, BufWriter, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Read, Write};
 
 use ombre_plan::hash::is_unit;
 use ombre_plan::plan::ServicePlan;
+
+use crate::id_list::{Doubts, Id};
+use crate::text;
 
 /// The group of a unit in one experiment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +18,20 @@ pub struct Assignment<'p> {
     pub slot: u32,
     /// The group.
     pub group: &'p str,
+}
+
+impl Assignment<'_> {
+    /// Writes the line `id<TAB>experiment<TAB>slot<TAB>group`.
+    ///
+    /// # Errors
+    /// When writing fails.
+    pub fn write_line(self, id: &str, out: &mut impl Write) -> io::Result<()> {
+        writeln!(
+            out,
+            "{id}\t{}\t{}\t{}",
+            self.experiment, self.slot, self.group
+        )
+    }
 }
 
 /// The groups of a unit, in the order of the layers. An experiment that the unit does not take part in is left out.
@@ -33,26 +50,50 @@ pub fn assign<'p>(service: &'p ServicePlan, unit: &[u8]) -> impl Iterator<Item =
     })
 }
 
-/// Reads one identifier per line, and hands over each with its groups. Lines that are empty or longer than 256 bytes have
-/// no group.
+/// Reads a [list of ids](crate::id_list) in UTF-8 or UTF-16, and hands over each id with its groups. An id that is longer
+/// than 256 bytes has no group. Returns the doubts about the list.
 ///
 /// # Errors
-/// When reading fails, or what `take` returns.
+/// When reading fails, at the first line that cannot be an id, or what `take` returns.
+pub fn assign_list(
+    service: &ServicePlan,
+    ids: impl Read,
+    mut take: impl FnMut(&str, Assignment<'_>) -> io::Result<()>,
+) -> io::Result<Doubts> {
+    let mut ids = BufReader::new(text::decoding(ids)?);
+    let (mut doubts, mut number) = (Doubts::default(), 0);
+    let mut bytes = Vec::new();
+    while ids.read_until(b'\n', &mut bytes)? > 0 {
+        for line in text::lines(&String::from_utf8_lossy(&bytes)) {
+            number += 1;
+            let id = Id::of_line(number, line);
+            let Some(id) = id.map_err(|it| io::Error::new(ErrorKind::InvalidData, it))? else {
+                continue;
+            };
+            doubts.check(&id);
+            let unit = id.text.as_bytes();
+            for assignment in assign(service, unit).filter(|_| is_unit(unit)) {
+                take(id.text, assignment)?;
+            }
+        }
+        bytes.clear();
+    }
+    Ok(doubts)
+}
+
+/// [`assign_list`] without the doubts.
+///
+/// # Errors
+/// As [`assign_list`].
 pub fn assign_each(
     service: &ServicePlan,
-    mut ids: impl BufRead,
+    ids: impl BufRead,
     mut take: impl FnMut(&[u8], Assignment<'_>) -> io::Result<()>,
 ) -> io::Result<()> {
-    let mut line = Vec::new();
-    while ids.read_until(b'\n', &mut line)? > 0 {
-        let id = line.strip_suffix(b"\n").unwrap_or(&line);
-        let id = id.strip_suffix(b"\r").unwrap_or(id);
-        for assignment in assign(service, id).filter(|_| is_unit(id)) {
-            take(id, assignment)?;
-        }
-        line.clear();
-    }
-    Ok(())
+    assign_list(service, ids, |id, assignment| {
+        take(id.as_bytes(), assignment)
+    })
+    .map(drop)
 }
 
 /// [`assign_each`], with a line `id<TAB>experiment<TAB>slot<TAB>group` for each group.
@@ -61,14 +102,8 @@ pub fn assign_each(
 /// When reading or writing fails.
 pub fn assign_lines(service: &ServicePlan, ids: impl BufRead, out: impl Write) -> io::Result<()> {
     let mut out = BufWriter::with_capacity(64 * 1024, out);
-    assign_each(service, ids, |id, assignment| {
-        let Assignment {
-            experiment,
-            slot,
-            group,
-        } = assignment;
-        out.write_all(id)?;
-        writeln!(out, "\t{experiment}\t{slot}\t{group}")
+    assign_list(service, ids, |id, assignment| {
+        assignment.write_line(id, &mut out)
     })?;
     out.flush()
 }

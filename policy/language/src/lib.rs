@@ -7,6 +7,7 @@ pub mod changes;
 pub mod compile;
 pub mod decisions;
 pub mod explain;
+pub mod id_list;
 pub mod load;
 pub mod pattern;
 pub mod policy;
@@ -17,5 +18,6 @@ pub mod schema;
 pub mod similar;
 pub mod slots;
 pub mod template;
+pub mod text;
 
 pub use report::Field;

@@ -3,17 +3,21 @@
 
 mod clusters;
 mod collisions;
+mod damage;
+mod documents;
+mod extensions;
 mod fields;
+mod notes;
 mod secrets;
 mod yaml;
 mod yaml_node;
 
 use std::collections::HashMap;
 
+use documents::documents;
 pub use fields::{FieldChange, Fields};
 use secrets::Secrets;
 use serde::de::DeserializeOwned;
-use yaml::SourceTree;
 
 use crate::policy::hints::dropped;
 use crate::policy::names::KnownNames;
@@ -78,7 +82,7 @@ pub fn load_other<R: DeserializeOwned, T>(
     check: impl FnOnce(&Field<'_>, R) -> T,
 ) -> Result<T, Problems> {
     let report = Report::default();
-    let read = yaml::read(&report, &file);
+    let read = yaml::read_one(&report, &file);
     let checked = read.map(|(root, raw)| check(&root, raw));
     let name = file.name.clone();
     let sources = Sources {
@@ -90,7 +94,7 @@ pub fn load_other<R: DeserializeOwned, T>(
     checked.ok_or_else(|| Problem::of_file(name, "cannot be read").into())
 }
 
-/// Loads one policy from all of these files.
+/// Loads one policy from all of these files. Several documents in a file count like several files.
 ///
 /// # Errors
 /// Every problem that was found, at most 50.
@@ -104,10 +108,8 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
     let mut policy = Policy::default();
     let mut known = KnownNames::default();
     let mut debug_file = None;
-    for file in policies {
-        let Some((root, raw)) = yaml::read::<RawPolicy>(&report, file) else {
-            continue;
-        };
+    let read = policies.iter();
+    for (root, raw) in read.flat_map(|file| yaml::read::<RawPolicy>(&report, file)) {
         let version = &raw.api_version;
         if version != API_VERSION {
             let at = root.key("apiVersion");
@@ -136,7 +138,7 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
         }
         if let Some(raw) = &raw.debug {
             let at = root.key("debug");
-            if let Some(first) = debug_file.replace(&file.name) {
+            if let Some(first) = debug_file.replace(root.place.file.clone()) {
                 at.error(format!(
                     "is already given in {first}: one token traces the requests of all services"
                 ));
@@ -154,9 +156,10 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
     clusters::check(&report, &policy, &known.clusters);
     let mut errors = report.errors.into_inner();
     // Mistakes in the YAML come first. They have their lines already.
-    errors.sort_by_key(|problem| problem.line.is_none());
+    errors.sort_by_key(|problem| problem.column.is_none());
     Problems::none_of(sources.locate(errors))?;
     let warnings = sources.locate(report.warnings.into_inner());
+    policy.notes = sources.locate(report.notes.into_inner());
     Ok(Loaded { policy, warnings })
 }
 
@@ -184,8 +187,11 @@ pub fn has_secret(file: &SourceFile) -> bool {
         })
     });
     let report = Report::default();
-    let policy = yaml::read::<RawPolicy>(&report, file);
-    in_comment || policy.is_none_or(|(_, policy)| secrets::has_inline(&policy))
+    let policies = yaml::read::<RawPolicy>(&report, file);
+    in_comment
+        || !report.errors.borrow().is_empty()
+        || policies.iter().any(|(_, it)| secrets::has_inline(it))
+        || secrets::in_extensions(&file.text)
 }
 
 /// For a policy without other files.
@@ -214,9 +220,12 @@ impl Sources<'_> {
         let one = one.map(|source| (service.key("experiment"), source));
         let list = service.key("experiments");
         let experiments = one.chain(list.items(&raw.experiments));
-        let experiments = experiments.filter_map(|(at, source)| match source {
-            RawExperimentSource::Inline(inline) => Some((at, (**inline).clone())),
-            RawExperimentSource::File(path) => yaml::read(at.report, &self.file(&at, path)?),
+        let experiments = experiments.flat_map(|(at, source)| match source {
+            RawExperimentSource::Inline(inline) => vec![(at, (**inline).clone())],
+            RawExperimentSource::File(path) => {
+                let file = self.file(&at, path);
+                file.map_or_else(Vec::new, |file| yaml::read(at.report, &file))
+            }
         });
         Included {
             experiments: experiments.collect(),
@@ -233,8 +242,7 @@ impl Sources<'_> {
         let path = raw.token_file.as_deref()?;
         let file = at.take(self.files.read_token(&at.place.file, path))?;
         self.tokens.push(Secrets::of_token_file(&file.text));
-        // Editors and `echo` end files with a line break that is not part of the token.
-        Some(file.text.trim_end().to_owned())
+        Some(file.text)
     }
 
     fn file(&mut self, at: &Field<'_>, path: &str) -> Option<SourceFile> {
@@ -252,20 +260,14 @@ impl Sources<'_> {
                 problem.message = tokens.hide(&problem.message);
             }
             // A mistake in the YAML has its line already, and quotes no secret of its file.
-            if problem.line.is_some() {
+            if problem.column.is_some() {
                 continue;
             }
-            let tree = trees.entry(problem.file.clone()).or_insert_with(|| {
-                let file = self.read.iter().find(|file| file.name == problem.file)?;
-                let tree = SourceTree::new(file)?;
-                let secrets = tree.secrets(file);
-                Some((tree, secrets))
+            let documents = trees.entry(problem.file.clone()).or_insert_with(|| {
+                let file = self.read.iter().find(|file| file.name == problem.file);
+                file.and_then(|file| documents(&file.text).ok())
             });
-            if let Some((tree, secrets)) = tree {
-                let (line, column) = tree.locate(&problem.path);
-                (problem.line, problem.column) = (Some(line), Some(column));
-                problem.message = secrets.hide(&problem.message);
-            }
+            yaml::locate(problem, documents.as_deref().unwrap_or_default());
         }
         problems
     }

@@ -32,6 +32,7 @@ use ombre_plan::slots::SlotRange;
 use ombre_plan::token::TokenPlan;
 use serde::{Deserialize, Serialize};
 
+use crate::problem::Problem;
 use crate::report::{Field, Place};
 use crate::slots::SlotTable;
 pub use cluster::{
@@ -69,6 +70,7 @@ pub struct Policy {
     pub(crate) methods: Vec<String>,
     /// The token of requests that get a trace of their decision.
     pub(crate) debug: Option<TokenPlan>,
+    pub(crate) notes: Vec<Problem>,
 }
 
 /// The slot tables of all layers and experiments. They are kept from one policy to the next, so that a change
@@ -82,6 +84,11 @@ pub struct SlotTables {
 }
 
 impl Policy {
+    /// What its files say otherwise than their authors probably expect. Unlike a warning, a note fails no check.
+    pub fn notes(&self) -> &[Problem] {
+        &self.notes
+    }
+
     /// The numbers of services, versions and routes.
     pub fn size(&self) -> (usize, usize, usize) {
         let versions = self.services.iter().map(|service| service.versions.len());
@@ -140,7 +147,7 @@ impl Policy {
     pub fn named_clusters(&self) -> impl Iterator<Item = (&str, &str, &str)> {
         let versions = self.services.iter().flat_map(|service| &service.versions);
         versions.map(|version| {
-            let Place { file, path } = &version.cluster_place;
+            let Place { file, path, .. } = &version.cluster_place;
             (&**file, path.as_str(), version.cluster.as_str())
         })
     }

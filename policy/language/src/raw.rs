@@ -5,6 +5,7 @@ mod calendar;
 mod cluster;
 mod degrade;
 mod experiment;
+mod fraction;
 mod gate;
 mod guardrail;
 mod listener;

@@ -11,6 +11,8 @@ use crate::raw::Hint;
 pub(crate) struct Place {
     pub(crate) file: Arc<str>,
     pub(crate) path: String,
+    /// The first line of its document, in a file with several. Problems have it until their own line is found.
+    pub(crate) document: Option<u64>,
 }
 
 /// All problems so far. A policy with errors does not load, one with warnings does.
@@ -18,6 +20,7 @@ pub(crate) struct Place {
 pub(crate) struct Report {
     pub(crate) errors: RefCell<Vec<Problem>>,
     pub(crate) warnings: RefCell<Vec<Problem>>,
+    pub(crate) notes: RefCell<Vec<Problem>>,
 }
 
 /// A field that is validated: its place, and the report that gets its problems.
@@ -33,6 +36,7 @@ impl Report {
         self.at(Place {
             file: name.into(),
             path: String::new(),
+            document: None,
         })
     }
 
@@ -48,8 +52,12 @@ impl Report {
 impl Place {
     fn problem(&self, message: impl Into<String>) -> Problem {
         let problem = Problem::of_file(&*self.file, message);
-        let path = self.path.clone();
-        Problem { path, ..problem }
+        let (path, line) = (self.path.clone(), self.document);
+        Problem {
+            path,
+            line,
+            ..problem
+        }
     }
 }
 
@@ -93,6 +101,12 @@ impl<'r> Field<'r> {
         }
     }
 
+    /// Reports something that is probably misread, without failing any check.
+    pub(crate) fn note(&self, message: impl Into<String>) {
+        let problem = self.place.problem(message);
+        self.report.notes.borrow_mut().push(problem);
+    }
+
     /// Returns the value, or reports the error and returns `None`.
     pub fn take<T, E: ToString>(&self, result: Result<T, E>) -> Option<T> {
         result.map_err(|error| self.error(error.to_string())).ok()
@@ -100,6 +114,11 @@ impl<'r> Field<'r> {
 
     fn with(&self, path: String) -> Self {
         let file = Arc::clone(&self.place.file);
-        self.report.at(Place { file, path })
+        let document = self.place.document;
+        self.report.at(Place {
+            file,
+            path,
+            document,
+        })
     }
 }

@@ -52,6 +52,8 @@ fn file<T: JsonSchema>(title: &str) -> Value {
     let mut schema = settings.into_generator().into_root_schema_for::<T>();
     RecursiveTransform(refuse_null).transform(&mut schema);
     schema.insert("title".to_owned(), title.into());
+    let extensions = serde_json::json!({ "^(x-|\\$schema$)": {} });
+    schema.insert("patternProperties".to_owned(), extensions);
     schema.to_value()
 }
 

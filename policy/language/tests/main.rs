@@ -5,6 +5,7 @@ mod agreement;
 mod allocations;
 mod assign;
 mod docs;
+mod files;
 mod fixtures;
 mod formats;
 mod hints;

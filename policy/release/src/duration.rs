@@ -5,12 +5,14 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
+use jiff::{Span, SpanRelativeTo};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// A span of time in whole milliseconds.
 ///
 /// Text formats carry a whole number and one unit (`ms`, `s`, `m`, `h` or `d`), binary formats the bare number.
+/// Other spellings with one meaning, like `1h30m`, are read too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Millis(u64);
 
@@ -118,19 +120,15 @@ impl FromStr for Millis {
     type Err = DurationError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let shape = || DurationError::Shape(text.to_owned());
-        let unit_at = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(shape)?;
-        let (number, unit) = text.split_at(unit_at);
-        if number.is_empty() {
-            return Err(shape());
-        }
-        let factor = match unit {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            _ => return Err(shape()),
+        let unit = text.trim_start_matches(|c: char| c.is_ascii_digit());
+        let number = text.strip_suffix(unit).filter(|it| !it.is_empty());
+        let (number, factor) = match (number, unit) {
+            (Some(number), "ms") => (number, 1),
+            (Some(number), "s") => (number, 1_000),
+            (Some(number), "m") => (number, 60_000),
+            (Some(number), "h") => (number, 3_600_000),
+            (Some(number), "d") => (number, 86_400_000),
+            _ => return spelled(text).ok_or_else(|| DurationError::Shape(text.to_owned())),
         };
         number
             .parse::<u64>()
@@ -139,6 +137,20 @@ impl FromStr for Millis {
             .map(Self)
             .ok_or_else(|| DurationError::Range(text.to_owned()))
     }
+}
+
+/// Reads `1h30m`, `1.5h`, `5 min` or `PT90M`. Months have no fixed length, and `1,500s` has two meanings.
+fn spelled(text: &str) -> Option<Millis> {
+    let span: Span = Some(text.trim())
+        .filter(|it| !it.contains(','))?
+        .parse()
+        .ok()?;
+    let span = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+    let is_whole = span.subsec_nanos() % 1_000_000 == 0;
+    u64::try_from(span.as_millis())
+        .ok()
+        .filter(|_| is_whole)
+        .map(Millis)
 }
 
 impl fmt::Display for Millis {
@@ -185,7 +197,7 @@ impl JsonSchema for Millis {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "type": "string", "pattern": "^[0-9]+(ms|s|m|h|d)$" })
+        json_schema!({ "type": "string", "pattern": "^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$" })
     }
 }
 
@@ -197,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_need_a_whole_number_and_a_unit() {
+    fn durations_need_a_unit_and_one_meaning() {
         let cases: &[(&str, Option<u64>)] = &[
             ("0s", Some(0)),
             ("800ms", Some(800)),
@@ -208,10 +220,21 @@ mod tests {
             ("30", None),
             ("s", None),
             ("-5s", None),
-            ("1.5s", None),
-            ("5 s", None),
+            ("1.5s", Some(1_500)),
+            ("5 s", Some(5_000)),
+            ("5min", Some(300_000)),
+            ("1d 2h", Some(93_600_000)),
+            ("1h30m", Some(5_400_000)),
+            ("PT1H30M", Some(5_400_000)),
+            ("1h30", None),
+            ("1:30", None),
+            ("1,500s", None),
+            ("0.5ms", None),
+            ("1mo", None),
+            ("5M", None),
+            ("5m ago", None),
             ("5S", None),
-            ("5m30s", None),
+            ("5m30s", Some(330_000)),
             ("99999999999999999999s", None),
             ("18446744073709551615h", None),
             ("３s", None),

@@ -26,7 +26,7 @@ pub(super) fn check(report: &Report, services: &[Service]) {
             let same = seen.entry((host, shape.clone())).or_default();
             let mut others = same.iter();
             if let Some(other) = others.find(|other| collide(other.methods, route.methods)) {
-                let (name, Place { file, path }) = (&other.name, &other.place);
+                let (name, Place { file, path, .. }) = (&other.name, &other.place);
                 at.error(format!("collides with route `{name}` ({path} in {file}): same host, methods and path shape"));
             }
             same.push(route);

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use serde_saphyr::Spanned;
 
+use super::documents::documents;
+use super::extensions::is_extension;
+use super::notes::is_keyword;
 use super::secrets::FIELDS as SECRETS;
-use super::yaml::SourceTree;
-use super::yaml_node::{YamlNode, written};
+use super::yaml_node::{YamlNode, YamlValue};
 use super::{Files, SourceFile};
 
 const SERVICES: &str = "services";
@@ -43,15 +44,17 @@ impl Fields {
     pub fn read(policies: &[SourceFile], files: &dyn Files) -> Self {
         let mut fields = Self::default();
         for file in policies {
-            let Some(tree) = SourceTree::new(file) else {
-                continue;
-            };
-            let YamlNode::Map(root) = &tree.root().value else {
-                continue;
-            };
-            for (key, node) in root.iter().filter(|(key, _)| *key != "apiVersion") {
-                let reader = FieldReader { file, files };
-                reader.read(node, key, SECRETS.contains(&key.as_str()), &mut fields.0);
+            for document in documents(&file.text).unwrap_or_default() {
+                let YamlValue::Map(root) = &document.root.value else {
+                    continue;
+                };
+                let own = root
+                    .iter()
+                    .filter(|(key, _)| key != "apiVersion" && !is_extension(key));
+                for (key, node) in own {
+                    let reader = FieldReader { file, files };
+                    reader.read(node, key, SECRETS.contains(&key.as_ref()), &mut fields.0);
+                }
             }
         }
         fields
@@ -121,16 +124,16 @@ struct FieldReader<'r> {
 impl FieldReader<'_> {
     fn read(
         &self,
-        node: &Spanned<YamlNode>,
+        node: &YamlNode<'_>,
         at: &str,
         is_secret: bool,
         found: &mut BTreeMap<String, Written>,
     ) {
         match &node.value {
-            YamlNode::Map(entries) if !entries.is_empty() => {
-                for (key, inner) in entries {
-                    let is_secret = is_secret || SECRETS.contains(&key.as_str());
-                    let is_experiment = matches!(key.as_str(), "experiment" | "experiments");
+            YamlValue::Map(entries) if !entries.is_empty() => {
+                for (key, inner) in entries.iter() {
+                    let is_secret = is_secret || SECRETS.contains(&key.as_ref());
+                    let is_experiment = matches!(key.as_ref(), "experiment" | "experiments");
                     match at.strip_suffix(']') {
                         // A service has its experiments in its own file or in others, and one or several.
                         Some(_)
@@ -142,16 +145,21 @@ impl FieldReader<'_> {
                     }
                 }
             }
-            YamlNode::List(items)
-                if !items.is_empty() && items.iter().all(|it| self.name(it).is_some()) =>
+            YamlValue::List(items)
+                if !items.is_empty() && items.iter().all(|it| name(it).is_some()) =>
             {
-                for item in items {
-                    let name = self.name(item).unwrap_or_default();
+                for item in items.iter() {
+                    let name = name(item).unwrap_or_default();
                     self.read(item, &format!("{at}[{name}]"), is_secret, found);
                 }
             }
-            YamlNode::Map(_) | YamlNode::List(_) | YamlNode::Leaf(_) => {
-                let text = self.text(node);
+            YamlValue::Map(_) | YamlValue::List(_) | YamlValue::Leaf(..) => {
+                // In quotes the feature `NO` is a text, and without them `false`.
+                let is_quoted = at.contains(".features.") && node.plain().is_none();
+                let text = match text(node) {
+                    word if is_quoted && is_keyword(&word) => format!("\"{word}\""),
+                    text => text,
+                };
                 found.insert(at.to_owned(), Written { text, is_secret });
             }
         }
@@ -159,57 +167,61 @@ impl FieldReader<'_> {
 
     fn read_experiments(
         &self,
-        node: &Spanned<YamlNode>,
+        node: &YamlNode<'_>,
         at: &str,
         found: &mut BTreeMap<String, Written>,
     ) {
         match &node.value {
-            YamlNode::List(items) => {
-                for item in items {
+            YamlValue::List(items) => {
+                for item in items.iter() {
                     self.read_experiments(item, at, found);
                 }
             }
-            YamlNode::Leaf(path) => {
-                let path = path.as_deref().unwrap_or_default();
-                let file = self.files.read(&self.file.name, path).ok();
-                let Some(file) = &file else { return };
-                if let Some(tree) = SourceTree::new(file) {
-                    let files = self.files;
-                    FieldReader { file, files }.read_experiments(tree.root(), at, found);
+            YamlValue::Leaf(..) if node.is_null() => {}
+            YamlValue::Leaf(path, _) => {
+                let Ok(file) = self.files.read(&self.file.name, path) else {
+                    return;
+                };
+                for document in documents(&file.text).unwrap_or_default() {
+                    self.read_experiment(&document.root, at, found);
                 }
             }
-            YamlNode::Map(_) => {
-                let name = self.name(node).unwrap_or_default();
-                self.read(node, &format!("{at}[{name}]"), false, found);
-            }
+            YamlValue::Map(_) => self.read_experiment(node, at, found),
         }
     }
 
-    fn name(&self, node: &Spanned<YamlNode>) -> Option<String> {
-        let YamlNode::Map(entries) = &node.value else {
-            return None;
+    fn read_experiment(
+        &self,
+        node: &YamlNode<'_>,
+        at: &str,
+        found: &mut BTreeMap<String, Written>,
+    ) {
+        let (YamlValue::Map(entries), Some(name)) = (&node.value, name(node)) else {
+            return;
         };
-        let name = NAMES.iter().find_map(|key| entries.get(*key))?;
-        matches!(name.value, YamlNode::Leaf(_)).then(|| self.text(name))
+        for (key, inner) in entries.iter().filter(|(key, _)| !is_extension(key)) {
+            self.read(inner, &format!("{at}[{name}].{key}"), false, found);
+        }
     }
+}
 
-    /// A value in one line.
-    fn text(&self, node: &Spanned<YamlNode>) -> String {
-        match &node.value {
-            YamlNode::Leaf(Some(text)) => text.clone(),
-            YamlNode::Leaf(None) => written(&self.file.text, node)
-                .unwrap_or_default()
-                .to_owned(),
-            YamlNode::List(items) => {
-                let items: Vec<String> = items.iter().map(|item| self.text(item)).collect();
-                format!("[{}]", items.join(", "))
-            }
-            YamlNode::Map(entries) if entries.is_empty() => "{}".to_owned(),
-            YamlNode::Map(entries) => {
-                let entries = entries.iter();
-                let entries = entries.map(|(key, inner)| format!("{key}: {}", self.text(inner)));
-                format!("{{ {} }}", entries.collect::<Vec<_>>().join(", "))
-            }
+fn name<'n>(node: &'n YamlNode<'_>) -> Option<&'n str> {
+    NAMES.iter().find_map(|key| node.get(key))?.text()
+}
+
+/// A value in one line.
+fn text(node: &YamlNode<'_>) -> String {
+    match &node.value {
+        YamlValue::Leaf(text, _) => text.to_string(),
+        YamlValue::List(items) => {
+            let items: Vec<String> = items.iter().map(text).collect();
+            format!("[{}]", items.join(", "))
+        }
+        YamlValue::Map(entries) if entries.is_empty() => "{}".to_owned(),
+        YamlValue::Map(entries) => {
+            let entries = entries.iter();
+            let entries = entries.map(|(key, inner)| format!("{key}: {}", text(inner)));
+            format!("{{ {} }}", entries.collect::<Vec<_>>().join(", "))
         }
     }
 }
@@ -235,6 +247,60 @@ mod tests {
             format!("# a comment\napiVersion: ombre/v1\nservices:\n  - name: shop\n{service}");
         let name = "policy.yaml".to_owned();
         Fields::read(&[SourceFile { name, text }], &Experiments(experiment))
+    }
+
+    fn changes(before: &str, after: &str) -> Vec<String> {
+        let found = fields(before, "").changes_of(&fields(after, ""), "shop");
+        let shown = |it: &FieldChange| format!("{} {:?} {:?}", it.field, it.before, it.after);
+        found.iter().map(shown).collect()
+    }
+
+    #[test]
+    fn scalars_are_compared_as_they_are_written() {
+        let pairs = [
+            ("1.10", "1.1"),
+            ("1e3", "1000"),
+            ("007", "7"),
+            ("no", "false"),
+            ("1e999", "2e999"),
+        ];
+        for (one, other) in pairs {
+            let build = |id| format!("    versions: [{{ name: v1, build_id: {id} }}]\n");
+            let expected = format!("versions[v1].build_id Some({one:?}) Some({other:?})");
+            assert_eq!(changes(&build(one), &build(other)), [expected]);
+            assert_eq!(changes(&build(one), &build(&format!("'{one}'"))), [""; 0]);
+
+            let both = format!(
+                "    colors: {{ {one}: a, {other}: b }}\n    versions: [{{ name: {one} }}, {{ name: {other} }}]\n"
+            );
+            let one_left =
+                format!("    colors: {{ {other}: b }}\n    versions: [{{ name: {other} }}]\n");
+            let expected = [
+                format!("colors.{one} Some(\"a\") None"),
+                format!("versions[{one}].name Some({one:?}) None"),
+            ];
+            assert_eq!(changes(&both, &one_left), expected);
+        }
+    }
+
+    #[test]
+    fn quotes_count_where_they_make_a_feature_a_text() {
+        let group = |value| {
+            format!(
+                "    experiment: {{ experiment: e, groups: [{{ name: g, features: {{ c: {value} }} }}] }}\n"
+            )
+        };
+        assert_eq!(changes(&group("NO"), &group("'NO'")).len(), 1);
+        assert_eq!(changes(&group("DE"), &group("'DE'")).len(), 0);
+    }
+
+    #[test]
+    fn merges_and_documents_count_and_extensions_do_not() {
+        let plain = "    mint: { a: 1, b: 2 }\n";
+        let merged =
+            "---\nx-mint: &m { a: 1, b: 1 }\nservices: [{ name: shop, mint: { b: 2, <<: *m } }]\n";
+        assert_eq!(changes(plain, merged), [""; 0]);
+        assert_eq!(fields(plain, "").other_changes(&fields(merged, "")), []);
     }
 
     #[test]

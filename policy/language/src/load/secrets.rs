@@ -1,10 +1,11 @@
 //! Finds the secrets of a file, so that no message quotes one, wherever a mistake has put it.
 
-use serde_saphyr::Spanned;
-
-use super::yaml_node::{YamlNode, written};
+use super::documents::documents;
+use super::extensions::is_extension;
+use super::yaml_node::{YamlNode, YamlValue};
 use crate::policy::token;
 use crate::raw::{RawPolicy, RawVerification};
+use crate::text;
 
 /// Everything below these fields may be a secret, also a key: `{ token sesame }` is one whose colon is missing.
 pub(super) const FIELDS: [&str; 7] = [
@@ -37,18 +38,18 @@ const MASK: &str = "***";
 pub(super) struct Secrets(Vec<String>);
 
 impl Secrets {
-    /// The secrets in a YAML file with this text.
-    pub(super) fn find(text: &str, root: &Spanned<YamlNode>) -> Self {
+    /// The secrets in a YAML document.
+    pub(super) fn find(root: &YamlNode<'_>) -> Self {
         let mut found = Vec::new();
         // A file that is only a text may be the file of a token, named in the wrong place.
-        let is_secret = matches!(root.value, YamlNode::Leaf(_));
-        collect(text, root, is_secret, &mut found);
+        let is_secret = root.text().is_some();
+        collect(root, is_secret, &mut found);
         Self::new(found)
     }
 
     /// The secrets in the file of a token.
     pub(super) fn of_token_file(text: &str) -> Self {
-        Self::new(text.lines().map(|line| line.trim().to_owned()).collect())
+        Self::new(text::tokens(text).map(str::to_owned).collect())
     }
 
     fn new(mut found: Vec<String>) -> Self {
@@ -81,35 +82,31 @@ pub(super) fn shown_path(path: &str) -> &str {
     shown.trim_end_matches(['.', '['])
 }
 
-fn collect(text: &str, node: &Spanned<YamlNode>, is_secret: bool, found: &mut Vec<String>) {
+fn collect(node: &YamlNode<'_>, is_secret: bool, found: &mut Vec<String>) {
     match &node.value {
-        YamlNode::Leaf(value) if is_secret => {
-            found.extend(value.clone());
-            // As it is written: `007` is the number 7, and a token of three digits.
-            found.extend(written(text, node).map(str::to_owned));
-        }
-        YamlNode::Leaf(_) => {}
-        YamlNode::List(items) => {
-            for item in items {
-                collect(text, item, is_secret, found);
+        YamlValue::Leaf(text, _) if is_secret => found.push(text.to_string()),
+        YamlValue::Leaf(..) => {}
+        YamlValue::List(items) => {
+            for item in items.iter() {
+                collect(item, is_secret, found);
             }
         }
-        YamlNode::Map(entries) => {
-            for (key, value) in entries {
+        YamlValue::Map(entries) => {
+            for (key, value) in entries.iter() {
                 if is_secret {
-                    found.push(key.clone());
+                    found.push(key.to_string());
                 }
                 let is_header = is_secret && key == "header" && is_header_name(value);
-                let is_secret = is_secret || FIELDS.contains(&key.as_str());
-                collect(text, value, is_secret && !is_header, found);
+                let is_secret = is_secret || FIELDS.contains(&key.as_ref());
+                collect(value, is_secret && !is_header, found);
             }
         }
     }
 }
 
 /// Whether a value may be shown as the name of a header.
-fn is_header_name(node: &Spanned<YamlNode>) -> bool {
-    let YamlNode::Leaf(Some(name)) = &node.value else {
+fn is_header_name(node: &YamlNode<'_>) -> bool {
+    let Some(name) = node.text() else {
         return false;
     };
     name.starts_with("x-")
@@ -130,6 +127,28 @@ pub(super) fn has_inline(policy: &RawPolicy) -> bool {
     let logs = degrade.filter_map(|degrade| degrade.sync_log.as_ref());
     let mut urls = logs.filter_map(|log| log.apply_url.as_deref());
     tokens.chain(&policy.debug).any(token::is_inline) || urls.any(|url| url.contains(['@', '?']))
+}
+
+/// Whether the `x-` keys of a file hold what looks like a secret, even if no alias uses it.
+pub(super) fn in_extensions(text: &str) -> bool {
+    let documents = documents(text).unwrap_or_default();
+    documents.iter().any(|document| match &document.root.value {
+        YamlValue::Map(entries) => entries
+            .iter()
+            .any(|(key, node)| is_extension(key) && looks_secret(key, node)),
+        _ => false,
+    })
+}
+
+fn looks_secret(key: &str, node: &YamlNode<'_>) -> bool {
+    match &node.value {
+        YamlValue::Map(entries) => entries.iter().any(|(key, node)| looks_secret(key, node)),
+        YamlValue::List(items) => items.iter().any(|item| looks_secret(key, item)),
+        YamlValue::Leaf(text, _) => {
+            let is_token = key.contains("token") && !key.ends_with("file");
+            is_token && !token::is_hash(text) || text.contains("://") && text.contains(['@', '?'])
+        }
+    }
 }
 
 #[cfg(test)]

@@ -2,139 +2,213 @@
 //! and column by the YAML parser.
 
 use serde::de::DeserializeOwned;
-use serde_saphyr::options::DuplicateKeyPolicy;
-use serde_saphyr::{Budget, Error, Options, Spanned};
+use serde_saphyr::{Budget, Error, NonFiniteFloatPolicy, Options};
 
-use super::SourceFile;
+use super::damage::{Cause, Damage, odd_space, odd_space_near};
+use super::documents::{Document, documents};
+use super::extensions::Extensible;
 use super::secrets::{Secrets, shown_path};
-use super::yaml_node::{YamlNode, written};
+use super::yaml_node::{Position, YamlNode, YamlValue};
+use super::{MAX_PROBLEMS, SourceFile, notes};
 use crate::problem::Problem;
 use crate::report::{Field, Report};
 use crate::similar::similar;
+use crate::text::is_odd_space;
 
-/// Enough for 100,000 routes, and little enough to protect the memory.
-const MAX_EVENTS: usize = 8_000_000;
 /// The longest value that a message quotes, in characters.
 const LONGEST_VALUE: usize = 60;
 
-/// Reads a file of one YAML document: its root and its content.
+/// Reads the documents of a file: the root and the content of each one that has no mistake.
 pub(super) fn read<'r, T: DeserializeOwned>(
     report: &'r Report,
     file: &SourceFile,
-) -> Option<(Field<'r>, T)> {
-    let mut path = String::new();
-    let read =
-        serde_saphyr::with_deserializer_from_str_with_options(&file.text, options(), |yaml| {
-            serde_path_to_error::deserialize(yaml).map_err(|error| {
-                path = error.path().to_string();
-                error.into_inner()
-            })
-        });
-    let mut error = match read {
-        Ok(content) => return Some((report.file(&file.name), content)),
-        Err(error) => error,
-    };
-    // `.` is the whole document, and `?` something that has no name yet. A secret may end with either.
-    let named = |path: &str| path.trim_end_matches('?').trim_end_matches('.').to_owned();
-    let (path, message) = match SourceTree::read(file) {
-        Ok(tree) => {
-            let secrets = tree.secrets(file);
-            let message = message(&error, &tree.shown(&named(&path), file));
-            (named(&secrets.hide(&path)), secrets.hide(&message))
-        }
-        // Where the YAML is damaged, secrets are not known: only the damage is reported, which quotes nothing.
-        Err(damage) => {
-            let is_same = damage.location() == error.location();
-            let path = if is_same { shown_path(&path) } else { "" };
-            error = damage;
-            (named(path), message(&error, "this"))
-        }
-    };
-    let location = error.without_snippet().location();
-    report.errors.borrow_mut().push(Problem {
-        file: file.name.clone(),
-        line: location.map(|at| at.line()),
-        column: location.map(|at| at.column()),
-        path,
-        message,
-    });
-    None
+) -> Vec<(Field<'r>, T)> {
+    let (read, mut mistakes) = parse(report, file);
+    if let Some(first) = mistakes.first_mut() {
+        blame_odd_space::<T>(first, file);
+    }
+    let problems = mistakes.into_iter().map(|it| it.problem(&file.name));
+    report.errors.borrow_mut().extend(problems);
+    read
 }
 
-/// The structure of a file: finds places and secrets in it.
-pub(super) struct SourceTree(Spanned<YamlNode>);
-
-impl SourceTree {
-    /// `None` when the file is not YAML.
-    pub(super) fn new(file: &SourceFile) -> Option<Self> {
-        Self::read(file).ok()
+/// Reads a file that has one document.
+pub(super) fn read_one<'r, T: DeserializeOwned>(
+    report: &'r Report,
+    file: &SourceFile,
+) -> Option<(Field<'r>, T)> {
+    let mut read = read(report, file).into_iter();
+    let first = read.next();
+    if let Some((second, _)) = read.next() {
+        second.error("begins another document: remove the `---`, and join the two");
     }
+    first
+}
 
-    fn read(file: &SourceFile) -> Result<Self, Error> {
-        let mut options = options();
-        // A repeated key may be a secret too.
-        options.duplicate_keys = DuplicateKeyPolicy::LastWins;
-        serde_saphyr::from_str_with_options(&file.text, options).map(Self)
+/// Gives a problem its line and column, and hides the secrets of its document.
+pub(super) fn locate(problem: &mut Problem, documents: &[Document<'_>]) {
+    let is_its = |it: &&Document<'_>| problem.line.is_none_or(|line| line == u64::from(it.line));
+    let Some(Document { root, .. }) = documents.iter().find(is_its) else {
+        return;
+    };
+    let at = root.locate(&problem.path);
+    (problem.line, problem.column) = (Some(at.line.into()), Some(at.column.into()));
+    problem.message = Secrets::find(root).hide(&problem.message);
+    if let Some(space) = problem.message.chars().find(|it| is_odd_space(*it)) {
+        problem.message = format!("{}; it {}", problem.message, odd_space(space));
     }
+}
 
-    /// The secrets in `file`, which this is the structure of.
-    pub(super) fn secrets(&self, file: &SourceFile) -> Secrets {
-        Secrets::find(&file.text, &self.0)
+/// What keeps a document from being read.
+#[derive(PartialEq)]
+struct Mistake {
+    at: Option<Position>,
+    path: String,
+    message: String,
+}
+
+impl Mistake {
+    fn problem(self, file: &str) -> Problem {
+        Problem {
+            line: self.at.map(|at| at.line.into()),
+            column: self.at.map(|at| at.column.into()),
+            path: self.path,
+            ..Problem::of_file(file, self.message)
+        }
     }
+}
 
-    /// The whole document.
-    pub(super) const fn root(&self) -> &Spanned<YamlNode> {
-        &self.0
+fn parse<'r, T: DeserializeOwned>(
+    report: &'r Report,
+    file: &SourceFile,
+) -> (Vec<(Field<'r>, T)>, Vec<Mistake>) {
+    let documents = match documents(&file.text) {
+        Ok(documents) => documents,
+        Err(damage) => return (Vec::new(), vec![damaged::<T>(&damage, &file.text)]),
+    };
+    let (mut read, mut mistakes) = (Vec::new(), Vec::new());
+    if documents.is_empty() {
+        match typed("") {
+            Ok(content) => read.push((report.file(&file.name), content)),
+            Err((_, error)) => mistakes.push(Mistake {
+                at: position(&error, 1),
+                path: String::new(),
+                message: message(&error, "this"),
+            }),
+        }
     }
-
-    /// Line and column of a path like `services[0].routes[1].path`, or of its nearest parent that exists.
-    pub(super) fn locate(&self, path: &str) -> (u64, u64) {
-        let location = self.node(path).referenced;
-        (location.line(), location.column())
-    }
-
-    /// The value at a path, for messages.
-    fn shown(&self, path: &str, file: &SourceFile) -> String {
-        let node = self.node(path);
-        match &node.value {
-            YamlNode::Map(_) => "a map".to_owned(),
-            YamlNode::List(_) => "a list".to_owned(),
-            YamlNode::Leaf(text) => {
-                let text = text.as_deref().or_else(|| written(&file.text, node));
-                let text: String = text
-                    .unwrap_or_default()
-                    .chars()
-                    .take(LONGEST_VALUE)
-                    .collect();
-                match text.as_str() {
-                    "" => "an empty value".to_owned(),
-                    text => format!("`{text}`"),
-                }
+    for document in &documents {
+        match typed(document.text) {
+            Ok(content) => {
+                let mut root = report.file(&file.name);
+                root.place.document = (documents.len() > 1).then_some(document.line.into());
+                notes::check(&root, &document.root);
+                read.push((root, content));
+            }
+            Err(_) if mistakes.len() == MAX_PROBLEMS => break,
+            Err((path, error)) => {
+                let secrets = Secrets::find(&document.root);
+                let message = message(&error, &shown(document.root.find(named(&path))));
+                mistakes.push(Mistake {
+                    at: position(&error, document.line),
+                    path: named(&secrets.hide(&path)).to_owned(),
+                    message: secrets.hide(&message),
+                });
             }
         }
     }
+    (read, mistakes)
+}
 
-    fn node(&self, path: &str) -> &Spanned<YamlNode> {
-        let mut at = &self.0;
-        for step in steps(path) {
-            let inner = match (&at.value, step) {
-                (YamlNode::Map(entries), PathStep::Key(key)) => entries.get(key),
-                (YamlNode::List(items), PathStep::Index(index)) => items.get(index),
-                _ => None,
-            };
-            let Some(inner) = inner else { break };
-            at = inner;
-        }
-        at
+/// Reads one document that is within the limits. An error comes with its path.
+fn typed<T: DeserializeOwned>(text: &str) -> Result<T, (String, Box<Error>)> {
+    let mut path = String::new();
+    let read = serde_saphyr::with_deserializer_from_str_with_options(text, options(), |yaml| {
+        serde_path_to_error::deserialize(yaml).map_err(|error| {
+            path = error.path().to_string();
+            error.into_inner()
+        })
+    });
+    read.map(|Extensible(content)| content)
+        .map_err(|error| (path, Box::new(error)))
+}
+
+/// Where the YAML is damaged, secrets are not known: only the damage is reported, which quotes nothing.
+fn damaged<T: DeserializeOwned>(damage: &Damage, text: &str) -> Mistake {
+    let at = Some(damage.at);
+    // Reading what exceeds a limit would cost what the limit saves.
+    let is_syntax = matches!(damage.cause, Cause::Syntax(_));
+    let failure = is_syntax.then(|| typed::<T>(text).err()).flatten();
+    let same = failure.filter(|(_, error)| position(error, 1) == at);
+    let path = same.map(|(path, _)| named(shown_path(&path)).to_owned());
+    Mistake {
+        at,
+        path: path.unwrap_or_default(),
+        message: damage.cause.message(),
     }
 }
 
+/// A character that looks like a space causes mistakes of every kind, also in later lines. It is the cause if the mistake
+/// is gone with spaces in its place.
+fn blame_odd_space<T: DeserializeOwned>(mistake: &mut Mistake, file: &SourceFile) {
+    let text = file.text.trim_start_matches('\u{feff}');
+    let near = mistake.at.and_then(|at| odd_space_near(text, at.line));
+    let Some((at, space)) = near else { return };
+    let cleaned = SourceFile {
+        name: String::new(),
+        text: text.replace(is_odd_space, if space.is_whitespace() { " " } else { "" }),
+    };
+    let (_, remaining) = parse::<T>(&Report::default(), &cleaned);
+    if !remaining.contains(mistake) {
+        *mistake = Mistake {
+            at: Some(at),
+            path: String::new(),
+            message: odd_space(space),
+        };
+    }
+}
+
+/// The place of an error in a document that begins on this line.
+fn position(error: &Error, first_line: u32) -> Option<Position> {
+    let at = error.without_snippet().location()?;
+    Some(Position {
+        line: u32::try_from(at.line())
+            .ok()?
+            .saturating_add(first_line.saturating_sub(1)),
+        column: u32::try_from(at.column()).ok()?,
+    })
+}
+
+/// `.` is the whole document, and `?` something that has no name yet. A secret may end with either.
+fn named(path: &str) -> &str {
+    path.trim_end_matches('?').trim_end_matches('.')
+}
+
+/// A value, for messages.
+fn shown(node: &YamlNode<'_>) -> String {
+    match &node.value {
+        YamlValue::Map(_) => "a map".to_owned(),
+        YamlValue::List(_) => "a list".to_owned(),
+        YamlValue::Leaf(text, _) if text.is_empty() => "an empty value".to_owned(),
+        YamlValue::Leaf(text, _) => {
+            format!("`{}`", String::from_iter(text.chars().take(LONGEST_VALUE)))
+        }
+    }
+}
+
+/// [`documents`] has enforced the limits, so the number of anchors, aliases and merges does not matter.
 fn options() -> Options {
     let mut budget = Budget::default();
-    budget.max_events = MAX_EVENTS;
-    budget.max_nodes = MAX_EVENTS;
+    budget.max_events = usize::MAX;
+    budget.max_nodes = usize::MAX;
+    budget.max_anchors = usize::MAX;
+    budget.max_aliases = usize::MAX;
+    budget.max_merge_keys = usize::MAX;
+    budget.enforce_alias_anchor_ratio = false;
     let mut options = Options::default();
     options.budget = Some(budget);
+    // An anchor may hold a build like `12e4567`. Fields that are numbers check their own range.
+    options.non_finite_float_policy = NonFiniteFloatPolicy::PassThrough;
     options.with_snippet = false;
     options
 }
@@ -147,7 +221,7 @@ fn message(error: &Error, value: &str) -> String {
         Error::SerdeInvalidType { expected, .. } | Error::SerdeInvalidValue { expected, .. } => {
             wrong(expected)
         }
-        Error::NonFiniteFloat { .. } => wrong("a finite number"),
+        Error::Budget { .. } => Cause::Expansion.message(),
         Error::UnsupportedTag { .. }
         | Error::TaggedStructFieldName { .. }
         | Error::TaggedEnumMismatch { .. } => {
@@ -208,24 +282,6 @@ fn plain(text: &str) -> String {
         .map_or(line, |(kept, _)| kept);
     match kept.trim_start_matches("error: ") {
         "unexpected end of input" => "the document ends too early, or is empty".to_owned(),
-        several if several.starts_with("multiple YAML documents") => {
-            "begins another document: remove the `---`, or write a file for each".to_owned()
-        }
         other => other.to_owned(),
     }
-}
-
-enum PathStep<'a> {
-    Key(&'a str),
-    Index(usize),
-}
-
-fn steps(path: &str) -> impl Iterator<Item = PathStep<'_>> {
-    path.split(['.', '['])
-        .filter(|step| !step.is_empty())
-        .map(|step| {
-            step.strip_suffix(']')
-                .and_then(|index| index.parse().ok())
-                .map_or(PathStep::Key(step), PathStep::Index)
-        })
 }

@@ -1,80 +1,91 @@
-//! Any YAML, without the types of a policy.
+//! Any YAML, without the types of a policy. A scalar stays the text that it is in the file: `1.10` is not `1.1`.
 
-use std::collections::BTreeMap;
-use std::fmt;
+use std::borrow::Cow;
+use std::rc::Rc;
 
-use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
-use serde_saphyr::Spanned;
-
-/// A node of a document.
-pub(super) enum YamlNode {
-    Map(BTreeMap<String, Spanned<YamlNode>>),
-    List(Vec<Spanned<YamlNode>>),
-    /// A text; `None` for another value.
-    Leaf(Option<String>),
+/// A node of a document. An alias shares the maps and lists of its anchor, so a clone is cheap.
+#[derive(Clone)]
+pub(super) struct YamlNode<'t> {
+    pub(super) value: YamlValue<'t>,
+    pub(super) at: Position,
+    /// The alias that brings the node here, if one does.
+    pub(super) alias: Option<Position>,
 }
 
-/// A node as it is written in the text of its file.
-pub(super) fn written<'t>(text: &'t str, node: &Spanned<YamlNode>) -> Option<&'t str> {
-    let span = node.defined.span();
-    let start = usize::try_from(span.byte_offset()?).ok()?;
-    let length = usize::try_from(span.byte_len()?).ok()?;
-    let written = text.get(start..start.checked_add(length)?)?;
-    Some(written.trim())
+#[derive(Clone)]
+pub(super) enum YamlValue<'t> {
+    /// Sorted by key, with the entries of `<<` among them.
+    Map(Rc<[Entry<'t>]>),
+    List(Rc<[YamlNode<'t>]>),
+    Leaf(Cow<'t, str>, Style),
 }
 
-impl<'de> Deserialize<'de> for YamlNode {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(YamlNodeVisitor)
-    }
+pub(super) type Entry<'t> = (Cow<'t, str>, YamlNode<'t>);
+
+/// How a scalar is written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    /// Without quotes and tag, so that YAML guesses its type.
+    Plain,
+    Explicit,
 }
 
-struct YamlNodeVisitor;
+/// A place in a file, counted from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Position {
+    pub(super) line: u32,
+    pub(super) column: u32,
+}
 
-impl<'de> Visitor<'de> for YamlNodeVisitor {
-    type Value = YamlNode;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("any YAML")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<YamlNode, A::Error> {
-        let mut entries = BTreeMap::new();
-        while let Some((key, value)) = map.next_entry()? {
-            entries.insert(key, value);
+impl YamlNode<'_> {
+    /// The text of a scalar.
+    pub(super) fn text(&self) -> Option<&str> {
+        match &self.value {
+            YamlValue::Leaf(text, _) => Some(text),
+            YamlValue::Map(_) | YamlValue::List(_) => None,
         }
-        Ok(YamlNode::Map(entries))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<YamlNode, A::Error> {
-        let mut items = Vec::new();
-        while let Some(item) = seq.next_element()? {
-            items.push(item);
+    /// The text of a scalar without quotes and tag.
+    pub(super) fn plain(&self) -> Option<&str> {
+        match &self.value {
+            YamlValue::Leaf(text, Style::Plain) => Some(text),
+            _ => None,
         }
-        Ok(YamlNode::List(items))
     }
 
-    fn visit_bool<E>(self, _: bool) -> Result<YamlNode, E> {
-        Ok(YamlNode::Leaf(None))
+    pub(super) fn is_null(&self) -> bool {
+        matches!(self.plain(), Some("" | "~" | "null" | "Null" | "NULL"))
     }
 
-    fn visit_i64<E>(self, _: i64) -> Result<YamlNode, E> {
-        Ok(YamlNode::Leaf(None))
+    /// The value of a key, if this is a map.
+    pub(super) fn get(&self, key: &str) -> Option<&Self> {
+        let YamlValue::Map(entries) = &self.value else {
+            return None;
+        };
+        let index = entries.binary_search_by(|(other, _)| other.as_ref().cmp(key));
+        entries.get(index.ok()?).map(|(_, node)| node)
     }
 
-    fn visit_u64<E>(self, _: u64) -> Result<YamlNode, E> {
-        Ok(YamlNode::Leaf(None))
+    /// The node at a path like `services[0].routes[1].path`, or its nearest parent that exists.
+    pub(super) fn find(&self, path: &str) -> &Self {
+        self.along(path).last().unwrap_or(self)
     }
 
-    fn visit_f64<E>(self, _: f64) -> Result<YamlNode, E> {
-        Ok(YamlNode::Leaf(None))
+    /// Where that node is written, or the alias that leads to it.
+    pub(super) fn locate(&self, path: &str) -> Position {
+        let alias = self.along(path).find_map(|node| node.alias);
+        alias.unwrap_or_else(|| self.find(path).at)
     }
 
-    fn visit_str<E>(self, text: &str) -> Result<YamlNode, E> {
-        Ok(YamlNode::Leaf(Some(text.to_owned())))
-    }
-
-    fn visit_unit<E>(self) -> Result<YamlNode, E> {
-        Ok(YamlNode::Leaf(None))
+    fn along(&self, path: &str) -> impl Iterator<Item = &Self> {
+        let steps = path.split(['.', '[']).filter(|step| !step.is_empty());
+        steps.scan(self, |node, step| {
+            *node = match &node.value {
+                YamlValue::List(items) => items.get(step.strip_suffix(']')?.parse::<usize>().ok()?),
+                _ => node.get(step),
+            }?;
+            Some(*node)
+        })
     }
 }

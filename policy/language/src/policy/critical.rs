@@ -76,7 +76,7 @@ fn statistic(route: &str, version: &str) -> String {
 /// Checks that no other critical route has the same name in statistics.
 pub(super) fn check_name(at: &Field<'_>, name: &str, known: &mut Unique) {
     let statistic = statistic_part(name);
-    if let Some(Place { file, path }) = known.0.get(&statistic) {
+    if let Some(Place { file, path, .. }) = known.0.get(&statistic) {
         at.error(format!(
             "Envoy counts `{name}` as `{statistic}`, like the critical route at {path} in {file}: rename one of them"
         ));

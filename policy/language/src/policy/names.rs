@@ -133,7 +133,7 @@ impl Unique {
     }
 
     pub(crate) fn check(&mut self, at: &Field<'_>, name: &str) {
-        if let Some(Place { file, path }) = self.0.get(name) {
+        if let Some(Place { file, path, .. }) = self.0.get(name) {
             at.error(format!(
                 "`{name}` is already the name of {path} in {file}: names are unique"
             ));

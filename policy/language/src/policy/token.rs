@@ -6,6 +6,7 @@ use ombre_plan::token::{DEBUG_HEADER, STAGE_HEADER, TokenHash, TokenPlan};
 use super::names::lenient_header_name;
 use crate::raw::{RawToken, RawVerification, Secret};
 use crate::report::Field;
+use crate::text;
 
 const MIN_LENGTH: usize = 8;
 /// What a hash begins with in a policy.
@@ -34,18 +35,22 @@ pub(crate) fn debug(at: &Field<'_>, raw: &RawToken, file: Option<&str>) -> Token
 /// Whether the file with this token shows it.
 pub(crate) fn is_inline(raw: &RawToken) -> bool {
     let mut inline = raw.token.iter().chain(&raw.old_token);
-    inline.any(|Secret(token)| parse_hash(token).is_none())
+    inline.any(|Secret(token)| !is_hash(token))
 }
 
-/// The content of a `token_file` with hashes instead of tokens. What is not a valid token stays as it is.
+/// Whether a token is written as its hash.
+pub(crate) fn is_hash(token: &str) -> bool {
+    parse_hash(token).is_some()
+}
+
+/// The content of a `token_file` with hashes instead of tokens, and without comments. What is not a valid token stays as it is.
 pub(crate) fn hashed(file: &str) -> String {
-    let lines = file.trim_end().lines().map(str::trim_end);
-    let lines = lines.map(
-        |token| match token.len() < MIN_LENGTH || token.starts_with(HASHED) {
+    let lines = text::tokens(file).map(|token| {
+        match token.len() < MIN_LENGTH || token.starts_with(HASHED) {
             true => token.to_owned(),
             false => format!("{HASHED}{}", TokenHash::of(token.as_bytes())),
-        },
-    );
+        }
+    });
     lines.collect::<Vec<_>>().join("\n")
 }
 
@@ -59,13 +64,19 @@ fn validate(at: &Field<'_>, raw: &RawToken, file: Option<&str>, default_header: 
     let inline = raw.token.iter().chain(&raw.old_token);
     let mut tokens: Vec<&str> = inline.map(|Secret(token)| token.as_str()).collect();
     if let Some(file) = file {
-        tokens.extend(file.lines().map(str::trim_end));
+        let at = at.key("token_file");
+        tokens.extend(text::tokens(file));
         if tokens.len() > 2 {
-            let at = at.key("token_file");
             at.error("has more than two lines: write the token on the first, and the old one on the second");
-        }
-        if tokens.is_empty() {
-            tokens.push("");
+        } else if tokens.is_empty() {
+            at.error(
+                "has no token: write it on a line that does not begin with `#`, which is a comment",
+            );
+        } else if tokens
+            .iter()
+            .any(|it| it.contains(" #") || it.starts_with(['"', '\'']))
+        {
+            at.note("has quotes or a comment on the line of a token, and they count as part of it: write the token alone on its line");
         }
     }
     let hashes = tokens.iter().map(|token| hash(at, token));

@@ -3,8 +3,9 @@
 use ombre_release::duration::Millis;
 use ombre_release::settings::{EvidenceSource, IdleStable};
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
+use super::fraction::{Fraction, fraction};
 use super::guardrail::RawGuardrail;
 use super::percent::Percent;
 
@@ -46,12 +47,16 @@ pub struct RawScore {
     /// Whether the trigger is on. Default: true.
     pub enabled: Option<bool>,
     /// The score above which the trigger fires, between 0 and 1. Default: 0.75.
+    #[serde(default, deserialize_with = "fraction")]
+    #[schemars(with = "Option<Fraction>", skip_serializing_if = "Option::is_none")]
     pub threshold: Option<f64>,
     /// Requests per second. Default: `{ full: 1000, weight: 0.3 }`.
     pub qps: Option<RawScorePart<f64>>,
     /// The 95th percentile of the latency. Default: `{ full: 800ms, weight: 0.4 }`.
     pub p95: Option<RawScorePart<Millis>>,
     /// Errors as a fraction of requests. Default: `{ full: 0.05, weight: 0.3 }`.
+    #[serde(default, deserialize_with = "score_part")]
+    #[schemars(with = "Option<RawScorePart<Fraction>>")]
     pub errors: Option<RawScorePart<f64>>,
     /// How many judgements in a row must be above the threshold. Default: 2.
     pub ticks: Option<u32>,
@@ -64,7 +69,17 @@ pub struct RawScorePart<T> {
     /// The value from which the part has its full weight.
     pub full: Option<T>,
     /// The weight, 0 to 1. The weights of all parts sum to 1.
+    #[serde(default, deserialize_with = "fraction")]
+    #[schemars(with = "Option<Fraction>", skip_serializing_if = "Option::is_none")]
     pub weight: Option<f64>,
+}
+
+fn score_part<'de, D: Deserializer<'de>>(part: D) -> Result<Option<RawScorePart<f64>>, D::Error> {
+    let part = Option::<RawScorePart<Fraction>>::deserialize(part)?;
+    Ok(part.map(|RawScorePart { full, weight }| RawScorePart {
+        full: full.map(|full| full.0),
+        weight,
+    }))
 }
 
 /// The trigger by sustained breach.
@@ -76,8 +91,12 @@ pub struct RawSustained {
     /// The latency above which a request is slow. Default: 800ms.
     pub latency: Option<Millis>,
     /// The highest fraction of slow requests. Default: 0.01.
+    #[serde(default, deserialize_with = "fraction")]
+    #[schemars(with = "Option<Fraction>", skip_serializing_if = "Option::is_none")]
     pub slow: Option<f64>,
     /// The highest fraction of failed requests. Default: 0.005.
+    #[serde(default, deserialize_with = "fraction")]
+    #[schemars(with = "Option<Fraction>", skip_serializing_if = "Option::is_none")]
     pub errors: Option<f64>,
     /// How long the breach must last. Default: 30s.
     #[serde(rename = "for")]
@@ -91,6 +110,8 @@ pub struct RawOutage {
     /// Whether the trigger is on. Default: true.
     pub enabled: Option<bool>,
     /// The fraction of failed requests that is an outage. Default: 0.5.
+    #[serde(default, deserialize_with = "fraction")]
+    #[schemars(with = "Option<Fraction>", skip_serializing_if = "Option::is_none")]
     pub errors: Option<f64>,
     /// The least number of requests in a tick. Default: 50.
     pub requests: Option<u64>,
@@ -109,6 +130,8 @@ pub struct RawDrift {
     /// Whether the trigger is on. Default: true.
     pub enabled: Option<bool>,
     /// How much larger the candidate's fraction of one kind of answers must be than the stable version's. Default: 0.25.
+    #[serde(default, deserialize_with = "fraction")]
+    #[schemars(with = "Option<Fraction>", skip_serializing_if = "Option::is_none")]
     pub difference: Option<f64>,
     /// How many judgements in a row must show it. Default: 2.
     pub ticks: Option<u32>,
@@ -146,8 +169,12 @@ pub struct RawRelative {
     /// The candidate's ratio as a multiple of the stable version's. Default: 1.5.
     pub times: Option<f64>,
     /// The difference of the error fractions. Default: 0.0025.
+    #[serde(default, deserialize_with = "fraction")]
+    #[schemars(with = "Option<Fraction>", skip_serializing_if = "Option::is_none")]
     pub errors: Option<f64>,
     /// The difference of the slow fractions. Default: 0.005.
+    #[serde(default, deserialize_with = "fraction")]
+    #[schemars(with = "Option<Fraction>", skip_serializing_if = "Option::is_none")]
     pub slow: Option<f64>,
 }
 

@@ -15,6 +15,6 @@ services:
     detect: [accept, path, header, query]
     colors: { canary-v2: v2 }
     unit: [{ header: x-user-id }, { cookie: uid }, mint]
-    rollout: { candidate: v2, weight: 10, steps: [1, 5, 10, 25, 50, 100], hold: 5min }
+    rollout: { candidate: v2, weight: 10, steps: [1, 5, 10, 25, 50, 100], hold: 5mo }
     experiment: ab-strategy.yaml
     degrade: { fallback: v1 }

@@ -19,8 +19,8 @@ services:
       candidate: v2
       weight: 10
       windows:
-        - { days: [mon-fri], from: "9:00", to: "17:00", tz: Europe/Bonn }
-        - { days: [monday] }
+        - { days: [mon-fri], from: "9.00", to: "17:00", tz: Europe/Bonn }
+        - { days: [weekdays] }
         - { days: [] }
       blackouts:
         - { from: 2026-12-24, to: 2026-12-23, reason: holidays }

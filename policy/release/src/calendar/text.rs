@@ -9,7 +9,15 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 use super::{Blackout, moment};
 use crate::duration::Moment;
 
-const NAMES: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+const NAMES: [&str; 7] = [
+    "monday",
+    "tuesday",
+    "wednesday",
+    "thursday",
+    "friday",
+    "saturday",
+    "sunday",
+];
 
 /// Days of the week.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,16 +55,18 @@ impl Days {
     /// All seven.
     pub const ALL: Self = Self([true; 7]);
 
-    /// The days that any of these names: `mon`, or `mon-fri`. A range may go over the end of the week.
+    /// The days that any of these names: `mon`, `Monday`, or `mon-fri`. A range may go over the end of the week.
     ///
     /// # Errors
     /// The first text that names none.
     pub fn named(texts: &[String]) -> Result<Self, CalendarError> {
         let mut days = [false; 7];
         for text in texts {
-            let (first, last) = text.split_once('-').unwrap_or((text, text));
+            let (first, last) = text.split_once(['-', '–']).unwrap_or((text, text));
             let number = |name: &str| {
-                let found = NAMES.iter().position(|known| *known == name.trim());
+                let name = name.trim().to_ascii_lowercase();
+                let found = NAMES.iter().position(|known| known.starts_with(&name));
+                let found = found.filter(|_| name.len() >= "mon".len());
                 found.ok_or_else(|| CalendarError::Day(text.clone()))
             };
             let (first, last) = (number(first)?, number(last)?);
@@ -85,14 +95,24 @@ impl TimeOfDay {
 impl FromStr for TimeOfDay {
     type Err = CalendarError;
 
-    /// Reads `09:00`. `24:00` is midnight too.
+    /// Reads `09:00`, `9:00`, `09:00:00` and `9am`. `24:00` is midnight too.
     fn from_str(text: &str) -> Result<Self, CalendarError> {
-        if text == "24:00" {
+        if matches!(text, "24:00" | "24:00:00") {
             return Ok(Self::MIDNIGHT);
         }
         // jiff reads more, such as the time in a whole date.
         let time = (text.len() == "09:00".len()).then(|| text.parse().ok());
-        let time = time.flatten().map(Self);
+        let spelled = || {
+            let formats = ["%H:%M", "%H:%M:00", "%I:%M %p", "%I %p"];
+            let mut times = formats
+                .iter()
+                .filter_map(|it| Time::strptime(it, text).ok());
+            // `9:5` may be cut off.
+            times
+                .next()
+                .filter(|_| text.split(':').skip(1).all(|part| part.len() >= 2))
+        };
+        let time = time.flatten().or_else(spelled).map(Self);
         time.ok_or_else(|| CalendarError::Time(text.to_owned()))
     }
 }
