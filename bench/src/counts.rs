@@ -108,6 +108,11 @@ fn cases() -> Result<Vec<Case>> {
             requests: mix.clone(),
         },
         Case {
+            name: "the same with ten rules",
+            policy: policies::rules()?,
+            requests: mix.clone(),
+        },
+        Case {
             name: "10,000 routes and 20 experiments, the same mix",
             policy: policies::large()?,
             requests: mix,

@@ -36,7 +36,7 @@ use crate::store::EnvoyName;
 use crate::timestamp;
 pub use counts::{AppliedDecisions, Behind, EnvoyCounts};
 use elsewhere::Elsewhere;
-pub use entry::{EntryReport, RewriteCheck};
+pub use entry::{EntryReport, FilterCheck};
 pub use envoy_id::EnvoyId;
 use envoy_id::{LONGEST_NAME, text};
 use long_poll::Poll;

@@ -10,6 +10,7 @@ mod fail_back;
 pub mod gates;
 mod handle;
 mod hosts;
+mod lanes;
 mod preview;
 mod reconcile;
 pub mod recording;
@@ -111,6 +112,7 @@ pub struct Engine {
     runtimes: BTreeMap<String, Runtime>,
     clusters: ClusterSamples,
     traffic: ClusterTraffic,
+    lanes: lanes::Lanes,
     followed: Option<reconcile::Followed>,
     sources: Vec<SourceStatus>,
     /// The Envoys that serve and whose counters are not read.

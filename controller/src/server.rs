@@ -20,7 +20,7 @@ use crate::envoys::cluster_check::ClusterCheck;
 use crate::envoys::config_watch::ConfigWatch;
 use crate::envoys::grpc_access::GrpcAccess;
 use crate::envoys::xds::Xds;
-use crate::envoys::{Envoys, RewriteCheck, long_poll};
+use crate::envoys::{Envoys, FilterCheck, long_poll};
 use crate::evidence::collector::Collector;
 use crate::evidence::guardrails::GuardrailStore;
 use crate::evidence::pushed::{PushedStatistics, Receiver};
@@ -104,7 +104,7 @@ impl Server {
 
         // These finish what they write before the lease is given up.
         let writers = TaskTracker::new();
-        let check = RewriteCheck {
+        let check = FilterCheck {
             envoys: Arc::clone(&app.envoys),
             and: ClusterCheck::new(&self.clients, self.envoy_admins)?,
         };

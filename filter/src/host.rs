@@ -127,6 +127,14 @@ pub trait HttpStream {
     fn remove_request_header(&self, name: &str);
     /// Stores the trace for the response header `x-ombre-trace`, which Envoy adds. The upstream does not get it.
     fn set_trace(&self, trace: &str);
+    /// As [`Client::address`](ombre_plan::targeting::Client::address). By default the client has none.
+    fn client_address(&self, buffer: &mut Vec<u8>) {
+        buffer.clear();
+    }
+    /// As [`Client::metadata`](ombre_plan::targeting::Client::metadata). By default the request has none.
+    fn dynamic_metadata(&self, buffer: &mut Vec<u8>) {
+        buffer.clear();
+    }
     /// Answers the request instead of the upstream.
     fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]);
 }

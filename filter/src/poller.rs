@@ -235,6 +235,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             ("x-ombre-applied", &applied),
             ("x-ombre-switches", &self.switches),
             ("x-ombre-rejected", &rejected),
+            ("x-ombre-audiences", "1"),
         ];
         for (name, value) in [
             ("authorization", self.authorization.as_deref()),

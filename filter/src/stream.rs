@@ -5,6 +5,7 @@ use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::CountedRequest;
 use ombre_plan::routing::{ROUTE_HEADER, Routing, route_value};
+use ombre_plan::targeting::Client;
 use ombre_plan::trace::TraceWriter;
 use ombre_plan::verdict::{Edit, Refusal, Routed, Verdict};
 
@@ -99,9 +100,14 @@ pub fn decide_in(
     }
     let headers = HeaderMap::new(&buffers.headers);
     let is_traced = plan.is_traced(headers);
-    let mut verdict = plan.decide_for(form.routing(), headers, &mut buffers.scratch, || {
-        host.entropy()
-    });
+    let (client, entropy) = (HostClient(host), || host.entropy());
+    let mut verdict = plan.decide_for(
+        form.routing(),
+        headers,
+        &client,
+        &mut buffers.scratch,
+        entropy,
+    );
     for count in verdict.counts() {
         meter.count(count);
     }
@@ -130,6 +136,19 @@ pub fn decide_in(
     };
     writer.finish();
     Flow::Continue(edited.max(written))
+}
+
+/// The client of the host's current request.
+struct HostClient<'h, H>(&'h H);
+
+impl<H: HttpStream> Client for HostClient<'_, H> {
+    fn address(&self, buffer: &mut Vec<u8>) {
+        self.0.client_address(buffer);
+    }
+
+    fn metadata(&self, buffer: &mut Vec<u8>) {
+        self.0.dynamic_metadata(buffer);
+    }
 }
 
 /// Carries out the edits of a decision in the form that the listener expects.

@@ -6,6 +6,8 @@
     reason = "a test that cannot go on must stop"
 )]
 
+#[path = "../../policy/language/tests/agreement/audience.rs"]
+mod audience;
 #[path = "../../policy/language/tests/agreement/interpreter.rs"]
 #[expect(dead_code, reason = "the test of the plan needs more of it")]
 mod interpreter;
@@ -114,6 +116,9 @@ fn seen(answer: &Answer, request: &Request) -> Result<Outcome> {
 
 /// What has to be seen. A unit that Envoy made is random, so the interpreter gets it as a cookie.
 fn expected(model: &Model, request: &Request, answer: &Answer) -> Option<Outcome> {
+    // This listener verifies no token, and sees the test on loopback.
+    let request = &mut request.clone();
+    (request.visitor.address, request.visitor.roles) = Default::default();
     let mut outcome = decide(model, request);
     if matches!(
         outcome,

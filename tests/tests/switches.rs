@@ -129,7 +129,11 @@ async fn features_can_be_switched_off_and_typos_are_logged() -> Result<()> {
         .environment("ROUTE_VERSION", "newest")
         .environment("DISABLE_ROUTES", "shop")
         .run(async |stack| {
-            reports(stack, "route_version=none features=rollout disabled=").await?;
+            reports(
+                stack,
+                "route_version=none route_name=newest features=rollout disabled=",
+            )
+            .await?;
             let ask = Ask::get("/shop/a?traffic_color=blue")
                 .header("x-user-id", "bob")
                 .header("x-stage", "v1");

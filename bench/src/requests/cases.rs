@@ -22,6 +22,10 @@ pub(crate) const LUA: &str = "Lua, same decisions";
 pub(crate) const COUNTED: &str = "ombre wasm, counted";
 pub(crate) const MODULE_COUNTED: &str = "ombre module, counted";
 const LUA_COUNTED: &str = "Lua, counted";
+const RULES: &str = "ombre wasm, ten rules";
+const MODULE_RULES: &str = "ombre module, ten rules";
+const SHORT_LIST: &str = "ombre wasm, list of 10 ids";
+const LONG_LIST: &str = "ombre wasm, list of 100,000 ids";
 /// The start of the names of other builds.
 pub(crate) const BUILD: &str = "ombre, build ";
 const LUA_OWN: &str = "Lua, own 32-bit hash";
@@ -33,7 +37,10 @@ const SECRET: &str = "6f1d0c7a9b3e42d58a7c1e90b4f2d365";
 pub(crate) const PROCESSOR: &str = "processor";
 
 /// The pairs whose ratios are printed.
-pub(crate) const COMPARED: [(&str, &str); 21] = [
+pub(crate) const COMPARED: [(&str, &str); 24] = [
+    (RULES, DEMO),
+    (MODULE_RULES, MODULE),
+    (LONG_LIST, SHORT_LIST),
     (ENTRY, DEMO),
     (MODULE_ROUTING, NATIVE),
     (MODULE_TWINS, NATIVE),
@@ -135,6 +142,10 @@ pub(crate) enum Policy {
     /// The demo policy with the routing header alone.
     Routing,
     Large,
+    /// The demo policy with ten rules.
+    Rules,
+    /// The demo policy with a rule for a list of so many users.
+    List(usize),
 }
 
 /// Every case, in the order of the table; other builds of the filter last.
@@ -164,6 +175,10 @@ pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
         (MODULE_COUNTED, module(Policy::Counted, true, None)),
         (LUA_COUNTED, Kind::CountingLua),
         (EXT_PROC, Kind::ExtProc),
+        (RULES, Kind::Ombre(Policy::Rules, None)),
+        (MODULE_RULES, module(Policy::Rules, true, None)),
+        (SHORT_LIST, Kind::Ombre(Policy::List(10), None)),
+        (LONG_LIST, Kind::Ombre(Policy::List(100_000), None)),
     ];
     let fixed = fixed.map(|(name, kind)| (name.to_owned(), kind));
     let builds = builds.iter().map(|build| {

@@ -59,6 +59,36 @@ pub(crate) fn large() -> Result<String> {
     Ok(text)
 }
 
+/// The demo's service with ten rules on most kinds of input and test. No request of the mix meets one, so each evaluates all.
+pub(crate) fn rules() -> Result<String> {
+    let audiences = [
+        "{ header: x-email, suffix: \"@example.com\" }",
+        "{ header: x-tenant, in: [acme, globex, initech] }",
+        "{ header: x-groups, has: staff }",
+        "{ all: [{ header: x-app-version, at_least: 5.2 }, { header: x-client, is: app }] }",
+        "{ header: referer, regex: \"https://(beta|next)[.]example[.]com/.*\" }",
+        "{ cookie: theme, is: beta }",
+        "{ query: preview, present: true }",
+        "{ host: { prefix: beta. } }",
+        "{ unit: [ann, bob, carol] }",
+        "{ address: [203.0.113.0/24, \"2001:db8::/32\"] }",
+    ];
+    let rules = audiences.map(|it| format!("      - {{ audience: {it}, version: v2 }}\n"));
+    Ok(demo()? + "    rules:\n" + &rules.concat())
+}
+
+/// The demo's service with a rule for a list of users. The mix has none of them, so that both sizes route alike.
+pub(crate) fn list(ids: usize) -> Result<String> {
+    let ids: Vec<String> = (0..ids)
+        .map(|id| format!("user-{}", 1_000_000 + id))
+        .collect();
+    let rule = format!(
+        "{{ audience: {{ unit: [{}] }}, version: v2 }}",
+        ids.join(", ")
+    );
+    Ok(format!("{}    rules: [{rule}]\n", demo()?))
+}
+
 fn experiment(number: usize) -> String {
     format!(
         "    experiment: {{ experiment: e{number}, groups: [{{ name: control, weight: 50 }}, \

@@ -127,6 +127,18 @@ pub struct Service {
     /// Whether `tag` is one of its color sources.
     #[serde(default)]
     pub reads_tag: bool,
+    /// Whether an audience tests the client's address.
+    #[serde(default)]
+    pub reads_address: bool,
+    /// Whether an audience tests a claim.
+    #[serde(default)]
+    pub reads_claims: bool,
+    /// Its rules, and the limits of its rollout and experiments, in sentences.
+    #[serde(default)]
+    pub audiences: Vec<String>,
+    /// Its versions that have fallen back for lack of hosts, or cannot, in sentences.
+    #[serde(default)]
+    pub lanes: Vec<String>,
 }
 
 /// The part of the users that a version gets.

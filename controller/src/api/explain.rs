@@ -6,9 +6,10 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::{Extension, Json};
-use ombre_language::explain::{Explanation, Question, explain_visitor, read_trace};
+use ombre_language::explain::{Explanation, Question, explain_client, read_trace};
 use ombre_plan::active::{ActivePlan, ApplyError};
 use ombre_plan::document::{Kind, Revision, seal};
+use ombre_plan::targeting::KnownClient;
 use ombre_release::duration::Moment;
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
@@ -61,7 +62,9 @@ pub async fn explain(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<ExplainResponse>, ApiError> {
     let request: ExplainRequest = body::json(body, "a request")?;
-    let question = request.question();
+    let question = request
+        .question()
+        .and_then(|it| Ok((it, request.client()?)));
     let question = question.map_err(|error| ApiError::bad_request(error.to_string()))?;
     let published = app.publisher.documents().subscribe(Kind::Policy);
     let document = published.borrow().clone().ok_or_else(ApiError::no_policy)?;
@@ -124,12 +127,12 @@ async fn decisions_at(
 fn answer(
     policy: &[u8],
     decisions: Option<&[u8]>,
-    question: &Question,
+    (question, client): &(Question, KnownClient),
 ) -> Result<Explanation, ApplyError> {
     let mut active = ActivePlan::default();
     active.apply(policy)?;
     if let Some(decisions) = decisions {
         active.apply(decisions)?;
     }
-    Ok(explain_visitor(&mut active, question))
+    Ok(explain_client(active.snapshot(), question, client))
 }

@@ -3,8 +3,12 @@
 use axum::http::uri::InvalidUri;
 use axum::http::{HeaderName, HeaderValue, Method, Uri};
 use ombre_language::explain::Question;
+use ombre_language::policy::DEFAULT_PAYLOAD;
+use ombre_plan::claims;
+use ombre_plan::targeting::{KnownClient, client_address};
 use ombre_release::duration::Moment;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
 /// A request to explain.
@@ -23,6 +27,16 @@ pub struct ExplainRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u64>)]
     pub at: Option<Moment>,
+    /// The client address that Envoy would trust.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+    /// The claims that Envoy would have verified: the payload of a JWT.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    pub claims: Option<Map<String, Value>>,
+    /// The `payload_in_metadata` of the provider that would have verified them. `payload` if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payload: Option<String>,
 }
 
 /// Why a request is not valid.
@@ -53,6 +67,9 @@ pub enum RequestError {
     /// A header value is not valid.
     #[error("the value of `{0}` has characters that are not allowed in a header")]
     HeaderValue(String),
+    /// The client's address is not valid.
+    #[error("`{0}` is not an IP address; write one like `203.0.113.7` or `2001:db8::1`")]
+    Address(String),
 }
 
 impl ExplainRequest {
@@ -69,7 +86,25 @@ impl ExplainRequest {
             url: url.to_owned(),
             headers: headers.collect::<Result<_, _>>()?,
             at: None,
+            address: None,
+            claims: None,
+            payload: None,
         })
+    }
+
+    /// What Envoy would know of the client.
+    pub fn client(&self) -> Result<KnownClient, RequestError> {
+        let address = self.address.clone().unwrap_or_default();
+        if self.address.is_some() && client_address(address.as_bytes()).is_none() {
+            return Err(RequestError::Address(address));
+        }
+        let payload = self.payload.as_deref().unwrap_or(DEFAULT_PAYLOAD);
+        let verified = self
+            .claims
+            .iter()
+            .map(|it| (payload.to_owned(), Value::Object(it.clone())));
+        let metadata = claims::from_json(&verified.collect());
+        Ok(KnownClient { address, metadata })
     }
 
     /// The request as the policy sees it: the `Host` header becomes the authority, as in Envoy.
@@ -126,6 +161,9 @@ mod tests {
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
                 .collect(),
             at: None,
+            address: None,
+            claims: None,
+            payload: None,
         }
     }
 

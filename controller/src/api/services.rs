@@ -30,6 +30,8 @@ pub struct ServiceDetail {
     /// Both latencies, failures by kind and by route, and the users who are set aside.
     details: Vec<DetailView>,
     sync_log: Backlog,
+    /// The service's rules, and the limits of its rollout and experiments, in sentences.
+    audiences: Vec<String>,
 }
 
 /// The breakers of all clusters that serve a version.
@@ -79,6 +81,11 @@ pub async fn one(
     Path(name): Path<String>,
 ) -> Result<Json<ServiceDetail>, ApiError> {
     let release = found(&app, &principal, &name)?;
+    let audiences = app.publisher.status().active.and_then(|active| {
+        let policy = &active.compiled.policy;
+        let mut all = policy.services().zip(policy.audiences());
+        all.find_map(|((service, _), audiences)| (service == name).then(|| audiences.to_vec()))
+    });
     let sync_log = backlog(&app, name).await?;
     let judgement = release.judgement.as_ref();
     let details = judgement.map_or_else(Vec::new, |it| details(it, &release.attempt()));
@@ -86,6 +93,7 @@ pub async fn one(
         release,
         details,
         sync_log,
+        audiences: audiences.unwrap_or_default(),
     };
     Ok(Json(detail))
 }

@@ -16,6 +16,7 @@ use super::attention::{self, Attention, ServiceRequests};
 use super::envoy_views::EnvoyView;
 use crate::access::Principal;
 use crate::clock::wall;
+use crate::evidence::collector::FILTER;
 use crate::policies::overrides;
 use crate::policies::publish::{ActivePolicy, RejectedFile};
 use crate::releases::ReleaseSnapshot;
@@ -109,6 +110,32 @@ pub async fn envoys(
     Json(EnvoyList { envoys })
 }
 
+/// By service, the lanes that are not simply served by their own hosts.
+fn lanes<'a>(
+    active: &'a ActivePolicy,
+    snapshot: &ReleaseSnapshot,
+) -> BTreeMap<&'a str, Vec<String>> {
+    let mut found = BTreeMap::<_, Vec<_>>::new();
+    for lane in active.compiled.policy.lanes() {
+        let (version, default) = (lane.version, lane.default);
+        let text = if lane.falls_back(&active.deciders.hostless_clusters) {
+            format!("{version} has no host, so {default} takes its requests")
+        } else if snapshot
+            .sources
+            .iter()
+            .all(|it| it.envoys == 0 || it.url == FILTER)
+        {
+            format!(
+                "{version} cannot fall back, because no Envoy's statistics are read: use `ombre serve --envoy-admin`"
+            )
+        } else {
+            continue;
+        };
+        found.entry(lane.service).or_default().push(text);
+    }
+    found
+}
+
 fn policy_status(
     active: &ActivePolicy,
     snapshot: &ReleaseSnapshot,
@@ -118,12 +145,13 @@ fn policy_status(
     let requests = ServiceRequests::new(policy, snapshot);
     let now = wall();
     let files: BTreeMap<&str, &str> = policy.files_of_services().collect();
+    let mut lanes = lanes(active, snapshot);
     let services = policy
         .services()
         .zip(policy.traffic(&active.decided.decisions))
-        .zip(policy.needs())
+        .zip(policy.needs().zip(policy.audiences()))
         .filter(|(((name, _), _), _)| principal.services.contain(name));
-    let services = services.map(|(((name, versions), (_, traffic)), needs)| {
+    let services = services.map(|(((name, versions), (_, traffic)), (needs, audiences))| {
         let set = active.overrides.iter().filter(|it| it.service == name);
         let set = set.filter(|it| overrides::holds(it, now));
         let traffic = traffic.into_iter().map(|part| Traffic {
@@ -143,6 +171,10 @@ fn policy_status(
             clusters: needs.clusters.into_iter().map(str::to_owned).collect(),
             default_cluster: needs.default_cluster.to_owned(),
             reads_tag: needs.reads_tag,
+            reads_address: needs.reads_address,
+            reads_claims: needs.reads_claims,
+            audiences: audiences.to_vec(),
+            lanes: lanes.remove(name).unwrap_or_default(),
         }
     });
     let loaded = active.files.iter();

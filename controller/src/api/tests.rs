@@ -324,6 +324,10 @@ async fn status_shows_active_policy_and_last_error() {
         "clusters": ["stable", "a"],
         "default_cluster": "stable",
         "reads_tag": false,
+        "reads_address": false,
+        "reads_claims": false,
+        "audiences": [],
+        "lanes": [],
     }]);
     assert_eq!(status["policy"]["services"], services);
     assert_eq!(

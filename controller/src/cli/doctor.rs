@@ -1,6 +1,7 @@
 //! `ombre doctor`: checks an installation from end to end, and says what to mend. The controller answers for itself and its
 //! Envoys, and each Envoy shows its configuration, statistics and certificates at its admin address.
 
+mod audiences;
 mod clock;
 mod configuration;
 mod entry;

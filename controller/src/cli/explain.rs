@@ -5,14 +5,14 @@
 use std::path::PathBuf;
 
 use ombre_api::views::Described;
-use ombre_language::explain::{explain_visitor, read_trace};
+use ombre_language::explain::{explain_client, read_trace};
 use ombre_language::policy::SlotTables;
 use ombre_plan::active::ActivePlan;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
 use ombre_release::duration::Moment;
 use reqwest::Url;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::controller_client::{CONTROLLER, ControllerArgs, ControllerClient, TrustArgs, typed};
 use super::credentials::CredentialArgs;
@@ -52,6 +52,15 @@ pub struct ExplainArgs {
     /// A header of the request, `name: value`. Repeat it for several.
     #[arg(short = 'H', long = "header", value_name = "NAME: VALUE")]
     pub headers: Vec<String>,
+    /// The client's address, for audiences that test it. Without it the request is in no range.
+    #[arg(long, value_name = "IP", conflicts_with = "trace")]
+    pub address: Option<String>,
+    /// The claims of a verified JWT, for audiences that test them, such as '{"groups": ["staff"]}'.
+    #[arg(long, value_name = "JSON", value_parser = claims, conflicts_with = "trace")]
+    pub claims: Option<Map<String, Value>>,
+    /// The `payload_in_metadata` of the JWT provider, if conditions name another one than `payload`.
+    #[arg(long, value_name = "NAME", requires = "claims")]
+    pub payload: Option<String>,
     /// Show the decision about a request that went through Envoy: the value of its response header `x-ombre-trace`.
     #[arg(long, value_name = "VALUE", conflicts_with_all = ["url", "policies", "headers", "method"])]
     pub trace: Option<String>,
@@ -69,10 +78,13 @@ pub fn run(args: &ExplainArgs, output: OutputFormat) -> anyhow::Result<()> {
     let url = args.url.as_deref().unwrap_or_default();
     let request = ExplainRequest {
         at: args.at,
+        address: args.address.clone(),
+        claims: args.claims.clone(),
+        payload: args.payload.clone(),
         ..ExplainRequest::new(&args.method, url, &args.headers)?
     };
     // Also checked before a controller is asked, so that a mistake is reported without one.
-    let question = request.question()?;
+    let (question, client) = (request.question()?, request.client()?);
     if args.policies.is_empty() {
         let controller = args
             .controller
@@ -94,8 +106,13 @@ pub fn run(args: &ExplainArgs, output: OutputFormat) -> anyhow::Result<()> {
     let compiled = Compiled::from_files(&args.policies, &slots)?;
     let mut active = ActivePlan::default();
     active.replace(compiled.plan, Revision::default(), DecisionTable::default());
-    let explanation = explain_visitor(&mut active, &question);
+    let explanation = explain_client(active.snapshot(), &question, &client);
     output.print(&explanation, &explanation)
+}
+
+fn claims(text: &str) -> Result<Map<String, Value>, String> {
+    serde_json::from_str(text)
+        .map_err(|error| format!(r#"{error}: write a JSON object, like '{{"sub": "ann"}}'"#))
 }
 
 #[cfg(test)]

@@ -95,6 +95,8 @@ fn of_service(
         versions: service.map(|it| &*it.versions),
         traffic: service.map(|it| &*it.traffic),
         overrides: service.map(|it| &*it.overrides),
+        audiences: service.map(|it| &*it.audiences),
+        lanes: service.map(|it| &*it.lanes),
         silence: service.and_then(|it| it.silence.as_deref()),
         envoys_behind: behind.collect(),
         needs_person: needs_person(&controller.needs_person, name, service.map(|it| &*it.file)),

@@ -25,6 +25,8 @@ pub struct EntryReport {
     pub crashed_workers: u32,
     /// The clusters of those routes, while a worker has crashed. `null` when they are not known.
     pub bypass_clusters: Option<Vec<String>>,
+    /// Whether its filter is older than audiences, and so rejects a policy that has some.
+    pub predates_audiences: bool,
 }
 
 impl EntryReport {
@@ -39,6 +41,7 @@ impl EntryReport {
                 .is_some_and(|it| it == "match"),
             crashed_workers,
             bypass_clusters: (crashed_workers > 0 && clusters != ["*"]).then_some(clusters),
+            predates_audiences: !headers.contains_key("x-ombre-audiences"),
         }
     }
 }
@@ -60,22 +63,43 @@ impl Envoy {
 impl Envoys {
     /// The path rewrites of a policy, if an Envoy that serves cannot follow them.
     pub(crate) fn refused_rewrites(&self, policy: &Policy) -> Vec<Problem> {
-        let matching = self.live().into_iter().find(|it| it.entry.routes_by_match);
-        matching.map_or_else(Vec::new, |it| policy.rewrites_refused_by(&it.id.name))
+        self.refused(policy, Policy::rewrites_refused_by, |it| it.routes_by_match)
+    }
+
+    /// The services with audiences, if the filter of an Envoy that serves is too old for them.
+    pub(crate) fn refused_audiences(&self, policy: &Policy) -> Vec<Problem> {
+        self.refused(policy, Policy::audiences_refused_by, |it| {
+            it.predates_audiences
+        })
+    }
+
+    fn refused(
+        &self,
+        policy: &Policy,
+        problems: fn(&Policy, &str) -> Vec<Problem>,
+        refuses: fn(&EntryReport) -> bool,
+    ) -> Vec<Problem> {
+        // Most policies have nothing to refuse, and listing the Envoys copies all of them.
+        if problems(policy, "").is_empty() {
+            return Vec::new();
+        }
+        let refusing = self.live().into_iter().find(|it| refuses(&it.entry));
+        refusing.map_or_else(Vec::new, |it| problems(policy, &it.id.name))
     }
 }
 
-/// Refuses path rewrites while an Envoy routes by match, and what the other check refuses.
-pub struct RewriteCheck<C> {
+/// Refuses what the filter of an Envoy that serves cannot follow, and what the other check refuses.
+pub struct FilterCheck<C> {
     /// The Envoys that are served.
     pub envoys: Arc<Envoys>,
     /// The other check.
     pub and: C,
 }
 
-impl<C: PolicyCheck> PolicyCheck for RewriteCheck<C> {
+impl<C: PolicyCheck> PolicyCheck for FilterCheck<C> {
     async fn check(&self, policy: &Policy) -> Result<(), Problems> {
         let mut problems = self.envoys.refused_rewrites(policy);
+        problems.extend(self.envoys.refused_audiences(policy));
         if let Err(found) = self.and.check(policy).await {
             problems.extend(found.iter().cloned());
         }

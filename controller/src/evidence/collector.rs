@@ -29,7 +29,7 @@ use crate::http_clients::address::shown;
 /// The source of pushed statistics, in place of an address.
 pub(crate) const PUSHED: &str = "pushed";
 /// The same for the reports of filters.
-const FILTER: &str = "filter";
+pub(crate) const FILTER: &str = "filter";
 
 /// All sources.
 #[derive(Debug)]

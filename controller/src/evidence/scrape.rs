@@ -44,6 +44,11 @@ pub(crate) struct Scrape {
 }
 
 impl Scrape {
+    /// The counters of a cluster, by its name in the policy.
+    pub(crate) fn cluster(&self, name: &str) -> Option<&ClusterTotals> {
+        self.clusters.get(&stat_name(name))
+    }
+
     /// Adds critical routes without requests, which an Envoy that pushes leaves out. A route has none where its cluster has
     /// none, and it is counted where the same route of another version is.
     pub(crate) fn add_idle_routes(&mut self, wanted: &BTreeMap<String, String>) {
@@ -132,6 +137,8 @@ pub(crate) struct Signs {
     pub unclassified: u64,
     /// Attempts that ended early without being broken: the client left, or the counter that would tell is missing.
     pub unfinished: u64,
+    /// Answers beyond the attempts that have ended: Envoy wrote them itself, without reaching a host.
+    pub unsent: u64,
     /// Why none of the counters can be used.
     pub flaw: Option<Flaw>,
 }

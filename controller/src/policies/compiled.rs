@@ -39,6 +39,8 @@ pub struct Deciders {
     pub overrides: Overrides,
     /// The services whose candidate had no host when the policy was published.
     pub hostless: BTreeSet<String>,
+    /// The clusters of lanes, and of their default versions, that have no host now.
+    pub hostless_clusters: BTreeSet<String>,
 }
 
 impl Compiled {
@@ -71,8 +73,19 @@ impl Compiled {
             releases,
             overrides,
             hostless,
+            hostless_clusters,
         } = deciders;
-        decisions::compile_without_hosts(&self.policy, releases, overrides, hostless, now)
+        let decided =
+            decisions::compile_without_hosts(&self.policy, releases, overrides, hostless, now);
+        decided.with_lanes(&self.policy, hostless_clusters)
+    }
+
+    /// Lets the lanes that have fallen back in stored decisions stay so: nothing else stores that.
+    pub(crate) fn adopt_lanes(&self, deciders: &mut Deciders, stored: &DecisionTable, now: Moment) {
+        if self.policy.lanes().next().is_some() {
+            deciders.hostless_clusters =
+                self.decide(deciders, now).hostless_in(&self.policy, stored);
+        }
     }
 }
 

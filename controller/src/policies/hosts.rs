@@ -74,23 +74,48 @@ impl KnownHosts {
         policy: &Policy,
         releases: impl IntoIterator<Item = (S, &'r ReleaseSpec)>,
     ) -> BTreeMap<String, HostStatus> {
-        let clusters = policy.clusters().iter();
-        let declared: BTreeMap<_, _> = clusters.map(|it| (&it.name, &it.hosts)).collect();
+        let declared = declared(policy);
         let known = releases.into_iter().filter_map(|(service, spec)| {
-            let status = self.status(spec, declared.get(&spec.candidate_cluster).copied())?;
+            let status = self.status(
+                clusters(spec),
+                declared.get(&*spec.candidate_cluster).copied(),
+            )?;
             Some((service.as_ref().to_owned(), status))
         });
         known.collect()
     }
 
-    /// The worst that any Envoy reports. `declared` are the hosts of a cluster that Envoys get with the policy.
-    fn status(&self, spec: &ReleaseSpec, declared: Option<&Hosts>) -> Option<HostStatus> {
+    /// For the cluster of each lane and of its default version, whether it is known to lack hosts or to have some.
+    pub(crate) fn lacking<'p>(&self, policy: &'p Policy) -> BTreeMap<&'p str, Option<bool>> {
+        let lanes = policy.lanes();
+        let mut pairs = lanes
+            .flat_map(|it| {
+                [
+                    (it.cluster, it.default_cluster),
+                    (it.default_cluster, it.default_cluster),
+                ]
+            })
+            .peekable();
+        let declared = pairs.peek().map(|_| declared(policy)).unwrap_or_default();
+        let known = pairs.map(|pair| {
+            let status = self.status(pair, declared.get(pair.0).copied());
+            (pair.0, status.map(HostStatus::is_missing))
+        });
+        known.collect()
+    }
+
+    /// The worst that any Envoy reports of the first cluster, if it has the second. `declared` are the hosts of a cluster that Envoys get with the policy.
+    fn status(
+        &self,
+        (candidate, stable): (&str, &str),
+        declared: Option<&Hosts>,
+    ) -> Option<HostStatus> {
         if let Some(Hosts::Endpoints(all)) = declared
             && all.iter().all(|it| it.health != Health::Healthy)
         {
             return Some(HostStatus::NoEndpoint);
         }
-        let (candidate, stable) = (key(&spec.candidate_cluster), key(&spec.stable_cluster));
+        let (candidate, stable) = (key(candidate), key(stable));
         let reported = self.0.values().filter_map(|envoy| {
             match (envoy.get(candidate), declared) {
                 // The cluster or its endpoints are on their way.
@@ -119,7 +144,8 @@ impl KnownHosts {
         }
         let specs = policy.releases();
         let lacked = specs.values();
-        let lacked = lacked.filter(|spec| self.status(spec, None) == Some(HostStatus::NoCluster));
+        let lacked =
+            lacked.filter(|spec| self.status(clusters(spec), None) == Some(HostStatus::NoCluster));
         let lacked: BTreeSet<&str> = lacked.map(|spec| &*spec.candidate_cluster).collect();
         let missing = policy.named_clusters().filter(|(_, _, cluster)| {
             let key = key(cluster);
@@ -136,6 +162,15 @@ impl KnownHosts {
         });
         warnings.collect()
     }
+}
+
+fn declared(policy: &Policy) -> BTreeMap<&str, &Hosts> {
+    let clusters = policy.clusters().iter();
+    clusters.map(|it| (it.name.as_str(), &it.hosts)).collect()
+}
+
+fn clusters(spec: &ReleaseSpec) -> (&str, &str) {
+    (&spec.candidate_cluster, &spec.stable_cluster)
 }
 
 /// Equal for a cluster's name and its spelling in statistics, where `:` and `://` are `_`.

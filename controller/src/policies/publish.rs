@@ -8,7 +8,7 @@ mod raise;
 mod resume;
 mod status;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -217,6 +217,23 @@ impl Publisher {
         decided
             .inspect_err(|_| state.deciders.releases = before)
             .ok()
+    }
+
+    /// Publishes which lanes fall back, now that these clusters have no host. If that cannot be stored, nothing changes.
+    pub(crate) fn publish_hostless(&self, clusters: BTreeSet<String>) {
+        let mut state = self.state.lock();
+        let Some(active) = self.status().active else {
+            return;
+        };
+        let before = std::mem::replace(&mut state.deciders.hostless_clusters, clusters);
+        if self.decide(&mut state, active, None, false).is_err() {
+            state.deciders.hostless_clusters = before;
+        }
+    }
+
+    /// The clusters that the published decisions take to have no host.
+    pub(crate) fn hostless(&self) -> BTreeSet<String> {
+        self.state.lock().deciders.hostless_clusters.clone()
     }
 
     /// Whether there is something to publish although no release decided anew: an override has ended, or a

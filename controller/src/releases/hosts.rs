@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ombre_release::duration::Moment;
 use ombre_release::machine::HostStatus;
+use tokio::task::spawn_blocking;
+use tracing::info;
 
 use super::Engine;
 use crate::evidence::scrape::{Reading, Scrapes};
@@ -29,5 +32,21 @@ impl Engine {
         let hosts = policy.map(|policy| known.of(policy, specs));
         self.publisher.know_hosts(known);
         hosts.unwrap_or_default()
+    }
+
+    /// Lets lanes fall back or return, after [`Self::follow_hosts`].
+    pub(super) async fn follow_lanes(&mut self, scrapes: &Scrapes, now: Moment) {
+        let Some(followed) = &self.followed else {
+            return;
+        };
+        let (policy, hosts) = (&followed.compiled.policy, self.publisher.hosts());
+        let before = self.publisher.hostless();
+        let hostless = self.lanes.tick(policy, (scrapes, &hosts), &before, now);
+        if hostless != before {
+            info!(clusters = ?hostless, "the clusters of lanes without a host have changed");
+            let publisher = Arc::clone(&self.publisher);
+            // After a failure the next tick finds the same difference.
+            let _ = spawn_blocking(move || publisher.publish_hostless(hostless)).await;
+        }
     }
 }

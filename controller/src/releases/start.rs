@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::gates::Gates;
+use super::lanes::Lanes;
 use super::sampler::Sampler;
 use super::{Engine, EngineParts, Handle, Inbox, stopped, sync_log_applier};
 use crate::evidence::cluster_traffic::ClusterTraffic;
@@ -54,6 +55,7 @@ impl Engine {
             runtimes: BTreeMap::new(),
             clusters: ClusterSamples::default(),
             traffic: ClusterTraffic::default(),
+            lanes: Lanes::default(),
             followed: None,
             sources: Vec::new(),
             unseen: Vec::new(),

@@ -56,6 +56,7 @@ impl Engine {
             self.series.add(&self.fleet, &samples, now);
             // Whatever of the policy could not be followed yet.
             self.reconcile().await;
+            self.follow_lanes(&collected.scrapes, now).await;
             self.follow_envoys(&envoys).await;
             self.ask_gates();
             self.store_late().await;

@@ -208,6 +208,15 @@ impl HttpStream for WasmHost {
         let _ = hostcalls::set_property(vec![TRACE], Some(trace.as_bytes()));
     }
 
+    fn client_address(&self, buffer: &mut Vec<u8>) {
+        read_property("source\0address", buffer);
+    }
+
+    /// All of it: Envoy serializes a part of it without the types of its values.
+    fn dynamic_metadata(&self, buffer: &mut Vec<u8>) {
+        read_property("metadata", buffer);
+    }
+
     fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]) {
         let _ = hostcalls::send_http_response(status, headers, Some(body));
     }

@@ -1,5 +1,6 @@
 //! What another policy would change: its fields, and the users who get another version or another group.
 
+mod audiences;
 mod users;
 
 use std::collections::BTreeSet;
@@ -49,6 +50,8 @@ pub struct ServiceChange {
     pub fields: Vec<FieldChange>,
     /// The users who are moved. `null` for a service that is added or removed.
     pub users: Option<UserChanges>,
+    /// The rules, limits and lists that differ, in sentences.
+    pub audiences: Vec<String>,
 }
 
 /// The services that work otherwise under another policy. `released` has those whose release changes, which a policy alone
@@ -79,6 +82,7 @@ pub fn changed_services(
         change,
         fields: before.fields.changes_of(after.fields, name),
         users: users::compare(before, after, name, sample),
+        audiences: audiences::compare(before.service(name), after.service(name)),
     });
     changed.collect()
 }
@@ -113,6 +117,7 @@ impl Side<'_> {
                 plan,
                 policy.releases(),
                 degrade.map(|it| it.settings.clone()),
+                Vec::from_iter(policy.lanes().map(|it| it.version.to_owned())),
             )
         };
         alone(self) != alone(other)

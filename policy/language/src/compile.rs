@@ -8,6 +8,7 @@ use ombre_plan::plan::{
     ExperimentPlan, GroupPlan, HeaderNames, LayerPlan, MintPlan, NodeId, Plan, PlanBuilder,
     RewritePart, Rewrites, RolloutPlan, RouteOptions, ServiceExtension, ServicePlan, VersionPlan,
 };
+use ombre_plan::version::VersionNumber;
 use ombre_plan::vocabulary::Methods;
 
 use crate::pattern;
@@ -86,6 +87,9 @@ fn service(written: &Service, slots: &SlotTables) -> ServicePlan {
     });
     let versions = written.versions.iter();
     let layers = written.layers.iter();
+    let targeting = written
+        .is_targeted()
+        .then(|| written.audiences.targeting.clone());
     ServicePlan {
         name: written.name.clone(),
         versions: versions.map(|it| version(it, written)).collect(),
@@ -115,6 +119,7 @@ fn service(written: &Service, slots: &SlotTables) -> ServicePlan {
             new_major: written.new_major,
             shared_color: written.shared_color.clone(),
             sent: written.headers.sent,
+            targeting: targeting.map(Box::new),
         },
     }
 }
@@ -122,9 +127,8 @@ fn service(written: &Service, slots: &SlotTables) -> ServicePlan {
 fn version(written: &Version, service: &Service) -> VersionPlan {
     let mut left = MAX_METADATA_BYTES;
     let mut truncated = false;
-    let number = written.number.to_string();
     let values = [
-        (Metadata::Version, Some(number.as_str())),
+        (Metadata::Version, Some(written.label.as_str())),
         (Metadata::Stage, written.stage.as_deref()),
         (Metadata::BuildId, written.build_id.as_deref()),
     ];
@@ -142,7 +146,7 @@ fn version(written: &Version, service: &Service) -> VersionPlan {
     });
     VersionPlan {
         name: written.name.clone(),
-        number: written.number,
+        number: written.api.unwrap_or(VersionNumber::NONE),
         cluster: written.cluster.clone(),
         metadata: metadata.collect(),
         metadata_truncated: truncated,

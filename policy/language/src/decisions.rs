@@ -9,9 +9,11 @@
 //! | v2 degraded to v1 | v1 degraded to v2 | the release: it has seen that v2 fails |
 //! | v2 degraded to v1 | v2 degraded to v3 | v3 takes v2's requests: a person chose it |
 //! | v2 frozen | v2 frozen | writes to v2 are refused until both end; clients wait the longer time |
+//! | v2 has no hosts, and `on_no_hosts: default` | | the default version takes v2's requests, unless a decision above says otherwise |
 //! | | route disabled | requests to the route get 404 |
 //! | | blackout | a new candidate gets nobody yet; releases take no step |
 
+mod lanes;
 mod overrides;
 mod plan_names;
 mod table;
@@ -34,6 +36,7 @@ use serde::{Deserialize, Serialize};
 use crate::policy::{Policy, Service};
 use crate::problem::Problem;
 use crate::report::{Field, Report};
+pub use lanes::Lane;
 pub use overrides::{
     FreezeOverride, Overrides, OverridesPatch, RouteOverride, ServiceOverrides, ServicePatch,
     TimedOverride, given,

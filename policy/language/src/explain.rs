@@ -1,11 +1,15 @@
 //! Explains the decision about a request. The decision comes from the same code that runs in Envoy.
 
+mod audiences;
+
 use std::collections::BTreeMap;
 use std::fmt;
 
-use ombre_plan::active::ActivePlan;
+use ombre_plan::active::{ActivePlan, PlanSnapshot, Scratch};
 use ombre_plan::hash::SLOTS;
 use ombre_plan::headers::HeaderMap;
+use ombre_plan::routing::Routing;
+use ombre_plan::targeting::KnownClient;
 pub use ombre_plan::trace::TraceError;
 use ombre_plan::trace::{
     RefusedTrace, RequestedTrace, RoutedTrace, Trace, TracedVerdict, UnitTrace,
@@ -20,7 +24,7 @@ const CLUSTER_HEADER: &str = "x-ombre-cluster";
 /// Gives chances to within a percentage point.
 const VISITORS: u32 = 10_000;
 /// The steps that are the same for all new visitors.
-const OF_ALL: [&str; 3] = ["route", "color", "version asked"];
+const OF_ALL: [&str; 4] = ["route", "color", "version asked", "audience"];
 
 /// A request to explain.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,14 +79,32 @@ pub struct ExplanationStep {
 
 /// Explains what happens to a request. A minted unit is all zeros here.
 pub fn explain(active: &mut ActivePlan, question: &Question) -> Explanation {
-    Explanation::of(&decide(active, &encoded(question), [0; 16]))
+    let (plan, headers) = (active.snapshot(), encoded(question));
+    let mut scratch = Scratch::default();
+    let verdict = decide(
+        plan,
+        &headers,
+        KnownClient::ANONYMOUS,
+        &mut scratch,
+        [0; 16],
+    );
+    Explanation::of(&Trace::of(verdict))
 }
 
 /// Explains what happens to a request of anybody. For a new visitor, whose unit Envoy will draw, the answer has the chance
 /// of each version.
 pub fn explain_visitor(active: &mut ActivePlan, question: &Question) -> Explanation {
-    let headers = encoded(question);
-    let trace = decide(active, &headers, [0; 16]);
+    explain_client(active.snapshot(), question, KnownClient::ANONYMOUS)
+}
+
+/// [`explain_visitor`] for a client that has an address or claims.
+pub fn explain_client(
+    plan: &PlanSnapshot,
+    question: &Question,
+    client: &KnownClient,
+) -> Explanation {
+    let (headers, mut scratch) = (encoded(question), Scratch::default());
+    let trace = Trace::of(decide(plan, &headers, client, &mut scratch, [0; 16]));
     let mut explanation = Explanation::of(&trace);
     let TracedVerdict::Routed(routed) = &trace.verdict else {
         return explanation;
@@ -93,7 +115,7 @@ pub fn explain_visitor(active: &mut ActivePlan, question: &Question) -> Explanat
     let mut counts = BTreeMap::<String, u32>::new();
     for visitor in 0..VISITORS {
         let drawn = u128::from(visitor).to_be_bytes();
-        if let Verdict::Route(routed) = active.decide(HeaderMap::new(&headers), || drawn) {
+        if let Verdict::Route(routed) = decide(plan, &headers, client, &mut scratch, drawn) {
             *counts.entry(routed.version().to_owned()).or_default() += 1;
         }
     }
@@ -135,8 +157,20 @@ fn encoded(question: &Question) -> Vec<u8> {
     HeaderMap::encode(&pseudo.into_iter().chain(sent).collect::<Vec<_>>())
 }
 
-fn decide(active: &mut ActivePlan, headers: &[u8], entropy: [u8; 16]) -> Trace {
-    Trace::of(active.decide(HeaderMap::new(headers), || entropy))
+fn decide<'a>(
+    plan: &'a PlanSnapshot,
+    headers: &'a [u8],
+    client: &KnownClient,
+    scratch: &'a mut Scratch,
+    entropy: [u8; 16],
+) -> Verdict<'a> {
+    plan.decide_for(
+        Routing::ClusterHeader,
+        HeaderMap::new(headers),
+        client,
+        scratch,
+        || entropy,
+    )
 }
 
 /// Explains the decision about a request that went through Envoy. `value` is the response header
@@ -203,7 +237,7 @@ fn refused_because(refused: &RefusedTrace) -> Explanation {
 }
 
 fn routed_to(routed: &RoutedTrace, trace: &Trace) -> Explanation {
-    let mut steps = steps(routed);
+    let mut steps = steps(routed, trace);
     if trace.omitted_headers > 0 {
         let found = format!(
             "{} of the headers to the upstream did not fit",
@@ -219,7 +253,10 @@ fn routed_to(routed: &RoutedTrace, trace: &Trace) -> Explanation {
     let (version, cluster) = (&routed.version, &routed.cluster);
     Explanation {
         decision: "route",
-        summary: format!("goes to {version} (cluster {cluster}): {}", why(routed)),
+        summary: format!(
+            "goes to {version} (cluster {cluster}): {}",
+            why(routed, trace)
+        ),
         service: Some(routed.service.clone()),
         route: Some(routed.route.clone()),
         version: Some(version.clone()),
@@ -231,7 +268,7 @@ fn routed_to(routed: &RoutedTrace, trace: &Trace) -> Explanation {
     }
 }
 
-fn why(routed: &RoutedTrace) -> String {
+fn why(routed: &RoutedTrace, trace: &Trace) -> String {
     let reason = match routed.reason {
         Reason::Verification => "x-stage asks for it through the verification channel".to_owned(),
         Reason::Requested(detector) => format!("the request asks for it ({})", detector.name()),
@@ -243,6 +280,7 @@ fn why(routed: &RoutedTrace) -> String {
         Reason::Rollout => "the unit is in the candidate's share".to_owned(),
         Reason::RouteVersion => "ROUTE_VERSION makes it the default".to_owned(),
         Reason::Default => "nothing else decides, it is the default".to_owned(),
+        Reason::Rule => audiences::deciding_rule(trace),
     };
     match &routed.degraded {
         None => reason,
@@ -250,17 +288,21 @@ fn why(routed: &RoutedTrace) -> String {
     }
 }
 
-fn steps(routed: &RoutedTrace) -> Vec<ExplanationStep> {
+fn steps(routed: &RoutedTrace, trace: &Trace) -> Vec<ExplanationStep> {
     let RoutedTrace { route, service, .. } = routed;
     let mut steps = vec![
         step("route", format!("{route} of service {service}")),
         step("color", color(routed)),
         step("version asked", requested(routed.requested.as_ref())),
-        step("unit", unit(&routed.unit)),
     ];
+    steps.extend(audiences::findings(trace).map(|found| step("audience", found)));
+    steps.push(step("unit", unit(&routed.unit)));
     for (label, slot) in &routed.groups {
         let found = match slot {
             Some(slot) => format!("{label} (slot {slot} of {SLOTS})"),
+            None if audiences::is_outside(trace, label) => {
+                format!("{label} (outside its audience: the default group, not counted)")
+            }
             None => format!("{label} (no_unit: the default group, not counted)"),
         };
         steps.push(step("cohort", found));
@@ -325,6 +367,10 @@ fn unit(unit: &UnitTrace) -> String {
         UnitTrace::Header(name, value) => format!("{value} (header {name})"),
         UnitTrace::Cookie(name, value) => format!("{value} (cookie {name})"),
         UnitTrace::Minted(value) => format!("{value} (minted)"),
+        UnitTrace::Query(name, value) => {
+            format!("{} (query parameter {name})", value.escape_debug())
+        }
+        UnitTrace::Host(value) => format!("{value} (host)"),
     }
 }
 

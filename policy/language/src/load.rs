@@ -213,9 +213,12 @@ struct Sources<'f> {
     tokens: Vec<Secrets>,
 }
 
-impl Sources<'_> {
+impl<'f> Sources<'f> {
     /// Reads the files that a service names: its experiments and its token.
-    fn included<'r>(&mut self, service: &Field<'r>, raw: &RawService) -> Included<'r> {
+    fn included<'r>(&mut self, service: &Field<'r>, raw: &RawService) -> Included<'r>
+    where
+        'f: 'r,
+    {
         let one = raw.experiment.iter();
         let one = one.map(|source| (service.key("experiment"), source));
         let list = service.key("experiments");
@@ -229,6 +232,7 @@ impl Sources<'_> {
         });
         Included {
             experiments: experiments.collect(),
+            files: self.files,
             token: match &raw.verification {
                 RawVerification::Token(raw) => self.token_file(&service.key("verification"), raw),
                 RawVerification::Off | RawVerification::Open => None,

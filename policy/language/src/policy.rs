@@ -1,6 +1,7 @@
 //! The validated policy: every name is resolved, every number is in range, every template is parsed.
 //! Only [`crate::load`] creates it, so other code does not check again.
 
+pub(crate) mod audience;
 mod calendar;
 pub(crate) mod cluster;
 mod cohorts;
@@ -35,6 +36,7 @@ use serde::{Deserialize, Serialize};
 use crate::problem::Problem;
 use crate::report::{Field, Place};
 use crate::slots::SlotTable;
+pub use audience::DEFAULT_PAYLOAD;
 pub use cluster::{
     CircuitBreakers, Cluster, Endpoint, Health, HealthCheck, Hosts, OWN_CLUSTER, OutlierDetection,
     Probe, SubjectName, UpstreamTls,

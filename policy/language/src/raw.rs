@@ -1,6 +1,7 @@
 //! Policy and experiment files, field by field. Parsing checks only names and types of fields, [`crate::policy`]
 //! everything else. The comments are part of the JSON Schema, which editors show.
 
+mod audience;
 mod calendar;
 mod cluster;
 mod degrade;
@@ -23,6 +24,7 @@ use ombre_plan::vocabulary::{Caching, NewMajor, OnUnknown, SentHeaders, UnitSour
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+pub use audience::{RawAudience, RawCondition, RawRule, RawValues};
 pub use calendar::{RawBlackout, RawWindow};
 pub use cluster::{
     Health, RawCircuitBreakers, RawCluster, RawEndpoint, RawFullEndpoint, RawHealthCheck,
@@ -44,7 +46,7 @@ pub use sources::{
 };
 pub use verification::{RawToken, RawVerification, Secret};
 use vocabulary::{CachingWord, NewMajorWord, OnUnknownWord, SentHeadersWord, UnitSourceWord};
-pub use vocabulary::{Hint, Metadata, Minors};
+pub use vocabulary::{Hint, Metadata, Minors, OnNoHosts};
 
 /// A policy file of ombre.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
@@ -104,6 +106,12 @@ pub struct RawService {
     /// The cookie of minted units.
     #[serde(default)]
     pub mint: RawMint,
+    /// Named conditions on requests, for rules, the rollout and experiments.
+    #[serde(default)]
+    pub audiences: BTreeMap<String, RawAudience>,
+    /// Rules that put an audience on a version, or keep it from one.
+    #[serde(default)]
+    pub rules: Vec<RawRule>,
     /// The release of a candidate.
     pub rollout: Option<RawRollout>,
     /// One experiment.
@@ -204,8 +212,10 @@ pub struct RawHeaders {
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawVersion {
-    /// The version number, like `v2` or `v2.3`.
+    /// The name, like `v2`, `1.4.2` or `blue`.
     pub name: String,
+    /// The API number by which requests ask for it, like `v2` or `v2.3`, or `none`. Default: the name, if it is such a number.
+    pub api: Option<String>,
     /// The Envoy cluster that serves it.
     pub cluster: String,
     /// The stage, sent as `x-ombre-stage`.
@@ -214,4 +224,7 @@ pub struct RawVersion {
     pub build_id: Option<String>,
     /// The path that this version gets. It replaces the route's `rewrite`.
     pub rewrite: Option<String>,
+    /// What its requests get while its cluster has no host. Default: `fail`.
+    #[serde(default)]
+    pub on_no_hosts: OnNoHosts,
 }

@@ -6,6 +6,7 @@
     reason = "a test that cannot go on must stop"
 )]
 
+mod audience;
 mod interpreter;
 mod model;
 mod strategy;
@@ -15,14 +16,18 @@ use std::collections::BTreeMap;
 use ombre_language::compile::compile;
 use ombre_language::load::load_text;
 use ombre_language::policy::{Policy, SlotTables};
-use ombre_plan::active::{ActivePlan, Applied};
+use ombre_plan::active::{ActivePlan, Applied, PlanSnapshot, Scratch};
+use ombre_plan::claims;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{Kind, Revision, seal};
 use ombre_plan::headers::HeaderMap;
+use ombre_plan::routing::Routing;
 use ombre_plan::switches::Switches;
+use ombre_plan::targeting::KnownClient;
 use ombre_plan::verdict::{Edit, Verdict};
 use proptest::collection::vec;
 use proptest::prelude::*;
+use serde_json::json;
 
 use interpreter::{ENTROPY, Outcome};
 use model::{Model, Request};
@@ -39,11 +44,11 @@ proptest! {
         apart in any::<bool>(),
     ) {
         let yaml = model.yaml();
-        let mut worker = worker(&model, &yaml, apart);
+        let (worker, mut scratch) = (worker(&model, &yaml, apart), Scratch::default());
         for (request, aim) in requests {
             let request = request.aimed(&model, aim);
             let expected = interpreter::decide(&model, &request);
-            let actual = decide(&mut worker, &request);
+            let actual = decide(worker.snapshot(), &mut scratch, &request);
             // A path may be disabled in one reading, and its route in another.
             let is_disabled = |outcome: &Outcome| {
                 matches!(outcome, Outcome::Refuse { why: "disabled_path" | "disabled_route", .. })
@@ -52,6 +57,32 @@ proptest! {
                 continue;
             }
             prop_assert_eq!(actual, expected, "{:#?}\n{}\n{:?}\n{:?}", request.headers(), yaml, model.decisions(), model.switches);
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn rule_that_is_called_hidden_changes_no_version(
+        model in strategy::model(),
+        requests in vec(strategy::request(), REQUESTS),
+    ) {
+        let warnings = load_text(&model.yaml()).expect("valid").warnings;
+        for warning in warnings.iter().filter(|it| it.message.contains("hidden_rule")) {
+            let numbers = warning.path.split(['[', ']']).filter_map(|it| it.parse::<usize>().ok());
+            let [service, rule] = numbers.collect::<Vec<_>>()[..] else { panic!("{warning}") };
+            let mut without = model.clone();
+            without.services[service].rules.remove(rule);
+            for (request, aim) in requests.clone() {
+                let request = request.aimed(&model, aim);
+                let [with, without] = [&model, &without].map(|it| match interpreter::decide(it, &request) {
+                    Outcome::Route { cluster, .. } => Some(cluster),
+                    Outcome::Pass | Outcome::Refuse { .. } => None,
+                });
+                prop_assert_eq!(with, without, "{}\n{}", warning, model.yaml());
+            }
         }
     }
 }
@@ -111,6 +142,7 @@ fn random_requests_reach_every_kind_of_decision() {
         "query",
         "unknown_version",
         "color",
+        "rule",
         "experiment",
         "rollout",
         "route_version",
@@ -165,14 +197,23 @@ fn switches(model: &model::Switches) -> Switches {
         _ => None,
     };
     let (switches, warnings) = Switches::resolve(None, env);
-    assert_eq!(warnings, Vec::<String>::new());
+    // The filter cannot know at its start that a version will have this name.
+    let is_name = model.route_version == Some("blue");
+    assert_eq!(warnings.len(), usize::from(is_name), "{warnings:?}");
     switches
 }
 
-fn decide(worker: &mut ActivePlan, request: &Request) -> Outcome {
+fn decide(worker: &PlanSnapshot, scratch: &mut Scratch, request: &Request) -> Outcome {
     let sent = request.headers();
     let bytes = HeaderMap::encode(&sent);
-    let mut routed = match worker.decide(HeaderMap::new(&bytes), || ENTROPY) {
+    let roles = request.visitor.roles.as_ref();
+    let payload = roles.map(|roles| ("payload".to_owned(), json!({ "realm": { "roles": roles } })));
+    let client = KnownClient {
+        address: request.visitor.address.0.to_owned(),
+        metadata: claims::from_json(&payload.into_iter().collect()),
+    };
+    let (routing, headers) = (Routing::ClusterHeader, HeaderMap::new(&bytes));
+    let mut routed = match worker.decide_for(routing, headers, &client, scratch, || ENTROPY) {
         Verdict::Pass => return Outcome::Pass,
         Verdict::Refuse(refusal) => {
             return Outcome::Refuse {

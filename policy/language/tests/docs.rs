@@ -1,4 +1,4 @@
-//! Every example in `docs/policy.md` loads, and every field of the language has an example.
+//! Every example in `docs/policy.md` and `docs/audiences.md` loads, and every field of the language has an example.
 #![expect(clippy::panic, reason = "a test that cannot go on must stop")]
 
 use std::collections::BTreeSet;
@@ -12,7 +12,10 @@ use ombre_release::duration::Moment;
 use ombre_release::settings::Settings;
 use serde_json::Value;
 
-const PAGE: &str = include_str!("../../../docs/policy.md");
+const PAGE: &str = concat!(
+    include_str!("../../../docs/policy.md"),
+    include_str!("../../../docs/audiences.md")
+);
 
 /// A fenced block: the words after the fence, and its text.
 type Block<'p> = (&'p str, String);
@@ -25,6 +28,7 @@ impl Files for Beside {
         let text = match path {
             "ab-strategy.yaml" => one(&blocks("yaml experiment")).to_owned(),
             "token.txt" => "sesame-sesame\n".to_owned(),
+            "tenants.txt" => "acme\n".to_owned(),
             _ => return Err(format!("`{path}` is not there")),
         };
         Ok(SourceFile {

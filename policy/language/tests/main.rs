@@ -4,6 +4,7 @@
 mod agreement;
 mod allocations;
 mod assign;
+mod audiences;
 mod docs;
 mod files;
 mod fixtures;

@@ -12,6 +12,7 @@ use crate::headers::{HeaderMap, Single};
 use crate::plan::Plan;
 use crate::routing::Routing;
 use crate::switches::Switches;
+use crate::targeting::{Client, KnownClient};
 use crate::token::{DEBUG_HEADER, STAGE_HEADER, SentToken};
 use crate::verdict::Verdict;
 use crate::vocabulary::is_unsafe_method;
@@ -196,14 +197,16 @@ impl PlanSnapshot {
         scratch: &'a mut Scratch,
         entropy: impl Fn() -> [u8; 16],
     ) -> Verdict<'a> {
-        self.decide_for(Routing::ClusterHeader, headers, scratch, entropy)
+        let client = KnownClient::ANONYMOUS;
+        self.decide_for(Routing::ClusterHeader, headers, client, scratch, entropy)
     }
 
-    /// [`Self::decide`] for an Envoy that follows decisions in this way.
+    /// [`Self::decide`] for an Envoy that follows decisions in this way, and knows the client.
     pub fn decide_for<'a>(
         &'a self,
         routing: Routing,
         headers: HeaderMap<'a>,
+        client: &dyn Client,
         scratch: &'a mut Scratch,
         entropy: impl Fn() -> [u8; 16],
     ) -> Verdict<'a> {
@@ -213,6 +216,14 @@ impl PlanSnapshot {
             disables_routes: self.disables_routes,
             is_by_match: routing == Routing::Match,
         };
-        classify(plan, decisions, guards, switches, headers, scratch, entropy)
+        classify(
+            plan,
+            decisions,
+            guards,
+            switches,
+            (headers, client),
+            scratch,
+            entropy,
+        )
     }
 }

@@ -1,9 +1,11 @@
-//! Decides a request, in this order: route, color, requested version, experiments and rollout, choice,
+//! Decides a request, in this order: route, audiences, color, requested version, experiments and rollout, choice,
 //! health. `docs/policy.md`, "What happens to a request", describes the same steps.
 
+mod admission;
 mod cohort;
 mod color;
 mod disabled;
+mod unit;
 mod wish;
 
 use std::cell::OnceCell;
@@ -14,8 +16,14 @@ use crate::path::{self, Segments};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan};
 use crate::request::{Field, RequestView};
 use crate::switches::Switches;
-use crate::verdict::{Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, Routed, Verdict};
+use crate::targeting::Client;
+use crate::verdict::{
+    Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, ResolvedColor, Routed, Verdict,
+    VersionRequest,
+};
 use crate::vocabulary::{Writes, is_unsafe_method};
+pub(crate) use admission::Admission;
+use admission::{EVERYONE, Versions};
 use cohort::Rollout;
 use disabled::Disabled;
 
@@ -25,6 +33,7 @@ pub struct Scratch {
     path: Vec<u8>,
     value: Vec<u8>,
     cohorts: Vec<Cohort>,
+    admission: Admission,
 }
 
 /// What the check for disabled paths needs to know beside the decisions.
@@ -42,7 +51,7 @@ pub(crate) fn classify<'a>(
     decisions: &DecisionTable,
     guards: Guards,
     switches: &'a Switches,
-    headers: HeaderMap<'a>,
+    (headers, client): (HeaderMap<'a>, &dyn Client),
     scratch: &'a mut Scratch,
     entropy: impl Fn() -> [u8; 16],
 ) -> Verdict<'a> {
@@ -50,6 +59,7 @@ pub(crate) fn classify<'a>(
         path,
         value: buffer,
         cohorts,
+        admission,
     } = scratch;
     let request = RequestView::read(headers);
     let mut segments = Segments::new();
@@ -68,7 +78,7 @@ pub(crate) fn classify<'a>(
     let Some(plan) = plan else {
         return Verdict::Pass;
     };
-    let host = request.first(Field::Authority);
+    let host = request.authority();
     let method = plan.asked_method(&request);
     let Some((number, route, service)) = plan.find(host, &segments, method) else {
         return Verdict::Pass;
@@ -77,7 +87,12 @@ pub(crate) fn classify<'a>(
     if decision.disables(number) {
         return Verdict::Refuse(refusal(RefusalReason::DisabledRoute, 404, Some(service)));
     }
+    let admission = match &service.extension.targeting {
+        None => &EVERYONE,
+        Some(targeting) => admission.admit(service, targeting, &request, client),
+    };
     let chooser = Chooser {
+        admission,
         request: &request,
         segments: &segments,
         plan,
@@ -113,6 +128,7 @@ struct Chooser<'a, 's, E> {
     service: &'a ServicePlan,
     decision: &'s ServiceDecision,
     switches: &'a Switches,
+    admission: &'a Admission,
     /// Random bytes for a new unit.
     entropy: E,
     /// A request gets one new unit at most.
@@ -130,18 +146,19 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             Some(_) => None,
             None => self.version_request(),
         };
-        let pinned = if let Some(version) = verified {
-            Some((version, Reason::Verification))
-        } else if let Some(request) = request {
-            Some(self.requested(request)?)
-        } else {
-            self.by_color(&color)
-        };
         let mut bucketed = self.bucket(stage, cohorts);
-        let (mut version, reason) = pinned
-            .or_else(|| Some((bucketed.group_version?, Reason::Experiment)))
-            .or_else(|| Some((self.rollout()?.candidate?, Reason::Rollout)))
-            .unwrap_or_else(|| self.default_version());
+        let pick = |kept| self.pick(request, &color, bucketed.group_version, kept);
+        let (mut version, mut reason) = match verified {
+            Some(version) => (version, Reason::Verification),
+            None => pick(Versions::NONE)?,
+        };
+        let placed = self.admission.placed.filter(|_| reason == Reason::Rule);
+        let mut rule = placed.map(|(rule, _)| rule);
+        if self.admission.kept.has(version) && verified.is_none() {
+            let targeting = self.service.extension.targeting.as_ref();
+            rule = targeting.and_then(|it| self.admission.keeper(it, version));
+            (version, reason) = (pick(self.admission.kept)?.0, Reason::Rule);
+        }
         let rollout = self.rollout.get();
         if let Some(rollout) = rollout {
             bucketed.keep_unit(rollout.unit);
@@ -164,7 +181,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         let shadow = rollout
             .and_then(|rollout| rollout.shadow)
             .filter(|_| matches!(reason, Reason::Default | Reason::RouteVersion))
-            .filter(|_| !self.may_write());
+            .filter(|_| self.is_eligible() && !self.may_write());
         // Compilation gives no number without a version, but a damaged plan must not panic here.
         let serving = self.service.version(version);
         let serving = serving.or_else(|| self.service.versions.first());
@@ -182,7 +199,37 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             is_staged: stage.is_some(),
             recolored_by: self.recolored_by(&color),
             shadow: shadow.and_then(|version| self.service.version(version)),
+            admission: self.admission,
+            rule,
+            is_eligible: self.is_eligible(),
         })
+    }
+
+    /// The first version that applies and is not in `kept`, before health is considered.
+    fn pick(
+        &self,
+        request: Option<VersionRequest>,
+        color: &ResolvedColor<'_>,
+        group_version: Option<u8>,
+        kept: Versions,
+    ) -> Result<(u8, Reason), Refusal<'a>> {
+        let is_allowed = |(version, _): &(u8, Reason)| !kept.has(*version);
+        let unasked = || {
+            (self.by_color(color).filter(is_allowed))
+                .or_else(|| self.placed())
+                .or_else(|| Some((group_version?, Reason::Experiment)).filter(is_allowed))
+                .or_else(|| Some((self.rollout()?.candidate?, Reason::Rollout)).filter(is_allowed))
+                .unwrap_or_else(|| self.default_version(kept))
+        };
+        match request {
+            Some(request) => self.requested(request, kept, &unasked),
+            None => Ok(unasked()),
+        }
+    }
+
+    fn placed(&self) -> Option<(u8, Reason)> {
+        let (_, version) = self.admission.placed?;
+        Some((version, Reason::Rule))
     }
 
     /// Whether the request may change data: by its method, or through a connection that it upgrades.
@@ -197,9 +244,13 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         by_method || self.request.headers.single(b"upgrade") != Single::Absent
     }
 
-    fn default_version(&self) -> (u8, Reason) {
-        let switched = self.switches.route_version;
-        match switched.and_then(|version| self.service.version_for(version)) {
+    fn default_version(&self, kept: Versions) -> (u8, Reason) {
+        let (name, number) = (&self.switches.route_name, self.switches.route_version);
+        let named = name
+            .as_ref()
+            .and_then(|it| self.service.version_named(it.as_bytes()));
+        let switched = named.or_else(|| self.service.version_for(number?));
+        match switched.filter(|version| !kept.has(*version)) {
             Some(version) => (version, Reason::RouteVersion),
             None => (self.service.default, Reason::Default),
         }

@@ -5,6 +5,7 @@
 pub mod accept;
 pub mod active;
 pub mod baggage;
+pub mod claims;
 mod classify;
 pub mod color;
 pub mod cookie;
@@ -23,6 +24,7 @@ pub mod routing;
 pub mod share;
 pub mod slots;
 pub mod switches;
+pub mod targeting;
 pub mod token;
 pub mod trace;
 pub mod turns;

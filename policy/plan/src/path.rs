@@ -198,8 +198,8 @@ fn without_parameters(piece: &[u8]) -> &[u8] {
 }
 
 /// Percent-decodes bytes, once.
-struct Decoded<'a> {
-    rest: &'a [u8],
+pub(crate) struct Decoded<'a> {
+    pub(crate) rest: &'a [u8],
 }
 
 impl Iterator for Decoded<'_> {

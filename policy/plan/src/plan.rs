@@ -2,20 +2,19 @@
 //! worker applies a policy without parsing or building anything.
 
 mod builder;
+mod encoding;
 pub(crate) mod paths;
 mod records;
 mod service;
-mod table;
+pub(crate) mod table;
 
 use serde::{Deserialize, Serialize};
 
-use crate::decisions::DecisionTable;
-use crate::document::DocumentError;
 use crate::headers::{HeaderMap, Single};
 use crate::outcomes::CountingPlan;
 use crate::request::{Field, RequestView};
 use crate::token::TokenPlan;
-use crate::vocabulary::{Caching, Methods, SentHeaders, Writes};
+use crate::vocabulary::{Caching, Methods, Writes};
 pub use builder::{NodeId, PlanBuilder};
 use paths::{AskedMethod, Paths};
 pub use service::{
@@ -87,61 +86,6 @@ pub enum RewritePart {
 }
 
 impl Plan {
-    /// The body of a policy document: the plan and the decisions that are active when it is published.
-    pub fn encode(&self, decisions: &DecisionTable) -> Vec<u8> {
-        let base = (self, decisions, &self.debug);
-        let extensions: Vec<_> = self.services.iter().map(|it| &it.extension).collect();
-        let absent = ServiceExtension::default();
-        let sent: Vec<SentHeaders> = extensions.iter().map(|it| it.sent).collect();
-        let encoded = match extensions.iter().all(|it| **it == absent) {
-            _ if sent.contains(&SentHeaders::Routing) => {
-                postcard::to_allocvec(&(base, extensions, &self.counting, sent))
-            }
-            _ if self.counting.period().is_some() => {
-                postcard::to_allocvec(&(base, extensions, &self.counting))
-            }
-            true => postcard::to_allocvec(&base),
-            false => postcard::to_allocvec(&(base, extensions)),
-        };
-        // Writing plain data to memory cannot fail.
-        encoded.unwrap_or_default()
-    }
-
-    /// Reads the body of a policy document.
-    ///
-    /// # Errors
-    /// When the bytes are not a plan of this build.
-    pub fn decode(body: &[u8]) -> Result<(Self, DecisionTable), DocumentError> {
-        let decode = || {
-            let ((mut plan, decisions), mut rest) =
-                postcard::take_from_bytes::<(Self, DecisionTable)>(body)?;
-            // Each later section may be missing, and unknown ones are ignored, so that controllers and filters of
-            // different releases understand each other.
-            if !rest.is_empty() {
-                (plan.debug, rest) = postcard::take_from_bytes(rest)?;
-            }
-            if !rest.is_empty() {
-                let extensions: Vec<ServiceExtension>;
-                (extensions, rest) = postcard::take_from_bytes(rest)?;
-                for (service, extension) in plan.services.iter_mut().zip(extensions) {
-                    service.extension = extension;
-                }
-            }
-            if !rest.is_empty() {
-                (plan.counting, rest) = postcard::take_from_bytes(rest)?;
-            }
-            if !rest.is_empty() {
-                let sent: Vec<SentHeaders> = postcard::from_bytes(rest)?;
-                for (service, sent) in plan.services.iter_mut().zip(sent) {
-                    service.extension.sent = sent;
-                }
-            }
-            plan.collect_token_headers();
-            Ok((plan, decisions))
-        };
-        decode().map_err(|_: postcard::Error| DocumentError::Body)
-    }
-
     /// The headers of a request that carry a token, of whichever service. None may reach an upstream.
     pub(crate) fn sent_tokens(&self, headers: HeaderMap<'_>) -> impl Iterator<Item = &str> {
         let names = self.token_headers.iter().map(String::as_str);
@@ -234,6 +178,7 @@ impl RoutePlan {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::decisions::DecisionTable;
     use crate::token::TokenHash;
     #[cfg(target_arch = "wasm32")]
     use wasm_bindgen_test::wasm_bindgen_test as test;

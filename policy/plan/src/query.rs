@@ -1,5 +1,8 @@
 //! Splits a request target and reads one parameter of its query.
 
+use crate::headers::Single;
+use crate::path::Decoded;
+
 /// The path and the query of a request target, without the `?` between them and without a fragment.
 #[must_use]
 pub fn split(target: &[u8]) -> (&[u8], &[u8]) {
@@ -11,8 +14,8 @@ pub fn split(target: &[u8]) -> (&[u8], &[u8]) {
     }
 }
 
-/// The first value that `read` takes, of the parameters of this name. They are not percent-decoded, because the values
-/// that ombre reads (colors, versions) never need encoding. A parameter without `=` has an empty value.
+/// The first value that `read` takes, of the parameters of this name. They are not percent-decoded, because colors and
+/// versions never need encoding. A parameter without `=` has an empty value.
 #[inline]
 pub fn find<'a, T>(
     query: &'a [u8],
@@ -26,6 +29,26 @@ pub fn find<'a, T>(
         .split(|&byte| byte == b'&')
         .map(|parameter| split_once(parameter, b'='))
         .find_map(|(found, value)| (found == name).then(|| read(value))?)
+}
+
+/// The value of a parameter that may be sent only once.
+pub(crate) fn single<'a>(query: &'a [u8], name: &[u8]) -> Single<'a> {
+    let mut found = Single::Absent;
+    find(query, name, |value| {
+        found = found.and(value);
+        None::<()>
+    });
+    found
+}
+
+/// Decodes a value as forms encode it, with `+` for a space, and replaces the content of the buffer.
+pub(crate) fn decode(value: &[u8], buffer: &mut Vec<u8>) {
+    buffer.clear();
+    for rest in value.split(|byte| *byte == b'+') {
+        buffer.extend(Decoded { rest });
+        buffer.push(b' ');
+    }
+    buffer.pop();
 }
 
 /// The bytes before and after the first separator. Without one, nothing comes after.

@@ -94,6 +94,10 @@ impl<'a> RequestView<'a> {
         self.first.get(field as usize).copied().unwrap_or_default()
     }
 
+    pub(crate) fn authority(&self) -> &'a [u8] {
+        self.first(Field::Authority)
+    }
+
     pub(crate) const fn has(&self, field: Field) -> bool {
         self.sent & field.bit() != 0
     }

@@ -31,6 +31,8 @@ pub enum FeatureSwitch {
 pub struct Switches {
     /// The version that replaces the default of every service that has it.
     pub(crate) route_version: Option<RequestedVersion>,
+    /// The same by the version's name, which is tried first.
+    pub(crate) route_name: Option<String>,
     /// A bit for each feature that runs.
     features: u8,
     /// The disabled path prefixes, in percent-decoded segments.
@@ -67,6 +69,7 @@ impl Default for Switches {
     fn default() -> Self {
         Self {
             route_version: None,
+            route_name: None,
             features: u8::MAX,
             disabled: Vec::new(),
         }
@@ -85,13 +88,15 @@ impl Switches {
         let mut warnings = Vec::new();
         let mut switches = Self {
             route_version: built_version.and_then(route_version),
+            route_name: built_version.and_then(route_name),
             ..Self::default()
         };
         if let Some(text) = env(ROUTE_VERSION) {
+            switches.route_name = route_name(&text);
             match route_version(&text) {
                 Some(version) => switches.route_version = Some(version),
                 None => warnings.push(format!(
-                    "{ROUTE_VERSION}: `{text}` is not a version, write it like `v2` or `v2.3`; it is ignored"
+                    "{ROUTE_VERSION}: `{text}` is not a number like `v2` or `v2.3`; it is ignored unless a version has this name"
                 )),
             }
         }
@@ -146,7 +151,14 @@ impl Switches {
     /// All switches in one line, for status pages.
     pub fn describe(&self) -> String {
         let version = self.route_version.map(|version| format!("{version}"));
-        let version = version.as_deref().unwrap_or("none");
+        let mut version = version.unwrap_or_else(|| "none".to_owned());
+        if let Some(name) = self
+            .route_name
+            .as_ref()
+            .filter(|it| route_version(it).is_none())
+        {
+            version = format!("{version} route_name={name}");
+        }
         let features = FeatureSwitch::ALL.into_iter();
         let features = features.filter(|feature| self.has(*feature));
         let features: Vec<_> = features.map(FeatureSwitch::name).collect();
@@ -166,6 +178,13 @@ fn route_version(text: &str) -> Option<RequestedVersion> {
         .split_once('-')
         .filter(|(_, label)| label.starts_with(|it: char| it.is_ascii_alphabetic()));
     RequestedVersion::parse(labelled.map_or(text, |(number, _)| number).as_bytes())
+}
+
+/// A text that could be the name of a version.
+fn route_name(text: &str) -> Option<String> {
+    let name = text.trim();
+    let is_name_byte = |it: u8| it.is_ascii_alphanumeric() || matches!(it, b'-' | b'_' | b'.');
+    (!name.is_empty() && name.bytes().all(is_name_byte)).then(|| name.to_owned())
 }
 
 fn list(text: &str) -> impl Iterator<Item = &str> {
@@ -214,7 +233,7 @@ mod tests {
     #[test]
     fn invalid_values_give_warnings_and_are_ignored() {
         let env = [
-            (ROUTE_VERSION, "newest"),
+            (ROUTE_VERSION, "the newest"),
             (ROUTE_FEATURES, "rollout,magic"),
             (DISABLE_ROUTES, "admin"),
         ];

@@ -1,6 +1,7 @@
 //! A decision about a request as data: everything that an explanation needs. The filter writes it for
 //! requests with the policy's `debug` token, small enough for one response header; `ombre explain` reads it.
 
+mod audiences;
 mod text;
 mod writer;
 
@@ -21,6 +22,25 @@ pub struct Trace {
     pub headers: Vec<(String, Option<String>)>,
     /// How many headers were left out, because the trace would have been too long.
     pub omitted_headers: u32,
+    /// The rules and limits that were evaluated. They follow the rest, and only for a service that has some.
+    #[serde(skip)]
+    pub audiences: Vec<AudienceTrace>,
+    /// How many of them were left out.
+    #[serde(skip)]
+    pub omitted_audiences: u32,
+}
+
+/// Whether a request is in the audience of a rule or a limit.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct AudienceTrace {
+    /// The rule or limit, as a sentence.
+    pub text: String,
+    /// Whether the request is in the audience.
+    pub is_member: bool,
+    /// Whether this rule decided the version.
+    pub decides: bool,
+    /// The first conditions that say why, each with whether it holds.
+    pub checks: Vec<(String, bool)>,
 }
 
 /// The decision about a request.
@@ -106,6 +126,10 @@ pub enum UnitTrace {
     Cookie(String, String),
     /// A new unit.
     Minted(String),
+    /// The name of a query parameter and its value.
+    Query(String, String),
+    /// The host.
+    Host(String),
 }
 
 /// Why a text is not a trace.
@@ -144,11 +168,17 @@ impl Trace {
     fn from_bytes(bytes: &[u8]) -> Result<Self, TraceError> {
         match bytes.split_first() {
             None => Err(TraceError::Damaged),
-            Some((&FORMAT, trace)) => match postcard::take_from_bytes(trace) {
-                Ok((trace, [])) => Ok(trace),
-                _ => Err(TraceError::Damaged),
-            },
+            Some((&FORMAT, trace)) => Self::decode(trace).ok_or(TraceError::Damaged),
             Some((format, _)) => Err(TraceError::Format(*format)),
         }
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (mut trace, mut rest): (Self, _) = postcard::take_from_bytes(bytes).ok()?;
+        if !rest.is_empty() {
+            ((trace.audiences, trace.omitted_audiences), rest) =
+                postcard::take_from_bytes(rest).ok()?;
+        }
+        rest.is_empty().then_some(trace)
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::classify::Admission;
 use crate::color::Color;
 use crate::outcomes::{CountedRequest, Fingerprint};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan, VersionPlan};
@@ -73,6 +74,12 @@ pub(crate) struct Choice<'a> {
     pub(crate) recolored_by: Option<&'a ColorSource>,
     /// The version that gets a copy of the request.
     pub(crate) shadow: Option<&'a VersionPlan>,
+    /// Its audiences.
+    pub(crate) admission: &'a Admission,
+    /// The position of the rule that decided.
+    pub(crate) rule: Option<usize>,
+    /// Whether the rollout could have given it the candidate.
+    pub(crate) is_eligible: bool,
 }
 
 /// Why a version serves a request.
@@ -94,6 +101,8 @@ pub enum Reason {
     RouteVersion,
     /// No other reason applies.
     Default,
+    /// A rule puts the request's audience on it, or keeps that audience from another version.
+    Rule,
 }
 
 /// The color of a request.
@@ -124,6 +133,8 @@ pub(crate) enum ResolvedUnit<'a> {
     Header(&'a str, &'a [u8]),
     Cookie(&'a str, &'a [u8]),
     Minted([u8; MINTED_LENGTH]),
+    Query(&'a str, &'a [u8]),
+    Host(&'a [u8]),
 }
 
 /// The slot of a unit in the rollout; `None` if it was not needed, or there is no unit. The unit gets the candidate if
@@ -193,7 +204,7 @@ impl<'a> Routed<'a> {
         let unit = self.choice.fingerprint;
         let decided = match self.choice.reason {
             Reason::Rollout => true,
-            Reason::Default | Reason::RouteVersion => unit.is_some(),
+            Reason::Default | Reason::RouteVersion => unit.is_some() && self.choice.is_eligible,
             _ => false,
         };
         Some(CountedRequest {
@@ -236,6 +247,7 @@ impl Reason {
             Self::Rollout => "rollout",
             Self::RouteVersion => "route_version",
             Self::Default => "default",
+            Self::Rule => "rule",
         }
     }
 }
@@ -245,7 +257,10 @@ impl ResolvedUnit<'_> {
     pub(crate) fn bytes(&self) -> Option<&[u8]> {
         match self {
             Self::Unneeded | Self::Missing => None,
-            Self::Header(_, bytes) | Self::Cookie(_, bytes) => Some(bytes),
+            Self::Header(_, bytes)
+            | Self::Cookie(_, bytes)
+            | Self::Query(_, bytes)
+            | Self::Host(bytes) => Some(bytes),
             Self::Minted(bytes) => Some(bytes),
         }
     }

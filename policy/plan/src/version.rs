@@ -18,6 +18,12 @@ pub struct VersionNumber {
 }
 
 impl VersionNumber {
+    /// The number of a version that no request can ask for: it has ten digits.
+    pub const NONE: Self = Self {
+        major: u32::MAX,
+        minor: 0,
+    };
+
     /// Reads `v2`, `v2.3`, `2` or `2.3`; without a minor it is 0. At most nine digits each.
     ///
     /// # Errors

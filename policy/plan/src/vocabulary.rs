@@ -90,6 +90,10 @@ pub enum UnitSource {
     Cookie(String),
     /// The service's own cookie, which is set when it is missing.
     Mint,
+    /// A query parameter, decoded.
+    Query(String),
+    /// The request's host.
+    Host,
 }
 
 /// When the cookie of a minted unit gets the attribute `Secure`.

@@ -49,6 +49,8 @@ pub struct ReleaseSpec {
     pub settings: Settings,
     /// How it is moved.
     pub rules: MovePolicy,
+    /// Whether its share is a share of an audience, so that the stable version keeps users at 100 %.
+    pub is_limited: bool,
 }
 
 /// One attempt to release something: another version or another build is another attempt.

@@ -117,6 +117,7 @@ impl World {
         Self {
             fleet: Fleet::default(),
             spec: ReleaseSpec {
+                is_limited: false,
                 attempt: Attempt {
                     candidate: "v2".to_owned(),
                     build_id: Some("0".to_owned()),

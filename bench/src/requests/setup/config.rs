@@ -78,6 +78,8 @@ pub(super) fn of(
             Policy::Counted => policies::demo()? + "    degrade: {}\n",
             Policy::Routing => policies::routing()?,
             Policy::Large => policies::large()?,
+            Policy::Rules => policies::rules()?,
+            Policy::List(ids) => policies::list(*ids)?,
         };
         let program = build.as_ref().and_then(|build| build.controller.as_deref());
         let document = match program {

@@ -5,23 +5,25 @@ import { send } from "../api/client";
 import type { Schema } from "../api/types";
 import { Card, Heading, Table } from "../parts/Layout";
 import { Problem, Sentence } from "../parts/Text";
-import { parseQuestion } from "./question";
+import { parseClient, parseQuestion } from "./question";
 
 type Result = { asked: string; explanation: Schema["Explanation"] };
 
-async function explain(text: string): Promise<Result> {
+async function explain(text: string, address: string, claims: string): Promise<Result> {
   const question = parseQuestion(text);
   return "trace" in question
     ? { asked: "as the filter traced it", ...(await send<"explain_trace">("POST", "explain/trace", question)) }
-    : { asked: `${question.method} ${question.url}`, ...(await send<"explain">("POST", "explain", question)) };
+    : { asked: `${question.method} ${question.url}`, ...(await send<"explain">("POST", "explain", { ...question, ...parseClient(address, claims) })) };
 }
 
 export function Explain() {
   const [text, setText] = useState("");
+  const [address, setAddress] = useState("");
+  const [claims, setClaims] = useState("");
   const [result, setResult] = useState<Result | Error>();
   const submit = (event: Event) => {
     event.preventDefault();
-    explain(text).then(setResult, setResult);
+    explain(text, address, claims).then(setResult, setResult);
   };
   return (
     <>
@@ -40,6 +42,19 @@ export function Explain() {
             onKeyDown={(event) => event.key === "Enter" && (event.ctrlKey || event.metaKey) && submit(event)}
           />
         </label>
+        <details>
+          <summary>Client address and JWT claims, for audiences that test them</summary>
+          <div class="stack">
+            <label>
+              Client address
+              <input placeholder="203.0.113.7" onInput={(event) => setAddress(event.currentTarget.value)} />
+            </label>
+            <label>
+              Verified claims
+              <textarea rows={2} spellcheck={false} placeholder={'{ "groups": ["staff"] }'} onInput={(event) => setClaims(event.currentTarget.value)} />
+            </label>
+          </div>
+        </details>
         <div class="buttons">
           <button class="primary">Explain</button>
           <small class="keys">

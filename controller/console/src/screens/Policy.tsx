@@ -1,4 +1,4 @@
-// The policy: refused files, edits that wait, what the last edits changed, and the files in force.
+// The policy: refused files, edits that wait, audiences, what the last edits changed, and the files in force.
 
 import { useResource } from "../api/resource";
 import type { Schema, Session } from "../api/types";
@@ -19,6 +19,13 @@ export function Policy({ session }: { session: Session }) {
           <a href={`#/release/${service}`}>{service}</a>: <Sentence text={text} />
         </li>
       )),
+  );
+  const audiences = policy?.services.flatMap(({ name, audiences = [] }) =>
+    audiences.map((text) => (
+      <li>
+        <b>{name}</b>: <Sentence text={text} />
+      </li>
+    )),
   );
   return (
     <>
@@ -51,6 +58,11 @@ export function Policy({ session }: { session: Session }) {
       {!!pending?.length && (
         <Card title="Pending edits">
           <ul class="stack">{pending}</ul>
+        </Card>
+      )}
+      {!!audiences?.length && (
+        <Card title="Audiences">
+          <ul class="stack">{audiences}</ul>
         </Card>
       )}
       <Card title="What the last edits changed">

@@ -133,6 +133,14 @@ function Standing({ release }: Props) {
               </dd>
             </>
           ))}
+        {release.audiences.map((text) => (
+          <>
+            <dt>Audience</dt>
+            <dd>
+              <Sentence text={text} />
+            </dd>
+          </>
+        ))}
         {unconfirmed && (
           <>
             <dt>Waits for</dt>

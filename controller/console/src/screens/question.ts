@@ -23,6 +23,18 @@ export function parseQuestion(input: string): Request | Schema["TraceRequest"] {
   return /^curl\s/.test(text) ? parseCurl(text) : parseHttp(text);
 }
 
+/** What Envoy would know of the client. Empty fields are left out. */
+export function parseClient(address: string, claims: string): Pick<Request, "address" | "claims"> {
+  try {
+    return {
+      address: address.trim() || undefined,
+      claims: claims.trim() ? (JSON.parse(claims) as Request["claims"]) : undefined,
+    };
+  } catch (cause) {
+    throw new Error('the claims are not JSON: write an object, like `{ "sub": "ann" }`', { cause });
+  }
+}
+
 function parseHttp(text: string): Request {
   const [first = "", ...lines] = text.split(/\n\s*\n/)[0]!.split("\n");
   const [, method = "GET", url = ""] = /^(?:([A-Z]+)\s+)?(\S+)/.exec(first) ?? [];

@@ -41,6 +41,12 @@ pub(super) fn all(app: &App, status: &PublisherStatus) -> Vec<Attention> {
         let text = format!("{problem} (until then it sends these requests to the original route)");
         Attention::new(&problem.file, text)
     }));
+    let active = status.active.iter();
+    let audiences = active.flat_map(|active| app.envoys.refused_audiences(&active.compiled.policy));
+    found.extend(audiences.map(|problem| {
+        let text = format!("{problem} (until then it rejects the policy)");
+        Attention::new(&problem.file, text)
+    }));
     found
 }
 

@@ -3,7 +3,7 @@
 use ombre_api::messages::Service;
 use serde_json::Value;
 
-use super::{entry, module, statistics};
+use super::{audiences, entry, module, statistics};
 use crate::cli::table::items;
 use crate::envoys::config_dump::{
     CLUSTER_HEADER, CONTROLLER, ConfigSummary, any, counts_grpc, default_cluster, is_ombre,
@@ -41,6 +41,10 @@ pub(super) fn check(dump: &Value, known: &Known) -> Vec<String> {
         entries
             .iter()
             .flat_map(|manager| entry::check(manager, dump, &known.services)),
+    );
+    found.extend(
+        own.iter()
+            .flat_map(|manager| audiences::check(manager, &known.services)),
     );
     if known.has_shadow {
         found.extend(statistics::check_mirror(dump));

@@ -298,3 +298,57 @@ fn default_cluster_is_compared_with_default_versions() {
         );
     }
 }
+
+#[test]
+fn listener_that_cannot_serve_an_audience_is_named() {
+    let entry =
+        include_str!("../../../../envoy/minimal.yaml").replace("replace-this-secret", "sesame");
+    let [filters, router] = ["http_filters:", "- name: envoy.filters.http.router"];
+    let jwt = "- { typed_config: { providers: { idp: { payload_in_metadata: payload } } } }";
+    let remote = format!("use_remote_address: true\n{:16}{filters}", "");
+    let (before, behind) = (
+        format!("{filters}\n{:18}{jwt}", ""),
+        format!("{jwt}\n{:18}{router}", ""),
+    );
+    for (name, from, to, [reads_address, reads_claims], expected) in [
+        ("neither is read", filters, filters, [false, false], ""),
+        (
+            "the default",
+            filters,
+            filters,
+            [true, false],
+            "clients can choose their address",
+        ),
+        ("the peer", filters, &remote, [true, false], ""),
+        (
+            "no JWT filter",
+            filters,
+            filters,
+            [false, true],
+            "no `jwt_authn` filter",
+        ),
+        (
+            "behind ombre",
+            router,
+            &behind,
+            [false, true],
+            "no `jwt_authn` filter",
+        ),
+        ("before ombre", filters, &before, [false, true], ""),
+    ] {
+        let services = vec![Service {
+            reads_address,
+            reads_claims,
+            ..serving("shop", &["demo_v1", "demo_v2"], false)
+        }];
+        let known = Known {
+            services,
+            ..Known::default()
+        };
+        let found = check(&dump(&entry.replace(from, to)), &known).join("\n");
+        assert!(
+            found.contains(expected) && found.is_empty() == expected.is_empty(),
+            "{name}: {found}"
+        );
+    }
+}

@@ -30,6 +30,8 @@ pub(super) struct Report<'a> {
     pub(super) versions: Option<&'a [String]>,
     pub(super) traffic: Option<&'a [Traffic]>,
     pub(super) overrides: Option<&'a [String]>,
+    pub(super) audiences: Option<&'a [String]>,
+    pub(super) lanes: Option<&'a [String]>,
     pub(super) silence: Option<&'a str>,
     pub(super) envoys_behind: Vec<&'a Whole<Envoy>>,
     pub(super) needs_person: Vec<String>,
@@ -49,6 +51,12 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
     row("traffic", &traffic(parts));
     for Traffic { version, by, .. } in parts.iter().filter(|it| !it.by.is_empty()) {
         row(&format!("  {version}"), &format!("by {}", by.join(" and ")));
+    }
+    for audience in report.audiences.unwrap_or_default() {
+        row("audience", audience);
+    }
+    for lane in report.lanes.unwrap_or_default() {
+        row("lane", lane);
     }
     for found in report.overrides.unwrap_or_default() {
         row("override", found);

@@ -135,6 +135,7 @@ impl ClusterReader {
             broken: self.broken(),
             unclassified: if has_classes { self.unclassified() } else { 0 },
             unfinished: self.unfinished(origin),
+            unsent: requests.saturating_sub(self.ended()),
             flaw: is_classless.then_some(Flaw::NoClasses),
         };
         let mut totals = ClusterTotals {

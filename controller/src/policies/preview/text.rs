@@ -55,6 +55,9 @@ impl Display for ServicePreview {
         if change.change == ChangeKind::Changed {
             fields(f, &change.fields)?;
         }
+        for audience in &change.audiences {
+            writeln!(f, "  audience: {}", escaped(audience))?;
+        }
         if let Some(release) = release {
             writeln!(f, "  release: {}", Sentence(&change.service, release))?;
         }

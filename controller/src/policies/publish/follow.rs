@@ -71,9 +71,13 @@ impl Publisher {
             }
         };
         self.provisional.follow(revisions.0, &compiled.policy);
+        let table = table(documents);
+        if let Some(table) = &table {
+            compiled.adopt_lanes(&mut state.deciders, table, wall());
+        }
         let mut decided = compiled.decide(&state.deciders, wall());
         // Overrides may have ended since.
-        if let Some(table) = table(documents) {
+        if let Some(table) = table {
             decided.table = table;
         }
         let active = ActivePolicy {
@@ -91,7 +95,7 @@ impl Publisher {
     }
 }
 
-fn table(documents: &Documents) -> Option<DecisionTable> {
+pub(super) fn table(documents: &Documents) -> Option<DecisionTable> {
     let decisions = open(&documents.decisions).ok()?;
     DecisionTable::decode(decisions.body).ok()
 }

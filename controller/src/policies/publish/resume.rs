@@ -6,7 +6,8 @@ use ombre_language::decisions::{CandidateDecision, PlanNames};
 use ombre_plan::document::{Kind, open};
 use tracing::{error, warn};
 
-use super::{Publisher, State, commit};
+use super::{Publisher, State, commit, follow};
+use crate::clock::wall;
 use crate::files::StoredFiles;
 use crate::policies::compiled::{Compiled, Deciders};
 use crate::policies::earlier_plan::EarlierPlan;
@@ -109,6 +110,9 @@ impl Publisher {
         match loaded {
             Ok(loaded) => {
                 let compiled = Compiled::new(loaded, &state.slots);
+                if let Some(table) = stored.documents.as_ref().and_then(follow::table) {
+                    compiled.adopt_lanes(&mut state.deciders, &table, wall());
+                }
                 // Under the revisions of the last run where nothing changed, else above them.
                 let served = |kind| self.documents.revision(kind);
                 let revisions = &mut state.revisions;

@@ -69,7 +69,8 @@ pub(in crate::releases) fn of(proposal: &Proposal, known: &MoveContext<'_>) -> V
             Some((EntryKind::Transition, detail))
         }
         Action::Promoted => {
-            let text = sentences::promoted(&proposal.service, attempt);
+            let is_limited = known.member.is_some_and(|member| member.spec.is_limited);
+            let text = sentences::promoted(&proposal.service, attempt, is_limited);
             let detail = json!({ "text": text, "attempt": attempt });
             Some((EntryKind::Promoted, detail))
         }

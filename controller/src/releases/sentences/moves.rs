@@ -271,10 +271,15 @@ pub(in crate::releases) fn edited(service: &str, attempt: &Attempt, release: &Re
 }
 
 /// The end of a release, and what is left to do.
-pub(in crate::releases) fn promoted(service: &str, attempt: &Attempt) -> String {
+pub(in crate::releases) fn promoted(service: &str, attempt: &Attempt, is_limited: bool) -> String {
     let Attempt {
         candidate, stable, ..
     } = attempt;
+    if is_limited {
+        return format!(
+            "{candidate} is promoted within its audience. The other users of {service} stay on {stable}"
+        );
+    }
     format!(
         "{candidate} is promoted: it has all users of {service}. Write `default: {candidate}` in the policy before {stable} is switched off"
     )

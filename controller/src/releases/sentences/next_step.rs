@@ -68,6 +68,9 @@ pub(in crate::releases) fn next(
         Phase::Stable { share } if *share < Share::FULL => {
             format!("keeps its share until {by_person}")
         }
+        Phase::Stable { .. } if member.spec.is_limited => {
+            "has its whole audience; to go on to everybody, lower the share with `ombre set-weight`, then remove the rollout's `audience`".to_owned()
+        }
         Phase::Stable { .. } => {
             let (candidate, stable) = (&member.attempt.candidate, &member.attempt.stable);
             format!(

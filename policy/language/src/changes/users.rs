@@ -21,7 +21,8 @@ const SMALLEST_SAMPLE: usize = 1_000;
 /// Keeps the comparison of many services within seconds.
 const ALL_SAMPLES: usize = 1_000_000;
 
-/// How many users get something else. Those who ask for a version or have a color are left out.
+/// How many users get something else. Those who ask for a version or have a color are left out, and the sample has
+/// nothing but a unit that could put it into an audience.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct UserChanges {
     /// The share that gets another version, in percent.
@@ -107,6 +108,7 @@ struct Assigner {
     active: ActivePlan,
     headers: BTreeSet<String>,
     cookies: BTreeSet<String>,
+    parameters: BTreeSet<String>,
 }
 
 impl Assigner {
@@ -123,11 +125,12 @@ impl Assigner {
                 services: vec![decision.unwrap_or_default()],
             },
         );
-        let (headers, cookies) = places_of_units(service);
+        let [headers, cookies, parameters] = places_of_units(service);
         Some(Self {
             active,
             headers,
             cookies,
+            parameters,
         })
     }
 
@@ -139,10 +142,12 @@ impl Assigner {
             .map(|name| format!("{name}={id}"))
             .collect();
         let cookies = cookies.join("; ");
+        let parameters = self.parameters.iter().map(|name| format!("{name}={id}"));
+        let target = format!("/x?{}", parameters.collect::<Vec<_>>().join("&"));
         let fixed = [
             (":method", "GET"),
-            (":authority", "localhost"),
-            (":path", "/x"),
+            (":authority", id.as_str()),
+            (":path", target.as_str()),
             ("cookie", cookies.as_str()),
         ];
         let units = self.headers.iter().map(|name| (name.as_str(), id.as_str()));
@@ -160,16 +165,18 @@ impl Assigner {
     }
 }
 
-/// The headers and the cookies from which units are read.
-fn places_of_units(service: &Service) -> (BTreeSet<String>, BTreeSet<String>) {
-    let (mut headers, mut cookies) = (BTreeSet::new(), BTreeSet::new());
+/// The headers, the cookies and the query parameters from which units are read.
+fn places_of_units(service: &Service) -> [BTreeSet<String>; 3] {
+    let [mut headers, mut cookies, mut parameters] = <[BTreeSet<String>; 3]>::default();
     let layers = service.layers.iter().flat_map(|layer| &layer.unit);
     for source in service.units.iter().chain(layers) {
         match source {
             UnitSource::Header(name) => headers.insert(name.clone()),
             UnitSource::Cookie(name) => cookies.insert(name.clone()),
             UnitSource::Mint => cookies.insert(service.mint.cookie.clone()),
+            UnitSource::Query(name) => parameters.insert(name.clone()),
+            UnitSource::Host => false,
         };
     }
-    (headers, cookies)
+    [headers, cookies, parameters]
 }

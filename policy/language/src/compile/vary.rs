@@ -2,23 +2,51 @@
 
 use ombre_plan::plan::VaryPlan;
 use ombre_plan::share::Share;
+use ombre_plan::targeting::{Effect, Input};
 use ombre_plan::vocabulary::{ColorSource, UnitSource, VersionSource};
 
+use crate::policy::audience::checks;
 use crate::policy::{Layer, Service};
 
 /// The headers on which the version or the features depend, with the rollout and without it. Paths and queries are part
 /// of a cache's key anyway.
-pub(super) fn names(service: &Service) -> VaryPlan {
-    let own = |layer: &Layer| match layer.unit.is_empty() {
-        true => service.units.clone(),
-        false => layer.unit.clone(),
+pub(super) fn names<'s>(service: &'s Service) -> VaryPlan {
+    let own = |layer: &'s Layer| match layer.unit.is_empty() {
+        true => &service.units,
+        false => &layer.unit,
     };
     let mixing = service.layers.iter().filter(|layer| mixes(layer));
-    let by_groups: Vec<UnitSource> = mixing.flat_map(own).collect();
-    let with_rollout = [service.units.as_slice(), &by_groups].concat();
+    let by_groups = mixing.flat_map(own);
+    let mut always = Vec::from_iter(by_groups.filter_map(unit_header));
+    let mut by_rollout = Vec::from_iter(service.units.iter().filter_map(unit_header));
+    let targeting = &service.audiences.targeting;
+    for used in &targeting.uses {
+        let names = if used.effect == Effect::Rollout {
+            &mut by_rollout
+        } else {
+            &mut always
+        };
+        for check in checks(&targeting.conditions, used.condition) {
+            match &check.input {
+                Input::Header(name) => names.push(name),
+                Input::Cookie(_) => names.push("cookie"),
+                Input::Unit => names.extend(service.units.iter().filter_map(unit_header)),
+                Input::Query(_) | Input::Host | Input::Address | Input::Claim(_) => {}
+            }
+        }
+    }
+    by_rollout.extend(&always);
     VaryPlan {
-        with_rollout: list(service, &with_rollout),
-        without_rollout: list(service, &by_groups),
+        with_rollout: list(service, by_rollout),
+        without_rollout: list(service, always),
+    }
+}
+
+fn unit_header(unit: &UnitSource) -> Option<&str> {
+    match unit {
+        UnitSource::Header(name) => Some(name),
+        UnitSource::Cookie(_) | UnitSource::Mint => Some("cookie"),
+        UnitSource::Query(_) | UnitSource::Host => None,
     }
 }
 
@@ -32,14 +60,10 @@ fn mixes(layer: &Layer) -> bool {
     group.is_none_or(|it| it.weight != Share::FULL)
 }
 
-fn list(service: &Service, units: &[UnitSource]) -> String {
-    if units.is_empty() {
+fn list(service: &Service, deciding: Vec<&str>) -> String {
+    if deciding.is_empty() {
         return String::new();
     }
-    let units = units.iter().map(|unit| match unit {
-        UnitSource::Header(name) => name.as_str(),
-        UnitSource::Cookie(_) | UnitSource::Mint => "cookie",
-    });
     let versions = service.detect.iter().filter_map(VersionSource::header);
     // The tag is set behind any cache.
     let decides =
@@ -47,7 +71,7 @@ fn list(service: &Service, units: &[UnitSource]) -> String {
     let colors = service.color_sources.iter().filter(decides);
     let colors = colors.filter_map(ColorSource::header);
     let mut names: Vec<&str> = Vec::new();
-    for name in units.chain(versions).chain(colors) {
+    for name in deciding.into_iter().chain(versions).chain(colors) {
         if !names.contains(&name) {
             names.push(name);
         }

@@ -1,5 +1,5 @@
-//! Which part of a service's users each version gets, and what decides that. Users who ask for a version or have a color
-//! are left out.
+//! Which part of a service's users each version gets, and what decides that. Users who ask for a version, have a color
+//! or meet a rule are left out, and everybody counts as a member of the audiences that limit a rollout or an experiment.
 
 use ombre_plan::share::Share;
 

@@ -115,7 +115,11 @@ pub(crate) fn units(at: &Field<'_>, raw: &[UnitSource]) -> Vec<UnitSource> {
             check_name(&at.key("cookie"), name);
             UnitSource::Cookie(name.clone())
         }
-        UnitSource::Mint => UnitSource::Mint,
+        UnitSource::Query(name) => {
+            check_name(&at.key("query"), name);
+            source.clone()
+        }
+        UnitSource::Mint | UnitSource::Host => source.clone(),
     });
     sources.collect()
 }

@@ -24,7 +24,7 @@ fn underscores(at: &Field<'_>, raw: &RawService, service: &Service) {
         .zip(&service.units)
         .filter_map(|(index, unit)| match unit {
             UnitSource::Header(name) => Some((units.item(index).key("header"), name)),
-            UnitSource::Cookie(_) | UnitSource::Mint => None,
+            _ => None,
         });
     let versions = at.key("detect");
     let versions = (0..)
@@ -135,13 +135,13 @@ fn unreachable_versions(at: &Field<'_>, raw: &RawService, service: &Service) {
         VersionSource::Path => service.routes.iter().any(has_version_segment),
         _ => true,
     });
-    if is_asked_for {
-        return;
-    }
+    let is_staged = service.verification != VerificationPlan::Off;
     let groups = service.layers.iter().flat_map(|layer| &layer.experiments);
     let groups = groups.flat_map(|experiment| &experiment.groups);
     let mut reached: Vec<u8> = groups.filter_map(|group| group.version).collect();
     reached.extend(service.colors.iter().map(|(_, version)| *version));
+    let uses = service.audiences.targeting.uses.iter();
+    reached.extend(uses.filter_map(|used| used.effect.version()));
     reached.push(service.default);
     reached.extend(service.rollout.iter().map(|rollout| rollout.candidate));
     reached.extend(
@@ -151,11 +151,15 @@ fn unreachable_versions(at: &Field<'_>, raw: &RawService, service: &Service) {
             .filter_map(|degrade| degrade.fallback),
     );
     for (number, version) in (0..).zip(&service.versions) {
-        if !reached.contains(&number) {
+        let can_be_named = version.api.map_or(is_staged, |_| is_asked_for);
+        if !can_be_named && !reached.contains(&number) {
+            let unasked = version
+                .api
+                .map_or("it has no `api` number", |_| "`detect` finds no version");
             let at = at.key("versions").item(usize::from(number));
             let name = &version.name;
             at.hint(&raw.allow, Hint::UnreachableVersion, format!(
-                "no request reaches `{name}`: it is neither the default nor the candidate, no color or group has it, and `detect` finds no version"
+                "no request reaches `{name}`: it is neither the default nor the candidate, no color, rule or group has it, and {unasked}"
             ));
         }
     }

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use ombre_plan::vocabulary::Methods;
 use ombre_release::duration::Millis;
 
+use super::audience::KnownMatchers;
 use crate::report::{Field, Place};
 
 const MAX_NAME: usize = 64;
@@ -31,12 +32,12 @@ pub(crate) const fn is_name_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.')
 }
 
-/// Whether this can be the name of a service, route, experiment, group or feature.
+/// Whether this can be the name of a service, route, version, audience, experiment, group or feature.
 pub fn is_name(name: &str) -> bool {
     (1..=MAX_NAME).contains(&name.len()) && name.bytes().all(is_name_byte)
 }
 
-/// Checks the name of a service, route, experiment, group or feature.
+/// Checks the name of a service, route, version, audience, experiment, group or feature.
 pub(crate) fn check_name(at: &Field<'_>, name: &str) {
     if !is_name(name) {
         at.error(format!(
@@ -111,6 +112,7 @@ pub(crate) struct KnownNames {
     pub(crate) methods: Vec<String>,
     /// Regexes that are known to compile. Thousands of routes may share a few, and compiling is slow.
     pub(crate) patterns: HashSet<String>,
+    pub(crate) matchers: KnownMatchers,
 }
 
 impl KnownNames {

@@ -14,6 +14,10 @@ pub struct EnvoyNeeds<'p> {
     pub clusters: Vec<&'p str>,
     /// Whether it takes colors from the header that only Envoy may write.
     pub reads_tag: bool,
+    /// Whether a condition reads the client's address, which Envoy must not take from the client.
+    pub reads_address: bool,
+    /// Whether a condition reads a claim, which a filter before ombre must verify.
+    pub reads_claims: bool,
 }
 
 impl Policy {
@@ -26,8 +30,26 @@ impl Policy {
                 default_cluster: default.unwrap_or_default(),
                 clusters,
                 reads_tag: service.color_sources.contains(&ColorSource::Tag),
+                reads_address: service.audiences.targeting.reads_address,
+                reads_claims: service.audiences.targeting.reads_claims,
             }
         })
+    }
+
+    /// One problem for each service that the filter of this Envoy cannot run, because it is older than audiences.
+    pub fn audiences_refused_by(&self, envoy: &str) -> Vec<Problem> {
+        let message = format!(
+            "the filter of the Envoy {envoy} is too old for audiences, units in the URL and versions that share an `api`: upgrade it first"
+        );
+        let targeted = self.services.iter().filter(|service| service.is_targeted());
+        let problems = targeted.filter_map(|service| {
+            let place = &service.versions.first()?.cluster_place;
+            Some(Problem {
+                path: place.path.split_once(".versions")?.0.to_owned(),
+                ..Problem::of_file(&*place.file, message.clone())
+            })
+        });
+        problems.collect()
     }
 
     /// One problem for each `rewrite`, which this Envoy cannot follow because it routes by match.

@@ -61,6 +61,7 @@ impl Service {
             candidate_cluster: self.candidate()?.cluster.clone(),
             stable_cluster: self.stable()?.cluster.clone(),
             critical: self.critical_routes(),
+            is_limited: self.is_limited(),
             rules: MovePolicy {
                 weight: rollout.weight,
                 ramp: degrade.map_or(Ramp::Unguarded, |_| rollout.ramp),

@@ -6,6 +6,7 @@ use ombre_plan::vocabulary::{
     ColorSource, NewMajor, OnUnknown, SentHeaders, UnitSource, VersionSource,
 };
 
+use super::audience::Audiences;
 use super::degrade::Degrade;
 use super::experiment::{Layer, check_features_size, layers, units};
 use super::hints;
@@ -16,7 +17,8 @@ use super::route::Route;
 use super::sources::{Headers, color_sources, shared_color, version_sources};
 use super::token::verification;
 use super::version::{Version, find_version, versions};
-use crate::raw::{Hint, Metadata, Minors, RampMode, RawExperiment, RawService};
+use crate::load::Files;
+use crate::raw::{Hint, Metadata, Minors, OnNoHosts, RampMode, RawExperiment, RawService};
 use crate::report::Field;
 
 /// Each layer costs two hashes for every request.
@@ -43,6 +45,7 @@ pub(crate) struct Service {
     /// How the candidate is judged and moved; without it nothing moves by itself.
     pub(crate) degrade: Option<Degrade>,
     pub(crate) layers: Vec<Layer>,
+    pub(crate) audiences: Audiences,
     pub(crate) verification: VerificationPlan,
     pub(crate) secret: Vec<Metadata>,
     /// The warnings that are silenced.
@@ -53,6 +56,8 @@ pub(crate) struct Service {
 pub(crate) struct Included<'r> {
     pub(crate) experiments: Vec<(Field<'r>, RawExperiment)>,
     pub(crate) token: Option<String>,
+    /// Reads the lists of its audiences.
+    pub(crate) files: &'r dyn Files,
 }
 
 impl Service {
@@ -73,10 +78,10 @@ impl Service {
         self.versions.get(usize::from(stable))
     }
 
-    pub(crate) fn validate(
-        at: &Field<'_>,
+    pub(crate) fn validate<'r>(
+        at: &Field<'r>,
         raw: &RawService,
-        included: &Included<'_>,
+        included: &Included<'r>,
         known: &mut KnownNames,
     ) -> Option<Self> {
         known.services.check_name(&at.key("name"), &raw.name);
@@ -89,6 +94,14 @@ impl Service {
         let routes: Vec<Route> = routes.collect();
         let versions = versions(&at.key("versions"), &raw.versions, &routes);
         let default = find_version(&at.key("default"), &raw.versions, &raw.default);
+        if let Some(number) = default.map(usize::from)
+            && versions
+                .get(number)
+                .is_some_and(|it| it.on_no_hosts == OnNoHosts::Default)
+        {
+            let at = at.key("versions").item(number).key("on_no_hosts");
+            at.error("has no effect on the default version: remove it");
+        }
         let rollout_at = at.key("rollout");
         let rollout = raw.rollout.as_ref();
         let rollout =
@@ -130,7 +143,7 @@ impl Service {
             at.key("headers.send").error("`routing` sends no features, and an experiment has some: write `all`, or remove the features");
         }
         let color_sources = color_sources(&at.key("color_sources"), raw, &headers.color);
-        let service = Self {
+        let mut service = Self {
             name: raw.name.clone(),
             routes,
             versions,
@@ -148,10 +161,12 @@ impl Service {
             rollout,
             degrade,
             layers,
+            audiences: Audiences::default(),
             verification,
             secret: raw.secret.clone(),
             allow: raw.allow.clone(),
         };
+        service.audiences = Audiences::validate(at, raw, included, &service, &mut known.matchers);
         hints::check(at, raw, &service);
         Some(service)
     }

@@ -26,6 +26,8 @@ impl Policy {
             let before = before.find(|before| before.name == it.name)?;
             // The release of a service without a rollout has ended.
             before.rollout.as_ref()?;
+            // Everybody outside its audience is still on the default version.
+            (!before.is_limited()).then_some(())?;
             it.check_successor(running)
         });
         problems.collect()

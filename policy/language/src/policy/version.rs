@@ -1,11 +1,13 @@
 //! The versions of a service.
 
+use std::collections::BTreeMap;
+
 use ombre_plan::version::VersionNumber;
 
-use super::names::{Unique, check_cluster, check_header_text};
+use super::names::{Unique, check_cluster, check_header_text, check_name};
 use super::rewrite::{PathPart, rewrite};
 use super::route::Route;
-use crate::raw::RawVersion;
+use crate::raw::{OnNoHosts, RawVersion};
 use crate::report::{Field, Place};
 
 /// The limit for a version's metadata, without the names of the headers: they are part of every request.
@@ -17,7 +19,11 @@ const MAX_VERSIONS: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct Version {
     pub(crate) name: String,
-    pub(crate) number: VersionNumber,
+    /// The number by which requests ask for it.
+    pub(crate) api: Option<VersionNumber>,
+    /// What upstreams get as the version: its name, or the number in full if the name is one.
+    pub(crate) label: String,
+    pub(crate) on_no_hosts: OnNoHosts,
     pub(crate) cluster: String,
     pub(crate) cluster_place: Place,
     pub(crate) stage: Option<String>,
@@ -34,16 +40,26 @@ pub(crate) fn versions(at: &Field<'_>, raw: &[RawVersion], routes: &[Route]) -> 
             raw.len()
         ));
     }
-    let mut names = Unique::default();
-    let versions = at.items(raw).filter_map(|(at, raw)| {
+    let (mut names, mut spellings) = (Unique::default(), BTreeMap::new());
+    let versions = at.items(raw).map(|(at, raw)| {
         let name_at = at.key("name");
-        let number = name_at.take(VersionNumber::parse(&raw.name))?;
-        let number_text = number.to_string();
-        // By number, because `v2` and `v2.0` are the same version.
-        names.check(&name_at, &number_text);
+        let (api, label) = match (raw.api.as_deref(), VersionNumber::parse(&raw.name)) {
+            (None, Ok(number)) => (Some(number), number.to_string()),
+            (None | Some("none"), _) => (None, raw.name.clone()),
+            (Some(api), _) => (
+                at.key("api").take(VersionNumber::parse(api)),
+                raw.name.clone(),
+            ),
+        };
+        check_name(&name_at, &raw.name);
+        // By the label first, because `v2` and `v2.0` are the same version.
+        if !names.0.contains_key(&label) {
+            check_spelling(&name_at, &raw.name, &mut spellings);
+        }
+        names.check(&name_at, &label);
         let cluster_at = at.key("cluster");
         check_cluster(&cluster_at, &raw.cluster);
-        let mut size = number_text.len();
+        let mut size = label.len();
         for (key, text) in [("stage", &raw.stage), ("build_id", &raw.build_id)] {
             if let Some(text) = text {
                 check_header_text(&at.key(key), text);
@@ -57,17 +73,28 @@ pub(crate) fn versions(at: &Field<'_>, raw: &[RawVersion], routes: &[Route]) -> 
         }
         let paths = routes.iter();
         let paths = paths.map(|route| (&route.template, route.name.as_str()));
-        Some(Version {
+        Version {
             name: raw.name.clone(),
-            number,
+            api,
+            label,
+            on_no_hosts: raw.on_no_hosts,
             cluster: raw.cluster.clone(),
             cluster_place: cluster_at.place,
             stage: raw.stage.clone(),
             build_id: raw.build_id.clone(),
             rewrite: rewrite(&at.key("rewrite"), raw.rewrite.as_deref(), paths),
-        })
+        }
     });
     versions.collect()
+}
+
+/// Checks that no other version has this name in Envoy's statistics, where a dot is `_`.
+fn check_spelling(at: &Field<'_>, name: &str, known: &mut BTreeMap<String, String>) {
+    if let Some(other) = known.insert(name.replace('.', "_"), name.to_owned()) {
+        at.error(format!(
+            "`{name}` is already the name of a version (`{other}`; in Envoy's statistics `.` is `_`): rename one"
+        ));
+    }
 }
 
 /// The number of the version with this name.

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::de::Unexpected;
 use serde::{Deserialize, Deserializer};
 
+use super::audience::RawAudience;
 use super::percent::Percent;
 use super::scalar_or_map::ScalarOrMap;
 use super::vocabulary::UnitSourceWord;
@@ -41,6 +42,8 @@ pub struct RawExperiment {
     pub layer: Option<String>,
     /// The percentage of the layer's units that take part. Default: 100.
     pub share: Option<Percent>,
+    /// The requests that take part. The others get the features of the first group. Default: all.
+    pub audience: Option<RawAudience>,
 }
 
 /// A group of an experiment.

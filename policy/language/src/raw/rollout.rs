@@ -4,6 +4,7 @@ use ombre_release::duration::Millis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 
+use super::audience::RawAudience;
 use super::calendar::{RawBlackout, RawWindow};
 use super::gate::RawGate;
 use super::percent::Percent;
@@ -17,6 +18,8 @@ pub struct RawRollout {
     pub candidate: String,
     /// The share that a new candidate starts with, in percent with up to three decimals.
     pub weight: Percent,
+    /// The requests that take part: shares are shares of this audience. Default: all.
+    pub audience: Option<RawAudience>,
     /// The shares of the ramp in percent, ascending. It ends at the last one. The first step may be a shadow, before any
     /// user gets the candidate. Default: 1, 5, 10, 25, 50, 100.
     pub steps: Option<Vec<RawStep>>,

@@ -35,7 +35,7 @@ words!(
     [Caching::Vary, Caching::Private, Caching::Untouched]
 );
 
-/// `{ header: NAME }`, `{ cookie: NAME }` or `mint`.
+/// `{ header: NAME }`, `{ cookie: NAME }`, `{ query: NAME }`, `host` or `mint`.
 #[derive(JsonSchema)]
 #[schemars(rename_all = "snake_case")]
 #[expect(dead_code, reason = "it only gives the schema of `UnitSource`")]
@@ -46,6 +46,10 @@ pub(super) enum UnitSourceWord {
     Cookie(String),
     /// The cookie of `mint`. Envoy sets it when it is missing.
     Mint,
+    /// The value of this query parameter.
+    Query(String),
+    /// The request's host, without its port.
+    Host,
 }
 
 /// A fact about a version that is sent to the upstream.
@@ -73,6 +77,17 @@ pub enum Minors {
     Exact,
 }
 
+/// What the requests of a version get while its cluster has no host.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum OnNoHosts {
+    /// Envoy's 503.
+    #[default]
+    Fail,
+    /// The default version.
+    Default,
+}
+
 /// A kind of warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -91,6 +106,10 @@ pub enum Hint {
     ForeignParameter,
     /// A released version whose cluster has `health_check: off`.
     NoHealthCheck,
+    /// A rule whose whole audience other rules take.
+    HiddenRule,
+    /// A line of a list file that looks like something other than an id, such as a row of CSV.
+    DoubtfulId,
 }
 
 impl Hint {
@@ -104,6 +123,8 @@ impl Hint {
             Self::UnreachableVersion => "unreachable_version",
             Self::ForeignParameter => "foreign_parameter",
             Self::NoHealthCheck => "no_health_check",
+            Self::HiddenRule => "hidden_rule",
+            Self::DoubtfulId => "doubtful_id",
         }
     }
 }

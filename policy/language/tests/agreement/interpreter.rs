@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use xxhash_rust::xxh64::xxh64;
 
+use super::audience::{Audience, Rule};
 use super::model::{
     Decision, Experiment, Model, PATTERNS, Request, Route, Segment, Service, TOKEN, Unit,
-    Verification,
+    Verification, api,
 };
 
 /// The decision about a request, as far as it is compared.
@@ -68,17 +69,30 @@ pub(crate) fn decide(model: &Model, request: &Request) -> Outcome {
             .as_ref()
             .is_none_or(|on| on.contains(&feature))
     };
-    let switched = model
-        .switches
-        .route_version
-        .and_then(parse)
-        .and_then(|wanted| highest(service, wanted));
+    let switched = model.switches.route_version.and_then(|text| {
+        let number = text.split('-').next().and_then(parse);
+        named(service, text).or_else(|| highest(service, number?))
+    });
+    let mut is_new = false;
+    let own_unit = service.unit.iter().find_map(|source| {
+        is_new = false;
+        unit(&[*source], request, &mut is_new).filter(|_| !is_new)
+    });
+    let is_in = |audience: &Audience| audience.holds(request, own_unit.as_deref());
+    let rules = (1..).zip(&service.rules);
+    let rules: Vec<_> = rules.filter(|(_, rule)| is_in(&rule.audience)).collect();
+    let kept: Vec<usize> = rules.iter().filter_map(|(_, rule)| rule.never).collect();
+    let placing = |(number, rule): &(usize, &Rule)| {
+        Some((*number, rule.version.filter(|it| !kept.contains(it))?))
+    };
+    let placed = rules.iter().find_map(placing);
     let color = color(service, request, on("baggage"));
     let mut minted = false;
     let mut by_rollout = None;
     let mut rollout = || {
         *by_rollout.get_or_insert_with(|| {
-            let (candidate, share) = service.rollout.filter(|_| on("rollout"))?;
+            let takes_part = on("rollout") && service.rollout_audience.as_ref().is_none_or(is_in);
+            let (candidate, share) = service.rollout.filter(|_| takes_part)?;
             let share = service.decision.weight.unwrap_or(share);
             let is_given = match share {
                 0 => false,
@@ -92,31 +106,11 @@ pub(crate) fn decide(model: &Model, request: &Request) -> Outcome {
             is_given.then_some(candidate)
         })
     };
-    let pinned = if let Some(version) = verified(service, request).filter(|_| on("verification")) {
-        Some((version, "verification"))
-    } else if let Some((detector, wanted)) =
-        wanted(service, request, &service.routes[at], &path, &mut rollout)
-    {
-        match wanted {
-            Some(version) => Some((version, detector)),
-            None if service.rejects_unknown && !(detector == "accept" && takes_any(request)) => {
-                let status = match detector {
-                    "accept" => 406,
-                    "path" => 404,
-                    _ => 400,
-                };
-                return Outcome::Refuse {
-                    status,
-                    why: "unknown_version",
-                };
-            }
-            None => Some((switched.unwrap_or(service.default), "unknown_version")),
-        }
-    } else {
-        service
-            .colors
-            .get(color.as_str())
-            .map(|version| (*version, "color"))
+    let verified = verified(service, request).filter(|_| on("verification"));
+    let mut is_served = |asked| serving(service, asked, &kept, &mut rollout).is_some();
+    let wanted = match verified {
+        Some(_) => None,
+        None => wanted(service, request, &service.routes[at], &path, &mut is_served),
     };
 
     let mut groups = Vec::new();
@@ -130,31 +124,59 @@ pub(crate) fn decide(model: &Model, request: &Request) -> Outcome {
             } else {
                 &layer[0].unit
             };
-            let unit = unit(sources, request, &mut minted_by_layer);
+            let takes_part = |it: &Experiment| it.audience.as_ref().is_none_or(is_in);
+            let unit = match layer.iter().any(|it| takes_part(it)) {
+                true => unit(sources, request, &mut minted_by_layer),
+                false => None,
+            };
             let Some((experiment, group)) = group(service, &layer, unit.as_deref()) else {
                 continue;
             };
-            let group = &experiment.groups[group];
-            if unit.is_some() {
+            let takes_part = takes_part(experiment);
+            let group = &experiment.groups[if takes_part { group } else { 0 }];
+            if unit.is_some() && takes_part {
                 groups.push(format!("{}={}", experiment.name, group.name));
             }
             if let Some(value) = group.feature {
                 let value = serde_json::from_str(value).expect("JSON");
                 features.insert(experiment.feature(), value);
             }
-            by_group = by_group.or(group.version);
+            by_group = by_group.or(group.version.filter(|_| takes_part));
         }
     }
-    let by_rollout = match pinned.or(by_group.map(|version| (version, ""))) {
-        None => rollout(),
-        Some(_) => None,
+    let offers = Offers {
+        service,
+        wanted,
+        takes_any: takes_any(request),
+        by_color: service.colors.get(color.as_str()).copied(),
+        by_rule: placed.map(|(_, version)| version),
+        by_group,
+        switched,
     };
+    let mut choice = match verified {
+        Some(version) => Ok((version, "verification")),
+        None => offers.choose(&[], &mut rollout),
+    };
+    let mut rule = placed.map(|(number, _)| number);
+    let keeper = rules
+        .iter()
+        .find(|(_, it)| it.never.is_some() && it.never == choice.ok().map(|it| it.0));
+    if let Some((number, _)) = keeper.filter(|_| verified.is_none()) {
+        rule = Some(*number);
+        choice = offers
+            .choose(&kept, &mut rollout)
+            .map(|(version, _)| (version, "rule"));
+    }
     let minted = minted || minted_by_layer;
-    let (chosen, reason) = pinned
-        .or(by_group.map(|version| (version, "experiment")))
-        .or(by_rollout.map(|version| (version, "rollout")))
-        .or(switched.map(|version| (version, "route_version")))
-        .unwrap_or((service.default, "default"));
+    let (chosen, reason) = match choice {
+        Ok(choice) => choice,
+        Err(status) => {
+            return Outcome::Refuse {
+                status,
+                why: "unknown_version",
+            };
+        }
+    };
 
     let Decision {
         degraded, frozen, ..
@@ -169,6 +191,9 @@ pub(crate) fn decide(model: &Model, request: &Request) -> Outcome {
     }
     let (name, route) = (service.versions[version], &service.routes[at].name);
     let mut decision = format!("route={route};version={name};reason={reason}");
+    if let Some(number) = rule.filter(|_| reason == "rule") {
+        decision.push_str(&format!(";rule={number}"));
+    }
     if fallback.is_some() {
         decision.push_str(&format!(";degraded={}", service.versions[chosen]));
     }
@@ -179,6 +204,87 @@ pub(crate) fn decide(model: &Model, request: &Request) -> Outcome {
         groups: groups.join(","),
         features,
         minted: minted.then(|| MINTED.to_owned()),
+    }
+}
+
+/// Major and minor.
+type Asked = (u32, Option<u32>);
+
+/// What each step of the choice has for a request, except the rollout, which is asked only when it matters.
+struct Offers<'m> {
+    service: &'m Service,
+    wanted: Option<(&'static str, Asked)>,
+    takes_any: bool,
+    by_color: Option<usize>,
+    by_rule: Option<usize>,
+    by_group: Option<usize>,
+    switched: Option<usize>,
+}
+
+impl Offers<'_> {
+    /// The version and its reason, or the status of the refusal. The versions in `kept` are passed over.
+    fn choose(
+        &self,
+        kept: &[usize],
+        rollout: &mut impl FnMut() -> Option<usize>,
+    ) -> Result<(usize, &'static str), u32> {
+        let service = self.service;
+        let Some((detector, asked)) = self.wanted else {
+            return Ok(self.unasked(kept, rollout));
+        };
+        let Some(version) = serving(service, asked, kept, rollout) else {
+            let default = (self.default(kept).0, "unknown_version");
+            return match detector {
+                "accept" if service.rejects_unknown && !self.takes_any => Err(406),
+                "path" if service.rejects_unknown => Err(404),
+                "header" | "query" if service.rejects_unknown => Err(400),
+                _ => Ok(self.by_rule.map_or(default, |version| (version, "rule"))),
+            };
+        };
+        let of = |at: usize| number(service.versions[at]);
+        let mut equals = Vec::from_iter(0..service.versions.len());
+        equals.retain(|at| of(*at) == of(version) && !kept.contains(at));
+        if equals.len() > 1 {
+            let unasked = self.unasked(kept, rollout);
+            if of(unasked.0) == of(version) {
+                return Ok(unasked);
+            }
+            equals.retain(|at| {
+                service
+                    .rollout
+                    .is_none_or(|(candidate, _)| candidate != *at)
+            });
+        }
+        Ok(match self.by_rule.filter(|at| fits(of(*at), asked)) {
+            Some(version) => (version, "rule"),
+            None => (equals[0], detector),
+        })
+    }
+
+    fn unasked(
+        &self,
+        kept: &[usize],
+        rollout: &mut impl FnMut() -> Option<usize>,
+    ) -> (usize, &'static str) {
+        let allowed = |(version, reason): (Option<usize>, _)| {
+            Some((version.filter(|it| !kept.contains(it))?, reason))
+        };
+        let steps = [
+            (self.by_color, "color"),
+            (self.by_rule, "rule"),
+            (self.by_group, "experiment"),
+        ];
+        let found = steps.into_iter().find_map(allowed);
+        found
+            .or_else(|| allowed((rollout(), "rollout")))
+            .unwrap_or_else(|| self.default(kept))
+    }
+
+    fn default(&self, kept: &[usize]) -> (usize, &'static str) {
+        let switched = self.switched.filter(|it| !kept.contains(it));
+        switched.map_or((self.service.default, "default"), |it| {
+            (it, "route_version")
+        })
     }
 }
 
@@ -366,28 +472,29 @@ fn verified(service: &Service, request: &Request) -> Option<usize> {
         Verification::Open => true,
         Verification::Token => only(&request.token) == Some(TOKEN),
     };
-    only(&request.stage)
-        .filter(|_| open)
-        .and_then(parse)
-        .and_then(|wanted| highest(service, wanted))
+    let stage = only(&request.stage).filter(|_| open)?;
+    named(service, stage).or_else(|| highest(service, parse(stage)?))
 }
 
-/// The first detector with an answer, and the version that serves it. `rollout` gives the candidate, if this request is
-/// in its share.
+/// The version of this name, unless the name is a number.
+fn named(service: &Service, name: &str) -> Option<usize> {
+    let at = service.versions.iter().position(|it| *it == name)?;
+    (name.matches('.').count() == 2 || parse(name).is_none()).then_some(at)
+}
+
+/// The first detector with an answer, and the number that it found.
 fn wanted(
     service: &Service,
     request: &Request,
     route: &Route,
     path: &[&str],
-    rollout: &mut impl FnMut() -> Option<usize>,
-) -> Option<(&'static str, Option<usize>)> {
+    is_served: &mut impl FnMut(Asked) -> bool,
+) -> Option<(&'static str, Asked)> {
     let order = ["accept", "path", "header", "query"];
     let detectors = service.detect.as_deref().unwrap_or(&order);
     detectors.iter().find_map(|detector| {
         let asked = match *detector {
-            "accept" => {
-                return accepted(service, request, rollout).map(|found| (*detector, found));
-            }
+            "accept" => accepted(request, is_served),
             "path" => {
                 let named = |segment: &Segment| {
                     matches!(
@@ -404,7 +511,7 @@ fn wanted(
                 .filter(|text| text.starts_with('v'))
                 .find_map(parse),
         };
-        Some((*detector, serving(service, asked?, rollout)))
+        Some((*detector, asked?))
     })
 }
 
@@ -415,43 +522,44 @@ fn takes_any(request: &Request) -> bool {
     ranges.any(|range| range.version.is_none() && is_accepted(range.weight.unwrap_or(1000)))
 }
 
-/// `None`: no range asks for a version. `Some(None)`: no requested version is served.
-fn accepted(
-    service: &Service,
-    request: &Request,
-    rollout: &mut impl FnMut() -> Option<usize>,
-) -> Option<Option<usize>> {
-    let mut ranges: Vec<(u32, Option<usize>)> = Vec::new();
+/// The best range that is served, else the best one.
+fn accepted(request: &Request, is_served: &mut impl FnMut(Asked) -> bool) -> Option<Asked> {
+    let mut ranges = Vec::new();
     for range in &request.accept {
         let weight = range.weight.unwrap_or(1000);
         if let Some(version) = range.version.filter(|_| (1..=1000).contains(&weight)) {
-            ranges.push((weight, serving(service, version, rollout)));
+            ranges.push((is_served(version), weight, version));
         }
     }
     // A stable sort: the first of equal ranges stays first.
-    ranges.sort_by_key(|(weight, _)| Reverse(*weight));
-    let found = ranges.iter().find_map(|(_, version)| *version);
-    (!ranges.is_empty()).then_some(found)
+    ranges.sort_by_key(|(is_served, weight, _)| Reverse((*is_served, *weight)));
+    ranges.first().map(|(.., version)| *version)
 }
 
 /// The version that serves a request for these numbers: the very same; else, of its major, the candidate for those in
 /// its share, and for others the highest, or the lowest that is not below the minor.
 fn serving(
     service: &Service,
-    asked: (u32, Option<u32>),
+    asked: Asked,
+    kept: &[usize],
     rollout: &mut impl FnMut() -> Option<usize>,
 ) -> Option<usize> {
     let (major, minor) = asked;
-    if let Some(exact) = minor.and_then(|_| highest(service, asked)) {
+    let numbers = service.versions.iter().enumerate();
+    let numbers: Vec<_> = numbers
+        .filter_map(|(at, name)| Some((at, number(name)?)))
+        .collect();
+    let is_shared = numbers.iter().filter(|(_, it)| it.0 == major).count() > 1;
+    let numbers = numbers.into_iter().filter(|(at, _)| !kept.contains(at));
+    if let Some((exact, _)) = numbers
+        .clone()
+        .find(|(_, it)| Some(*it) == minor.map(|minor| (major, minor)))
+    {
         return Some(exact);
     }
-    let numbers = service.versions.iter().filter_map(|name| parse(name));
-    let is_shared = numbers.filter(|number| number.0 == major).count() > 1;
     let release_decides = is_shared || service.new_major_by_share;
     let mut found: Vec<(u32, usize)> = Vec::new();
-    for (at, name) in service.versions.iter().enumerate() {
-        let (own_major, own_minor) = parse(name)?;
-        let own_minor = own_minor.unwrap_or(0);
+    for (at, (own_major, own_minor)) in numbers {
         if own_major != major || minor.is_some_and(|minor| own_minor < minor) {
             continue;
         }
@@ -478,25 +586,29 @@ fn serving(
     best.map(|(_, at)| *at)
 }
 
-fn parse(text: &str) -> Option<(u32, Option<u32>)> {
-    let text = text.strip_prefix(['v', 'V']).unwrap_or(text);
-    match text.split_once('.') {
-        None => Some((text.parse().ok()?, None)),
-        Some((major, minor)) => Some((major.parse().ok()?, Some(minor.parse().ok()?))),
-    }
+/// A third number does not count.
+fn parse(text: &str) -> Option<Asked> {
+    let numbers = text.strip_prefix(['v', 'V']).unwrap_or(text).split('.');
+    let numbers: Vec<u32> = numbers.map(|it| it.parse().ok()).collect::<Option<_>>()?;
+    Some((numbers[0], numbers.get(1).copied()))
 }
 
-fn highest(service: &Service, (major, minor): (u32, Option<u32>)) -> Option<usize> {
-    let mut found: Option<(u32, usize)> = None;
-    for (at, name) in service.versions.iter().enumerate() {
-        let (own_major, own_minor) = parse(name)?;
-        let own_minor = own_minor.unwrap_or(0);
-        let fits = own_major == major && minor.is_none_or(|minor| minor == own_minor);
-        if fits && found.is_none_or(|(best, _)| own_minor > best) {
-            found = Some((own_minor, at));
-        }
-    }
-    found.map(|(_, at)| at)
+/// The API number of a version.
+fn number(name: &str) -> Option<(u32, u32)> {
+    let text = api(name).unwrap_or(name);
+    let (major, minor) = parse(text).filter(|_| text.matches('.').count() < 2)?;
+    Some((major, minor.unwrap_or(0)))
+}
+
+fn fits(number: Option<(u32, u32)>, (major, minor): Asked) -> bool {
+    number.is_some_and(|own| own.0 == major && minor.is_none_or(|minor| minor == own.1))
+}
+
+/// Of equal ones the last.
+fn highest(service: &Service, asked: Asked) -> Option<usize> {
+    let numbers = service.versions.iter().map(|name| number(name)).enumerate();
+    let fitting = numbers.filter(|(_, number)| fits(*number, asked));
+    fitting.max_by_key(|(_, number)| *number).map(|(at, _)| at)
 }
 
 /// The experiments by layer. The order is that of the first experiment in each layer.
@@ -554,7 +666,18 @@ fn unit(sources: &[Unit], request: &Request, minted: &mut bool) -> Option<String
     let users: Vec<&str> = request.user.iter().map(String::as_str).collect();
     let is_unit = |value: &&str| (1..=256).contains(&value.len());
     let cookie = |name| all(&request.cookies, name).find(is_unit);
+    let host = request
+        .host
+        .split(':')
+        .next()
+        .unwrap_or_default()
+        .to_lowercase();
+    let parameters: Vec<&str> = all(&request.query, "user").collect();
     let found = sources.iter().find_map(|source| match source {
+        Unit::Query => only(&parameters)
+            .filter(is_unit)
+            .map(|it| if it == "7" { it } else { "a b" }),
+        Unit::Host => Some(host.as_str()),
         Unit::User => only(&users).filter(is_unit),
         Unit::Cookie(name) => cookie(name),
         Unit::Mint => {

@@ -7,6 +7,8 @@ use std::fmt::Write;
 use ombre_language::decisions::{Decisions, ServiceDecisions};
 use ombre_plan::share::Share;
 
+use super::audience::{Audience, Rule, Visitor};
+
 #[derive(Clone, Debug)]
 pub(crate) struct Model {
     pub(crate) services: Vec<Service>,
@@ -37,6 +39,8 @@ pub(crate) struct Service {
     pub(crate) unit: Vec<Unit>,
     /// Candidate, and its share in slots.
     pub(crate) rollout: Option<(usize, u32)>,
+    pub(crate) rollout_audience: Option<Audience>,
+    pub(crate) rules: Vec<Rule>,
     pub(crate) experiments: Vec<Experiment>,
     pub(crate) verification: Verification,
     pub(crate) decision: Decision,
@@ -65,6 +69,9 @@ pub(crate) enum Unit {
     User,
     Cookie(&'static str),
     Mint,
+    /// The query parameter `user`.
+    Query,
+    Host,
 }
 
 #[derive(Clone, Debug)]
@@ -76,6 +83,7 @@ pub(crate) struct Experiment {
     pub(crate) share: u32,
     pub(crate) unit: Vec<Unit>,
     pub(crate) groups: Vec<Group>,
+    pub(crate) audience: Option<Audience>,
 }
 
 #[derive(Clone, Debug)]
@@ -119,6 +127,7 @@ pub(crate) struct Request {
     pub(crate) baggage: Vec<&'static str>,
     pub(crate) cookies: Vec<(&'static str, &'static str)>,
     pub(crate) user: Vec<String>,
+    pub(crate) visitor: Visitor,
 }
 
 /// A segment as it is sent, and its decoded text.
@@ -222,8 +231,9 @@ impl Service {
         }
         line("versions:".to_owned());
         for version in &self.versions {
+            let api = api(version).map_or_else(String::new, |api| format!(", api: {api}"));
             line(format!(
-                "  - {{ name: '{version}', cluster: '{}:{version}' }}",
+                "  - {{ name: {version}, cluster: '{}:{version}'{api} }}",
                 self.name
             ));
         }
@@ -249,13 +259,28 @@ impl Service {
             line(format!("color_sources: [{}]", list(sources)));
         }
         line(format!("unit: [{}]", units(&self.unit)));
+        let mut named = Vec::new();
         if let Some((candidate, slots)) = self.rollout {
+            let audience = self.rollout_audience.as_ref();
+            let audience = audience.map(|it| format!(", audience: {}", it.yaml(&mut named)));
             line(format!(
-                "rollout: {{ candidate: '{}', weight: {} }}",
+                "rollout: {{ candidate: '{}', weight: {}{} }}",
                 name(candidate),
-                percent(slots)
+                percent(slots),
+                audience.unwrap_or_default()
             ));
         }
+        let rules = self.rules.iter().map(|rule| {
+            let [version, never] =
+                [("version", rule.version), ("never", rule.never)].map(|(key, at)| {
+                    at.map_or_else(String::new, |at| format!(", {key}: {}", name(at)))
+                });
+            format!(
+                "{{ audience: {}{version}{never} }}",
+                rule.audience.yaml(&mut named)
+            )
+        });
+        line(format!("rules: [{}]", rules.collect::<Vec<_>>().join(", ")));
         line(match self.verification {
             Verification::Off => "verification: off".to_owned(),
             Verification::Open => "verification: open".to_owned(),
@@ -281,6 +306,9 @@ impl Service {
             if !experiment.unit.is_empty() {
                 line(format!("    unit: [{}]", units(&experiment.unit)));
             }
+            if let Some(audience) = &experiment.audience {
+                line(format!("    audience: {}", audience.yaml(&mut named)));
+            }
             line("    groups:".to_owned());
             for group in &experiment.groups {
                 let version = group
@@ -296,6 +324,7 @@ impl Service {
                 ));
             }
         }
+        line(format!("audiences: {{ {} }}", named.join(", ")));
         // The first line of the service opens its list item.
         let at = out
             .rfind(&format!("    name: {}\n", self.name))
@@ -365,6 +394,11 @@ impl Request {
             headers.push(("baggage", format!("a=b;c, traffic-color={value};p=1")));
         }
         headers.extend(self.user.iter().map(|value| ("x-user-id", value.clone())));
+        headers.extend(
+            self.visitor
+                .headers()
+                .map(|(name, value)| (name, value.to_owned())),
+        );
         for pair in self.cookies.chunks(2) {
             let pair = pair.iter().map(|(name, value)| format!("{name}={value}"));
             headers.push(("cookie", pair.collect::<Vec<_>>().join("; ")));
@@ -394,6 +428,11 @@ impl std::fmt::Display for Range {
 
 pub(crate) const TOKEN: &str = "sesame-sesame";
 
+/// The `api` of a version whose name is no number, if it has one.
+pub(crate) fn api(name: &str) -> Option<&'static str> {
+    ["blue", "v2-rc1"].contains(&name).then_some("v2")
+}
+
 fn percent(slots: u32) -> f64 {
     f64::from(slots) / 1000.0
 }
@@ -408,6 +447,8 @@ fn units(units: &[Unit]) -> String {
         Unit::User => "{ header: X-User-Id }".to_owned(),
         Unit::Cookie(name) => format!("{{ cookie: {name} }}"),
         Unit::Mint => "mint".to_owned(),
+        Unit::Query => "{ query: user }".to_owned(),
+        Unit::Host => "host".to_owned(),
     });
     units.collect::<Vec<_>>().join(", ")
 }

@@ -7,6 +7,7 @@ use proptest::option::{of, weighted};
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
 
+use super::audience::{Audience, audience, drafts, rules, visitor};
 use super::interpreter::same;
 use super::model::{
     Decision, Experiment, Group, Model, PATTERNS, Range, Request, Route, Segment, Service,
@@ -102,9 +103,11 @@ const WORDS: [Word; 17] = [
         meant: "é",
     },
 ];
-const VERSIONS: [&str; 5] = ["v1", "v2", "v2.3", "V2.10", "3.1"];
-const WANTED: [&str; 10] = [
-    "v1", "v2", "V2.3", "2.10", "v3", "3.1", "v9", "v2.9", "latest", "",
+const VERSIONS: [&str; 8] = [
+    "v1", "v2", "v2.3", "V2.10", "3.1", "blue", "v2-rc1", "1.4.2",
+];
+const WANTED: [&str; 12] = [
+    "v1", "v2", "V2.3", "2.10", "v3", "3.1", "v9", "v2.9", "latest", "", "blue", "1.4.2",
 ];
 const COLORS: [&str; 3] = ["blue", "canary-v2", "green"];
 const SENT_COLORS: [&str; 7] = [
@@ -157,6 +160,7 @@ pub(crate) fn request() -> impl Strategy<Value = (Request, Option<Index>)> {
         pair("version", &WANTED),
         pair("traffic_color", &SENT_COLORS),
         pair("color", &SENT_COLORS),
+        pair("user", &["a+b", "%61%20b", "7", ""]),
         pair("x", &["1"])
     ];
     let cookie = prop_oneof![
@@ -190,6 +194,7 @@ pub(crate) fn request() -> impl Strategy<Value = (Request, Option<Index>)> {
             0.7,
             prop_oneof![4 => vec(user.clone(), 1), 1 => vec(user, 2)],
         ),
+        visitor(),
     );
     (place, asked, colored, staged, known).prop_map(|(place, asked, colored, staged, known)| {
         let (method, host, path, aim) = place;
@@ -206,6 +211,7 @@ pub(crate) fn request() -> impl Strategy<Value = (Request, Option<Index>)> {
             token: staged.1,
             cookies: known.0,
             user: known.1.unwrap_or_default(),
+            visitor: known.2,
         };
         (request, aim)
     })
@@ -288,7 +294,7 @@ fn switches() -> impl Strategy<Value = Switches> {
         0..=5,
     );
     (
-        weighted(0.1, select(&["v2", "v2.3", "v9"][..])),
+        weighted(0.1, select(&["v2", "v2.3", "v9", "blue", "v2-rc1"][..])),
         weighted(0.1, features),
         weighted(0.1, select(&LABELS[..])),
     )
@@ -300,7 +306,7 @@ fn switches() -> impl Strategy<Value = Switches> {
 }
 
 fn service() -> impl Strategy<Value = Service> {
-    let versions = subsequence(VERSIONS.to_vec(), 1..=VERSIONS.len()).prop_shuffle();
+    let versions = subsequence(VERSIONS.to_vec(), 1..=5).prop_shuffle();
     let detect = of(subsequence(vec!["accept", "path", "header", "query"], 0..=4).prop_shuffle());
     let sources =
         of(subsequence(vec!["header", "baggage", "cookie", "query"], 0..=4).prop_shuffle());
@@ -313,7 +319,7 @@ fn service() -> impl Strategy<Value = Service> {
     let rollout = of((any::<Index>(), select(&ROLLOUTS[..])));
     let spread = (units(1), rollout, vec(layer(), 0..3), any::<bool>());
     let verification = select(&[Verification::Off, Verification::Open, Verification::Token][..]);
-    let rest = (verification, decided());
+    let rest = (verification, decided(), drafts(), weighted(0.3, audience()));
     (
         vec(route(), 1..7),
         versions,
@@ -323,7 +329,14 @@ fn service() -> impl Strategy<Value = Service> {
         rest,
     )
         .prop_map(
-            |(routes, versions, default, read, spread, (verification, decided))| {
+            |(
+                routes,
+                versions,
+                default,
+                read,
+                spread,
+                (verification, decided, drafts, rollout_audience),
+            )| {
                 let at = |index: Index| index.index(versions.len());
                 let default = at(default);
                 let (unit, rollout, layers, interleave) = spread;
@@ -353,6 +366,8 @@ fn service() -> impl Strategy<Value = Service> {
                     color_sources: read.2,
                     unit,
                     rollout,
+                    rollout_audience: rollout.and(rollout_audience),
+                    rules: rules(drafts, versions.len(), default),
                     experiments,
                     verification,
                     decision,
@@ -416,6 +431,8 @@ fn units(least: usize) -> impl Strategy<Value = Vec<Unit>> {
             Unit::Cookie("uid"),
             Unit::Cookie("sid"),
             Unit::Mint,
+            Unit::Query,
+            Unit::Host,
         ],
         least..=3,
     )
@@ -428,11 +445,11 @@ type Groups = (
     Vec<Option<Index>>,
     Vec<Option<&'static str>>,
 );
-/// A layer: shares, its units, and the experiments' groups and salts.
+/// A layer: shares, its units, and the experiments' groups, salts and audiences.
 type Layer = (
     &'static [u32],
     Vec<Unit>,
-    Vec<(Groups, Option<&'static str>)>,
+    Vec<(Groups, Option<&'static str>, Option<Audience>)>,
 );
 
 fn layer() -> impl Strategy<Value = Layer> {
@@ -447,7 +464,7 @@ fn layer() -> impl Strategy<Value = Layer> {
     (
         select(&SHARES[..]),
         prop_oneof![Just(Vec::new()), units(1)],
-        vec((groups, salt), 3),
+        vec((groups, salt, weighted(0.3, audience())), 3),
     )
 }
 
@@ -455,7 +472,7 @@ fn experiments(layers: Vec<Layer>, versions: usize, interleave: bool) -> Vec<Exp
     let mut salts = BTreeSet::new();
     let mut all = Vec::new();
     for (layer, (shares, unit, experiments)) in layers.into_iter().enumerate() {
-        for (at, (share, (groups, salt))) in shares.iter().zip(experiments).enumerate() {
+        for (at, (share, (groups, salt, audience))) in shares.iter().zip(experiments).enumerate() {
             let (weights, group_versions, features) = groups;
             let groups = weights
                 .iter()
@@ -474,6 +491,7 @@ fn experiments(layers: Vec<Layer>, versions: usize, interleave: bool) -> Vec<Exp
                 share: *share,
                 unit: unit.clone(),
                 groups: groups.collect(),
+                audience,
             };
             all.push((if interleave { at } else { layer }, experiment));
         }

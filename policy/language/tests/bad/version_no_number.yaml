@@ -10,7 +10,7 @@ services:
         path: /checkout/{*rest}
     versions:
       - { name: v1, cluster: checkout_v1, stage: prod,   build_id: bld-9a3f2e1 }
-      - { name: green, cluster: checkout_v2, stage: canary, build_id: bld-b71c004 }
+      - { name: v2, api: green, cluster: checkout_v2, stage: canary, build_id: bld-b71c004 }
     default: v1
     detect: [accept, path, header, query]
     colors: { canary-v2: v2 }

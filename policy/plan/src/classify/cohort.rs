@@ -2,13 +2,14 @@
 //! Each of them hashes with its own seed, so that all are independent.
 
 use super::Chooser;
-use crate::hash::is_unit;
+use super::unit::UnitReader;
 use crate::headers::Single;
 use crate::outcomes::Fingerprint;
 use crate::plan::{Cohort, RolloutPlan};
 use crate::request::Field;
 use crate::share::Share;
 use crate::switches::FeatureSwitch;
+use crate::targeting::Effect;
 use crate::verdict::{MINTED_LENGTH, ResolvedUnit, RolloutSlot};
 use crate::vocabulary::{Caching, UnitSource};
 
@@ -52,22 +53,34 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     ) {
         for (number, layer) in self.service.layers.iter().enumerate() {
             let named = stage.and_then(|stage| self.service.named_cohort(number, stage));
+            let outside = &self.admission.outside;
             let found = named.or_else(|| {
+                // A crawler that is in no experiment of the layer needs no unit, and so gets no cookie.
+                if outside.iter().filter(|it| it.0 == number).count() == layer.experiments.len() {
+                    return self.service.cohort(number, None);
+                }
                 let own = Some(&layer.units).filter(|own| !own.is_empty());
                 let unit = self.find_unit(own.unwrap_or(&self.service.units));
                 bucketed.keep_unit(unit);
                 self.service.cohort(number, unit.bytes())
             });
-            if let Some((cohort, group)) = found {
-                bucketed.group_version = bucketed.group_version.or(group.version);
-                cohorts.push(cohort);
+            match found {
+                Some((cohort, _)) if named.is_none() && outside.contains(&cohort.experiment()) => {
+                    cohorts.extend(self.service.default_cohort(cohort));
+                }
+                Some((cohort, group)) => {
+                    bucketed.group_version = bucketed.group_version.or(group.version);
+                    cohorts.push(cohort);
+                }
+                None => {}
             }
         }
     }
 
     /// What the release says. A share of nothing or everything needs no unit.
     pub(super) fn rollout(&self) -> Option<&Rollout<'a>> {
-        let plan = self.running_rollout()?;
+        let plan = self.running_rollout();
+        let plan = plan.filter(|_| !self.admission.is_outside_rollout)?;
         Some(self.rollout.get_or_init(|| {
             let share = self.share(plan);
             let below = share.slots();
@@ -97,9 +110,30 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     /// Whether users get different versions now, because the candidate has some of them.
     pub(super) fn is_split(&self) -> bool {
         self.running_rollout().is_some_and(|plan| {
-            let is_partial = !matches!(self.share(plan), Share::ZERO | Share::FULL);
+            let is_partial = match self.share(plan) {
+                Share::ZERO => false,
+                Share::FULL => self
+                    .service
+                    .extension
+                    .targeting
+                    .as_ref()
+                    .is_some_and(|targeting| {
+                        targeting
+                            .uses
+                            .iter()
+                            .any(|used| used.effect == Effect::Rollout)
+                    }),
+                _ => true,
+            };
             is_partial && self.decision.fallback(plan.candidate).is_none()
         })
+    }
+
+    /// Whether no audience keeps the request out of the rollout. Only such requests are compared with the candidate's.
+    pub(super) fn is_eligible(&self) -> bool {
+        let rollout = self.service.rollout.as_ref();
+        !self.admission.is_outside_rollout
+            && rollout.is_none_or(|it| !self.admission.kept.has(it.candidate))
     }
 
     fn running_rollout(&self) -> Option<&'a RolloutPlan> {
@@ -115,7 +149,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     pub(super) fn fingerprint(&self) -> Option<Fingerprint> {
         self.plan.counting.service(self.route.service)?;
         let unit = match self.rollout.get().map(|rollout| rollout.unit) {
-            None | Some(ResolvedUnit::Unneeded) => self.first_unit(&self.service.units, || None),
+            None | Some(ResolvedUnit::Unneeded) => self.units().first(&self.service.units, || None),
             Some(unit) => unit,
         };
         Some(
@@ -129,29 +163,15 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
 
     /// The first unit that the sources have.
     fn find_unit(&self, sources: &'a [UnitSource]) -> ResolvedUnit<'a> {
-        self.first_unit(sources, || self.mint())
+        self.units().first(sources, || self.mint())
     }
 
-    fn first_unit(
-        &self,
-        sources: &'a [UnitSource],
-        mint: impl Fn() -> Option<ResolvedUnit<'a>>,
-    ) -> ResolvedUnit<'a> {
-        let cookie = |name: &'a str| {
-            self.request.cookie(name, |value| {
-                is_unit(value).then_some(ResolvedUnit::Cookie(name, value))
-            })
-        };
-        let found = sources.iter().find_map(|source| match source {
-            UnitSource::Header(name) => {
-                let value = self.request.headers.single(name.as_bytes()).value();
-                let value = value.filter(|value| is_unit(value))?;
-                Some(ResolvedUnit::Header(name, value))
-            }
-            UnitSource::Cookie(name) => cookie(name),
-            UnitSource::Mint => cookie(&self.service.mint.cookie).or_else(&mint),
-        });
-        found.unwrap_or(ResolvedUnit::Missing)
+    fn units(&self) -> UnitReader<'a, '_> {
+        UnitReader {
+            request: self.request,
+            service: self.service,
+            decoded: &self.admission.url_units,
+        }
     }
 
     #[cold]

@@ -1,5 +1,6 @@
 //! The version that a request asks for, and the one that serves it.
 
+use super::admission::Versions;
 use super::{Chooser, refusal};
 use crate::accept::{may_name_version, negotiate, takes_any_version};
 use crate::plan::VerificationPlan;
@@ -26,8 +27,11 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     /// The version that `X-Stage` names, whatever the release says of it.
     pub(super) fn verified(&self, stage: &[u8]) -> Option<u8> {
         let mut names = stage.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
-        self.service
-            .version_for(names.find_map(RequestedVersion::parse)?)
+        let named = names.clone().find_map(|it| self.service.version_named(it));
+        named.or_else(|| {
+            self.service
+                .version_for(names.find_map(RequestedVersion::parse)?)
+        })
     }
 
     /// The first answer of the service's sources. What is not a version is no answer.
@@ -67,26 +71,65 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
 
     #[inline(never)]
     fn negotiate(&self, field: Field, types: &MediaTypes) -> Option<RequestedVersion> {
-        let is_served = |version| self.serving(version).is_some();
+        let is_served = |version| self.serving(version, self.admission.kept).is_some();
         negotiate(self.request.all(field), types, is_served)
     }
 
-    /// The version for a request that asks for one; the default version when none serves it.
+    /// The version for a request that asks for one; the default version when none serves it. `unasked` is what the request
+    /// would get without asking.
     #[inline]
-    pub(super) fn requested(&self, request: VersionRequest) -> Result<(u8, Reason), Refusal<'a>> {
-        if let Some(version) = self.serving(request.version) {
-            return Ok((version, Reason::Requested(request.detector)));
+    pub(super) fn requested(
+        &self,
+        request: VersionRequest,
+        kept: Versions,
+        unasked: &dyn Fn() -> (u8, Reason),
+    ) -> Result<(u8, Reason), Refusal<'a>> {
+        if let Some(version) = self.serving(request.version, kept) {
+            return Ok(match self.service.extension.targeting {
+                None => (version, Reason::Requested(request.detector)),
+                Some(_) => self.among_serving(request, version, kept, unasked),
+            });
         }
         let status = match (self.service.on_unknown, request.detector) {
             (OnUnknown::Reject, Detector::Accept) if !self.accepts_any_version() => 406,
             (OnUnknown::Default, _) | (_, Detector::Accept) => {
-                return Ok((self.default_version().0, Reason::UnknownVersion));
+                let default = (self.default_version(kept).0, Reason::UnknownVersion);
+                return Ok(self.placed().unwrap_or(default));
             }
             (OnUnknown::Reject, Detector::ContentType) => 415,
             (OnUnknown::Reject, Detector::Path) => 404,
             (OnUnknown::Reject, Detector::Header | Detector::Query) => 400,
         };
         Err(self.unknown(status))
+    }
+
+    /// A request chooses only as far as its number reaches. A rule may choose within a major, and everything that decides
+    /// other requests chooses between versions that share a number.
+    #[inline(never)]
+    fn among_serving(
+        &self,
+        request: VersionRequest,
+        serving: u8,
+        kept: Versions,
+        unasked: &dyn Fn() -> (u8, Reason),
+    ) -> (u8, Reason) {
+        let number = |version| self.service.version(version).map(|it| it.number);
+        let versions = self.service.numbered().map(|(version, _)| version);
+        let equals = versions.filter(|it| number(*it) == number(serving) && !kept.has(*it));
+        let candidate = self.service.rollout.as_ref().map(|it| it.candidate);
+        let is_shared = equals.clone().nth(1).is_some();
+        let shared = is_shared.then(unasked);
+        let accepts = |version| number(version).is_some_and(|it| request.version.accepts(it));
+        let released = equals
+            .clone()
+            .find(|it| is_shared && Some(*it) != candidate);
+        shared
+            .filter(|(version, _)| number(*version) == number(serving))
+            .or_else(|| self.placed().filter(|(version, _)| accepts(*version)))
+            .unwrap_or((
+                released.unwrap_or(serving),
+                Reason::Requested(request.detector),
+            ))
     }
 
     /// 406 is for clients that accept nothing else (RFC 9110, 15.5.7).
@@ -102,28 +145,31 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
 
     /// The version that serves a request for this one. Its full number names the candidate, and so does a major that no
     /// other version has. In all other cases the release decides whether this unit gets it.
-    fn serving(&self, requested: RequestedVersion) -> Option<u8> {
+    fn serving(&self, requested: RequestedVersion, kept: Versions) -> Option<u8> {
         if requested.minor.is_some() {
-            let exact = self.service.version_for(requested);
+            let mut versions = self.service.numbered();
+            let exact = versions.find(|(at, it)| requested.accepts(**it) && !kept.has(*at));
+            let exact = exact.map(|(version, _)| version);
             if exact.is_some() || self.service.exact_minor {
                 return exact;
             }
         }
         if self.service.pins_major(requested.major) {
-            return self.service.compatible(requested, |_| true);
+            return self.service.compatible(requested, |it| !kept.has(it));
         }
         let candidate = self.service.rollout.as_ref().map(|it| it.candidate);
         let gets_candidate = || {
             let given = self.rollout().and_then(|rollout| rollout.candidate);
             given.is_some_and(|candidate| self.decision.fallback(candidate).is_none())
         };
-        let may_serve = |version| Some(version) != candidate || gets_candidate();
+        let may_serve =
+            |version| !kept.has(version) && (Some(version) != candidate || gets_candidate());
         // Within a major, a unit of the release gets the candidate also if a later minor is there.
         let given = candidate.filter(|candidate| {
             let number = self.service.version(*candidate).map(|it| it.number);
             requested.minor.is_none()
                 && number.is_some_and(|number| requested.accepts(number))
-                && gets_candidate()
+                && may_serve(*candidate)
         });
         given.or_else(|| self.service.compatible(requested, may_serve))
     }

@@ -98,10 +98,7 @@ impl Paths {
             return None;
         }
         let mut lower = ArrayVec::<u8, MAX_HOST>::new();
-        let host = without_port(authority);
-        // A host name may end with a dot; it is the same name.
-        let host = host.strip_suffix(b".").unwrap_or(host);
-        lower.try_extend_from_slice(host).ok()?;
+        lower.try_extend_from_slice(bare_host(authority)).ok()?;
         lower.make_ascii_lowercase();
         // Envoy adds `-shadow` to the host of a request that it mirrors. Such a copy is decided like its original,
         // unless a route names its host.
@@ -186,6 +183,12 @@ fn end(ends: &[End], method: AskedMethod) -> Option<u32> {
 
 fn run<T>(list: &[T], start: u32, end: u32) -> &[T] {
     list.get(start as usize..end as usize).unwrap_or_default()
+}
+
+/// The host of an authority. A host name may end with a dot; it is the same name.
+pub(crate) fn bare_host(authority: &[u8]) -> &[u8] {
+    let host = without_port(authority);
+    host.strip_suffix(b".").unwrap_or(host)
 }
 
 /// `shop.example.com:8080` without its port. An IPv6 literal ends with `]` and keeps its colons.

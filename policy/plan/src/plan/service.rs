@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::hash::Seed;
 use crate::share::Share;
 use crate::slots::{SlotRange, lookup};
+use crate::targeting::Targeting;
 use crate::token::TokenPlan;
 use crate::version::{RequestedVersion, VersionNumber};
 use crate::vocabulary::{
@@ -59,6 +60,9 @@ pub struct ServiceExtension {
     /// Which headers its requests get. It is encoded in a section of its own.
     #[serde(skip)]
     pub sent: SentHeaders,
+    /// Its audiences. They are encoded where filters that ignore them reject the policy.
+    #[serde(skip)]
+    pub targeting: Option<Box<Targeting>>,
 }
 
 /// A color source that applications also use for their own values.
@@ -108,7 +112,7 @@ pub struct VaryPlan {
 pub struct VersionPlan {
     /// Its name in the policy.
     pub name: String,
-    /// Its number.
+    /// The API number by which requests ask for it, or [`VersionNumber::NONE`].
     pub number: VersionNumber,
     /// The Envoy cluster that serves it.
     pub cluster: String,
@@ -185,6 +189,13 @@ pub struct Cohort {
     pub slot: Option<u32>,
 }
 
+impl Cohort {
+    /// The positions of its layer and its experiment.
+    pub(crate) const fn experiment(self) -> (usize, usize) {
+        (self.layer, self.experiment)
+    }
+}
+
 /// The meaning of a document without extensions.
 impl Default for ServiceExtension {
     fn default() -> Self {
@@ -192,6 +203,7 @@ impl Default for ServiceExtension {
             new_major: NewMajor::ByShare,
             shared_color: None,
             sent: SentHeaders::All,
+            targeting: None,
         }
     }
 }
@@ -243,6 +255,27 @@ impl ServicePlan {
         experiment.groups.get(cohort.group)
     }
 
+    /// The default group of the experiment in which this cohort is. It counts for no group.
+    pub(crate) fn default_cohort(&self, of: Cohort) -> Option<Cohort> {
+        let cohort = Cohort {
+            group: 0,
+            slot: None,
+            ..of
+        };
+        self.group(&cohort).and(Some(cohort))
+    }
+
+    /// The version with this name. A name such as `v2` that is the version's number stands for a request instead, which
+    /// a later minor may serve.
+    pub(crate) fn version_named(&self, name: &[u8]) -> Option<u8> {
+        let (at, version) = (0..)
+            .zip(&self.versions)
+            .find(|(_, it)| it.name.as_bytes() == name)?;
+        let is_number =
+            RequestedVersion::parse_short(name).is_some_and(|it| it.accepts(version.number));
+        (!is_number).then_some(at)
+    }
+
     /// The highest version that has these numbers.
     pub(crate) fn version_for(&self, requested: RequestedVersion) -> Option<u8> {
         let accepted = self.numbered().filter(|(_, it)| requested.accepts(**it));
@@ -275,7 +308,7 @@ impl ServicePlan {
         self.extension.new_major == NewMajor::OnRequest && versions.nth(1).is_none()
     }
 
-    fn numbered(&self) -> impl Iterator<Item = (u8, &VersionNumber)> {
+    pub(crate) fn numbered(&self) -> impl Iterator<Item = (u8, &VersionNumber)> + Clone {
         (0..).zip(self.versions.iter().map(|version| &version.number))
     }
 }

@@ -11,7 +11,7 @@ use super::records::{self, Record};
 /// The buckets contain the entries, not their numbers: that saves one fetch from memory, which is most of
 /// the cost of a lookup in a large plan.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct LabelTable {
+pub(crate) struct LabelTable {
     /// Scope, start and length of the label, value. A bucket with the value 0 is empty.
     #[serde(with = "records")]
     buckets: Vec<Record>,
@@ -21,13 +21,13 @@ pub(super) struct LabelTable {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub(super) struct TextSpan {
-    pub(super) start: u32,
-    pub(super) length: u32,
+pub(crate) struct TextSpan {
+    pub(crate) start: u32,
+    pub(crate) length: u32,
 }
 
 impl TextSpan {
-    pub(super) fn of(self, text: &str) -> Option<&str> {
+    pub(crate) fn of(self, text: &str) -> Option<&str> {
         let start = self.start as usize;
         text.get(start..start.checked_add(self.length as usize)?)
     }
@@ -35,7 +35,7 @@ impl TextSpan {
 
 impl LabelTable {
     /// The table of these entries: scope, label, and a value that is not 0.
-    pub(super) fn new(text: &str, entries: &[(u32, TextSpan, u32)]) -> Self {
+    pub(crate) fn new(text: &str, entries: &[(u32, TextSpan, u32)]) -> Self {
         // Five buckets for three entries: few collisions in little memory.
         let size = entries.len().saturating_mul(5).div_ceil(3);
         let mut buckets = vec![[0; 4]; size];
@@ -50,12 +50,12 @@ impl LabelTable {
         Self { buckets }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.buckets.is_empty()
     }
 
     /// The value of a label. On average it reads less than two buckets.
-    pub(super) fn find(&self, text: &str, scope: u32, label: &[u8]) -> Option<u32> {
+    pub(crate) fn find(&self, text: &str, scope: u32, label: &[u8]) -> Option<u32> {
         let first = bucket(scope, label, self.buckets.len());
         let (before, after) = self.buckets.split_at_checked(first)?;
         let mut probed = after.iter().chain(before);

@@ -1,6 +1,7 @@
 //! Writes a trace in the filter. The encoding is postcard's, from which `Trace` is deserialized, but written
 //! by hand: serde's serializers would make the filter 25 KiB larger.
 
+use super::audiences::deciding_checks;
 use super::text::{self, FORMAT};
 use crate::verdict::{Edit, Reason, Refusal, ResolvedUnit, Routed, Verdict};
 
@@ -8,6 +9,8 @@ use crate::verdict::{Edit, Reason, Refusal, ResolvedUnit, Routed, Verdict};
 const MAX_LENGTH: usize = 7 * 1024;
 /// The most bytes of verdict and headers. The two counts of headers come on top.
 const MAX_BYTES: usize = MAX_LENGTH / 4 * 3 - 4;
+/// The most conditions that explain one audience.
+const MAX_CHECKS: usize = 6;
 
 /// The trace of one request, while the request is decided.
 #[derive(Debug)]
@@ -18,7 +21,9 @@ pub struct TraceWriter {
     headers: Bytes,
     header_count: u32,
     omitted_headers: u32,
-    /// The most bytes for both.
+    /// The audiences, which come last.
+    audiences: Bytes,
+    /// The most bytes for verdict and headers.
     limit: usize,
 }
 
@@ -30,18 +35,22 @@ impl TraceWriter {
     }
 
     pub(super) fn with_limit(verdict: &Verdict<'_>, limit: usize) -> Self {
-        let mut bytes = Bytes(vec![FORMAT]);
+        let (mut bytes, mut audiences) = (Bytes(vec![FORMAT]), Bytes::default());
         match verdict {
             Verdict::Pass => bytes.number(0),
             Verdict::Refuse(refusal) => bytes.refused(refusal),
-            Verdict::Route(routed) => bytes.routed(routed),
+            Verdict::Route(routed) => {
+                bytes.routed(routed);
+                audiences.audiences(routed, limit / 4);
+            }
         }
         Self {
             verdict: bytes,
             headers: Bytes::default(),
             header_count: 0,
             omitted_headers: 0,
-            limit,
+            limit: limit.saturating_sub(audiences.0.len()),
+            audiences,
         }
     }
 
@@ -72,6 +81,7 @@ impl TraceWriter {
         bytes.number(self.header_count);
         bytes.0.extend_from_slice(&self.headers.0);
         bytes.number(self.omitted_headers);
+        bytes.0.extend_from_slice(&self.audiences.0);
         bytes.0
     }
 }
@@ -158,6 +168,7 @@ impl Bytes {
             Reason::Rollout => 5,
             Reason::RouteVersion => 6,
             Reason::Default => 7,
+            Reason::Rule => 8,
         });
         if let Reason::Requested(detector) = reason {
             self.number(detector as u32);
@@ -171,12 +182,49 @@ impl Bytes {
             ResolvedUnit::Header(name, value) => (2, Some(name), *value),
             ResolvedUnit::Cookie(name, value) => (3, Some(name), *value),
             ResolvedUnit::Minted(value) => (4, None, value.as_slice()),
+            ResolvedUnit::Query(name, value) => (5, Some(name), *value),
+            ResolvedUnit::Host(value) => (6, None, *value),
         };
         self.number(variant);
         if let Some(name) = name {
             self.text(name);
         }
         self.lossy_text(value);
+    }
+
+    /// Writes the rule that decided, and the other evaluated audiences as far as they fit `limit`.
+    #[inline(never)]
+    fn audiences(&mut self, routed: &Routed<'_>, limit: usize) {
+        let Some(targeting) = &routed.service.extension.targeting else {
+            return;
+        };
+        let admission = routed.choice.admission;
+        let (mut list, mut count, mut omitted) = (Self::default(), 0, 0);
+        for (number, used) in targeting.uses.iter().enumerate() {
+            let Some(is_member) = admission.finding(used.condition) else {
+                continue;
+            };
+            let (before, decides) = (list.0.len(), routed.choice.rule == Some(number));
+            let mut checks = deciding_checks(targeting, admission, used.condition);
+            checks.truncate(MAX_CHECKS);
+            list.text(&used.text);
+            list.number(is_member.into());
+            list.number(decides.into());
+            list.number(checks.len() as u32);
+            for (text, holds) in checks {
+                list.text(text);
+                list.number(holds.into());
+            }
+            if decides || list.0.len() <= limit {
+                count += 1;
+            } else {
+                list.0.truncate(before);
+                omitted += 1;
+            }
+        }
+        self.number(count);
+        self.0.extend_from_slice(&list.0);
+        self.number(omitted);
     }
 
     fn groups(&mut self, routed: &Routed<'_>) {
@@ -206,6 +254,7 @@ mod tests {
             Reason::Rollout,
             Reason::RouteVersion,
             Reason::Default,
+            Reason::Rule,
         ];
         for reason in reasons
             .into_iter()

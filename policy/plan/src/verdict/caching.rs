@@ -2,16 +2,32 @@
 
 use super::{Choice, Reason, ResolvedUnit};
 use crate::plan::ServicePlan;
+use crate::targeting::Effect;
 use crate::vocabulary::{ColorSource, Detector, VersionSource};
 
 impl Choice<'_> {
     /// Whether no shared cache may store the response. `Vary` is not enough for a new cookie, a token, a tag that is set
     /// behind the cache, or a tester's color, which must not leak through a CDN that ignores `Vary`.
-    pub(super) fn is_personal(&self) -> bool {
+    pub(super) fn is_personal(&self, service: &ServicePlan) -> bool {
         let is_lane = |source| self.reason == Reason::Color || source == &ColorSource::Tag;
         self.is_staged
             || matches!(self.unit, ResolvedUnit::Minted(_))
             || self.recolored_by.is_some_and(is_lane)
+            || self.depends_on_client(service)
+    }
+
+    /// Whether an address or a claim could have changed the answer, whether it did or not.
+    fn depends_on_client(&self, service: &ServicePlan) -> bool {
+        service
+            .extension
+            .targeting
+            .as_ref()
+            .is_some_and(|targeting| {
+                let mut uses = targeting.uses.iter();
+                uses.any(|used| {
+                    used.is_private && (self.is_split || used.effect != Effect::Rollout)
+                })
+            })
     }
 
     /// Writes the value of `Vary` to `names`. It is empty for an ordinary request while all users get the same.

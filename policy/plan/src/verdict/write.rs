@@ -1,5 +1,7 @@
 //! The headers that a request gets on its way: its cluster, the decision, and what the upstream may use.
 
+use std::io::Write;
+
 use super::{MINTED_LENGTH, ResolvedUnit, Routed};
 use crate::baggage;
 use crate::headers::Single;
@@ -77,13 +79,17 @@ impl Routed<'_> {
         }
     }
 
-    /// `route=checkout-api;version=v2;reason=rollout`, and `;degraded=v2` if v2 was replaced.
+    /// `route=checkout-api;version=v2;reason=rollout`, `;rule=1` if the first rule decided, and `;degraded=v2` if v2 was replaced.
     fn write_decision(&mut self, edit: &mut impl FnMut(Edit<'_>)) {
         let choice = &self.choice;
         self.buffer.clear();
         put(self.buffer, &["route=", self.plan.route_name(self.route)]);
         let (version, reason) = (&choice.serving.name, choice.reason.name());
         put(self.buffer, &[";version=", version, ";reason=", reason]);
+        if let Some(rule) = choice.rule {
+            // Writing to memory cannot fail.
+            let _ = write!(self.buffer, ";rule={}", rule + 1);
+        }
         if let Some(degraded) = choice.degraded {
             put(self.buffer, &[";degraded=", &degraded.name]);
         }
@@ -136,7 +142,7 @@ impl Routed<'_> {
         }
         self.choice.list_deciding_headers(self.service, self.buffer);
         let varies = !self.buffer.is_empty();
-        if self.choice.is_personal() || caching == Caching::Private && varies {
+        if self.choice.is_personal(self.service) || caching == Caching::Private && varies {
             edit(Edit::Set("x-ombre-cache-control", b"private"));
         }
         if caching == Caching::Vary && varies {

@@ -19,6 +19,7 @@ fn spec(candidate: &str, weight: u8, ramp: Ramp) -> ReleaseSpec {
         ..MovePolicy::new(&settings, steps, Millis::from_secs(300))
     };
     ReleaseSpec {
+        is_limited: false,
         attempt: Attempt {
             candidate: candidate.to_owned(),
             build_id: Some("b1".to_owned()),

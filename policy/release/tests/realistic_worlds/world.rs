@@ -51,6 +51,7 @@ impl World {
         Self {
             fleet: Fleet::default(),
             spec: ReleaseSpec {
+                is_limited: false,
                 attempt: Attempt {
                     candidate: candidate.clone(),
                     build_id: None,

@@ -30,6 +30,7 @@ fn spec() -> ReleaseSpec {
         ..MovePolicy::new(&settings, steps, Millis::from_secs(10))
     };
     ReleaseSpec {
+        is_limited: false,
         attempt: Attempt {
             candidate: "v2".to_owned(),
             build_id: None,

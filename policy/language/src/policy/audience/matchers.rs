@@ -1,0 +1,262 @@
+//! Compiles the lists and regexes of conditions. Services that name the same file or regex share one matcher.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use ombre_plan::targeting::{AddressRange, AddressSet, Matcher, Test, ValueSet};
+
+use crate::id_list::{Doubts, ids};
+use crate::load::Files;
+use crate::pattern;
+use crate::raw::Hint;
+use crate::report::Field;
+
+/// The longest value in a condition, in bytes: that of a unit.
+const MAX_VALUE: usize = 256;
+const MAX_ENTRIES: usize = 250_000;
+/// What all matchers of a policy may take in each worker's memory.
+const MAX_BYTES: usize = 16 << 20;
+/// What an entry of a list takes beside its text.
+const ENTRY_BYTES: usize = 28;
+
+/// The matchers of all services so far.
+#[derive(Debug, Default)]
+pub(crate) struct KnownMatchers {
+    /// With the reason where one cannot be compiled, so that no file is read twice.
+    compiled: HashMap<Source, Result<Compiled, String>>,
+    bytes: usize,
+}
+
+/// The matchers of one service.
+pub(super) struct Matchers<'s> {
+    policy_file: Arc<str>,
+    files: &'s dyn Files,
+    known: &'s mut KnownMatchers,
+    pub(super) allow: &'s [Hint],
+    /// By their numbers in tests.
+    pub(super) used: Vec<Arc<Matcher>>,
+}
+
+/// What the values of a condition are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum ValueKind {
+    Exact,
+    IgnoringCase,
+    Hosts,
+    Addresses,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Source {
+    Regex(String),
+    Inline(Vec<String>, ValueKind),
+    /// The policy file, and the path relative to it.
+    File(Arc<str>, String, ValueKind),
+}
+
+#[derive(Clone, Debug)]
+struct Compiled {
+    matcher: Arc<Matcher>,
+    /// Sentences about lines that are probably no ids.
+    doubts: Vec<String>,
+}
+
+impl<'s> Matchers<'s> {
+    pub(super) fn new(
+        policy_file: &Arc<str>,
+        files: &'s dyn Files,
+        known: &'s mut KnownMatchers,
+        allow: &'s [Hint],
+    ) -> Self {
+        Self {
+            policy_file: Arc::clone(policy_file),
+            files,
+            known,
+            allow,
+            used: Vec::new(),
+        }
+    }
+
+    pub(super) fn regex(&mut self, at: &Field<'_>, regex: &str) -> Option<Test> {
+        self.add(at, Source::Regex(regex.to_owned()))
+    }
+
+    pub(super) fn file(&mut self, at: &Field<'_>, path: &str, kind: ValueKind) -> Option<Test> {
+        let policy_file = Arc::clone(&self.policy_file);
+        self.add(at, Source::File(policy_file, path.to_owned(), kind))
+    }
+
+    pub(super) fn inline(
+        &mut self,
+        at: &Field<'_>,
+        values: &[String],
+        kind: ValueKind,
+    ) -> Option<Test> {
+        if values.is_empty() {
+            at.error("is empty: list at least one value");
+        }
+        let mut numbered = values.iter().enumerate();
+        if let Some((index, error)) =
+            numbered.find_map(|(index, it)| Some((index, kind.check(it).err()?)))
+        {
+            at.item(index).error(error);
+            return None;
+        }
+        self.add(at, Source::Inline(values.to_vec(), kind))
+    }
+
+    fn add(&mut self, at: &Field<'_>, source: Source) -> Option<Test> {
+        let compiled = match self.known.compiled.get(&source) {
+            Some(known) => known.clone(),
+            None => {
+                let compiled = self.compile(&source);
+                self.known.compiled.insert(source, compiled.clone());
+                compiled
+            }
+        };
+        let Compiled { matcher, doubts } = at.take(compiled)?;
+        for doubt in doubts {
+            at.hint(self.allow, Hint::DoubtfulId, doubt);
+        }
+        let number = self.used.iter().position(|it| Arc::ptr_eq(it, &matcher));
+        let number = number.unwrap_or_else(|| {
+            self.used.push(matcher);
+            self.used.len() - 1
+        });
+        number.try_into().ok().map(Test::Matches)
+    }
+
+    fn compile(&mut self, source: &Source) -> Result<Compiled, String> {
+        // Once the limit is reached, nothing else is read or compiled.
+        self.known.reserve(0)?;
+        let mut doubts = Vec::new();
+        let matcher = match source {
+            Source::Regex(regex) => {
+                let pattern = pattern::compile(regex).map_err(|error| error.to_string())?;
+                self.known.reserve(pattern.as_bytes().len())?;
+                Matcher::Pattern(pattern)
+            }
+            Source::Inline(values, kind) => self
+                .known
+                .list(values.iter().map(String::as_str).collect(), *kind)?,
+            Source::File(policy_file, path, kind) => {
+                let file = self.files.read(policy_file, path)?;
+                let in_file =
+                    |text: &dyn ToString| format!("`{}`: {}", file.name, text.to_string());
+                let (values, found) = lines(&file.text, *kind).map_err(|it| in_file(&it))?;
+                doubts.extend(found.iter().map(|it| in_file(it)));
+                self.known.list(values, *kind).map_err(|it| in_file(&it))?
+            }
+        };
+        let matcher = Arc::new(matcher);
+        Ok(Compiled { matcher, doubts })
+    }
+}
+
+impl KnownMatchers {
+    fn list(&mut self, values: Vec<&str>, kind: ValueKind) -> Result<Matcher, String> {
+        if values.len() > MAX_ENTRIES {
+            return Err(format!(
+                "has more than {MAX_ENTRIES} entries: shorten the list, or test a claim or a header that marks its members"
+            ));
+        }
+        self.reserve(values.iter().map(|it| it.len() + ENTRY_BYTES).sum())?;
+        Ok(match kind {
+            ValueKind::Addresses => {
+                let ranges = values.into_iter().map(range);
+                Matcher::Addresses(AddressSet::new(ranges.collect::<Result<_, _>>()?))
+            }
+            ValueKind::Exact => Matcher::Values(ValueSet::new(values)),
+            ValueKind::IgnoringCase | ValueKind::Hosts => {
+                let lower = Vec::from_iter(values.iter().map(|it| it.to_ascii_lowercase()));
+                Matcher::Values(ValueSet::new(lower.iter().map(String::as_str).collect()))
+            }
+        })
+    }
+
+    fn reserve(&mut self, bytes: usize) -> Result<(), String> {
+        self.bytes = self.bytes.saturating_add(bytes);
+        match self.bytes <= MAX_BYTES {
+            true => Ok(()),
+            false => Err("does not fit: the lists and regexes of all policy files may take 16 MiB, about 250,000 UUIDs; shorten one, or let services share one file".to_owned()),
+        }
+    }
+}
+
+impl ValueKind {
+    /// A text that values are compared with, in the case in which they are compared.
+    pub(super) fn operand(self, at: &Field<'_>, text: &str) -> Option<String> {
+        at.take(self.check(text))?;
+        Some(match self {
+            Self::Exact => text.to_owned(),
+            _ => text.to_ascii_lowercase(),
+        })
+    }
+
+    fn check(self, text: &str) -> Result<(), String> {
+        let has_port = text.contains(':') && !text.ends_with(']');
+        match self {
+            _ if !(1..=MAX_VALUE).contains(&text.len()) || text.contains(char::is_control) => {
+                Err(format!(
+                    "cannot be compared: use 1 to {MAX_VALUE} bytes without control characters"
+                ))
+            }
+            Self::Addresses => range(text).map(drop),
+            Self::Hosts if text.contains(['*', '/']) || has_port => Err(format!(
+                "`{text}` is not a host: write it without scheme and port, and subdomains as `host: {{ suffix: .example.com }}`"
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The values in a file. It stops one past the limit.
+fn lines(text: &str, kind: ValueKind) -> Result<(Vec<&str>, Doubts), String> {
+    let (mut values, mut doubts) = (Vec::new(), Doubts::default());
+    for id in ids(text).take(MAX_ENTRIES + 1) {
+        let id = id.map_err(|error| error.to_string())?;
+        // No address and no host has a `#`, so there a comment may also end a line.
+        let value = match kind {
+            ValueKind::Addresses | ValueKind::Hosts => {
+                id.text.split('#').next().unwrap_or_default().trim_end()
+            }
+            ValueKind::Exact | ValueKind::IgnoringCase => id.text,
+        };
+        if value.is_empty() {
+            continue;
+        }
+        kind.check(value)
+            .map_err(|error| format!("line {}: {error}", id.line))?;
+        if value == id.text {
+            doubts.check(&id);
+        }
+        values.push(value);
+    }
+    Ok((values, doubts))
+}
+
+fn range(text: &str) -> Result<AddressRange, String> {
+    let network = text.parse::<IpNet>().ok();
+    // Some parsers read `010` as octal and others as decimal. The standard library refuses it.
+    let address = text
+        .split('/')
+        .next()
+        .and_then(|it| it.parse::<IpAddr>().ok());
+    let network = address.and_then(|address| match text.contains('/') {
+        true => network,
+        false => Some(address.into()),
+    });
+    match network {
+        None => Err(format!(
+            "`{text}` is not an address or a range: write it like `203.0.113.7`, `203.0.113.0/24` or `2001:db8::/32`"
+        )),
+        Some(network) if network.trunc() != network => Err(format!(
+            "`{text}` has bits beyond its prefix: write `{}` for the range, or `{}` for the one address",
+            network.trunc(),
+            network.addr()
+        )),
+        Some(network) => Ok(AddressRange::new(network.network(), network.broadcast())),
+    }
+}

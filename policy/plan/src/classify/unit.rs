@@ -1,0 +1,79 @@
+//! Reads the unit that a request carries.
+
+use crate::hash::is_unit;
+use crate::plan::ServicePlan;
+use crate::plan::paths::bare_host;
+use crate::query;
+use crate::request::RequestView;
+use crate::verdict::ResolvedUnit;
+use crate::vocabulary::UnitSource;
+
+/// Where the units of one request are.
+#[derive(Clone, Copy)]
+pub(super) struct UnitReader<'a, 's> {
+    pub(super) request: &'s RequestView<'a>,
+    pub(super) service: &'a ServicePlan,
+    /// The result of [`UnitReader::decode`] for the service's sources.
+    pub(super) decoded: &'a [Vec<u8>],
+}
+
+impl<'a> UnitReader<'a, '_> {
+    /// Decodes the units in the URL, one for each source, so that an id gets the same slot there as in a header. As with
+    /// a header, a parameter with different values counts as missing.
+    pub(super) fn decode(
+        request: &RequestView<'_>,
+        sources: &[UnitSource],
+        units: &mut Vec<Vec<u8>>,
+    ) {
+        units.resize_with(units.len().max(sources.len()), Vec::new);
+        for (source, unit) in sources.iter().zip(units) {
+            match source {
+                UnitSource::Query(name) => {
+                    let sent = query::single(request.query, name.as_bytes()).value();
+                    query::decode(sent.unwrap_or_default(), unit);
+                }
+                _ => host_name(request.authority(), unit),
+            }
+        }
+    }
+
+    /// The first unit that the sources have.
+    pub(super) fn first(
+        self,
+        sources: &'a [UnitSource],
+        mint: impl Fn() -> Option<ResolvedUnit<'a>>,
+    ) -> ResolvedUnit<'a> {
+        let cookie = |name: &'a str| {
+            self.request.cookie(name, |value| {
+                is_unit(value).then_some(ResolvedUnit::Cookie(name, value))
+            })
+        };
+        let found = sources.iter().find_map(|source| match source {
+            UnitSource::Header(name) => {
+                let value = self.request.headers.single(name.as_bytes()).value();
+                let value = value.filter(|value| is_unit(value))?;
+                Some(ResolvedUnit::Header(name, value))
+            }
+            UnitSource::Cookie(name) => cookie(name),
+            UnitSource::Mint => cookie(&self.service.mint.cookie).or_else(&mint),
+            UnitSource::Query(name) => Some(ResolvedUnit::Query(name, self.in_url(source)?)),
+            UnitSource::Host => self.in_url(source).map(ResolvedUnit::Host),
+        });
+        found.unwrap_or(ResolvedUnit::Missing)
+    }
+
+    #[inline(never)]
+    fn in_url(self, source: &UnitSource) -> Option<&'a [u8]> {
+        let sources = &self.service.extension.targeting.as_ref()?.url_units;
+        let unit = self
+            .decoded
+            .get(sources.iter().position(|it| it == source)?)?;
+        is_unit(unit).then_some(unit)
+    }
+}
+
+/// Writes the host of an authority as routes see it: in lower case, without a port or a last dot.
+pub(super) fn host_name(authority: &[u8], buffer: &mut Vec<u8>) {
+    bare_host(authority).clone_into(buffer);
+    buffer.make_ascii_lowercase();
+}

@@ -1,0 +1,133 @@
+//! The body of a policy document: the plan, the decisions, and then sections. Each section may be missing, and unknown
+//! ones are ignored, so that controllers and filters of different releases understand each other.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Plan, ServiceExtension};
+use crate::decisions::DecisionTable;
+use crate::document::DocumentError;
+use crate::targeting::{Matcher, Targeting};
+use crate::token::TokenPlan;
+use crate::vocabulary::SentHeaders;
+
+/// The first section. Filters without audiences read it as `Option<TokenPlan>`, and so reject a policy that has some:
+/// if they skipped them like a later section, they would send users to versions that rules keep them from.
+#[derive(Serialize, Deserialize)]
+enum FirstSection {
+    Plain,
+    Traced(TokenPlan),
+    Targeted(Option<TokenPlan>, Audiences),
+}
+
+/// The audiences of all services.
+#[derive(Default, Serialize, Deserialize)]
+struct Audiences {
+    matchers: Vec<Arc<Matcher>>,
+    /// The number of a service, its targeting, and the positions of its matchers.
+    services: Vec<(usize, Targeting, Vec<usize>)>,
+}
+
+impl Plan {
+    /// The body of a policy document: the plan and the decisions that are active when it is published.
+    pub fn encode(&self, decisions: &DecisionTable) -> Vec<u8> {
+        let base = (self, decisions, self.first_section());
+        let extensions: Vec<_> = self.services.iter().map(|it| &it.extension).collect();
+        let absent = ServiceExtension::default();
+        let sent: Vec<SentHeaders> = extensions.iter().map(|it| it.sent).collect();
+        let encoded = match extensions.iter().all(|it| **it == absent) {
+            _ if sent.contains(&SentHeaders::Routing) => {
+                postcard::to_allocvec(&(base, extensions, &self.counting, sent))
+            }
+            _ if self.counting.period().is_some() => {
+                postcard::to_allocvec(&(base, extensions, &self.counting))
+            }
+            true => postcard::to_allocvec(&base),
+            false => postcard::to_allocvec(&(base, extensions)),
+        };
+        // Writing plain data to memory cannot fail.
+        encoded.unwrap_or_default()
+    }
+
+    /// Reads the body of a policy document.
+    ///
+    /// # Errors
+    /// When the bytes are not a plan of this build.
+    pub fn decode(body: &[u8]) -> Result<(Self, DecisionTable), DocumentError> {
+        let decode = || {
+            let ((mut plan, decisions), mut rest) =
+                postcard::take_from_bytes::<(Self, DecisionTable)>(body)?;
+            let mut first = FirstSection::Plain;
+            if !rest.is_empty() {
+                (first, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                let extensions: Vec<ServiceExtension>;
+                (extensions, rest) = postcard::take_from_bytes(rest)?;
+                for (service, extension) in plan.services.iter_mut().zip(extensions) {
+                    service.extension = extension;
+                }
+            }
+            if !rest.is_empty() {
+                (plan.counting, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                let sent: Vec<SentHeaders> = postcard::from_bytes(rest)?;
+                for (service, sent) in plan.services.iter_mut().zip(sent) {
+                    service.extension.sent = sent;
+                }
+            }
+            plan.take_first_section(first);
+            plan.collect_token_headers();
+            Ok((plan, decisions))
+        };
+        decode().map_err(|_: postcard::Error| DocumentError::Body)
+    }
+
+    fn first_section(&self) -> FirstSection {
+        let mut audiences = Audiences::default();
+        for (number, service) in self.services.iter().enumerate() {
+            if let Some(targeting) = service.extension.targeting.as_deref() {
+                let matchers = targeting.matchers.iter();
+                let positions = matchers.map(|it| audiences.position(it)).collect();
+                audiences
+                    .services
+                    .push((number, targeting.clone(), positions));
+            }
+        }
+        match self.debug.clone() {
+            debug if !audiences.services.is_empty() => FirstSection::Targeted(debug, audiences),
+            debug => debug.map_or(FirstSection::Plain, FirstSection::Traced),
+        }
+    }
+
+    fn take_first_section(&mut self, section: FirstSection) {
+        let audiences;
+        (self.debug, audiences) = match section {
+            FirstSection::Plain => return,
+            FirstSection::Traced(token) => (Some(token), Audiences::default()),
+            FirstSection::Targeted(debug, audiences) => (debug, audiences),
+        };
+        for (number, mut targeting, positions) in audiences.services {
+            let matchers = positions
+                .iter()
+                .filter_map(|at| audiences.matchers.get(*at));
+            targeting.matchers = matchers.cloned().collect();
+            if let Some(service) = self.services.get_mut(number) {
+                service.extension.targeting = Some(Box::new(targeting));
+            }
+        }
+    }
+}
+
+impl Audiences {
+    /// Adds a matcher unless another service shares it.
+    fn position(&mut self, matcher: &Arc<Matcher>) -> usize {
+        let known = self.matchers.iter().position(|it| Arc::ptr_eq(it, matcher));
+        known.unwrap_or_else(|| {
+            self.matchers.push(Arc::clone(matcher));
+            self.matchers.len() - 1
+        })
+    }
+}
