@@ -13,7 +13,10 @@ async function explain(text: string, address: string, claims: string): Promise<R
   const question = parseQuestion(text);
   return "trace" in question
     ? { asked: "as the filter traced it", ...(await send<"explain_trace">("POST", "explain/trace", question)) }
-    : { asked: `${question.method} ${question.url}`, ...(await send<"explain">("POST", "explain", { ...question, ...parseClient(address, claims) })) };
+    : {
+        asked: `${question.method} ${question.url}`,
+        ...(await send<"explain">("POST", "explain", { ...question, ...parseClient(address, claims) })),
+      };
 }
 
 export function Explain() {
@@ -51,7 +54,12 @@ export function Explain() {
             </label>
             <label>
               Verified claims
-              <textarea rows={2} spellcheck={false} placeholder={'{ "groups": ["staff"] }'} onInput={(event) => setClaims(event.currentTarget.value)} />
+              <textarea
+                rows={2}
+                spellcheck={false}
+                placeholder={'{ "groups": ["staff"] }'}
+                onInput={(event) => setClaims(event.currentTarget.value)}
+              />
             </label>
           </div>
         </details>
