@@ -12,7 +12,12 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::xxh64;
 
 /// The gauges that [`HostGauges`] reads, as a regular expression.
-pub(crate) const HOST_GAUGES: &str = r"cluster\..+\.membership_(total|healthy)";
+pub(crate) const HOST_GAUGES: &str =
+    r"cluster\..+\.membership_(total|healthy)|listener_manager\.workers_started";
+/// 0 until Envoy has initialized its clusters and takes requests. A push leaves it out until then.
+const WORKERS_STARTED: &str = "listener_manager.workers_started";
+/// 2 or 3 until then. Envoy sets it at each flush, so it is current only in a push.
+const STATE: &str = "server.state";
 
 /// What each Envoy has reported last. Empty where no statistics are read.
 #[derive(Clone, Debug, Default)]
@@ -24,7 +29,10 @@ pub(crate) struct EnvoyHosts(Vec<(u32, Membership)>);
 
 /// The gauges of one Envoy while they are read.
 #[derive(Default)]
-pub(crate) struct HostGauges(Vec<(u32, Membership)>);
+pub(crate) struct HostGauges {
+    clusters: Vec<(u32, Membership)>,
+    is_starting: bool,
+}
 
 /// The hosts of a cluster, the worst news first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -38,6 +46,10 @@ enum Membership {
 impl HostGauges {
     /// Takes a statistic, if it is one of these gauges.
     pub(crate) fn take(&mut self, name: &str, value: Option<u64>) {
+        self.is_starting |= matches!(
+            (name, value),
+            (WORKERS_STARTED, Some(0)) | (STATE, Some(2 | 3))
+        );
         let place = name.strip_prefix("cluster.");
         let Some(((cluster, gauge), value)) = place.and_then(|it| it.rsplit_once('.')).zip(value)
         else {
@@ -49,14 +61,18 @@ impl HostGauges {
             ("membership_total" | "membership_healthy", _) => Membership::Healthy,
             _ => return,
         };
-        self.0.push((key(cluster), membership));
+        self.clusters.push((key(cluster), membership));
     }
 
+    /// Nothing is known of an Envoy that is starting: its gauges are 0 until discovery and the first health checks end.
     pub(crate) fn finish(mut self) -> Arc<EnvoyHosts> {
-        self.0.sort_unstable();
-        self.0.dedup_by_key(|(key, _)| *key);
-        self.0.shrink_to_fit();
-        Arc::new(EnvoyHosts(self.0))
+        if self.is_starting {
+            return Arc::default();
+        }
+        self.clusters.sort_unstable();
+        self.clusters.dedup_by_key(|(key, _)| *key);
+        self.clusters.shrink_to_fit();
+        Arc::new(EnvoyHosts(self.clusters))
     }
 }
 

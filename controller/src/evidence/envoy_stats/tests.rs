@@ -11,6 +11,7 @@ use proptest::prelude::*;
 use tokio::net::TcpListener;
 
 use crate::http_clients::Clients;
+use crate::policies::hosts::tests::reporting;
 
 const NOW: Moment = Moment::from_unix_millis(1);
 
@@ -52,6 +53,36 @@ fn request(clusters: &[String]) -> ScrapeRequest {
         stale: Millis::from_secs(15),
         beside_reports: false,
     }
+}
+
+/// As Envoy 1.40 wrote it before and after the first health check had timed out.
+#[test]
+fn hosts_of_a_starting_envoy_are_unknown() {
+    let hosts = |start: &str| {
+        let mut reader = StatsReader::new(&request(&[]));
+        for line in [
+            "cluster.b.membership_healthy: 0",
+            "cluster.b.membership_total: 1",
+            start,
+        ] {
+            reader.take(line.as_bytes()).unwrap();
+        }
+        reader.finish(NOW).unwrap().hosts
+    };
+    let (unknown, unhealthy) = (&reporting(&[""]).0[&0], &reporting(&["b=1/0"]).0[&0]);
+    for (start, expected) in [
+        ("listener_manager.workers_started: 0", unknown),
+        ("server.state: 2", unknown),
+        ("server.state: 3", unknown),
+        ("listener_manager.workers_started: 1", unhealthy),
+        ("server.state: 0", unhealthy),
+        ("server.state: 1", unhealthy),
+    ] {
+        assert_eq!(hosts(start), *expected, "{start}");
+    }
+    let url = stats_url(&"http://127.0.0.1:9901".parse().unwrap(), &request(&[]));
+    assert!(url.as_str().contains("workers_started"));
+    assert!(pushed_filter().contains(r"server\.state"));
 }
 
 fn idle() -> ClusterTotals {
