@@ -10,8 +10,10 @@ use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use anyhow::Context;
 use ombre_language::load::{Fields, Files, Loaded, SourceFile, load};
 use ombre_language::problem::{Problem, Problems};
+use ombre_language::text;
 use xxhash_rust::xxh64::xxh64;
 
 use crate::store::PolicyFile;
@@ -231,19 +233,16 @@ fn decode(path: &Path, bytes: Vec<u8>) -> Result<String, Problem> {
             "has more than the {LARGEST_FILE} bytes that a file may have; split it into several"
         )));
     }
-    String::from_utf8(bytes).map_err(|error| {
-        let valid = error.utf8_error().valid_up_to();
-        let (good, bad) = error.as_bytes().split_at_checked(valid).unwrap_or_default();
-        let line = good.iter().filter(|byte| **byte == b'\n').count() as u64 + 1;
-        let byte = bad.first().copied().unwrap_or_default();
-        let message =
-            format!("not UTF-8 text: line {line} has a byte {byte:#04x}; save it as UTF-8");
-        let line = Some(line);
-        Problem {
-            line,
-            ..problem(&message)
-        }
+    text::decode(&bytes).map_err(|error| Problem {
+        line: error.line(),
+        ..problem(&error.to_string())
     })
+}
+
+/// Reads a file with one token. It may be a pipe.
+pub(crate) fn read_token(path: &Path) -> anyhow::Result<String> {
+    let token = fs::read(path).and_then(|bytes| Ok(text::token(&bytes)?));
+    token.with_context(|| format!("`{}` cannot be read", path.display()))
 }
 
 #[cfg(test)]

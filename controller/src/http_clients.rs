@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use address::origin;
+use ombre_listen::read_pem;
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder};
 use rustls::crypto::ring::default_provider;
@@ -118,7 +119,8 @@ fn add(roots: &mut RootCertStore, path: &Path) -> Result<(), ClientsError> {
         source,
     };
     let before = roots.len();
-    for certificate in CertificateDer::pem_file_iter(path).map_err(pem)? {
+    let bytes = read_pem(path).map_err(|error| pem(pem::Error::Io(error)))?;
+    for certificate in CertificateDer::pem_slice_iter(&bytes) {
         let added = roots.add(certificate.map_err(pem)?);
         added.map_err(|source| ClientsError::Certificate {
             path: path.to_owned(),

@@ -18,4 +18,4 @@ pub use listener::{BoundListener, ListenConfig, ListenError, ListenerKind};
 pub use local::{SocketError, SocketFolder, check_path};
 pub use log_limit::LogLimit;
 pub use peer::Peer;
-pub use tls::{CertificateEnd, ClientCertificates, Tls, TlsError, TlsFiles};
+pub use tls::{CertificateEnd, ClientCertificates, Tls, TlsError, TlsFiles, read_pem};

@@ -199,11 +199,19 @@ impl Tls {
     }
 }
 
+/// Reads a PEM file as UTF-8. One that is not text stays as it is, because PEM allows any bytes around its sections.
+///
+/// # Errors
+/// When the file cannot be read.
+pub fn read_pem(path: &Path) -> std::io::Result<Vec<u8>> {
+    let bytes = std::fs::read(path)?;
+    Ok(ombre_language::text::decode(&bytes).map_or(bytes, String::into_bytes))
+}
+
 impl FileContents {
     fn read(files: &TlsFiles) -> Result<Self, TlsError> {
-        let read = |path: &PathBuf| {
-            std::fs::read(path).map_err(|source| TlsError::Read(path.clone(), source))
-        };
+        let read =
+            |path: &PathBuf| read_pem(path).map_err(|source| TlsError::Read(path.clone(), source));
         Ok(Self {
             cert: read(&files.cert)?,
             key: read(&files.key)?,

@@ -6,6 +6,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use ombre_language::text::{self, DecodeError, TokenError};
+
 use super::token::{Token, TokenHash};
 use crate::store::sealed;
 
@@ -21,17 +23,19 @@ const SHORTEST: usize = 32;
 /// When the file can neither be read nor written.
 pub fn open(state_dir: &Path) -> io::Result<TokenHash> {
     let path = state_dir.join(FILE);
-    match fs::read_to_string(&path) {
-        Ok(text) if text.trim().len() >= SHORTEST => {
+    match fs::read(&path).map(|bytes| text::token(&bytes)) {
+        Ok(Ok(token)) if token.len() >= SHORTEST => {
             match fs::set_permissions(&path, Permissions::from_mode(OWNER_ONLY)) {
                 // Where a group shares the volume, the file may belong to another user.
                 Err(error) if error.kind() != ErrorKind::PermissionDenied => return Err(error),
                 _ => {}
             }
-            return Ok(TokenHash::of(text.trim().as_bytes()));
+            return Ok(TokenHash::of(token.as_bytes()));
         }
+        Ok(Ok(_) | Err(TokenError::Missing | TokenError::Decode(DecodeError::Zero { .. }))) => {}
+        Ok(Err(error)) => return Err(error.into()),
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-        _ => {}
+        Err(_) => {}
     }
     let token = Token::create().map_err(io::Error::other)?;
     sealed::replace(&path, format!("{}\n", token.secret()).as_bytes())?;

@@ -10,6 +10,7 @@ mod settings;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
+use ombre_language::text;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, Url};
 use serde::Deserialize;
@@ -97,13 +98,15 @@ impl OidcClient {
         let request = self.client.post(provider.token.clone()).body(form);
         let mut request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         if let Some(path) = &settings.client_secret_file {
-            let secret = tokio::fs::read_to_string(path)
-                .await
-                .map_err(OidcError::Secret)?;
+            let bytes = tokio::fs::read(path).await;
+            let secret = bytes.and_then(|bytes| Ok(text::password(&bytes)?));
+            let secret = secret.map_err(OidcError::Secret)?;
             let encoded =
                 |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
-            request =
-                request.basic_auth(encoded(&settings.client_id), Some(encoded(secret.trim())));
+            request = request.basic_auth(
+                encoded(&settings.client_id),
+                Some(encoded(text::trim(&secret))),
+            );
         }
         let TokenResponse { id_token } = fetch(request).await.map_err(OidcError::of_code)?;
         let nonce = flow.digest("nonce");

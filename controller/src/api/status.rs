@@ -33,6 +33,9 @@ pub struct Status {
     /// What needs a person, the most urgent first. Empty while all is well.
     needs_person: Vec<Attention>,
     policy: Option<PolicyStatus>,
+    /// What the active policy says otherwise than its authors probably expect. No check fails because of a note.
+    #[schema(value_type = Vec<schemas::Problem>)]
+    notes: Vec<Problem>,
     decisions: Option<DecisionsStatus>,
     /// Policy files whose newest version is not active.
     refused_files: Vec<RefusedFile>,
@@ -81,6 +84,12 @@ pub async fn status(
         uptime_seconds: app.started.elapsed().as_secs(),
         ready: status.active.is_some() && app.store.problem().is_none(),
         needs_person: attention::all(&app, &principal, &envoys),
+        notes: principal.problems(
+            status
+                .active
+                .iter()
+                .flat_map(|it| it.compiled.policy.notes()),
+        ),
         policy: status
             .active
             .as_ref()

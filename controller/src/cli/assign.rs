@@ -1,11 +1,11 @@
 //! `ombre assign`: prints the experiment groups of users. The slots and groups are computed by the code that runs in
 //! the filter.
 
-use std::io::{self, BufWriter, IsTerminal, Write};
+use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use std::path::PathBuf;
 
 use anyhow::Context;
-use ombre_language::assign::{Assignment, assign_each, assign_lines};
+use ombre_language::assign::{Assignment, assign_list};
 use ombre_language::policy::SlotTables;
 use ombre_language::similar::similar;
 use ombre_plan::document::open;
@@ -69,32 +69,39 @@ pub fn run(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<()> {
     } else if io::stdin().is_terminal() {
         output.remark("reading the ids of users from the terminal, one a line; Ctrl-D ends them");
     }
-    let (ids, out) = (io::stdin().lock(), io::stdout().lock());
-    let assigned = match output.is_text() {
-        true => assign_lines(service, ids, out),
-        false => {
-            let mut out = BufWriter::new(out);
-            let assigned = assign_each(service, ids, |id, assignment| {
-                writeln!(out, "{}", assignment_json(id, assignment))
-            });
-            assigned.and_then(|()| out.flush())
+    let mut ids = io::stdin().lock();
+    if ids.fill_buf().context("standard input")?.is_empty() {
+        output.warn("standard input is empty: give the ids of users, one a line");
+    }
+    let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
+    let assigned = assign_list(service, ids, |id, assignment| match output.is_text() {
+        true => assignment.write_line(id, &mut out),
+        false => writeln!(out, "{}", assignment_json(id, assignment)),
+    });
+    match assigned.and_then(|doubts| out.flush().map(|()| doubts)) {
+        Ok(doubts) => {
+            for lines in doubts.iter() {
+                output.warn(format_args!("standard input: {lines}"));
+            }
         }
-    };
-    match assigned {
         // `ombre assign .. | head`.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
-        result => result?,
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            // The rows of a short list are still in the buffer, and would look like the whole result.
+            drop(out.into_parts());
+            return Err(error).context("standard input");
+        }
+        Err(error) => return Err(error.into()),
     }
     Ok(())
 }
 
-fn assignment_json(id: &[u8], assignment: Assignment<'_>) -> Value {
+fn assignment_json(id: &str, assignment: Assignment<'_>) -> Value {
     let Assignment {
         experiment,
         slot,
         group,
     } = assignment;
-    let id = String::from_utf8_lossy(id);
     json!({ "id": id, "experiment": experiment, "slot": slot, "group": group })
 }
 

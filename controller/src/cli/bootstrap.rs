@@ -15,6 +15,7 @@ use serde_json::json;
 
 use super::output::OutputFormat;
 use crate::evidence::pushed_filter;
+use crate::files::read_token;
 pub use args::{BootstrapArgs, ControllerAddress};
 
 /// Prints the bootstrap. Envoy reads it as YAML and as JSON.
@@ -24,9 +25,9 @@ pub fn run(args: &BootstrapArgs, output: OutputFormat) -> anyhow::Result<()> {
         !is_local || (args.ca.is_none() && args.token_file.is_none()),
         "a socket on this machine has no TLS and needs no token: leave --ca and --token-file out, or give --controller HOST:PORT"
     );
-    let token = args.token_file.as_ref().map(std::fs::read_to_string);
-    let token = token.transpose().context("--token-file cannot be read")?;
-    let bootstrap = bootstrap(args, token.as_deref().map(str::trim));
+    let token = args.token_file.as_deref().map(read_token);
+    let token = token.transpose().context("--token-file")?;
+    let bootstrap = bootstrap(args, token.as_deref());
     let json: serde_json::Value = serde_saphyr::from_str(&bootstrap)?;
     output.print(&json, bootstrap.trim_end())
 }

@@ -10,7 +10,7 @@ use ombre_api::views::{Envoys, Release, Services, Status, Whole};
 use ombre_language::policy::is_name;
 use ombre_language::problem::Problem;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
-use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
+use reqwest::{Client, Method, Request, RequestBuilder, Response, StatusCode, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -185,12 +185,10 @@ impl ControllerClient {
     /// A successful answer.
     async fn answer(&self, request: RequestBuilder) -> anyhow::Result<Response> {
         let controller = &self.controller;
-        let response = request.send().await;
-        let response = response.map_err(|error| {
-            let error = anyhow::Error::new(error);
-            let cause = error.root_cause();
-            anyhow!("no answer from {controller}: {cause}; does `ombre serve` run there? `--controller` names another address")
-        })?;
+        let request = request.build()?;
+        let effect = Effect::of(&request);
+        let response = self.client.execute(request).await;
+        let response = response.map_err(|error| unanswered(controller, error, effect))?;
         let status = response.status();
         if status.is_success() {
             return Ok(response);
@@ -216,6 +214,44 @@ impl ControllerClient {
         }
         .into())
     }
+}
+
+/// Whether a request changes something.
+#[derive(Clone, Copy)]
+enum Effect {
+    Reads,
+    Changes,
+}
+
+impl Effect {
+    fn of(request: &Request) -> Self {
+        let path = request.url().path();
+        let only_asks = path.ends_with("/preview")
+            || path.ends_with("/explain")
+            || path.starts_with("/v1/delivery/");
+        match request.method() == Method::GET || only_asks {
+            true => Self::Reads,
+            false => Self::Changes,
+        }
+    }
+}
+
+/// A controller that got a request goes on with it when the client gives up.
+fn unanswered(controller: &Url, error: reqwest::Error, effect: Effect) -> anyhow::Error {
+    let hint = match effect {
+        Effect::Changes if !error.is_connect() => {
+            "the command may still be carried out: look at `ombre status` and `ombre history` before you repeat it"
+        }
+        Effect::Reads if error.is_timeout() => {
+            "the controller is busy or cannot be reached: try again, or check `--controller`"
+        }
+        _ => "does `ombre serve` run there? `--controller` names another address",
+    };
+    let error = anyhow::Error::new(error);
+    anyhow!(
+        "no answer from {controller}: {}; {hint}",
+        error.root_cause()
+    )
 }
 
 /// Runs the requests of a command on its own thread.
@@ -246,4 +282,38 @@ pub(super) fn service_name(service: &str) -> anyhow::Result<&str> {
         bail!("`{service}` is not the name of a service");
     }
     Ok(service)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn command_without_an_answer_may_be_carried_out() {
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let controller = address(&format!("http://{}", silent.local_addr().unwrap())).unwrap();
+        let client = ControllerClient {
+            controller: controller.clone(),
+            credential: Credential::Missing(String::new()),
+            client: Clients::new(None).unwrap().direct(TIME_LIMIT).unwrap(),
+            runtime: runtime().unwrap(),
+        };
+        let error = |method, path, limit| {
+            let request = client
+                .client
+                .request(method, controller.join(path).unwrap());
+            let answer = client
+                .runtime
+                .block_on(client.answer(request.timeout(limit)));
+            answer.unwrap_err().to_string()
+        };
+        let (short, command) = (Duration::from_millis(20), "/v1/services/shop/commands");
+        assert!(error(Method::POST, command, short).contains("may still be carried out"));
+        assert!(error(Method::POST, "/v1/policy/preview", short).contains("is busy"));
+        assert!(error(Method::GET, "/v1/status", short).contains("is busy"));
+        drop(silent);
+        assert!(error(Method::POST, command, TIME_LIMIT).contains("does `ombre serve` run there"));
+    }
 }

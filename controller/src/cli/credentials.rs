@@ -1,13 +1,13 @@
 //! Finds what proves to a controller who asks.
 
 use std::ffi::OsString;
-use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use reqwest::Url;
 
 use crate::access::admin_token;
+use crate::files::read_token;
 use crate::http_clients::address::is_loopback;
 
 /// The state directory of `ombre serve` without options.
@@ -85,10 +85,7 @@ impl Credential {
     }
 
     fn of_file(path: &Path) -> anyhow::Result<Self> {
-        let text = fs::read_to_string(path);
-        let text = text.with_context(|| format!("`{}` cannot be read", path.display()))?;
-        let secret = text.trim().to_owned();
-        ensure!(!secret.is_empty(), "`{}` is empty", path.display());
+        let secret = read_token(path)?;
         Ok(Self::Token {
             secret,
             source: format!("`{}`", path.display()),
@@ -107,6 +104,8 @@ impl Credential {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -118,7 +117,10 @@ mod tests {
             path
         };
         file(admin_token::FILE, "of-state\n");
-        let (own, other) = (file("own", " of-file\n"), file("other", "of-variable"));
+        let (own, other) = (
+            file("own", "\u{feff}# mine\r\n of-file\r\n"),
+            file("other", "of-variable"),
+        );
         let token_file = CredentialArgs {
             token_file: Some(own),
             ..CredentialArgs::default()

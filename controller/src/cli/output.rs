@@ -124,6 +124,15 @@ impl OutputFormat {
         }
     }
 
+    /// Warns on standard error in every format, for a command whose answer has no place for it.
+    pub fn warn(self, text: impl Display) {
+        let line = match self.is_text() {
+            true => format!("warning: {text}"),
+            false => json!({ "warning": text.to_string() }).to_string(),
+        };
+        Self::Text.remark(line);
+    }
+
     /// An error as it is printed.
     #[must_use]
     pub fn error(self, error: &anyhow::Error) -> String {

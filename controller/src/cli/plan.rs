@@ -4,14 +4,17 @@ mod files;
 
 use std::path::PathBuf;
 
+use anyhow::anyhow;
 use ombre_api::views::{Described, Preview, Whole};
 use ombre_language::decisions::Overrides;
 use ombre_language::policy::SlotTables;
+use reqwest::StatusCode;
 use serde_json::json;
 
-use super::controller_client::{ControllerArgs, ControllerClient, typed};
+use super::controller_client::{ControllerArgs, ControllerClient, Refused, typed};
 use super::exit::Ended;
 use super::output::OutputFormat;
+use crate::api::body::LIMIT;
 use crate::api::preview::PreviewRequest;
 use crate::clock::wall;
 use crate::files::StoredFiles;
@@ -41,7 +44,8 @@ pub fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended> {
         let request = PreviewRequest {
             files: given.into_iter().map(Into::into).collect(),
         };
-        let answer: Described<Whole<Preview>> = typed(client.post("/v1/policy/preview", &request))?;
+        let answer = client.post("/v1/policy/preview", &request);
+        let answer: Described<Whole<Preview>> = typed(answer.map_err(with_way_out))?;
         output.print(&answer.subject, answer.text)?;
         answer.subject.changes
     } else {
@@ -61,4 +65,21 @@ pub fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended> {
         true => Ended::Otherwise,
         false => Ended::Done,
     })
+}
+
+/// A policy that is too large for the controller to take, or to compare in time, can be compared here.
+fn with_way_out(error: anyhow::Error) -> anyhow::Error {
+    const WAY_OUT: &str =
+        "`--against FILE|DIR` compares with the files in force, without the controller";
+    match error.downcast::<Refused>() {
+        Ok(mut refused) => {
+            if refused.status == StatusCode::PAYLOAD_TOO_LARGE {
+                refused.detail = format!(
+                    "the files are too large to send, the controller takes {LIMIT} bytes: name only the changed files; {WAY_OUT}"
+                );
+            }
+            refused.into()
+        }
+        Err(error) => anyhow!("{error:#}; {WAY_OUT}"),
+    }
 }

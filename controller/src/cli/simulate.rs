@@ -64,7 +64,8 @@ fn lines(
     releases: &BTreeMap<String, ReleaseSpec>,
 ) -> anyhow::Result<impl Iterator<Item = anyhow::Result<Line>>> {
     let name = path.display().to_string();
-    let file = File::open(path).with_context(|| format!("`{name}` cannot be read"))?;
+    let file = File::open(path).and_then(ombre_language::text::decoding);
+    let file = file.with_context(|| format!("`{name}` cannot be read"))?;
     let lines = (1..).zip(BufReader::new(file).lines());
     let lines = lines.filter(|(_, text)| !text.as_ref().is_ok_and(|text| text.trim().is_empty()));
     Ok(lines.map(move |(number, text): (u64, _)| {

@@ -8,7 +8,8 @@ mod tests;
 use std::time::Duration;
 
 use ombre_api::messages::{Attention, Running, Traffic};
-use ombre_api::views::Status;
+use ombre_api::views::{Status, Whole};
+use ombre_language::problem::Problem;
 use serde_json::{Value, json};
 
 use super::controller_client::{ControllerArgs, ControllerClient, is_not_found};
@@ -61,13 +62,38 @@ fn status(
     client: &ControllerClient,
 ) -> anyhow::Result<(Value, String)> {
     let controller = client.status()?;
-    if let Some(service) = &args.service {
-        return of_service(service, verbose, &controller, client);
+    let notes = notes(&controller, args.service.as_deref());
+    let (mut answer, mut text) = match &args.service {
+        Some(service) => of_service(service, verbose, &controller, client)?,
+        None => {
+            let mut releases = client.services()?;
+            let text = overview::text(&controller, &releases, verbose, wall());
+            releases.json.extend(controller.json);
+            (releases.json.into(), text)
+        }
+    };
+    if !notes.is_empty() {
+        let lines = notes
+            .iter()
+            .map(|it| format!("\nnote: {}", escaped(&it.to_string())));
+        text = format!("{}\n{}", text.trim_end(), String::from_iter(lines));
     }
-    let mut releases = client.services()?;
-    let text = overview::text(&controller, &releases, verbose, wall());
-    releases.json.extend(controller.json);
-    Ok((releases.json.into(), text))
+    if let Some(fields) = answer.as_object_mut() {
+        fields.insert("notes".to_owned(), json!(notes));
+    }
+    Ok((answer, text))
+}
+
+/// The notes on the policy; for one service, without those on other policy files. Earlier controllers send none.
+fn notes(controller: &Whole<Status>, service: Option<&str>) -> Vec<Problem> {
+    let notes = controller.json.get("notes").cloned().unwrap_or_default();
+    let mut notes: Vec<Problem> = serde_json::from_value(notes).unwrap_or_default();
+    if let Some(policy) = &controller.policy
+        && let Some(service) = policy.services.iter().find(|it| Some(&*it.name) == service)
+    {
+        notes.retain(|note| note.file == service.file || !policy.files.contains(&note.file));
+    }
+    notes
 }
 
 /// A service with its release, if it has one, and the Envoys that do not follow.

@@ -59,9 +59,11 @@ struct Valid {
     /// What ombre does with each release by itself.
     by_itself: BTreeMap<String, String>,
     warnings: Vec<Problem>,
+    /// What is probably misread. `--strict` does not count these.
+    notes: Vec<Problem>,
 }
 
-/// Prints what valid files contain. Warnings go to standard error, one a line.
+/// Prints what valid files contain. Warnings and notes go to standard error, one a line.
 pub fn run(args: &ValidateArgs, output: OutputFormat) -> anyhow::Result<()> {
     let mut valid = Valid::default();
     let mut lines = Vec::new();
@@ -88,12 +90,16 @@ pub fn run(args: &ValidateArgs, output: OutputFormat) -> anyhow::Result<()> {
         valid.warnings = ask_envoys(args, &compiled)?;
         valid.warnings.extend(ask_store(args, &compiled)?);
         valid.warnings.extend(compiled.warnings);
+        valid.notes = compiled.policy.notes().to_vec();
     }
     if args.strict {
         Problems::none_of(valid.warnings.clone())?;
     }
     for warning in &valid.warnings {
         output.remark(format_args!("warning: {warning}"));
+    }
+    for note in &valid.notes {
+        output.remark(format_args!("note: {note}"));
     }
     let printed = output.print(&valid, lines.join("\n"));
     match output.is_text() {

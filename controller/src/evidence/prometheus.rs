@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use ombre_language::text;
 use reqwest::header::{HeaderName, HeaderValue};
 use reqwest::{Client, RequestBuilder, Response, Url};
 
@@ -76,16 +77,16 @@ impl Prometheus {
             headers,
         } = &self.files;
         if let Some(path) = token {
-            request = request.bearer_auth(read(path).await?.trim());
+            request = request.bearer_auth(read(path, text::token).await?);
         }
         if let Some(path) = password {
-            let text = read(path).await?;
-            let (user, password) = text.trim().split_once(':').unwrap_or((text.trim(), ""));
+            let both = read(path, text::password).await?;
+            let both = text::trim(&both);
+            let (user, password) = both.split_once(':').unwrap_or((both, ""));
             request = request.basic_auth(user, Some(password));
         }
         if let Some(path) = headers {
-            let text = read(path).await?;
-            for line in text.lines().filter(|line| !line.trim().is_empty()) {
+            for line in text::tokens(&read(path, text::decode).await?) {
                 let header = header(line);
                 let header = header.ok_or_else(|| RequestError::Header(path.display().to_string()));
                 let (name, value) = header?;
@@ -110,8 +111,12 @@ pub(super) fn excerpt(body: &[u8]) -> String {
     printable.take(EXCERPT).collect()
 }
 
-async fn read(path: &Path) -> Result<String, RequestError> {
-    let text = tokio::fs::read_to_string(path).await;
+async fn read<E: Into<io::Error>>(
+    path: &Path,
+    decode: fn(&[u8]) -> Result<String, E>,
+) -> Result<String, RequestError> {
+    let bytes = tokio::fs::read(path).await;
+    let text = bytes.and_then(|bytes| decode(&bytes).map_err(Into::into));
     text.map_err(|error| RequestError::File(path.display().to_string(), error))
 }
 

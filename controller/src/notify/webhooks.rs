@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use hmac::{Hmac, KeyInit, Mac};
+use ombre_language::text;
 use reqwest::{Client, RequestBuilder, Url};
 use serde_json::Value;
 use sha2::Sha256;
@@ -123,8 +124,9 @@ fn build(
 
 pub(crate) fn read_secret(path: &Path) -> anyhow::Result<Arc<[u8]>> {
     let place = path.display();
-    let text = fs::read_to_string(path).with_context(|| format!("`{place}` cannot be read"))?;
-    let secret = text.trim();
+    let secret = fs::read(path).and_then(|bytes| Ok(text::password(&bytes)?));
+    let secret = secret.with_context(|| format!("`{place}` cannot be read"))?;
+    let secret = text::trim(&secret);
     let length = secret.len();
     ensure!(
         length >= SHORTEST_SECRET,

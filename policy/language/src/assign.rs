@@ -26,11 +26,13 @@ impl Assignment<'_> {
     /// # Errors
     /// When writing fails.
     pub fn write_line(self, id: &str, out: &mut impl Write) -> io::Result<()> {
-        writeln!(
-            out,
-            "{id}\t{}\t{}\t{}",
-            self.experiment, self.slot, self.group
-        )
+        let Self {
+            experiment,
+            slot,
+            group,
+        } = self;
+        // One write, so that a buffer ends with a whole line.
+        out.write_all(format!("{id}\t{experiment}\t{slot}\t{group}\n").as_bytes())
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 
 use ombre_plan::hash::is_unit;
 
-use crate::text::{lines, trim};
+use crate::text::{is_comment, lines, trim};
 
 /// An id of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,8 +74,7 @@ pub fn ids(text: &str) -> impl Iterator<Item = Result<Id<'_>, IdError>> {
 impl<'t> Id<'t> {
     pub(crate) fn of_line(line: u64, text: &'t str) -> Result<Option<Self>, IdError> {
         let text = trim(text);
-        let rest = text.trim_start_matches('#');
-        if rest.is_empty() || rest.starts_with(char::is_whitespace) {
+        if text.is_empty() || is_comment(text) {
             return Ok(None);
         }
         let is_refused = |it: &char| it.is_control() || *it == char::REPLACEMENT_CHARACTER;

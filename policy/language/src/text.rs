@@ -40,6 +40,30 @@ impl From<DecodeError> for io::Error {
     }
 }
 
+/// A file that does not have exactly one token.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum TokenError {
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    #[error(
+        "it is empty, or has only comments: write the token on a line that does not begin with `#`"
+    )]
+    Missing,
+    #[error("it has several lines: keep one token, and begin the other lines with `#`")]
+    Several,
+    #[error(
+        "it has quotes or a comment on the line of the token: write the token alone on its line"
+    )]
+    Decorated,
+}
+
+impl From<TokenError> for io::Error {
+    fn from(error: TokenError) -> Self {
+        Self::new(io::ErrorKind::InvalidData, error)
+    }
+}
+
 /// Decodes UTF-8 or UTF-16, and drops the byte order mark.
 ///
 /// # Errors
@@ -68,7 +92,10 @@ pub fn decode(bytes: &[u8]) -> Result<String, DecodeError> {
 }
 
 /// [`decode`] for a stream. Damaged UTF-8 passes as it is, and damaged UTF-16 becomes U+FFFD.
-pub(crate) fn decoding(mut stream: impl Read) -> io::Result<impl Read> {
+///
+/// # Errors
+/// When its first bytes cannot be read, or are UTF-32.
+pub fn decoding(mut stream: impl Read) -> io::Result<impl Read> {
     let mut start = Vec::new();
     stream.by_ref().take(4).read_to_end(&mut start)?;
     let (encoding, mark) = encoding(&start)?;
@@ -104,7 +131,7 @@ pub(crate) fn is_odd_space(character: char) -> bool {
 }
 
 /// A line without the spaces around it, visible or not.
-pub(crate) fn trim(line: &str) -> &str {
+pub fn trim(line: &str) -> &str {
     line.trim_matches(|it: char| it.is_whitespace() || is_odd_space(it))
 }
 
@@ -112,6 +139,47 @@ pub(crate) fn trim(line: &str) -> &str {
 pub fn tokens(text: &str) -> impl Iterator<Item = &str> {
     let lines = lines(text).map(trim);
     lines.filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+/// The one token of a file.
+///
+/// # Errors
+/// When the file has none, or it is unclear what the token is.
+pub fn token(bytes: &[u8]) -> Result<String, TokenError> {
+    let text = decode(bytes)?;
+    let mut tokens = tokens(&text);
+    match (tokens.next(), tokens.next()) {
+        (None, _) => Err(TokenError::Missing),
+        (Some(_), Some(_)) => Err(TokenError::Several),
+        (Some(token), None) if is_decorated(token) => Err(TokenError::Decorated),
+        (Some(token), None) => Ok(token.to_owned()),
+    }
+}
+
+/// Whether the line of a token also has quotes or a comment.
+pub(crate) fn is_decorated(token: &str) -> bool {
+    token.contains(" #") || token.contains("\t#") || token.starts_with(['"', '\''])
+}
+
+/// Whether a line is a comment among values that may begin with `#`: it has a space after the `#`, or nothing.
+pub(crate) fn is_comment(line: &str) -> bool {
+    let rest = trim(line).strip_prefix('#');
+    let rest = rest.map(|rest| rest.trim_start_matches('#'));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace))
+}
+
+/// A password or a key, without empty lines and comments. It may have any character, so the only line of a file is never a
+/// comment, and spaces stay.
+///
+/// # Errors
+/// As [`decode`].
+pub fn password(bytes: &[u8]) -> Result<String, DecodeError> {
+    let text = decode(bytes)?;
+    let mut lines: Vec<&str> = lines(&text).filter(|it| !trim(it).is_empty()).collect();
+    if lines.len() > 1 {
+        lines.retain(|line| !is_comment(line));
+    }
+    Ok(lines.join("\n"))
 }
 
 #[cfg(test)]
@@ -164,6 +232,34 @@ mod tests {
         ];
         for (bytes, expected) in cases {
             assert_eq!(decode(bytes), Err(expected));
+        }
+    }
+
+    #[test]
+    fn file_of_one_token_has_one_line_that_counts() {
+        for (text, expected) in [
+            ("# staging\r\n\r\n sesame\u{a0}\r\n#old\r\n", Ok("sesame")),
+            ("#sesame\n", Err(TokenError::Missing)),
+            ("new\nold\n", Err(TokenError::Several)),
+            ("sesame # staging", Err(TokenError::Decorated)),
+            ("\"sesame\" \r\n", Err(TokenError::Decorated)),
+        ] {
+            for bytes in saved_forms(text) {
+                assert_eq!(token(&bytes), expected.clone().map(str::to_owned), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn password_may_have_any_character() {
+        for (text, expected) in [
+            ("# database\r\n\r\n#se same \r\n", "#se same "),
+            ("# sesame\n", "# sesame"),
+            ("two\r\nlines\r\n", "two\nlines"),
+        ] {
+            for bytes in saved_forms(text) {
+                assert_eq!(password(&bytes).as_deref(), Ok(expected));
+            }
         }
     }
 

@@ -176,7 +176,14 @@ fn damage_is_named_with_its_fix() {
             nested(64),
             "1:69: maps and lists are nested more than 64 deep",
         ),
-        (nested(100_000), "1:"),
+        (
+            format!("```yaml\n{}```", policy("")),
+            "1:1: YAML allows no backtick here",
+        ),
+        (
+            "apiVersion:".to_owned(),
+            "1:11: apiVersion: an empty value cannot be used here: write a text",
+        ),
         ("- ".repeat(100_000), "1:129: maps and lists are nested"),
         (
             policy("mint: &a { a: *a }"),

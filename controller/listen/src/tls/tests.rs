@@ -10,7 +10,10 @@ async fn unusable_file_is_named_in_the_error() {
     std::fs::write(path("key"), signed.signing_key.serialize_pem()).unwrap();
     std::fs::write(path("other-key"), other.signing_key.serialize_pem()).unwrap();
     std::fs::write(path("text"), "no PEM").unwrap();
+    let marked = format!("\u{feff}{}", signed.signing_key.serialize_pem());
+    std::fs::write(path("marked-key"), marked).unwrap();
     for (name, cert, key, client_ca, expected) in [
+        ("byte order mark", "cert", "marked-key", "cert", None),
         ("fine", "cert", "key", "cert", None),
         (
             "no file",

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use ombre_language::load::{Files, SourceFile, hashed_tokens, load};
+use ombre_language::text::decode;
 
 use crate::clock::wall;
 use crate::files::Reader;
@@ -58,7 +59,7 @@ fn policies_in(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
         let path = entry?.path();
         let kind = path.extension().and_then(|kind| kind.to_str());
         if path.is_file() && matches!(kind, Some("yaml" | "yml")) {
-            let text = fs::read_to_string(&path);
+            let text = fs::read(&path).and_then(|bytes| Ok(decode(&bytes)?));
             let text = text.with_context(|| format!("`{}` cannot be read", path.display()))?;
             let mut lines = text.lines();
             if lines.any(|line| KEYS.iter().any(|key| line.starts_with(key))) {
@@ -133,7 +134,7 @@ services:
         let look = "version: v1\nexperiment: look\ngroups: [{ name: dark, weight: 100 }]\n";
         for (name, text) in [
             ("b.yaml", policy),
-            ("a.yaml", "apiVersion: ombre/v1\nclusters: []\n"),
+            ("a.yaml", "\u{feff}clusters: []\napiVersion: ombre/v1\n"),
             ("look.yaml", look),
             ("token", "sesame-sesame\n"),
             ("access.yaml", "apiVersion: ombre/v1\nprincipals: []\n"),

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ombre_language::text::password;
 use rustls::ClientConfig;
 use tokio_postgres::Config;
 use tokio_postgres::config::{Host, LoadBalanceHosts, SslMode, TargetSessionAttrs};
@@ -99,11 +100,12 @@ impl PostgresServer {
     pub(super) fn config(&self) -> SqlResult<Config> {
         let mut config = self.config.clone();
         if let Some(file) = &self.password_file {
-            let password = fs::read_to_string(file).map_err(|error| {
+            let password = fs::read(file).and_then(|bytes| Ok(password(&bytes)?));
+            let password = password.map_err(|error| {
                 let text = format!("`{}`: {error}", file.display());
                 std::io::Error::new(error.kind(), text)
             })?;
-            config.password(password.trim_end_matches(['\r', '\n']));
+            config.password(password);
         }
         Ok(config)
     }

@@ -62,6 +62,7 @@ fn syntax(error: &ScanError) -> String {
         | ErrorKind::TabInPlainScalar => "YAML allows no tab here: write spaces".to_owned(),
         ErrorKind::MappingValueNotAllowed | ErrorKind::InvalidColonPlacement => "a `:` cannot be here: check the indentation and the space after each colon up to this line, or put a text with `: ` in quotes".to_owned(),
         ErrorKind::BomInsideDocument => "a byte order mark is inside the document, as after joining two files: remove it, or write a line `---` before it".to_owned(),
+        ErrorKind::UnexpectedCharacter { character: '`' } => "YAML allows no backtick here: remove the fence of a Markdown block, or put the text in quotes".to_owned(),
         _ => error.info(),
     }
 }

@@ -221,6 +221,7 @@ fn message(error: &Error, value: &str) -> String {
         Error::SerdeInvalidType { expected, .. } | Error::SerdeInvalidValue { expected, .. } => {
             wrong(expected)
         }
+        Error::NullIntoString { .. } => wrong("a text"),
         Error::Budget { .. } => Cause::Expansion.message(),
         Error::UnsupportedTag { .. }
         | Error::TaggedStructFieldName { .. }

@@ -72,10 +72,7 @@ fn validate(at: &Field<'_>, raw: &RawToken, file: Option<&str>, default_header: 
             at.error(
                 "has no token: write it on a line that does not begin with `#`, which is a comment",
             );
-        } else if tokens
-            .iter()
-            .any(|it| it.contains(" #") || it.starts_with(['"', '\'']))
-        {
+        } else if tokens.iter().any(|token| text::is_decorated(token)) {
             at.note("has quotes or a comment on the line of a token, and they count as part of it: write the token alone on its line");
         }
     }

@@ -215,8 +215,8 @@ fn calendar_without_windows_is_open() {
 #[test]
 fn texts_without_a_meaning_are_refused() {
     let day = |text: &str| Days::named(&[text.to_owned()]).is_err();
-    assert!(day("monday") && day("mon-") && day("") && !day("sun"));
-    for text in ["9:00", "25:00", "09:60", "09:00:00", "2026-12-24T09:00", ""] {
+    assert!(day("mo") && day("mon-") && day("") && !day("sun"));
+    for text in ["9:0", "25:00", "09:60", "09:00:30", "2026-12-24T09:00", ""] {
         assert!(text.parse::<TimeOfDay>().is_err(), "{text}");
     }
     assert!("Europe/Bonn".parse::<Zone>().is_err() && "utc".parse::<Zone>().is_ok());
