@@ -47,3 +47,33 @@ test("a release shows its evidence, and who was faster", async ({ demo, page }) 
     /20% to 50%; alice: promote; bob: set weight/,
   );
 });
+
+test("audiences are listed, and Explain names the deciding condition", async ({ demo, page }) => {
+  await demo.start();
+  demo.editPolicy(
+    (text) => `${text}    audiences:
+      staff: { all: [{ address: 203.0.113.0/24 }, { claim: groups, has: <b>staff }] }
+    rules: [{ audience: staff, version: v2 }]
+`,
+  );
+  const rule = "rule 1 puts staff on v2";
+  await signIn(page, demo.address(), "alice");
+  await open(page, "shop");
+  await expect(region(page, "Now")).toContainText(`${rule}: the address is in 203.0.113.0/24 and claim groups`);
+  await page.screenshot({ path: "/tmp/a1.png" });
+  await open(page, "Policy");
+  await expect(region(page, "Audiences")).toContainText(`shop: ${rule}`);
+  await page.screenshot({ path: "/tmp/a2.png" });
+
+  await open(page, "Explain");
+  await page.getByLabel("A request").fill("/shop/cart\nx-user-id: bob");
+  await page.getByText("Client address and JWT claims").click();
+  await page.getByLabel("Client address").fill("203.0.113.7");
+  await button(page, "Explain").click();
+  await expect(region(page, "Decision")).toContainText("outside (not: claim groups has the member <b>staff)");
+  await page.getByLabel("Verified claims").fill('{ "groups": ["<b>staff"] }');
+  await button(page, "Explain").click();
+  await expect(region(page, "Decision")).toContainText(`goes to v2 (cluster demo_v2): ${rule} (the address is in`);
+  await expectAccessible(page);
+  await page.screenshot({ path: "/tmp/a3.png", fullPage: true });
+});

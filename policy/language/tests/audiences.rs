@@ -324,10 +324,28 @@ fn lists_are_limited_and_shared() {
         problems.contains("services[2].rules[0].audience.unit.in_file: `c.txt`: does not fit"),
         "{problems}"
     );
+    let small = service("later", &rule("{ unit: [ann] }"));
+    let problems = loaded(&(services(["a.txt", "b.txt", "c.txt"]) + &small), &list).err();
+    assert_eq!(
+        problems.map(|it| it.lines().count()),
+        Some(1),
+        "a refused list takes no room"
+    );
     let shared = plan(&services(["a.txt"; 3]), &list);
     let document = shared.encode(&DecisionTable::default());
     assert!(document.len() < 6_000_000, "{}", document.len());
     assert!(Plan::decode(&document).is_ok_and(|(read, _)| read == shared));
+}
+
+#[test]
+fn file_stops_compiling_after_eight_failed_regexes() {
+    let regexes = (0..500).map(|at| format!("{{ header: a, regex: '{at}.*a.{{40}}' }}"));
+    let any = rule(&format!(
+        "{{ any: [{}] }}",
+        regexes.collect::<Vec<_>>().join(", ")
+    ));
+    let problems = loaded(&service("shop", &any), "").err().unwrap_or_default();
+    assert_eq!(problems.matches("256 KiB").count(), 8, "{problems}");
 }
 
 #[test]

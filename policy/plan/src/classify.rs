@@ -5,6 +5,7 @@ mod admission;
 mod cohort;
 mod color;
 mod disabled;
+mod ranking;
 mod unit;
 mod wish;
 
@@ -17,15 +18,13 @@ use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan};
 use crate::request::{Field, RequestView};
 use crate::switches::Switches;
 use crate::targeting::Client;
-use crate::verdict::{
-    Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, ResolvedColor, Routed, Verdict,
-    VersionRequest,
-};
+use crate::verdict::{Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, Routed, Verdict};
 use crate::vocabulary::{Writes, is_unsafe_method};
 pub(crate) use admission::Admission;
 use admission::{EVERYONE, Versions};
 use cohort::Rollout;
 use disabled::Disabled;
+use ranking::Offers;
 
 /// Buffers that all requests reuse, so that none allocates.
 #[derive(Debug, Default)]
@@ -147,18 +146,16 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             None => self.version_request(),
         };
         let mut bucketed = self.bucket(stage, cohorts);
-        let pick = |kept| self.pick(request, &color, bucketed.group_version, kept);
-        let (mut version, mut reason) = match verified {
-            Some(version) => (version, Reason::Verification),
-            None => pick(Versions::NONE)?,
+        let offers = Offers {
+            request,
+            color: &color,
+            group_version: bucketed.group_version,
         };
-        let placed = self.admission.placed.filter(|_| reason == Reason::Rule);
-        let mut rule = placed.map(|(rule, _)| rule);
-        if self.admission.kept.has(version) && verified.is_none() {
-            let targeting = self.service.extension.targeting.as_ref();
-            rule = targeting.and_then(|it| self.admission.keeper(it, version));
-            (version, reason) = (pick(self.admission.kept)?.0, Reason::Rule);
-        }
+        let ((mut version, reason), rule) = match (verified, &self.service.extension.targeting) {
+            (Some(version), _) => ((version, Reason::Verification), None),
+            (None, None) => (self.pick(offers, Versions::NONE)?, None),
+            (None, Some(targeting)) => self.pick_by_rules(targeting, offers)?,
+        };
         let rollout = self.rollout.get();
         if let Some(rollout) = rollout {
             bucketed.keep_unit(rollout.unit);
@@ -181,7 +178,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         let shadow = rollout
             .and_then(|rollout| rollout.shadow)
             .filter(|_| matches!(reason, Reason::Default | Reason::RouteVersion))
-            .filter(|_| self.is_eligible() && !self.may_write());
+            .filter(|_| self.admission.is_eligible && !self.may_write());
         // Compilation gives no number without a version, but a damaged plan must not panic here.
         let serving = self.service.version(version);
         let serving = serving.or_else(|| self.service.versions.first());
@@ -201,35 +198,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             shadow: shadow.and_then(|version| self.service.version(version)),
             admission: self.admission,
             rule,
-            is_eligible: self.is_eligible(),
         })
-    }
-
-    /// The first version that applies and is not in `kept`, before health is considered.
-    fn pick(
-        &self,
-        request: Option<VersionRequest>,
-        color: &ResolvedColor<'_>,
-        group_version: Option<u8>,
-        kept: Versions,
-    ) -> Result<(u8, Reason), Refusal<'a>> {
-        let is_allowed = |(version, _): &(u8, Reason)| !kept.has(*version);
-        let unasked = || {
-            (self.by_color(color).filter(is_allowed))
-                .or_else(|| self.placed())
-                .or_else(|| Some((group_version?, Reason::Experiment)).filter(is_allowed))
-                .or_else(|| Some((self.rollout()?.candidate?, Reason::Rollout)).filter(is_allowed))
-                .unwrap_or_else(|| self.default_version(kept))
-        };
-        match request {
-            Some(request) => self.requested(request, kept, &unasked),
-            None => Ok(unasked()),
-        }
-    }
-
-    fn placed(&self) -> Option<(u8, Reason)> {
-        let (_, version) = self.admission.placed?;
-        Some((version, Reason::Rule))
     }
 
     /// Whether the request may change data: by its method, or through a connection that it upgrades.
@@ -242,18 +211,6 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             Writes::Methods(writing) => writing.overlaps(self.plan.method(method)),
         };
         by_method || self.request.headers.single(b"upgrade") != Single::Absent
-    }
-
-    fn default_version(&self, kept: Versions) -> (u8, Reason) {
-        let (name, number) = (&self.switches.route_name, self.switches.route_version);
-        let named = name
-            .as_ref()
-            .and_then(|it| self.service.version_named(it.as_bytes()));
-        let switched = named.or_else(|| self.service.version_for(number?));
-        match switched.filter(|version| !kept.has(*version)) {
-            Some(version) => (version, Reason::RouteVersion),
-            None => (self.service.default, Reason::Default),
-        }
     }
 }
 

@@ -47,21 +47,33 @@ impl<'a> HeaderMap<'a> {
     }
 
     /// Every value of a header; `name` in lower case.
-    pub fn all(&self, name: &'a [u8]) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        self.iter()
-            .filter(move |(key, _)| *key == name)
-            .map(|(_, value)| value)
+    pub fn all<'n>(&self, name: &'n [u8]) -> impl Iterator<Item = &'a [u8]> + use<'a, 'n> {
+        let (pairs, _) = self.lengths.as_chunks::<8>();
+        let (text, mut end) = (self.text, 0_usize);
+        // Most headers are passed over by the length of their name alone, without a look at the text.
+        pairs
+            .iter()
+            .filter_map(move |[n0, n1, n2, n3, v0, v1, v2, v3]| {
+                let name_length = u32::from_le_bytes([*n0, *n1, *n2, *n3]) as usize;
+                let value_length = u32::from_le_bytes([*v0, *v1, *v2, *v3]) as usize;
+                let start = end;
+                end = end
+                    .wrapping_add(name_length)
+                    .wrapping_add(value_length)
+                    .wrapping_add(2);
+                if name_length != name.len() {
+                    return None;
+                }
+                match text.get(start..end)?.strip_prefix(name)? {
+                    [_, value @ .., _] => Some(value),
+                    _ => None,
+                }
+            })
     }
 
     /// The value of a header that may be sent only once; `name` in lower case.
     pub fn single(&self, name: &[u8]) -> Single<'a> {
-        let mut found = Single::Absent;
-        for (key, value) in self.iter() {
-            if key == name {
-                found = found.and(value);
-            }
-        }
-        found
+        self.all(name).fold(Single::Absent, Single::and)
     }
 
     /// Serializes headers like the host, for `explain` and tests.

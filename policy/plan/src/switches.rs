@@ -31,7 +31,7 @@ pub enum FeatureSwitch {
 pub struct Switches {
     /// The version that replaces the default of every service that has it.
     pub(crate) route_version: Option<RequestedVersion>,
-    /// The same by the version's name, which is tried first.
+    /// The text of that switch, if it is set. It is tried as a version's name first.
     pub(crate) route_name: Option<String>,
     /// A bit for each feature that runs.
     features: u8,
@@ -88,11 +88,11 @@ impl Switches {
         let mut warnings = Vec::new();
         let mut switches = Self {
             route_version: built_version.and_then(route_version),
-            route_name: built_version.and_then(route_name),
+            route_name: built_version.map(|text| text.trim().to_owned()),
             ..Self::default()
         };
         if let Some(text) = env(ROUTE_VERSION) {
-            switches.route_name = route_name(&text);
+            switches.route_name = Some(text.trim().to_owned());
             match route_version(&text) {
                 Some(version) => switches.route_version = Some(version),
                 None => warnings.push(format!(
@@ -152,11 +152,7 @@ impl Switches {
     pub fn describe(&self) -> String {
         let version = self.route_version.map(|version| format!("{version}"));
         let mut version = version.unwrap_or_else(|| "none".to_owned());
-        if let Some(name) = self
-            .route_name
-            .as_ref()
-            .filter(|it| route_version(it).is_none())
-        {
+        if let Some(name) = self.route_name.as_ref().filter(|it| is_name(it)) {
             version = format!("{version} route_name={name}");
         }
         let features = FeatureSwitch::ALL.into_iter();
@@ -180,11 +176,10 @@ fn route_version(text: &str) -> Option<RequestedVersion> {
     RequestedVersion::parse(labelled.map_or(text, |(number, _)| number).as_bytes())
 }
 
-/// A text that could be the name of a version.
-fn route_name(text: &str) -> Option<String> {
-    let name = text.trim();
+/// Whether a text could be the name of a version, and is no number.
+fn is_name(text: &str) -> bool {
     let is_name_byte = |it: u8| it.is_ascii_alphanumeric() || matches!(it, b'-' | b'_' | b'.');
-    (!name.is_empty() && name.bytes().all(is_name_byte)).then(|| name.to_owned())
+    !text.is_empty() && text.bytes().all(is_name_byte) && route_version(text).is_none()
 }
 
 fn list(text: &str) -> impl Iterator<Item = &str> {

@@ -77,9 +77,7 @@ pub(crate) struct Choice<'a> {
     /// Its audiences.
     pub(crate) admission: &'a Admission,
     /// The position of the rule that decided.
-    pub(crate) rule: Option<usize>,
-    /// Whether the rollout could have given it the candidate.
-    pub(crate) is_eligible: bool,
+    pub(crate) rule: Option<u8>,
 }
 
 /// Why a version serves a request.
@@ -204,7 +202,9 @@ impl<'a> Routed<'a> {
         let unit = self.choice.fingerprint;
         let decided = match self.choice.reason {
             Reason::Rollout => true,
-            Reason::Default | Reason::RouteVersion => unit.is_some() && self.choice.is_eligible,
+            Reason::Default | Reason::RouteVersion => {
+                unit.is_some() && self.choice.admission.is_eligible
+            }
             _ => false,
         };
         Some(CountedRequest {

@@ -20,9 +20,11 @@ pub(crate) struct Admission {
     /// The versions that rules keep the request from.
     pub(super) kept: Versions,
     /// The first rule that puts it on another version, and that version.
-    pub(super) placed: Option<(usize, u8)>,
+    pub(super) placed: Option<(u8, u8)>,
     /// Whether the rollout is limited to others.
     pub(super) is_outside_rollout: bool,
+    /// Whether the rollout could give it the candidate. Only such requests are compared with the candidate's.
+    pub(crate) is_eligible: bool,
     /// The experiments that are limited to others, by layer and position.
     pub(super) outside: Vec<(usize, usize)>,
     /// The decoded values of [`Targeting::url_units`].
@@ -38,6 +40,7 @@ pub(super) static EVERYONE: Admission = Admission {
     kept: Versions::NONE,
     placed: None,
     is_outside_rollout: false,
+    is_eligible: true,
     outside: Vec::new(),
     url_units: Vec::new(),
     address: Vec::new(),
@@ -116,7 +119,12 @@ impl Admission {
                 Effect::Rule { .. } | Effect::Experiment { .. } => {}
             }
         }
-        let mut rules = targeting.uses.iter().enumerate();
+        let is_kept = service
+            .rollout
+            .as_ref()
+            .is_some_and(|it| self.kept.has(it.candidate));
+        self.is_eligible = !self.is_outside_rollout && !is_kept;
+        let mut rules = (0..=u8::MAX).zip(&targeting.uses);
         self.placed = rules.find_map(|(number, used)| {
             let version = used.effect.version().filter(|it| !self.kept.has(*it))?;
             evaluation
@@ -127,10 +135,11 @@ impl Admission {
     }
 
     /// The first rule that keeps the request from a version.
-    pub(super) fn keeper(&self, targeting: &Targeting, version: u8) -> Option<usize> {
-        targeting.uses.iter().position(|used| {
+    pub(super) fn keeper(&self, targeting: &Targeting, version: u8) -> Option<u8> {
+        let keeper = (0..=u8::MAX).zip(&targeting.uses).find(|(_, used)| {
             used.effect.never() == Some(version) && self.finding(used.condition) == Some(true)
-        })
+        });
+        keeper.map(|(number, _)| number)
     }
 
     pub(crate) fn finding(&self, condition: ConditionId) -> Option<bool> {

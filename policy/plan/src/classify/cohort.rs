@@ -129,13 +129,6 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         })
     }
 
-    /// Whether no audience keeps the request out of the rollout. Only such requests are compared with the candidate's.
-    pub(super) fn is_eligible(&self) -> bool {
-        let rollout = self.service.rollout.as_ref();
-        !self.admission.is_outside_rollout
-            && rollout.is_none_or(|it| !self.admission.kept.has(it.candidate))
-    }
-
     fn running_rollout(&self) -> Option<&'a RolloutPlan> {
         let rollout = self.service.rollout.as_ref();
         rollout.filter(|_| self.switches.has(FeatureSwitch::Rollout))

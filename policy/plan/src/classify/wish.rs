@@ -75,61 +75,26 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         negotiate(self.request.all(field), types, is_served)
     }
 
-    /// The version for a request that asks for one; the default version when none serves it. `unasked` is what the request
-    /// would get without asking.
+    /// The version for a request that asks for one; the default version when none serves it.
     #[inline]
     pub(super) fn requested(
         &self,
         request: VersionRequest,
         kept: Versions,
-        unasked: &dyn Fn() -> (u8, Reason),
     ) -> Result<(u8, Reason), Refusal<'a>> {
         if let Some(version) = self.serving(request.version, kept) {
-            return Ok(match self.service.extension.targeting {
-                None => (version, Reason::Requested(request.detector)),
-                Some(_) => self.among_serving(request, version, kept, unasked),
-            });
+            return Ok((version, Reason::Requested(request.detector)));
         }
         let status = match (self.service.on_unknown, request.detector) {
             (OnUnknown::Reject, Detector::Accept) if !self.accepts_any_version() => 406,
             (OnUnknown::Default, _) | (_, Detector::Accept) => {
-                let default = (self.default_version(kept).0, Reason::UnknownVersion);
-                return Ok(self.placed().unwrap_or(default));
+                return Ok((self.default_version(kept).0, Reason::UnknownVersion));
             }
             (OnUnknown::Reject, Detector::ContentType) => 415,
             (OnUnknown::Reject, Detector::Path) => 404,
             (OnUnknown::Reject, Detector::Header | Detector::Query) => 400,
         };
         Err(self.unknown(status))
-    }
-
-    /// A request chooses only as far as its number reaches. A rule may choose within a major, and everything that decides
-    /// other requests chooses between versions that share a number.
-    #[inline(never)]
-    fn among_serving(
-        &self,
-        request: VersionRequest,
-        serving: u8,
-        kept: Versions,
-        unasked: &dyn Fn() -> (u8, Reason),
-    ) -> (u8, Reason) {
-        let number = |version| self.service.version(version).map(|it| it.number);
-        let versions = self.service.numbered().map(|(version, _)| version);
-        let equals = versions.filter(|it| number(*it) == number(serving) && !kept.has(*it));
-        let candidate = self.service.rollout.as_ref().map(|it| it.candidate);
-        let is_shared = equals.clone().nth(1).is_some();
-        let shared = is_shared.then(unasked);
-        let accepts = |version| number(version).is_some_and(|it| request.version.accepts(it));
-        let released = equals
-            .clone()
-            .find(|it| is_shared && Some(*it) != candidate);
-        shared
-            .filter(|(version, _)| number(*version) == number(serving))
-            .or_else(|| self.placed().filter(|(version, _)| accepts(*version)))
-            .unwrap_or((
-                released.unwrap_or(serving),
-                Reason::Requested(request.detector),
-            ))
     }
 
     /// 406 is for clients that accept nothing else (RFC 9110, 15.5.7).

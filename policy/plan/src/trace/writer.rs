@@ -204,7 +204,10 @@ impl Bytes {
             let Some(is_member) = admission.finding(used.condition) else {
                 continue;
             };
-            let (before, decides) = (list.0.len(), routed.choice.rule == Some(number));
+            let (before, decides) = (
+                list.0.len(),
+                routed.choice.rule.map(usize::from) == Some(number),
+            );
             let mut checks = deciding_checks(targeting, admission, used.condition);
             checks.truncate(MAX_CHECKS);
             list.text(&used.text);

@@ -88,7 +88,7 @@ impl Routed<'_> {
         put(self.buffer, &[";version=", version, ";reason=", reason]);
         if let Some(rule) = choice.rule {
             // Writing to memory cannot fail.
-            let _ = write!(self.buffer, ";rule={}", rule + 1);
+            let _ = write!(self.buffer, ";rule={}", u32::from(rule) + 1);
         }
         if let Some(degraded) = choice.degraded {
             put(self.buffer, &[";degraded=", &degraded.name]);

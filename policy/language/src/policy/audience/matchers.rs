@@ -20,6 +20,8 @@ const MAX_ENTRIES: usize = 250_000;
 const MAX_BYTES: usize = 16 << 20;
 /// What an entry of a list takes beside its text.
 const ENTRY_BYTES: usize = 28;
+/// After so many lists and regexes of one file have failed, its others are not compiled: failing may take long.
+const MAX_FAILURES: usize = 8;
 
 /// The matchers of all services so far.
 #[derive(Debug, Default)]
@@ -27,6 +29,8 @@ pub(crate) struct KnownMatchers {
     /// With the reason where one cannot be compiled, so that no file is read twice.
     compiled: HashMap<Source, Result<Compiled, String>>,
     bytes: usize,
+    /// By policy file.
+    failures: HashMap<Arc<str>, usize>,
 }
 
 /// The matchers of one service.
@@ -110,8 +114,13 @@ impl<'s> Matchers<'s> {
     fn add(&mut self, at: &Field<'_>, source: Source) -> Option<Test> {
         let compiled = match self.known.compiled.get(&source) {
             Some(known) => known.clone(),
+            None if self.known.failures.get(&self.policy_file) == Some(&MAX_FAILURES) => {
+                return None;
+            }
             None => {
                 let compiled = self.compile(&source);
+                let failures = self.known.failures.entry(Arc::clone(&self.policy_file));
+                *failures.or_default() += usize::from(compiled.is_err());
                 self.known.compiled.insert(source, compiled.clone());
                 compiled
             }
@@ -129,8 +138,6 @@ impl<'s> Matchers<'s> {
     }
 
     fn compile(&mut self, source: &Source) -> Result<Compiled, String> {
-        // Once the limit is reached, nothing else is read or compiled.
-        self.known.reserve(0)?;
         let mut doubts = Vec::new();
         let matcher = match source {
             Source::Regex(regex) => {
@@ -176,12 +183,13 @@ impl KnownMatchers {
         })
     }
 
+    /// What is refused takes nothing, so that it cannot crowd out the lists of other files.
     fn reserve(&mut self, bytes: usize) -> Result<(), String> {
-        self.bytes = self.bytes.saturating_add(bytes);
-        match self.bytes <= MAX_BYTES {
-            true => Ok(()),
-            false => Err("does not fit: the lists and regexes of all policy files may take 16 MiB, about 250,000 UUIDs; shorten one, or let services share one file".to_owned()),
+        if bytes > MAX_BYTES - self.bytes {
+            return Err("does not fit: the lists and regexes of all policy files may take 16 MiB, about 250,000 UUIDs; shorten one, or let services share one file".to_owned());
         }
+        self.bytes += bytes;
+        Ok(())
     }
 }
 
