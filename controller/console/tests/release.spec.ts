@@ -60,10 +60,8 @@ test("audiences are listed, and Explain names the deciding condition", async ({ 
   await signIn(page, demo.address(), "alice");
   await open(page, "shop");
   await expect(region(page, "Now")).toContainText(`${rule}: the address is in 203.0.113.0/24 and claim groups`);
-  await page.screenshot({ path: "/tmp/a1.png" });
   await open(page, "Policy");
   await expect(region(page, "Audiences")).toContainText(`shop: ${rule}`);
-  await page.screenshot({ path: "/tmp/a2.png" });
 
   await open(page, "Explain");
   await page.getByLabel("A request").fill("/shop/cart\nx-user-id: bob");
@@ -75,5 +73,4 @@ test("audiences are listed, and Explain names the deciding condition", async ({ 
   await button(page, "Explain").click();
   await expect(region(page, "Decision")).toContainText(`goes to v2 (cluster demo_v2): ${rule} (the address is in`);
   await expectAccessible(page);
-  await page.screenshot({ path: "/tmp/a3.png", fullPage: true });
 });

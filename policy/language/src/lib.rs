@@ -17,6 +17,7 @@ mod report;
 pub mod schema;
 pub mod similar;
 pub mod slots;
+mod source;
 pub mod template;
 pub mod text;
 

@@ -19,6 +19,7 @@ pub use fields::{FieldChange, Fields};
 use secrets::Secrets;
 use serde::de::DeserializeOwned;
 
+use crate::policy::audience::KnownMatchers;
 use crate::policy::hints::dropped;
 use crate::policy::names::KnownNames;
 use crate::policy::service::Included;
@@ -27,36 +28,11 @@ use crate::policy::{Cluster, Listener, Policy, Service};
 use crate::problem::{Problem, Problems};
 use crate::raw::{RawExperimentSource, RawPolicy, RawService, RawToken, RawVerification};
 use crate::report::{Field, Report};
+pub use crate::source::{Files, SourceFile};
 
 const API_VERSION: &str = "ombre/v1";
 /// More problems than this would not help to fix a file.
 const MAX_PROBLEMS: usize = 50;
-
-/// A file that was read.
-#[derive(Clone, Debug)]
-pub struct SourceFile {
-    /// Its name in problems.
-    pub name: String,
-    /// Its text.
-    pub text: String,
-}
-
-/// Reads the files that a policy names.
-pub trait Files {
-    /// Reads the file at `path`, which is relative to `policy_file`.
-    ///
-    /// # Errors
-    /// Why the file cannot be read, for people.
-    fn read(&self, policy_file: &str, path: &str) -> Result<SourceFile, String>;
-
-    /// Reads the file of a token. Whatever stores the file overrides this, and stores [`hashed_tokens`].
-    ///
-    /// # Errors
-    /// As [`Files::read`].
-    fn read_token(&self, policy_file: &str, path: &str) -> Result<SourceFile, String> {
-        self.read(policy_file, path)
-    }
-}
 
 /// The content of a `token_file` with hashes instead of its tokens, which means the same.
 pub fn hashed_tokens(text: &str) -> String {
@@ -106,7 +82,7 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
         tokens: Vec::new(),
     };
     let mut policy = Policy::default();
-    let mut known = KnownNames::default();
+    let (mut known, mut matchers) = (KnownNames::default(), KnownMatchers::default());
     let mut debug_file = None;
     let read = policies.iter();
     for (root, raw) in read.flat_map(|file| yaml::read::<RawPolicy>(&report, file)) {
@@ -125,7 +101,7 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
             .items(&raw.services.unwrap_or_default())
         {
             let included = sources.included(&at, raw);
-            let service = Service::validate(&at, raw, &included, &mut known);
+            let service = Service::validate(&at, raw, &included, &mut known, &mut matchers);
             policy.services.extend(service);
         }
         for (at, raw) in root.key("clusters").items(&raw.clusters) {

@@ -241,7 +241,8 @@ fn input_is_accepted_at_each_limit_and_refused_past_it() {
             rule(&format!("a{count}"))
         )
     };
-    let cases: [(usize, &dyn Fn(usize) -> String, &str); 6] = [
+    type Fields<'f> = &'f dyn Fn(usize) -> String;
+    let cases: [(usize, Fields<'_>, &str); 6] = [
         (
             64,
             &|count| {
@@ -372,6 +373,13 @@ fn list_file_is_read_as_people_save_it() {
         "{warnings:?}"
     );
     refused(&tenants, "acme\nglobex\tDE\n", "`t.txt`: line 2 has a tab");
+
+    refused(
+        &tenants,
+        "\r\n",
+        "`t.txt`: is empty, as after a failed export",
+    );
+    assert_eq!(valid(&service("shop", &tenants), "# none").warnings, []);
 
     let office = rule("{ address: { in_file: o.txt } }");
     assert_eq!(

@@ -17,11 +17,10 @@ use crate::path::{self, Segments};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan};
 use crate::request::{Field, RequestView};
 use crate::switches::Switches;
-use crate::targeting::Client;
+use crate::targeting::{Admission, Client, EVERYONE, Versions};
 use crate::verdict::{Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, Routed, Verdict};
 use crate::vocabulary::{Writes, is_unsafe_method};
-pub(crate) use admission::Admission;
-use admission::{EVERYONE, Versions};
+use admission::Admitter;
 use cohort::Rollout;
 use disabled::Disabled;
 use ranking::Offers;
@@ -32,7 +31,7 @@ pub struct Scratch {
     path: Vec<u8>,
     value: Vec<u8>,
     cohorts: Vec<Cohort>,
-    admission: Admission,
+    admitter: Admitter,
 }
 
 /// What the check for disabled paths needs to know beside the decisions.
@@ -58,7 +57,7 @@ pub(crate) fn classify<'a>(
         path,
         value: buffer,
         cohorts,
-        admission,
+        admitter,
     } = scratch;
     let request = RequestView::read(headers);
     let mut segments = Segments::new();
@@ -88,7 +87,7 @@ pub(crate) fn classify<'a>(
     }
     let admission = match &service.extension.targeting {
         None => &EVERYONE,
-        Some(targeting) => admission.admit(service, targeting, &request, client),
+        Some(targeting) => admitter.admit(service, targeting, &request, client),
     };
     let chooser = Chooser {
         admission,

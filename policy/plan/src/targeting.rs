@@ -2,6 +2,7 @@
 //! compiles them; `classify/admission.rs` evaluates them for a request.
 
 mod address;
+mod admission;
 mod app_version;
 mod condition;
 mod value_set;
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::vocabulary::UnitSource;
 pub use address::{AddressRange, AddressSet, client_address};
+pub(crate) use admission::{Admission, EVERYONE, Versions};
 pub use app_version::AppVersion;
 pub use condition::{Check, Condition, ConditionId, Input, Matcher, Test};
 pub use value_set::ValueSet;

@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::classify::Admission;
 use crate::color::Color;
 use crate::outcomes::{CountedRequest, Fingerprint};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan, VersionPlan};
 use crate::request::RequestView;
 use crate::switches::Switches;
+use crate::targeting::Admission;
 use crate::version::RequestedVersion;
 use crate::vocabulary::{ColorSource, Detector};
 pub use refusal::{Refusal, RefusalReason};

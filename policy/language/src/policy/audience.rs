@@ -8,11 +8,11 @@ mod matchers;
 use ombre_plan::targeting::{AudienceUse, Check, Condition, ConditionId, Effect, Input, Targeting};
 use ombre_plan::vocabulary::UnitSource;
 
-use super::service::Included;
 use super::version::find_version;
 use super::{Policy, Service};
-use crate::raw::{RawAudience, RawRule, RawService};
+use crate::raw::{RawAudience, RawExperiment, RawRule, RawService};
 use crate::report::Field;
+use crate::source::Files;
 pub use checks::DEFAULT_PAYLOAD;
 use conditions::Conditions;
 pub(crate) use matchers::KnownMatchers;
@@ -40,7 +40,8 @@ impl Audiences {
     pub(crate) fn validate<'r>(
         at: &Field<'r>,
         raw: &RawService,
-        included: &Included<'r>,
+        experiments: &[(Field<'r>, RawExperiment)],
+        files: &dyn Files,
         service: &Service,
         known: &mut KnownMatchers,
     ) -> Self {
@@ -54,22 +55,22 @@ impl Audiences {
         }
         let rules = (1..).zip(rules_at.items(&raw.rules));
         let rules = rules.map(|(number, (at, written))| rule(&at, number, written, raw));
-        let limits = limits(at, raw, included, service);
-        let mut conditions = Conditions::new(at, raw, included.files, known);
+        let limits = limits(at, raw, experiments, service);
+        let mut conditions = Conditions::new(at, raw, files, known);
         let (mut uses, mut summaries) = (Vec::new(), Vec::new());
         for written in rules.chain(limits) {
             let condition = conditions.audience(&written.at, written.audience, 0);
             let Some((condition, effect)) = condition.zip(written.effect) else {
                 continue;
             };
-            let mut inputs = checks(conditions.all(), condition).map(|check| &check.input);
+            let is_private = checks(conditions.all(), condition)
+                .any(|it| matches!(it.input, Input::Address | Input::Claim(_)));
             uses.push(AudienceUse {
                 condition,
                 effect,
-                is_private: inputs.any(|it| matches!(it, Input::Address | Input::Claim(_))),
+                is_private,
                 text: written.text(),
             });
-            drop(inputs);
             summaries.push(format!(
                 "{}: {}",
                 written.text(),
@@ -189,7 +190,7 @@ fn rule<'r, 'w>(
 fn limits<'r, 'w>(
     at: &Field<'r>,
     raw: &'w RawService,
-    included: &'w Included<'r>,
+    experiments: &'w [(Field<'r>, RawExperiment)],
     service: &Service,
 ) -> Vec<Written<'r, 'w>> {
     let limit = |at: &Field<'r>, audience, effect, subject: &str| Written {
@@ -201,7 +202,7 @@ fn limits<'r, 'w>(
     let rollout = raw.rollout.as_ref().and_then(|it| it.audience.as_ref());
     let rollout =
         rollout.map(|it| limit(&at.key("rollout"), it, Some(Effect::Rollout), "the rollout"));
-    let experiments = included.experiments.iter().filter_map(|(at, raw)| {
+    let experiments = experiments.iter().filter_map(|(at, raw)| {
         let effect = (0..).zip(&service.layers).find_map(|(layer, written)| {
             let mut experiments = (0..).zip(&written.experiments);
             let (experiment, _) = experiments.find(|(_, it)| it.name == raw.experiment)?;

@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use ombre_plan::vocabulary::Methods;
 use ombre_release::duration::Millis;
 
-use super::audience::KnownMatchers;
 use crate::report::{Field, Place};
 
 const MAX_NAME: usize = 64;
@@ -112,7 +111,6 @@ pub(crate) struct KnownNames {
     pub(crate) methods: Vec<String>,
     /// Regexes that are known to compile. Thousands of routes may share a few, and compiling is slow.
     pub(crate) patterns: HashSet<String>,
-    pub(crate) matchers: KnownMatchers,
 }
 
 impl KnownNames {

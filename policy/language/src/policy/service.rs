@@ -6,7 +6,7 @@ use ombre_plan::vocabulary::{
     ColorSource, NewMajor, OnUnknown, SentHeaders, UnitSource, VersionSource,
 };
 
-use super::audience::Audiences;
+use super::audience::{Audiences, KnownMatchers};
 use super::degrade::Degrade;
 use super::experiment::{Layer, check_features_size, layers, units};
 use super::hints;
@@ -17,9 +17,9 @@ use super::route::Route;
 use super::sources::{Headers, color_sources, shared_color, version_sources};
 use super::token::verification;
 use super::version::{Version, find_version, versions};
-use crate::load::Files;
 use crate::raw::{Hint, Metadata, Minors, OnNoHosts, RampMode, RawExperiment, RawService};
 use crate::report::Field;
+use crate::source::Files;
 
 /// Each layer costs two hashes for every request.
 pub(crate) const MAX_LAYERS: usize = 16;
@@ -83,6 +83,7 @@ impl Service {
         raw: &RawService,
         included: &Included<'r>,
         known: &mut KnownNames,
+        matchers: &mut KnownMatchers,
     ) -> Option<Self> {
         known.services.check_name(&at.key("name"), &raw.name);
         let routes_at = at.key("routes");
@@ -166,7 +167,8 @@ impl Service {
             secret: raw.secret.clone(),
             allow: raw.allow.clone(),
         };
-        service.audiences = Audiences::validate(at, raw, included, &service, &mut known.matchers);
+        let (experiments, files) = (&included.experiments, included.files);
+        service.audiences = Audiences::validate(at, raw, experiments, files, &service, matchers);
         hints::check(at, raw, &service);
         Some(service)
     }

@@ -4,49 +4,18 @@ use super::unit::{UnitReader, host_name};
 use crate::plan::ServicePlan;
 use crate::request::RequestView;
 use crate::targeting::{
-    Check, Client, Condition, ConditionId, Effect, Input, MAX_DEPTH, Targeting,
+    Admission, Check, Client, Condition, ConditionId, Effect, Input, MAX_DEPTH, Targeting, Versions,
 };
 use crate::{claims, query};
 
-/// A set of versions by their numbers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Versions(u64);
-
-/// What the audiences of a service say of one request. Requests reuse its memory.
+/// Finds audiences, in memory that all requests reuse.
 #[derive(Debug, Default)]
-pub(crate) struct Admission {
-    /// For each condition whether it holds; `None` where that did not matter.
-    pub(crate) findings: Vec<Option<bool>>,
-    /// The versions that rules keep the request from.
-    pub(super) kept: Versions,
-    /// The first rule that puts it on another version, and that version.
-    pub(super) placed: Option<(u8, u8)>,
-    /// Whether the rollout is limited to others.
-    pub(super) is_outside_rollout: bool,
-    /// Whether the rollout could give it the candidate. Only such requests are compared with the candidate's.
-    pub(crate) is_eligible: bool,
-    /// The experiments that are limited to others, by layer and position.
-    pub(super) outside: Vec<(usize, usize)>,
-    /// The decoded values of [`Targeting::url_units`].
-    pub(super) url_units: Vec<Vec<u8>>,
+pub(super) struct Admitter {
+    admission: Admission,
     address: Vec<u8>,
     metadata: Vec<u8>,
     value: Vec<u8>,
 }
-
-/// For a service without audiences.
-pub(super) static EVERYONE: Admission = Admission {
-    findings: Vec::new(),
-    kept: Versions::NONE,
-    placed: None,
-    is_outside_rollout: false,
-    is_eligible: true,
-    outside: Vec::new(),
-    url_units: Vec::new(),
-    address: Vec::new(),
-    metadata: Vec::new(),
-    value: Vec::new(),
-};
 
 struct Evaluation<'e> {
     targeting: &'e Targeting,
@@ -59,19 +28,7 @@ struct Evaluation<'e> {
     value: &'e mut Vec<u8>,
 }
 
-impl Versions {
-    pub(super) const NONE: Self = Self(0);
-
-    pub(super) const fn has(self, version: u8) -> bool {
-        self.0 & Self::bit(version) != 0
-    }
-
-    const fn bit(version: u8) -> u64 {
-        1_u64.unbounded_shl(version as u32)
-    }
-}
-
-impl Admission {
+impl Admitter {
     /// Evaluates the audiences of a service for a request.
     #[inline(never)]
     pub(super) fn admit(
@@ -80,41 +37,42 @@ impl Admission {
         targeting: &Targeting,
         request: &RequestView<'_>,
         client: &dyn Client,
-    ) -> &Self {
+    ) -> &Admission {
+        let found = &mut self.admission;
         if targeting.reads_address {
             client.address(&mut self.address);
         }
         if targeting.reads_claims {
             client.metadata(&mut self.metadata);
         }
-        UnitReader::decode(request, &targeting.url_units, &mut self.url_units);
-        self.findings.clear();
-        self.findings.resize(targeting.conditions.len(), None);
+        UnitReader::decode(request, &targeting.url_units, &mut found.url_units);
+        found.findings.clear();
+        found.findings.resize(targeting.conditions.len(), None);
         let mut evaluation = Evaluation {
             targeting,
             service,
             units: UnitReader {
                 request,
                 service,
-                decoded: &self.url_units,
+                decoded: &found.url_units,
             },
             address: &self.address,
             metadata: &self.metadata,
-            findings: &mut self.findings,
+            findings: &mut found.findings,
             value: &mut self.value,
         };
-        (self.kept, self.is_outside_rollout) = (Versions::NONE, false);
-        self.outside.clear();
+        (found.kept, found.is_outside_rollout) = (Versions::NONE, false);
+        found.outside.clear();
         for used in &targeting.uses {
             let mut is_member = || evaluation.holds(used.condition, 0);
             match used.effect {
                 Effect::Rule {
                     never: Some(version),
                     ..
-                } if is_member() => self.kept.0 |= Versions::bit(version),
-                Effect::Rollout => self.is_outside_rollout = !is_member(),
+                } if is_member() => found.kept = found.kept.with(version),
+                Effect::Rollout => found.is_outside_rollout = !is_member(),
                 Effect::Experiment { layer, experiment } if !is_member() => {
-                    self.outside.push((layer as usize, experiment as usize));
+                    found.outside.push((layer as usize, experiment as usize));
                 }
                 Effect::Rule { .. } | Effect::Experiment { .. } => {}
             }
@@ -122,28 +80,16 @@ impl Admission {
         let is_kept = service
             .rollout
             .as_ref()
-            .is_some_and(|it| self.kept.has(it.candidate));
-        self.is_eligible = !self.is_outside_rollout && !is_kept;
+            .is_some_and(|it| found.kept.has(it.candidate));
+        found.is_eligible = !found.is_outside_rollout && !is_kept;
         let mut rules = (0..=u8::MAX).zip(&targeting.uses);
-        self.placed = rules.find_map(|(number, used)| {
-            let version = used.effect.version().filter(|it| !self.kept.has(*it))?;
+        found.placed = rules.find_map(|(number, used)| {
+            let version = used.effect.version().filter(|it| !found.kept.has(*it))?;
             evaluation
                 .holds(used.condition, 0)
                 .then_some((number, version))
         });
-        self
-    }
-
-    /// The first rule that keeps the request from a version.
-    pub(super) fn keeper(&self, targeting: &Targeting, version: u8) -> Option<u8> {
-        let keeper = (0..=u8::MAX).zip(&targeting.uses).find(|(_, used)| {
-            used.effect.never() == Some(version) && self.finding(used.condition) == Some(true)
-        });
-        keeper.map(|(number, _)| number)
-    }
-
-    pub(crate) fn finding(&self, condition: ConditionId) -> Option<bool> {
-        *self.findings.get(usize::from(condition))?
+        found
     }
 }
 

@@ -1,8 +1,7 @@
 //! Which of the versions that apply to a request comes first, before health is considered.
 
 use super::Chooser;
-use super::admission::Versions;
-use crate::targeting::Targeting;
+use crate::targeting::{Targeting, Versions};
 use crate::verdict::{Reason, Refusal, ResolvedColor, VersionRequest};
 
 /// What a request brings to the choice. The rollout is asked only when it matters.

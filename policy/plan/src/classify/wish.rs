@@ -1,12 +1,12 @@
 //! The version that a request asks for, and the one that serves it.
 
-use super::admission::Versions;
 use super::{Chooser, refusal};
 use crate::accept::{may_name_version, negotiate, takes_any_version};
 use crate::plan::VerificationPlan;
 use crate::query;
 use crate::request::Field;
 use crate::switches::FeatureSwitch;
+use crate::targeting::Versions;
 use crate::token::SentToken;
 use crate::verdict::{Reason, Refusal, RefusalReason, VersionRequest};
 use crate::version::RequestedVersion;

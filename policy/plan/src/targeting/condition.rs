@@ -84,7 +84,7 @@ pub enum Matcher {
     /// An address in one of these ranges.
     Addresses(AddressSet),
     /// A text that this regex matches as a whole.
-    Pattern(Pattern),
+    Pattern(Box<Pattern>),
 }
 
 impl Test {

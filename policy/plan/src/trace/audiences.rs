@@ -1,7 +1,6 @@
 //! Which conditions decided whether a request is in an audience.
 
-use crate::classify::Admission;
-use crate::targeting::{Condition, ConditionId, Targeting};
+use crate::targeting::{Admission, Condition, ConditionId, Targeting};
 
 /// The checks that explain the finding for a condition, each with its own finding: the one that settled an `all` or an
 /// `any`, or else all of its parts.

@@ -2,7 +2,6 @@
 
 use ombre_plan::targeting::{AppVersion, Check, Input, Test};
 
-use super::conditions::shortened;
 use super::matchers::{Matchers, ValueKind};
 use crate::policy::hints::dropped;
 use crate::policy::names::{check_name, header_name};
@@ -337,4 +336,13 @@ fn tests(raw: &RawCondition) -> Vec<&'static str> {
 fn written<const N: usize>(keys: [(&'static str, bool); N]) -> Vec<&'static str> {
     let written = keys.into_iter().filter(|(_, is_written)| *is_written);
     written.map(|(key, _)| key).collect()
+}
+
+/// A text of at most about `most` bytes.
+pub(super) fn shortened(mut text: String, most: usize) -> String {
+    if text.len() > most {
+        text.truncate(text.floor_char_boundary(most));
+        text.push_str("...");
+    }
+    text
 }

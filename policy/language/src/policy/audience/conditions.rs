@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use ombre_plan::targeting::{Condition, ConditionId, Input, MAX_DEPTH, Targeting};
 
-use super::checks::Checks;
+use super::checks::{Checks, shortened};
 use super::matchers::{KnownMatchers, Matchers};
-use crate::load::Files;
 use crate::policy::names::check_name;
 use crate::raw::{RawAudience, RawCondition, RawService};
 use crate::report::Field;
 use crate::similar::similar;
+use crate::source::Files;
 
 const MAX_AUDIENCES: usize = 128;
 const MAX_CONDITIONS: usize = 512;
@@ -256,13 +256,4 @@ impl<'r, 's> Conditions<'r, 's> {
             at.error(message);
         }
     }
-}
-
-/// A text of at most about `most` bytes.
-pub(super) fn shortened(mut text: String, most: usize) -> String {
-    if text.len() > most {
-        text.truncate(text.floor_char_boundary(most));
-        text.push_str("...");
-    }
-    text
 }

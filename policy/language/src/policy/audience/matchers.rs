@@ -8,10 +8,10 @@ use ipnet::IpNet;
 use ombre_plan::targeting::{AddressRange, AddressSet, Matcher, Test, ValueSet};
 
 use crate::id_list::{Doubts, ids};
-use crate::load::Files;
 use crate::pattern;
 use crate::raw::Hint;
 use crate::report::Field;
+use crate::source::Files;
 
 /// The longest value in a condition, in bytes: that of a unit.
 const MAX_VALUE: usize = 256;
@@ -143,7 +143,7 @@ impl<'s> Matchers<'s> {
             Source::Regex(regex) => {
                 let pattern = pattern::compile(regex).map_err(|error| error.to_string())?;
                 self.known.reserve(pattern.as_bytes().len())?;
-                Matcher::Pattern(pattern)
+                Matcher::Pattern(Box::new(pattern))
             }
             Source::Inline(values, kind) => self
                 .known
@@ -222,6 +222,10 @@ impl ValueKind {
 
 /// The values in a file. It stops one past the limit.
 fn lines(text: &str, kind: ValueKind) -> Result<(Vec<&str>, Doubts), String> {
+    // Taken for a list without members, it would release everybody whom a rule keeps from a version.
+    if text.trim().is_empty() {
+        return Err("is empty, as after a failed export: for a list without members, write a comment, like `# none`".to_owned());
+    }
     let (mut values, mut doubts) = (Vec::new(), Doubts::default());
     for id in ids(text).take(MAX_ENTRIES + 1) {
         let id = id.map_err(|error| error.to_string())?;
