@@ -250,6 +250,11 @@ async fn rollout_ramps_among_its_audience_only() -> Result<()> {
             ensure!(vary().await?.contains("x-ring"), "{share}");
             before = beta;
         }
+        let status = stack.controller.json("/v1/status").await?.to_string();
+        ensure!(
+            status.contains("serving everybody outside that audience"),
+            "{status}"
+        );
         let release = stack
             .controller
             .json("/v1/services/shop")

@@ -88,6 +88,10 @@ fn skipped(
     let policy = &active.compiled.policy;
     let requests = ServiceRequests::new(policy, snapshot);
     let traffic = policy.traffic(&active.decided.decisions);
+    // With audiences, the shares do not say how many requests a version should get.
+    let traffic = traffic
+        .zip(policy.audiences())
+        .filter_map(|(it, audiences)| audiences.is_empty().then_some(it));
     let own = traffic.filter(|(service, _)| principal.services.contain(service));
     let skipped = own.filter_map(|(service, traffic)| requests.skipped(service, &traffic));
     skipped.collect()

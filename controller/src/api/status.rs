@@ -126,9 +126,13 @@ fn lanes<'a>(
 ) -> BTreeMap<&'a str, Vec<String>> {
     let mut found = BTreeMap::<_, Vec<_>>::new();
     for lane in active.compiled.policy.lanes() {
-        let (version, default) = (lane.version, lane.default);
-        let text = if lane.falls_back(&active.deciders.hostless_clusters) {
-            format!("{version} has no host, so {default} takes its requests")
+        let version = lane.version;
+        let decided = active.decided.decisions.services.get(lane.service);
+        let serving = decided.and_then(|decided| decided.degraded.get(version));
+        let text = if let Some(serving) =
+            serving.filter(|_| lane.falls_back(&active.deciders.hostless_clusters))
+        {
+            format!("{version} has no host, so {serving} takes its requests")
         } else if snapshot
             .sources
             .iter()

@@ -187,7 +187,7 @@ impl<'a> Wanted<'a> {
             (PhaseName::Stable, Share::ZERO) => {
                 "has no users, and its release has not begun (`--for promoted` waits until it has all)".to_owned()
             }
-            (PhaseName::Stable, Share::FULL) => format!("is stable at {share}, with all users"),
+            (PhaseName::Stable, Share::FULL) => format!("is stable at {share}, with all users of its rollout"),
             (PhaseName::FailedBack, _) => "has failed back".to_owned(),
             _ => format!("is {phase} at {share}"),
         };

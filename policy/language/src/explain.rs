@@ -318,7 +318,7 @@ fn steps(routed: &RoutedTrace, trace: &Trace) -> Vec<ExplanationStep> {
                 format!("slot {slot} of {SLOTS}, share is below {below}: {side}")
             }
             (None, 0) => "the candidate has no user now".to_owned(),
-            (None, SLOTS) => "the candidate has every user now".to_owned(),
+            (None, SLOTS) => "the candidate has every user of the rollout now".to_owned(),
             (None, below) => {
                 let percent = f64::from(below) * 100.0 / f64::from(SLOTS);
                 format!("no unit: not the candidate, which {percent}% of the users with one get")

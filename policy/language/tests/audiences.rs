@@ -9,7 +9,7 @@ use ombre_language::explain::{Explanation, Question, explain, read_trace};
 use ombre_language::load::{Files, Loaded, SourceFile, load};
 use ombre_language::policy::SlotTables;
 use ombre_plan::active::ActivePlan;
-use ombre_plan::decisions::DecisionTable;
+use ombre_plan::decisions::{DecisionTable, ServiceDecision};
 use ombre_plan::document::Revision;
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::{Batch, Ending};
@@ -218,6 +218,16 @@ fn mistake_in_a_rule_or_a_version_is_named() {
         (
             &versions("name: a.b }, { cluster: c, name: a_b"),
             "already the name of a version (`a.b`;",
+        ),
+        (
+            &(versions("name: v2, on_no_hosts: default")
+                + ", degrade: {}, rollout: { candidate: v2, weight: 1 }"),
+            "let `degrade` decide",
+        ),
+        (
+            &(versions("name: v2, on_no_hosts: default")
+                + ", rules: [{ audience: crawlers, version: v2, never: v1 }]"),
+            "which a rule keeps it from",
         ),
         (
             "versions: [{ name: v1, cluster: a, on_no_hosts: default }]",
@@ -606,6 +616,7 @@ fn lane_falls_back_only_to_a_default_with_hosts() {
     for (hostless, degraded, expected) in [
         (&["b", "c"][..], "{}", vec![(1, 0)]),
         (&["a", "b"], "{}", vec![]),
+        (&["b"], r#"{}, "frozen": {"pr": {"until": 1000}}"#, vec![]),
         (&["b"], r#"{"pr": "v3"}"#, vec![(1, 2)]),
         (&["b"], r#"{"v1": "v3"}"#, vec![(1, 2), (0, 2)]),
     ] {
@@ -621,5 +632,46 @@ fn lane_falls_back_only_to_a_default_with_hosts() {
         // After a restart the same decisions follow from the stored ones.
         let adopted = without.hostless_in(&policy, &table);
         assert_eq!(without.with_lanes(&policy, &adopted).table, table);
+    }
+}
+
+#[test]
+fn shared_number_prefers_the_default_and_exact_names() {
+    let fields = "versions: [{ name: pr, api: v1, cluster: c }, { name: v1, cluster: a }, { name: rc, api: v1, cluster: d }, { name: v2, cluster: b }], \
+                  verification: open, rollout: { candidate: v2, weight: 100 }";
+    let mut active = active(fields, "");
+    for header in ["x-api-version", "x-stage"] {
+        assert_eq!(
+            explained(&mut active, header, "v1").version.as_deref(),
+            Some("v1"),
+            "{header}"
+        );
+    }
+}
+
+#[test]
+fn answers_stay_private_while_a_fallback_splits_users() {
+    let fields = "versions: [{ name: v1, cluster: a }, { name: v2, cluster: b }, { name: v3, cluster: c }], \
+                  rollout: { candidate: v3, weight: 100, audience: { address: 10.0.0.0/8 } }";
+    for (fallback, is_private) in [(0, false), (1, true)] {
+        let degraded = vec![(2, fallback)];
+        let services = vec![ServiceDecision {
+            degraded,
+            ..ServiceDecision::default()
+        }];
+        let mut active = ActivePlan::default();
+        active.replace(
+            plan(&service("shop", fields), ""),
+            Revision::default(),
+            DecisionTable { services },
+        );
+        let headers = explained(&mut active, "a", "b").headers;
+        assert_eq!(
+            headers
+                .iter()
+                .any(|(name, _)| name == "x-ombre-cache-control"),
+            is_private,
+            "{fallback}"
+        );
     }
 }

@@ -91,6 +91,7 @@ fn answer_is_parsed_by_envoy_and_cluster() {
         latency: latency.into_iter().collect(),
         signs: Some(Signs {
             server_errors: 4,
+            unsent: 9,
             ..Signs::default()
         }),
     };

@@ -185,7 +185,13 @@ impl MoveContext<'_> {
                 format!("{candidate} goes from {from} to {to}, and waits")
             }
             (_, Phase::Stable { .. }) if from == to && to == Share::FULL => {
-                return format!("{candidate} has all users, and the release is done");
+                let is_limited = self.member.is_some_and(|member| member.spec.is_limited);
+                let whom = if is_limited {
+                    "its whole audience"
+                } else {
+                    "all users"
+                };
+                return format!("{candidate} has {whom}, and the release is done");
             }
             (_, Phase::Stable { .. } | Phase::Ramping { .. }) if from == to => {
                 format!("{candidate} keeps its {to}")

@@ -67,12 +67,14 @@ impl Compiled {
         hostless
     }
 
-    /// These decisions while the clusters in `hostless` have no host. What a release or a person decided stands.
+    /// These decisions while the clusters in `hostless` have no host. What a release or a person decided stands, and so
+    /// a frozen version does not pass its writes on.
     #[must_use]
     pub fn with_lanes(mut self, policy: &Policy, hostless: &BTreeSet<String>) -> Self {
         let mut is_changed = false;
         for lane in policy.lanes().filter(|lane| lane.falls_back(hostless)) {
             if let Some(holds) = self.decisions.services.get_mut(lane.service)
+                && !holds.frozen.contains_key(lane.version)
                 && !holds.degraded.contains_key(lane.version)
                 && !holds.degraded.values().any(|to| to == lane.version)
             {

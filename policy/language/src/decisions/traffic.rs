@@ -49,6 +49,8 @@ fn of_service(service: &Service, decisions: &ServiceDecisions) -> Vec<VersionTra
         }
     }
     let candidate = service.candidate().map(|version| &version.name);
+    let default = service.versions.get(usize::from(service.default));
+    let default = default.map(|it| decisions.degraded.get(&it.name).unwrap_or(&it.name));
     let versions = service.versions.iter().filter_map(|version| {
         let name = &version.name;
         let own = parts.iter().filter(|part| part.version == name);
@@ -61,7 +63,9 @@ fn of_service(service: &Service, decisions: &ServiceDecisions) -> Vec<VersionTra
                 by.push(part.by.clone());
             }
         }
-        let is_shown = share > Share::ZERO || Some(name) == candidate;
+        let serves_others = service.is_limited() && Some(name) == default;
+        by.extend(serves_others.then(|| "serving everybody outside that audience".to_owned()));
+        let is_shown = share > Share::ZERO || Some(name) == candidate || serves_others;
         is_shown.then(|| VersionTraffic {
             version: name.clone(),
             share,
@@ -101,7 +105,12 @@ fn parts<'s>(service: &'s Service, decisions: &ServiceDecisions) -> Vec<Part<'s>
         parts.push(Part {
             version: &candidate.name,
             fraction: left * share,
-            by: "rollout".to_owned(),
+            by: if service.is_limited() {
+                "rollout, as a share of its audience"
+            } else {
+                "rollout"
+            }
+            .to_owned(),
         });
     }
     parts.push(Part {

@@ -16,8 +16,8 @@ use super::rollout::Rollout;
 use super::route::Route;
 use super::sources::{Headers, color_sources, shared_color, version_sources};
 use super::token::verification;
-use super::version::{Version, find_version, versions};
-use crate::raw::{Hint, Metadata, Minors, OnNoHosts, RampMode, RawExperiment, RawService};
+use super::version::{Version, check_lanes, find_version, versions};
+use crate::raw::{Hint, Metadata, Minors, RampMode, RawExperiment, RawService};
 use crate::report::Field;
 use crate::source::Files;
 
@@ -95,14 +95,7 @@ impl Service {
         let routes: Vec<Route> = routes.collect();
         let versions = versions(&at.key("versions"), &raw.versions, &routes);
         let default = find_version(&at.key("default"), &raw.versions, &raw.default);
-        if let Some(number) = default.map(usize::from)
-            && versions
-                .get(number)
-                .is_some_and(|it| it.on_no_hosts == OnNoHosts::Default)
-        {
-            let at = at.key("versions").item(number).key("on_no_hosts");
-            at.error("has no effect on the default version: remove it");
-        }
+        check_lanes(&at.key("versions"), raw);
         let rollout_at = at.key("rollout");
         let rollout = raw.rollout.as_ref();
         let rollout =

@@ -7,7 +7,7 @@ use ombre_plan::version::VersionNumber;
 use super::names::{Unique, check_cluster, check_header_text, check_name};
 use super::rewrite::{PathPart, rewrite};
 use super::route::Route;
-use crate::raw::{OnNoHosts, RawVersion};
+use crate::raw::{OnNoHosts, RawService, RawVersion};
 use crate::report::{Field, Place};
 
 /// The limit for a version's metadata, without the names of the headers: they are part of every request.
@@ -94,6 +94,28 @@ fn check_spelling(at: &Field<'_>, name: &str, known: &mut BTreeMap<String, Strin
         at.error(format!(
             "`{name}` is already the name of a version (`{other}`; in Envoy's statistics `.` is `_`): rename one"
         ));
+    }
+}
+
+/// Checks that the versions with `on_no_hosts: default` may fall back.
+pub(crate) fn check_lanes(at: &Field<'_>, service: &RawService) {
+    let judged = service.degrade.as_ref().and(service.rollout.as_ref());
+    let is_default_kept = service
+        .rules
+        .iter()
+        .any(|it| it.never.as_ref() == Some(&service.default));
+    let lanes = at
+        .items(&service.versions)
+        .filter(|(_, it)| it.on_no_hosts == OnNoHosts::Default);
+    for (at, RawVersion { name, .. }) in lanes {
+        let at = at.key("on_no_hosts");
+        if *name == service.default {
+            at.error("has no effect on the default version: remove it");
+        } else if judged.is_some_and(|rollout| rollout.candidate == *name) {
+            at.error("would move the candidate's users without a fail-back: remove it, and let `degrade` decide");
+        } else if is_default_kept {
+            at.error("could send an audience to the default version, which a rule keeps it from: remove one of the two");
+        }
     }
 }
 

@@ -163,9 +163,16 @@ pub(crate) fn decide(model: &Model, request: &Request) -> Outcome {
         .find(|(_, it)| it.never.is_some() && it.never == choice.ok().map(|it| it.0));
     if let Some((number, _)) = keeper.filter(|_| verified.is_none()) {
         rule = Some(*number);
-        choice = offers
-            .choose(&kept, &mut rollout)
-            .map(|(version, _)| (version, "rule"));
+        choice = offers.choose(&kept, &mut rollout).map(|(version, _)| {
+            (
+                version,
+                if kept.contains(&version) {
+                    "default"
+                } else {
+                    "rule"
+                },
+            )
+        });
     }
     let minted = minted || minted_by_layer;
     let (chosen, reason) = match choice {
@@ -255,6 +262,7 @@ impl Offers<'_> {
                     .is_none_or(|(candidate, _)| candidate != *at)
             });
         }
+        equals.sort_by_key(|at| *at != service.default);
         Ok(match self.by_rule.filter(|at| fits(of(*at), asked)) {
             Some(version) => (version, "rule"),
             None => (equals[0], detector),
@@ -476,10 +484,16 @@ fn verified(service: &Service, request: &Request) -> Option<usize> {
     named(service, stage).or_else(|| highest(service, parse(stage)?))
 }
 
-/// The version of this name, unless the name is a number.
+/// The version of this name, unless the name is a number that only it has.
 fn named(service: &Service, name: &str) -> Option<usize> {
     let at = service.versions.iter().position(|it| *it == name)?;
-    (name.matches('.').count() == 2 || parse(name).is_none()).then_some(at)
+    let is_shared = service
+        .versions
+        .iter()
+        .filter(|it| number(it) == number(name))
+        .count()
+        > 1;
+    (name.matches('.').count() == 2 || parse(name).is_none() || is_shared).then_some(at)
 }
 
 /// The first detector with an answer, and the number that it found.

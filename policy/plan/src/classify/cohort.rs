@@ -9,7 +9,7 @@ use crate::plan::{Cohort, RolloutPlan};
 use crate::request::Field;
 use crate::share::Share;
 use crate::switches::FeatureSwitch;
-use crate::targeting::Effect;
+use crate::targeting::{Effect, Versions};
 use crate::verdict::{MINTED_LENGTH, ResolvedUnit, RolloutSlot};
 use crate::vocabulary::{Caching, UnitSource};
 
@@ -125,8 +125,17 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
                     }),
                 _ => true,
             };
-            is_partial && self.decision.fallback(plan.candidate).is_none()
+            let fallback = self.decision.fallback(plan.candidate);
+            is_partial && fallback.is_none_or(|to| self.splits_to(plan.candidate, to))
         })
+    }
+
+    /// Whether the users of a degraded candidate still get another version than the others.
+    #[cold]
+    fn splits_to(&self, candidate: u8, fallback: u8) -> bool {
+        let (default, _) = self.default_version(Versions::NONE);
+        let others = self.decision.fallback(default).unwrap_or(default);
+        fallback != others && !self.decision.is_in_shadow(candidate)
     }
 
     fn running_rollout(&self) -> Option<&'a RolloutPlan> {

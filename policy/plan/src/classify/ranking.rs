@@ -38,6 +38,10 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             return Ok(((version, reason), placed.map(|(rule, _)| rule)));
         }
         let (next, _) = self.pick_refined(offers, self.admission.kept)?;
+        if self.admission.kept.has(next) {
+            // The rules exclude every choice, so none of them has decided.
+            return Ok(((next, Reason::Default), None));
+        }
         Ok((
             (next, Reason::Rule),
             self.admission.keeper(targeting, version),
@@ -58,10 +62,11 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         }
         let number = |version| self.service.version(version).map(|it| it.number);
         let versions = self.service.numbered().map(|(version, _)| version);
-        let mut equals = versions.filter(|it| number(*it) == number(serving) && !kept.has(*it));
+        let equals = versions.filter(|it| number(*it) == number(serving) && !kept.has(*it));
         let candidate = self.service.rollout.as_ref().map(|it| it.candidate);
         let is_shared = equals.clone().nth(1).is_some();
-        let released = equals.find(|it| is_shared && Some(*it) != candidate);
+        let released = equals.filter(|it| is_shared && Some(*it) != candidate);
+        let released = released.min_by_key(|it| *it != self.service.default);
         let accepts = |version| number(version).is_some_and(|it| request.version.accepts(it));
         Ok((is_shared.then(unasked))
             .filter(|(version, _)| number(*version) == number(serving))

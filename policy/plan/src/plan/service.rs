@@ -266,14 +266,15 @@ impl ServicePlan {
     }
 
     /// The version with this name. A name such as `v2` that is the version's number stands for a request instead, which
-    /// a later minor may serve.
+    /// a later minor may serve, unless another version shares that number.
     pub(crate) fn version_named(&self, name: &[u8]) -> Option<u8> {
         let (at, version) = (0..)
             .zip(&self.versions)
             .find(|(_, it)| it.name.as_bytes() == name)?;
         let is_number =
             RequestedVersion::parse_short(name).is_some_and(|it| it.accepts(version.number));
-        (!is_number).then_some(at)
+        let mut others = self.numbered().filter(|(other, _)| *other != at);
+        (!is_number || others.any(|(_, number)| *number == version.number)).then_some(at)
     }
 
     /// The highest version that has these numbers.
