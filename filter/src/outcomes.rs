@@ -1,16 +1,21 @@
 //! Counts how requests end, and reports that to the controller. Each thread has a [`Recorder`]; one [`Reporter`] for
-//! each Envoy sends their sum. In wasm they meet in shared memory ([`SharedOutcomes`]).
+//! each Envoy sends their sum. In wasm they meet in shared memory ([`SharedOutcomes`]). An [`Uploader`] sends what
+//! recorders observe of experiments.
 
 mod ending;
 mod recorder;
 mod reporter;
 mod shared;
+mod uplink;
+mod uploader;
 
 use std::time::Duration;
 
 pub use recorder::Recorder;
-pub use reporter::{Reporter, Uplink};
+pub use reporter::Reporter;
 pub use shared::SharedOutcomes;
+pub use uplink::Uplink;
+pub use uploader::Uploader;
 
 /// The time between two looks at what was counted. A burst of failures waits twice this at most.
 pub const TICK: Duration = Duration::from_millis(50);

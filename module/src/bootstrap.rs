@@ -8,7 +8,7 @@ use std::time::Duration;
 use ombre_filter::config::{PollerConfig, Token};
 use ombre_filter::documents::{Inbox, LatestRevisions};
 use ombre_filter::metrics::FilterMetrics;
-use ombre_filter::outcomes::{Reporter, TICK, Uplink};
+use ombre_filter::outcomes::{Reporter, TICK, Uplink, Uploader};
 use ombre_filter::poller::{Poller, Workers, WorkersReport};
 use ombre_plan::document::{Kind, Revision};
 use ombre_plan::filter_kind::FilterKind;
@@ -30,6 +30,7 @@ pub(crate) struct Bootstrap<H> {
 struct Running<H> {
     role: Role<H>,
     reporter: Reporter,
+    uploader: Uploader,
     uplink: Uplink,
 }
 
@@ -80,6 +81,7 @@ impl<H: BootstrapHost> Bootstrap<H> {
         };
         outcomes::set_reported(role.host().tells_endings());
         let running = Running {
+            uploader: Uploader::new(role.host()),
             role,
             reporter,
             uplink,
@@ -105,7 +107,13 @@ impl<H: BootstrapHost> Bootstrap<H> {
     /// As [`Poller::on_response`].
     pub(crate) fn on_response(&self, token: u32, status: &[u8], body: impl FnOnce() -> Vec<u8>) {
         self.with_running(|running| {
-            let Running { role, reporter, .. } = running;
+            let Running {
+                role,
+                reporter,
+                uploader,
+                ..
+            } = running;
+            uploader.on_response(role.host(), token, status);
             reporter.on_response(role.host(), token, status);
             if let Role::Poller(poller) = role {
                 poller.on_response(token, status, body);
@@ -138,6 +146,9 @@ impl<H: BootstrapHost> Running<H> {
         outcomes::collect(self.reporter.open(), host.now_us());
         if let Some(period) = period {
             self.reporter.on_tick(host, &self.uplink, period);
+        }
+        if self.uploader.is_due(host.now_ms(), period.is_some()) {
+            self.uploader.send(host, &self.uplink, outcomes::observed);
         }
     }
 

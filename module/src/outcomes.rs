@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ombre_filter::outcomes::Recorder;
+use ombre_plan::experiments::Observations;
 use ombre_plan::outcomes::Batch;
 
 static RECORDERS: Mutex<Vec<Arc<Mutex<Recorder>>>> = Mutex::new(Vec::new());
@@ -37,6 +38,17 @@ pub(crate) fn collect(sum: &mut Batch, now_us: u64) {
         // The lock ends before the merge, so that no request waits for that.
         let counted = lock(recorder).take(now_us);
         sum.merge(&counted);
+    }
+}
+
+/// Moves what the threads have observed of experiments into `taken`, as far as there is room.
+pub(crate) fn observed(taken: &mut Vec<Observations>, room: &mut usize) {
+    let mut recorders = lock(&RECORDERS);
+    // Another thread is the first each time, so that a backlog starves none.
+    let first = recorders.len().min(1);
+    recorders.rotate_left(first);
+    for recorder in recorders.iter() {
+        lock(recorder).observer.take(taken, room);
     }
 }
 

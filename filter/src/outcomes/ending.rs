@@ -45,6 +45,8 @@ pub(super) struct Head {
     /// How the request ends if the response reaches its end.
     pub(super) status: Ending,
     pub(super) body: Body,
+    /// The status that goals see: for a gRPC call, the one that stands for its result.
+    pub(super) code: u16,
 }
 
 /// What follows the head.
@@ -72,6 +74,7 @@ impl Head {
             200 if STREAMS.into_iter().any(is) => Body::Stream,
             _ => Body::Whole,
         };
+        let code = u16::try_from(status).unwrap_or_default();
         let status = match status {
             304 => Ending::NotModified,
             300..400 => Ending::Redirect,
@@ -83,19 +86,20 @@ impl Head {
             500.. => Ending::ServerError,
             _ => Ending::Ok,
         };
-        Self { status, body }
+        Self { status, body, code }
     }
 
     /// Takes the status of a gRPC call. Those that blame the server are the ones that Envoy maps to 5xx.
     pub(super) const fn set_grpc_status(&mut self, code: u64) {
-        self.status = match code {
-            0 | 1 => Ending::Ok,
-            2 | 4 | 12..=15 => Ending::ServerError,
-            5 => Ending::NotFound,
-            7 => Ending::Forbidden,
-            8 => Ending::TooMany,
-            16 => Ending::Unauthorized,
-            _ => Ending::ClientError,
+        (self.status, self.code) = match code {
+            0 => (Ending::Ok, 200),
+            1 => (Ending::Ok, 499),
+            2 | 4 | 12..=15 => (Ending::ServerError, 500),
+            5 => (Ending::NotFound, 404),
+            7 => (Ending::Forbidden, 403),
+            8 => (Ending::TooMany, 429),
+            16 => (Ending::Unauthorized, 401),
+            _ => (Ending::ClientError, 400),
         };
     }
 }

@@ -1,5 +1,6 @@
 //! Follows the counted requests of one thread from their start to their end.
 
+use ombre_plan::experiments::Observer;
 use ombre_plan::outcomes::{Batch, CountedRequest, Ending};
 
 use super::ending::{Body, Destination, Head, ending};
@@ -15,6 +16,8 @@ const SWEEP_US: u64 = 1_000_000;
 /// The requests in flight, and those that have ended since the last [`Recorder::take`].
 #[derive(Debug, Default)]
 pub struct Recorder {
+    /// What it has seen of experiments.
+    pub observer: Observer,
     in_flight: RequestTable<InFlight>,
     ended: Batch,
     swept_us: u64,
@@ -47,6 +50,8 @@ impl Recorder {
             response: None,
             is_counted: false,
         };
+        let parts = begun.request.experiments();
+        self.observer.on_request(parts, begun.started_us / 1000);
         self.in_flight.insert(id, begun);
     }
 
@@ -91,8 +96,12 @@ impl Recorder {
         };
         let is_news = |it: &Ending| !open.is_counted || it.is_failure() && *it != Ending::Retried;
         if let Some(ending) = ending.filter(is_news) {
-            let latency = open.latency(host.now_us());
-            open.request.count(&mut self.ended, ending, latency);
+            open.count(&mut self.ended, &mut self.observer, ending, host.now_us());
+        }
+        if let Some(Response { head, .. }) = open.response {
+            let (parts, route) = (open.request.experiments(), open.request.route());
+            self.observer
+                .on_status(parts, route, head.code, open.started_us / 1000);
         }
     }
 
@@ -102,8 +111,7 @@ impl Recorder {
             self.swept_us = now_us;
             for open in self.in_flight.values_mut().filter(|it| !it.is_counted) {
                 if let Some(ending) = open.ending_so_far(now_us) {
-                    let latency = open.latency(now_us);
-                    open.request.count(&mut self.ended, ending, latency);
+                    open.count(&mut self.ended, &mut self.observer, ending, now_us);
                     open.is_counted = true;
                 }
             }
@@ -113,6 +121,12 @@ impl Recorder {
 }
 
 impl InFlight {
+    fn count(&self, batch: &mut Batch, observer: &mut Observer, ending: Ending, now_us: u64) {
+        let latency = self.latency(now_us);
+        self.request.count(batch, ending, latency);
+        observer.on_end(self.request.experiments(), ending, latency, now_us / 1000);
+    }
+
     /// Up to the head of a stream, and up to the end of any other response.
     fn latency(&self, now_us: u64) -> u64 {
         let until = self.response.and_then(|it| it.stream_us).unwrap_or(now_us);

@@ -2,33 +2,18 @@
 
 use std::time::Duration;
 
-use ombre_plan::outcomes::{Batch, Report, ReportHead};
-use serde::{Deserialize, Serialize};
+use ombre_plan::outcomes::{Batch, Report};
 
-use crate::config::Token;
+use super::uplink::Uplink;
 use crate::host::{Clock, Entropy, Uploads};
 
 /// Older counts are dropped: after an outage of the controller they would look like the present.
 const OLDEST_MS: u64 = 10_000;
-const TIMEOUT: Duration = Duration::from_secs(3);
 /// Envoy drops calls without a callback when it replaces a configuration.
 const LOST_MS: u64 = 4000;
 const RETRY_MS: u64 = 250;
 /// The pause after a refusal, which the next report would meet too.
 const REFUSED_MS: u64 = 10_000;
-
-/// How an Envoy reaches the controller, and under which name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Uplink {
-    /// The controller's Envoy cluster.
-    pub cluster: String,
-    /// For a controller that asks for one.
-    pub token: Option<Token>,
-    /// Envoy's `node.id`.
-    pub node: String,
-    /// Differs between processes with one `node.id`.
-    pub instance: u64,
-}
 
 /// The sender of reports.
 #[derive(Debug)]
@@ -90,7 +75,8 @@ impl Reporter {
         if let Delivery::Pending(pending) = &mut self.delivery {
             let wait = pending.call.map_or(RETRY_MS, |_| LOST_MS);
             if now.abs_diff(pending.sent_ms) >= wait {
-                (pending.call, pending.sent_ms) = (send(host, uplink, &pending.report), now);
+                pending.call = uplink.post(host, Report::PATH, &pending.report);
+                pending.sent_ms = now;
             }
         }
     }
@@ -135,12 +121,7 @@ impl Reporter {
             batch = Batch::default();
         }
         self.sequence += 1;
-        let head = ReportHead {
-            node: uplink.node.clone(),
-            instance: uplink.instance,
-            epoch: self.epoch,
-            sequence: self.sequence,
-        };
+        let head = uplink.head(self.epoch, self.sequence);
         self.delivery = Delivery::Pending(Pending {
             report: Report { head, batch }.encode(),
             sealed_ms: now,
@@ -148,19 +129,4 @@ impl Reporter {
             call: None,
         });
     }
-}
-
-fn send(host: &impl Uploads, uplink: &Uplink, report: &[u8]) -> Option<u32> {
-    let length = report.len().to_string();
-    let token = uplink.token.as_ref();
-    let authorization = token.map(|Token(token)| format!("Bearer {token}"));
-    let mut headers = vec![
-        (":method", "POST"),
-        (":path", Report::PATH),
-        (":authority", &uplink.cluster),
-        ("content-type", Report::MEDIA_TYPE),
-        ("content-length", &length),
-    ];
-    headers.extend(authorization.as_deref().map(|it| ("authorization", it)));
-    host.upload(&uplink.cluster, &headers, report, TIMEOUT)
 }

@@ -1,11 +1,12 @@
 //! The outcomes of one wasm VM. Every VM appends what it has counted to an outbox in shared memory, and the one that
-//! holds a lease empties it and reports. That needs no poller, and so works over xDS too.
+//! holds a lease empties it and reports. That needs no poller, and so works over xDS too. Observations of experiments
+//! need no sum, so each VM sends its own.
 
 use std::time::Duration;
 
 use ombre_plan::outcomes::{Batch, NamedUnits, Report};
 
-use super::{Recorder, Reporter, Uplink};
+use super::{Recorder, Reporter, Uplink, Uploader};
 use crate::host::{Entropy, SharedMemory, Uploads};
 use crate::lease::Lease;
 
@@ -20,6 +21,7 @@ pub struct SharedOutcomes {
     /// Follows the requests of this VM.
     pub recorder: Recorder,
     reporter: Reporter,
+    uploader: Uploader,
     lease: Lease,
     /// Read when this VM gets the lease.
     uplink: Option<Uplink>,
@@ -31,6 +33,7 @@ impl SharedOutcomes {
         Self {
             recorder: Recorder::default(),
             reporter: Reporter::new(host),
+            uploader: Uploader::new(host),
             lease: Lease::new(host, LEASE),
             uplink: None,
         }
@@ -51,12 +54,21 @@ impl SharedOutcomes {
     pub fn on_configure(&mut self) {
         self.uplink = None;
         self.reporter.forget_call();
+        self.uploader.forget_call();
     }
 
     /// Hands in what was counted, and reports if this VM holds the lease. `period` is the time between two reports;
     /// without one nothing is counted any more.
     pub fn on_tick(&mut self, host: &(impl SharedMemory + Uploads), period: Option<Duration>) {
-        let counted = self.recorder.take(host.now_us());
+        let now_us = host.now_us();
+        let counted = self.recorder.take(now_us);
+        let observer = &mut self.recorder.observer;
+        if self.uploader.is_due(now_us / 1000, !observer.is_empty())
+            && let Some(uplink) = read_uplink(host)
+        {
+            self.uploader
+                .send(host, &uplink, |taken, room| observer.take(taken, room));
+        }
         let Some(period) = period else {
             return;
         };
@@ -70,8 +82,7 @@ impl SharedOutcomes {
             open.merge_encoded(&outbox.unwrap_or_default());
         }
         if self.uplink.is_none() {
-            let (bytes, _) = host.read(UPLINK);
-            self.uplink = bytes.and_then(|bytes| postcard::from_bytes(&bytes).ok());
+            self.uplink = read_uplink(host);
         }
         if let Some(uplink) = &self.uplink {
             self.reporter.on_tick(host, uplink, period);
@@ -81,6 +92,7 @@ impl SharedOutcomes {
     /// As [`Reporter::on_response`].
     pub fn on_response(&mut self, host: &impl Uploads, token: u32, status: &[u8]) {
         self.reporter.on_response(host, token, status);
+        self.uploader.on_response(host, token, status);
     }
 
     /// This VM ends: another one reports what it has counted.
@@ -106,4 +118,8 @@ impl SharedOutcomes {
             (after, ())
         });
     }
+}
+
+fn read_uplink(memory: &impl SharedMemory) -> Option<Uplink> {
+    postcard::from_bytes(&memory.read(UPLINK).0?).ok()
 }

@@ -12,6 +12,7 @@ use ombre_plan::version::VersionNumber;
 use ombre_plan::vocabulary::Methods;
 
 use crate::pattern;
+use crate::policy::experiment::{Experiment, Group};
 use crate::policy::features;
 use crate::policy::rewrite::PathPart;
 use crate::policy::version::MAX_METADATA_BYTES;
@@ -42,6 +43,11 @@ pub fn compile(policy: &Policy, slots: &SlotTables) -> Plan {
         }
         counting::add(&mut plan, item);
         plan.service(service(item, slots));
+    }
+    for experiment in policy.experiments(slots) {
+        if let Some(measured) = experiment.measured {
+            plan.measure(experiment.position, measured);
+        }
     }
     plan.finish()
 }
@@ -182,23 +188,39 @@ fn parts(rewrite: &[PathPart], template: &Template) -> Vec<RewritePart> {
 }
 
 fn layer(written: &Layer, service: &str, slots: &SlotTables) -> LayerPlan {
-    let experiments = written.experiments.iter().map(|experiment| {
-        let groups = experiment.groups.iter().map(|group| GroupPlan {
-            label: format!("{}={}", experiment.name, group.name),
-            features: features::members(&group.features),
-            version: group.version,
-        });
-        ExperimentPlan {
-            seed: Seed::new(Purpose::Arm, &experiment.salt),
-            ranges: slots.ranges(&experiment.table_key(service)),
-            groups: groups.collect(),
-        }
-    });
+    let experiments = written
+        .experiments
+        .iter()
+        .map(|it| experiment(it, service, slots));
     LayerPlan {
         seed: Seed::new(Purpose::Layer, &written.salt),
         units: written.unit.clone(),
         ranges: slots.ranges(&written.table_key()),
         experiments: experiments.collect(),
+    }
+}
+
+/// The slots of stopped groups go to a copy of the group that replaces them. The copy comes after the experiment's own
+/// groups, where nothing is measured, and `X-Stage` still finds the stopped group. Filters of every release follow that.
+fn experiment(written: &Experiment, service: &str, slots: &SlotTables) -> ExperimentPlan {
+    let plan = |group: &Group| GroupPlan {
+        label: format!("{}={}", written.name, group.name),
+        features: features::members(&group.features),
+        version: group.version,
+    };
+    let (key, names) = (written.table_key(service), written.group_names());
+    let (mut ranges, mut replacing) = (slots.ranges(&key), None);
+    if let Some(decided) = slots.interventions.get(&key) {
+        for range in &mut ranges {
+            if let Some(group) = decided.replacement(range.arm as usize, &names) {
+                (range.arm, replacing) = (names.len() as u32, written.groups.get(group));
+            }
+        }
+    }
+    ExperimentPlan {
+        seed: Seed::new(Purpose::Arm, &written.salt),
+        ranges,
+        groups: written.groups.iter().chain(replacing).map(plan).collect(),
     }
 }
 

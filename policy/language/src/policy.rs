@@ -10,6 +10,7 @@ pub(crate) mod degrade;
 pub(crate) mod experiment;
 pub(crate) mod features;
 mod gate;
+mod goal;
 mod guardrail;
 pub(crate) mod hints;
 mod imported;
@@ -29,10 +30,12 @@ pub(crate) mod version;
 
 use std::collections::BTreeMap;
 
+use ombre_plan::experiments::UnitKey;
 use ombre_plan::slots::SlotRange;
 use ombre_plan::token::TokenPlan;
 use serde::{Deserialize, Serialize};
 
+use crate::interventions::Interventions;
 use crate::problem::Problem;
 use crate::report::{Field, Place};
 use crate::slots::SlotTable;
@@ -44,6 +47,7 @@ pub use cluster::{
 pub use cohorts::CohortLabel;
 pub use critical::RouteStatistic;
 pub(crate) use experiment::Layer;
+pub use goal::{Evaluation, Goal, GoalTrigger};
 pub use imported::ImportedRollouts;
 pub use listener::{DownstreamTls, Listener, Nodes};
 pub use names::{AddressError, host_and_port, is_name, socket_address};
@@ -63,7 +67,7 @@ fn check_url(at: &Field<'_>, url: &str) {
 }
 
 /// A validated policy.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Policy {
     pub(crate) services: Vec<Service>,
     pub(crate) clusters: Vec<Cluster>,
@@ -83,6 +87,12 @@ pub struct SlotTables {
     /// The rollouts whose units keep the slots that an earlier release gave them.
     #[serde(default, skip_serializing_if = "ImportedRollouts::is_empty")]
     pub imported: ImportedRollouts,
+    /// What was decided about experiments, by the keys of their tables.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) interventions: BTreeMap<String, Interventions>,
+    /// The secret behind the hashes of reported units. A controller draws it once; without it nothing is measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<UnitKey>,
 }
 
 impl Policy {
@@ -156,7 +166,7 @@ impl Policy {
 
     /// The slot tables for this policy, planned from the ones before it.
     pub fn slots(&self, previous: &SlotTables) -> SlotTables {
-        let mut tables = BTreeMap::new();
+        let (mut tables, mut interventions) = (BTreeMap::new(), BTreeMap::new());
         let mut plan = |key: String, wanted: Vec<(String, u32)>| {
             // Validation has refused sums above the number of slots.
             if let Ok(table) = SlotTable::plan(previous.tables.get(&key), &wanted) {
@@ -171,12 +181,25 @@ impl Policy {
                 for experiment in &layer.experiments {
                     let weights = experiment.groups.iter();
                     let weights = weights.map(|each| (each.name.clone(), each.weight.slots()));
-                    plan(experiment.table_key(&service.name), weights.collect());
+                    let key = experiment.table_key(&service.name);
+                    if let Some(decided) = previous.interventions.get(&key) {
+                        interventions.insert(key.clone(), decided.under(&experiment.group_names()));
+                    }
+                    plan(key, weights.collect());
                 }
             }
         }
-        let imported = previous.imported.under(&self.services);
-        SlotTables { tables, imported }
+        SlotTables {
+            tables,
+            imported: previous.imported.under(&self.services),
+            interventions,
+            secret: previous.secret,
+        }
+    }
+
+    /// Whether any service has an experiment.
+    pub fn has_experiments(&self) -> bool {
+        self.services.iter().any(|it| !it.layers.is_empty())
     }
 }
 

@@ -8,6 +8,7 @@ mod degrade;
 mod experiment;
 mod fraction;
 mod gate;
+mod goal;
 mod guardrail;
 mod listener;
 mod mint;
@@ -36,6 +37,7 @@ pub use degrade::{
 };
 pub use experiment::{Feature, RawExperiment, RawExperimentSource, RawGroup};
 pub use gate::{GateAfter, GateBefore, RawGate};
+pub use goal::{Better, GoalValue, OnHarm, RawGoal};
 pub use guardrail::RawGuardrail;
 pub use listener::{DownstreamTls, Nodes, RawListener};
 pub use mint::{MintFor, RawMint, RawSecure, SameSite};

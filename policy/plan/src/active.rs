@@ -166,9 +166,11 @@ impl PlanSnapshot {
         self.decisions.has_freezes() && is_unsafe_method(method)
     }
 
-    /// The time between two reports of outcomes; `None` when no service is counted.
+    /// The time between two reports of outcomes; `None` when no service is counted and no experiment is measured.
     pub fn report_period(&self) -> Option<Duration> {
-        self.plan.as_ref()?.counting.period()
+        let plan = self.plan.as_ref()?;
+        let measuring = (!plan.measuring.is_empty()).then_some(Duration::from_secs(1));
+        plan.counting.period().or(measuring)
     }
 
     /// Whether a request has the token for a trace of its decision.

@@ -5,6 +5,7 @@ mod admission;
 mod cohort;
 mod color;
 mod disabled;
+mod evaluation;
 mod ranking;
 mod unit;
 mod wish;
@@ -87,7 +88,7 @@ pub(crate) fn classify<'a>(
     }
     let admission = match &service.extension.targeting {
         None => &EVERYONE,
-        Some(targeting) => admitter.admit(service, targeting, &request, client),
+        Some(targeting) => admitter.admit(service, targeting, &request, (client, None)),
     };
     let chooser = Chooser {
         admission,

@@ -11,6 +11,7 @@ pub(crate) mod table;
 use serde::{Deserialize, Serialize};
 
 use crate::headers::{HeaderMap, Single};
+use crate::measuring::MeasuringPlan;
 use crate::outcomes::CountingPlan;
 use crate::request::{Field, RequestView};
 use crate::token::TokenPlan;
@@ -40,6 +41,8 @@ pub struct Plan {
     pub(crate) token_headers: Vec<String>,
     #[serde(skip)]
     pub(crate) counting: CountingPlan,
+    #[serde(skip)]
+    pub(crate) measuring: MeasuringPlan,
 }
 
 /// A route, without its path: that is in `paths`.

@@ -4,11 +4,10 @@ mod caching;
 mod refusal;
 mod write;
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
 use crate::color::Color;
+use crate::measuring::Participation;
 use crate::outcomes::{CountedRequest, Fingerprint};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan, VersionPlan};
 use crate::request::RequestView;
@@ -196,9 +195,24 @@ impl<'a> Routed<'a> {
         self.route.rewrite_for(self.choice.version).is_some()
     }
 
-    /// What to remember until the request ends, if its service is counted.
+    /// What to remember until the request ends, if its service is counted or it takes part in a measured experiment.
     pub fn counted(&self) -> Option<CountedRequest> {
-        let service = self.plan.counting.service(self.route.service)?;
+        let service = self.plan.counting.service(self.route.service);
+        let cohorts = self.cohorts.iter();
+        if service.is_none() && cohorts.clone().all(|it| it.hashed_unit.is_none()) {
+            return None;
+        }
+        let experiments = cohorts.filter_map(|cohort| {
+            let experiment = self
+                .plan
+                .measuring
+                .find(cohort.position(self.route.service));
+            Some(Participation {
+                unit: cohort.hashed_unit?,
+                experiment: experiment.cloned()?,
+                group: cohort.group(),
+            })
+        });
         let unit = self.choice.fingerprint;
         let decided = match self.choice.reason {
             Reason::Rollout => true,
@@ -208,7 +222,8 @@ impl<'a> Routed<'a> {
             _ => false,
         };
         Some(CountedRequest {
-            service: Arc::clone(service),
+            service: service.cloned(),
+            experiments: experiments.collect(),
             version: self.choice.version,
             route: self.plan.route_name(self.route).to_owned(),
             decided,

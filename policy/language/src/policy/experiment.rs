@@ -6,6 +6,7 @@ use ombre_plan::share::Share;
 use ombre_plan::vocabulary::UnitSource;
 
 use super::features;
+use super::goal::Evaluation;
 use super::names::{Unique, check_name, lenient_header_name};
 use super::version::find_version;
 use crate::raw::{Feature, RawExperiment, RawGroup, RawService};
@@ -31,6 +32,7 @@ pub(crate) struct Experiment {
     pub(crate) salt: String,
     pub(crate) share: Share,
     pub(crate) groups: Vec<Group>,
+    pub(crate) evaluation: Evaluation,
 }
 
 /// A group. The weights of an experiment's groups sum to 100 %.
@@ -50,6 +52,10 @@ impl Layer {
 }
 
 impl Experiment {
+    pub(crate) fn group_names(&self) -> Vec<&str> {
+        self.groups.iter().map(|it| it.name.as_str()).collect()
+    }
+
     /// The key of this experiment's slot table. It contains the service, because experiments of two services
     /// may have the same salt but different weights.
     pub(crate) fn table_key(&self, service: &str) -> String {
@@ -165,6 +171,7 @@ fn experiment(at: &Field<'_>, service: &RawService, raw: &RawExperiment) -> Opti
     Some(Experiment {
         name: name.clone(),
         salt,
+        evaluation: Evaluation::validate(at, raw, service),
         share: share?,
         groups,
     })

@@ -8,6 +8,7 @@ use serde::de::Unexpected;
 use serde::{Deserialize, Deserializer};
 
 use super::audience::RawAudience;
+use super::goal::{OnHarm, RawGoal};
 use super::percent::Percent;
 use super::scalar_or_map::ScalarOrMap;
 use super::vocabulary::UnitSourceWord;
@@ -44,6 +45,14 @@ pub struct RawExperiment {
     pub share: Option<Percent>,
     /// The requests that take part. The others get the features of the first group. Default: all.
     pub audience: Option<RawAudience>,
+    /// What the groups are compared by. The first goal decides the verdict.
+    #[serde(default)]
+    pub goals: Vec<RawGoal>,
+    /// The smallest difference that matters, in percent of the first group's value. Default: 5.
+    pub min_effect: Option<Percent>,
+    /// What happens to a group with clearly more errors or slow answers than the first.
+    #[serde(default)]
+    pub on_harm: OnHarm,
 }
 
 /// A group of an experiment.

@@ -21,6 +21,7 @@ struct Evaluation<'e> {
     targeting: &'e Targeting,
     service: &'e ServicePlan,
     units: UnitReader<'e, 'e>,
+    named: Option<&'e [u8]>,
     address: &'e [u8],
     metadata: &'e [u8],
     findings: &'e mut [Option<bool>],
@@ -29,14 +30,14 @@ struct Evaluation<'e> {
 }
 
 impl Admitter {
-    /// Evaluates the audiences of a service for a request.
+    /// Evaluates the audiences of a service for a request. `named` is its unit, if the request does not carry that.
     #[inline(never)]
     pub(super) fn admit(
         &mut self,
         service: &ServicePlan,
         targeting: &Targeting,
         request: &RequestView<'_>,
-        client: &dyn Client,
+        (client, named): (&dyn Client, Option<&[u8]>),
     ) -> &Admission {
         let found = &mut self.admission;
         if targeting.reads_address {
@@ -56,6 +57,7 @@ impl Admitter {
                 service,
                 decoded: &found.url_units,
             },
+            named,
             address: &self.address,
             metadata: &self.metadata,
             findings: &mut found.findings,
@@ -137,7 +139,7 @@ impl Evaluation<'_> {
             Input::Host => test(request.authority()),
             Input::Unit => {
                 let unit = self.units.first(&self.service.units, || None);
-                unit.bytes().is_some_and(test)
+                self.named.or(unit.bytes()).is_some_and(test)
             }
             Input::Address => test(self.address),
             Input::Claim(path) => claims::any(self.metadata, path.as_bytes(), test),

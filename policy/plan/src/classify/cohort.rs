@@ -1,6 +1,8 @@
 //! Buckets a request: finds its unit, the unit's group in each layer, and whether it is in the rollout.
 //! Each of them hashes with its own seed, so that all are independent.
 
+use std::cell::OnceCell;
+
 use super::Chooser;
 use super::unit::UnitReader;
 use crate::headers::Single;
@@ -53,28 +55,41 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     ) {
         for (number, layer) in self.service.layers.iter().enumerate() {
             let named = stage.and_then(|stage| self.service.named_cohort(number, stage));
-            let outside = &self.admission.outside;
-            let found = named.or_else(|| {
-                // A crawler that is in no experiment of the layer needs no unit, and so gets no cookie.
-                if outside.iter().filter(|it| it.0 == number).count() == layer.experiments.len() {
-                    return self.service.cohort(number, None);
-                }
+            let unit = OnceCell::new();
+            let find_unit = || {
                 let own = Some(&layer.units).filter(|own| !own.is_empty());
-                let unit = self.find_unit(own.unwrap_or(&self.service.units));
-                bucketed.keep_unit(unit);
-                self.service.cohort(number, unit.bytes())
+                unit.get_or_init(|| self.find_unit(own.unwrap_or(&self.service.units)))
+                    .bytes()
+            };
+            let found = named.map(|(cohort, _)| cohort);
+            let found = found.or_else(|| {
+                self.service
+                    .admitted_cohort(number, self.admission, find_unit)
             });
-            match found {
-                Some((cohort, _)) if named.is_none() && outside.contains(&cohort.experiment()) => {
-                    cohorts.extend(self.service.default_cohort(cohort));
-                }
-                Some((cohort, group)) => {
-                    bucketed.group_version = bucketed.group_version.or(group.version);
-                    cohorts.push(cohort);
-                }
-                None => {}
+            let unit = unit.into_inner().unwrap_or_default();
+            bucketed.keep_unit(unit);
+            let Some(mut cohort) = found else { continue };
+            if named.is_some() || !self.admission.outside.contains(&cohort.experiment()) {
+                let version = self.service.group(&cohort).and_then(|it| it.version);
+                bucketed.group_version = bucketed.group_version.or(version);
             }
+            if cohort.slot.is_some() && stage.is_none() {
+                cohort.hashed_unit = self.hash_unit(cohort, unit);
+            }
+            cohorts.push(cohort);
         }
+    }
+
+    /// The unit as it is reported, if the experiment is measured. A preflight shows a user nothing.
+    fn hash_unit(&self, cohort: Cohort, unit: ResolvedUnit<'_>) -> Option<u64> {
+        let measured = self
+            .plan
+            .measuring
+            .find(cohort.position(self.route.service))?;
+        let unit = unit
+            .bytes()
+            .filter(|_| self.request.first(Field::Method) != b"OPTIONS")?;
+        Some(measured.key.hash(unit))
     }
 
     /// What the release says. A share of nothing or everything needs no unit.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::xxh64;
 
 use super::{Batch, Ending, Fingerprint, Latency, Outcome};
+use crate::measuring::Participation;
 
 /// The counted services of a plan.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,10 +40,11 @@ pub struct CountedVersion {
     pub cluster: String,
 }
 
-/// A request of a counted service that has not ended.
+/// A request of a counted service, or in a measured experiment, that has not ended.
 #[derive(Debug)]
 pub struct CountedRequest {
-    pub(crate) service: Arc<CountedService>,
+    pub(crate) service: Option<Arc<CountedService>>,
+    pub(crate) experiments: Vec<Participation>,
     pub(crate) version: u8,
     pub(crate) route: String,
     pub(crate) decided: bool,
@@ -71,18 +73,31 @@ impl CountingPlan {
 }
 
 impl CountedRequest {
+    /// Its parts in measured experiments.
+    pub fn experiments(&self) -> &[Participation] {
+        &self.experiments
+    }
+
+    /// The name of its route.
+    pub fn route(&self) -> &str {
+        &self.route
+    }
+
     /// Whether its own version is served by this cluster; `None` when no version of its service is.
     pub fn is_served_by(&self, cluster: &[u8]) -> Option<bool> {
+        let Some(service) = &self.service else {
+            return Some(true);
+        };
         let serves = |version: &CountedVersion| version.cluster.as_bytes() == cluster;
         match self.version().is_some_and(serves) {
             true => Some(true),
-            false => self.service.versions.iter().any(serves).then_some(false),
+            false => service.versions.iter().any(serves).then_some(false),
         }
     }
 
     /// Counts it. `micros` is its latency, which counts only if the version answered without a failure.
     pub fn count(&self, batch: &mut Batch, ending: Ending, micros: u64) {
-        let Some(version) = self.version() else {
+        let Some((service, version)) = self.service.as_ref().zip(self.version()) else {
             return;
         };
         let is_answer = ending.is_success() || ending.is_client_error();
@@ -91,12 +106,15 @@ impl CountedRequest {
             decided: self.decided,
             unit: self.unit,
             ending,
-            latency: is_answer.then(|| Latency::new(micros, self.service.limit)),
+            latency: is_answer.then(|| Latency::new(micros, service.limit)),
         };
-        batch.add((&self.service.name, &version.name, version.build), &outcome);
+        batch.add((&service.name, &version.name, version.build), &outcome);
     }
 
     fn version(&self) -> Option<&CountedVersion> {
-        self.service.versions.get(usize::from(self.version))
+        self.service
+            .as_ref()?
+            .versions
+            .get(usize::from(self.version))
     }
 }

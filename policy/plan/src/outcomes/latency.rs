@@ -15,6 +15,8 @@ pub struct Latency {
 
 impl Latency {
     const LAST: u8 = 96;
+    /// The number of bins.
+    pub const BINS: usize = Self::LAST as usize + 1;
 
     /// Both times are in microseconds.
     pub fn new(micros: u64, limit: u64) -> Self {
@@ -41,6 +43,17 @@ impl Latency {
             (true, false) => whole.start..limit,
             (false, _) => whole,
         }
+    }
+
+    /// The position of its bin.
+    pub const fn bin(self) -> u8 {
+        self.bin
+    }
+
+    /// The microseconds of the bin at this position.
+    pub fn range_of(bin: u8) -> Range<u64> {
+        let (bin, is_slow) = (bin.min(Self::LAST), false);
+        Self { bin, is_slow }.range(u64::MAX)
     }
 
     /// Never zero.

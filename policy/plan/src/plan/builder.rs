@@ -1,11 +1,13 @@
 //! Builds a plan. The compiler adds each route segment by segment, as a path through a tree.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::paths::{End, FOLDED, PatternEdge};
 use super::table::{LabelTable, TextSpan};
 use super::{Plan, RouteOptions, RoutePlan, ServicePlan};
+use crate::measuring::MeasuredExperiment;
 use crate::outcomes::CountedService;
 use crate::path::folded;
 use crate::pattern::Pattern;
@@ -54,6 +56,11 @@ impl PlanBuilder {
     pub fn count(&mut self, service: CountedService, period: Duration) {
         let number = self.plan.services.len();
         self.plan.counting.add(number, service, period);
+    }
+
+    /// Lets filters measure the experiment at these positions of service, layer and experiment.
+    pub fn measure(&mut self, position: [usize; 3], experiment: Arc<MeasuredExperiment>) {
+        self.plan.measuring.add(position, experiment);
     }
 
     /// Sets the token of requests that get a trace of their decision.

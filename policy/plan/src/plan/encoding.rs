@@ -37,6 +37,9 @@ impl Plan {
         let absent = ServiceExtension::default();
         let sent: Vec<SentHeaders> = extensions.iter().map(|it| it.sent).collect();
         let encoded = match extensions.iter().all(|it| **it == absent) {
+            _ if !self.measuring.is_empty() => {
+                postcard::to_allocvec(&(base, extensions, &self.counting, sent, &self.measuring))
+            }
             _ if sent.contains(&SentHeaders::Routing) => {
                 postcard::to_allocvec(&(base, extensions, &self.counting, sent))
             }
@@ -73,10 +76,14 @@ impl Plan {
                 (plan.counting, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                let sent: Vec<SentHeaders> = postcard::from_bytes(rest)?;
+                let sent: Vec<SentHeaders>;
+                (sent, rest) = postcard::take_from_bytes(rest)?;
                 for (service, sent) in plan.services.iter_mut().zip(sent) {
                     service.extension.sent = sent;
                 }
+            }
+            if !rest.is_empty() {
+                plan.measuring = postcard::from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

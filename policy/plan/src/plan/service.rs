@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::hash::Seed;
 use crate::share::Share;
 use crate::slots::{SlotRange, lookup};
-use crate::targeting::Targeting;
+use crate::targeting::{Admission, Targeting};
 use crate::token::TokenPlan;
 use crate::version::{RequestedVersion, VersionNumber};
 use crate::vocabulary::{
@@ -187,12 +187,24 @@ pub struct Cohort {
     group: usize,
     /// The unit's slot in the experiment. `None` for the default group of a request without a unit.
     pub slot: Option<u32>,
+    /// The unit as it is reported, if the experiment is measured.
+    pub(crate) hashed_unit: Option<u64>,
 }
 
 impl Cohort {
     /// The positions of its layer and its experiment.
-    pub(crate) const fn experiment(self) -> (usize, usize) {
+    pub const fn experiment(self) -> (usize, usize) {
         (self.layer, self.experiment)
+    }
+
+    /// The same after the number of its service.
+    pub(crate) const fn position(self, service: u32) -> [usize; 3] {
+        [service as usize, self.layer, self.experiment]
+    }
+
+    /// The position of its group.
+    pub const fn group(self) -> usize {
+        self.group
     }
 }
 
@@ -243,7 +255,7 @@ impl ServicePlan {
                 layer,
                 experiment,
                 group,
-                slot: None,
+                ..Cohort::default()
             };
             is_named.then_some((cohort, plan))
         })
@@ -255,14 +267,23 @@ impl ServicePlan {
         experiment.groups.get(cohort.group)
     }
 
-    /// The default group of the experiment in which this cohort is. It counts for no group.
-    pub(crate) fn default_cohort(&self, of: Cohort) -> Option<Cohort> {
-        let cohort = Cohort {
-            group: 0,
-            slot: None,
-            ..of
-        };
-        self.group(&cohort).and(Some(cohort))
+    /// The group of a request in a layer. Outside the audience of its experiment that is the default group, for which
+    /// it does not count.
+    pub(crate) fn admitted_cohort<'u>(
+        &self,
+        layer: usize,
+        admission: &Admission,
+        unit: impl FnOnce() -> Option<&'u [u8]>,
+    ) -> Option<Cohort> {
+        let outside = &admission.outside;
+        // A crawler that is in no experiment of the layer needs no unit, and so gets no cookie.
+        let excluded = outside.iter().filter(|it| it.0 == layer).count();
+        let needs_unit = excluded < self.layers.get(layer)?.experiments.len();
+        let (mut cohort, _) = self.cohort(layer, needs_unit.then(unit).flatten())?;
+        if outside.contains(&cohort.experiment()) {
+            (cohort.group, cohort.slot) = (0, None);
+        }
+        Some(cohort)
     }
 
     /// The version with this name. A name such as `v2` that is the version's number stands for a request instead, which

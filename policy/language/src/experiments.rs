@@ -1,0 +1,155 @@
+//! The experiments of a policy as they run: with what was decided about them, and with what filters measure of them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ombre_plan::experiments::{MAX_GROUPS, MeasuredExperiment, RouteGoal, Stratum, UnitKey};
+use ombre_plan::share::Share;
+use ombre_release::duration::Millis;
+
+use crate::interventions::Interventions;
+use crate::policy::experiment::Experiment;
+use crate::policy::{Evaluation, GoalTrigger, Policy, Service, SlotTables};
+use crate::raw::{Feature, GoalValue};
+
+/// The latency from which a request is slow in a service without `degrade`.
+const SLOW: Millis = Millis::new(800);
+
+/// An experiment.
+#[derive(Clone, Debug)]
+pub struct ExperimentSpec {
+    /// Its service.
+    pub service: String,
+    /// Its name.
+    pub name: String,
+    /// The positions of its service in the policy, its layer in the service, and itself in the layer.
+    pub position: [usize; 3],
+    /// The first is the control.
+    pub groups: Vec<GroupSpec>,
+    /// How it is evaluated.
+    pub evaluation: Evaluation,
+    /// What was decided about it.
+    pub interventions: Interventions,
+    /// `None` if it has one group or too many, or if no controller has given the slots a secret.
+    pub measured: Option<Arc<MeasuredExperiment>>,
+    pub(crate) key: String,
+}
+
+/// A group of an experiment.
+#[derive(Clone, Debug)]
+pub struct GroupSpec {
+    /// Its name.
+    pub name: String,
+    /// Its weight in the policy.
+    pub weight: Share,
+    /// Its features.
+    pub features: BTreeMap<String, Feature>,
+}
+
+impl ExperimentSpec {
+    /// The names of its groups.
+    pub fn group_names(&self) -> Vec<&str> {
+        self.groups.iter().map(|it| it.name.as_str()).collect()
+    }
+
+    /// These slots with other decisions about it.
+    pub fn decided(&self, slots: &SlotTables, interventions: Interventions) -> SlotTables {
+        let mut slots = slots.clone();
+        slots.interventions.insert(self.key.clone(), interventions);
+        slots
+    }
+}
+
+impl Policy {
+    /// All experiments. `slots` must come from [`Policy::slots`] of this policy.
+    pub fn experiments(&self, slots: &SlotTables) -> Vec<ExperimentSpec> {
+        let mut all = Vec::new();
+        for (number, service) in self.services.iter().enumerate() {
+            for (layer, written) in service.layers.iter().enumerate() {
+                let experiments = written.experiments.iter().enumerate();
+                all.extend(
+                    experiments.map(|(at, it)| spec([number, layer, at], service, it, slots)),
+                );
+            }
+        }
+        all
+    }
+}
+
+fn spec(
+    position: [usize; 3],
+    service: &Service,
+    written: &Experiment,
+    slots: &SlotTables,
+) -> ExperimentSpec {
+    let key = written.table_key(&service.name);
+    let interventions = slots.interventions.get(&key).cloned().unwrap_or_default();
+    let secret = slots
+        .secret
+        .filter(|_| (2..=MAX_GROUPS).contains(&written.groups.len()));
+    let groups = written.groups.iter().map(|group| GroupSpec {
+        name: group.name.clone(),
+        weight: group.weight,
+        features: group.features.clone(),
+    });
+    ExperimentSpec {
+        service: service.name.clone(),
+        name: written.name.clone(),
+        position,
+        groups: groups.collect(),
+        evaluation: written.evaluation.clone(),
+        measured: secret.map(|it| measured(it.derive(&key), service, written, &interventions)),
+        interventions,
+        key,
+    }
+}
+
+fn measured(
+    key: UnitKey,
+    service: &Service,
+    written: &Experiment,
+    decided: &Interventions,
+) -> Arc<MeasuredExperiment> {
+    let groups = written.groups.iter().map(|group| {
+        let is_stopped = decided.stopped_groups.contains_key(&group.name);
+        (
+            group.name.clone(),
+            if is_stopped { 0 } else { group.weight.slots() },
+        )
+    });
+    let stratum = Stratum {
+        // No unit is empty.
+        run: key.hash(b""),
+        resumed_ms: decided.resumed.unix_millis(),
+        groups: groups.collect(),
+    };
+    let limit = service
+        .degrade
+        .as_ref()
+        .map_or(SLOW, |it| it.settings.limits.latency);
+    let has_goals = !written.evaluation.goals.is_empty() && decided.end.is_none();
+    Arc::new(MeasuredExperiment {
+        stratum: Arc::new(stratum),
+        key,
+        limit: limit.get().saturating_mul(1000),
+        goals: has_goals.then(|| route_goals(&written.evaluation)),
+    })
+}
+
+/// Two goals that count the same have one source, which must be reported once.
+fn route_goals(evaluation: &Evaluation) -> Vec<RouteGoal> {
+    let goals = evaluation
+        .goals
+        .iter()
+        .filter_map(|goal| match &goal.trigger {
+            GoalTrigger::Event(_) => None,
+            GoalTrigger::Route(route, statuses) => Some(RouteGoal {
+                source: goal.source(),
+                route: route.clone(),
+                statuses: statuses.clone(),
+                counts_all: goal.value == GoalValue::Count,
+            }),
+        });
+    let distinct = BTreeMap::from_iter(goals.map(|goal| (goal.source, goal)));
+    distinct.into_values().collect()
+}
