@@ -1,0 +1,82 @@
+//! What an experiment compares and how it splits its units.
+
+/// The chance that any interval of an experiment ever misses its true value.
+pub const ALPHA: f64 = 0.05;
+
+/// How a unit's actions become one number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Measure {
+    /// 1 if the unit has any action, otherwise 0.
+    Conversion,
+    /// The sum of the unit's action values.
+    Mean,
+}
+
+/// The desired direction of a goal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Better {
+    /// More is better, as for purchases.
+    Higher,
+    /// Less is better, as for cancellations.
+    Lower,
+}
+
+/// A metric by which groups are compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Goal {
+    /// What is averaged over the units.
+    pub measure: Measure,
+    /// Which direction wins.
+    pub better: Better,
+}
+
+/// Whether a group takes part in the verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupState {
+    /// The group can win.
+    Running,
+    /// The group is still compared, but cannot win and does not block a verdict.
+    Stopped,
+}
+
+/// The plan of an experiment.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Design {
+    /// The first group is the control.
+    pub groups: Vec<GroupState>,
+    /// The first goal, if any, decides the verdict.
+    pub goals: Vec<Goal>,
+    /// The weight of each group, on any scale, in each period of constant weights. The last period is the
+    /// current one. A weight that is missing, negative or not finite counts as zero.
+    pub strata: Vec<Vec<f64>>,
+    /// The smallest relative lift that matters: 0.05 is 5 %.
+    pub min_effect: f64,
+}
+
+impl Design {
+    /// The alpha of one interval, by Bonferroni's correction.
+    pub(crate) fn alpha(&self) -> f64 {
+        let intervals = self.groups.len().saturating_sub(1) * self.goals.len();
+        ALPHA / intervals.max(1) as f64
+    }
+
+    /// Each group's expected share of a stratum's units. All are zero if no group has weight.
+    pub(crate) fn shares(&self, stratum: usize) -> Vec<f64> {
+        let weights = self.strata.get(stratum).into_iter().flatten();
+        let mut shares: Vec<f64> = weights
+            .map(|&weight| {
+                if weight.is_finite() {
+                    weight.max(0.0)
+                } else {
+                    0.0
+                }
+            })
+            .collect();
+        shares.resize(self.groups.len(), 0.0);
+        let total: f64 = shares.iter().sum();
+        if total > 0.0 {
+            shares.iter_mut().for_each(|share| *share /= total);
+        }
+        shares
+    }
+}

@@ -1,0 +1,26 @@
+//! The statistics of A/B experiments. [`Tally`] turns units into estimates and a verdict that stay valid
+//! however often they are read. [`harm`] finds a group that serves its users worse than a reference.
+//! Pure: no clock, socket, file or log.
+
+mod analysis;
+mod comparison;
+mod design;
+mod forecast;
+mod health;
+mod moments;
+mod sample_ratio;
+mod tally;
+mod verdict;
+
+pub use analysis::{Analysis, Estimate, Look};
+pub use comparison::{
+    Lift, MAX_CONTROL_ERROR, MIN_CONVERTED, MIN_CONVERTED_FOR_LIFT, MIN_UNITS, TUNING_UNITS,
+};
+pub use design::{ALPHA, Better, Design, Goal, GroupState, Measure};
+pub use health::{
+    BUCKETS, Cell, HALF_LIVES_MS, HARM_Z_SCORE, Harm, MIN_ERROR_EXCESS, MIN_HARM_RATIO,
+    MIN_REQUESTS, MIN_SLOW_EXCESS, OUTLIER_BUCKETS, Recent, STALE_MS, Symptom, harm,
+};
+pub use sample_ratio::{MAX_STRAY_SHARE, RATIO_ALPHA};
+pub use tally::{Action, MAX_LOOKS, MAX_VALUE, Tally, Unit};
+pub use verdict::{Doubt, MAX_LOST_SHARE, MAX_SEVERAL_SHARE, Verdict};
