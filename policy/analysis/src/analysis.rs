@@ -2,7 +2,8 @@
 
 use crate::comparison::{Comparison, Lift};
 use crate::design::{Design, Measure};
-use crate::moments::{Moments, Sums};
+use crate::moments::Moments;
+use crate::sums::Sums;
 use crate::verdict::{Verdict, decide, doubt};
 use crate::{forecast, sample_ratio};
 

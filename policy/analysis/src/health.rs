@@ -20,8 +20,9 @@ pub const MIN_SLOW_EXCESS: f64 = 0.05;
 /// The decayed requests that each group needs in a window, outliers aside.
 pub const MIN_REQUESTS: f64 = 20.0;
 
-/// The bad requests that a shorter window must expect before their absence shows a recovery.
-const MIN_EXPECTED_BAD: f64 = 5.0;
+/// The bad requests that a shorter window must expect before their absence shows a recovery. It is
+/// low enough that a finding in one window can always be withdrawn by the next shorter one.
+const MIN_EXPECTED_BAD: f64 = 2.0;
 /// The requests of both groups below which their ratio is noise.
 const MIN_MIX_REQUESTS: f64 = 10.0;
 
@@ -56,7 +57,16 @@ struct Contrast {
 
 /// Whether `group` is clearly worse than `reference` at `now_ms`.
 pub fn harm(group: &Recent, reference: &Recent, now_ms: u64) -> Option<Harm> {
-    let (group, reference) = (group.at(now_ms), reference.at(now_ms));
+    let times = [group.latest_ms(), reference.latest_ms()];
+    if times
+        .iter()
+        .any(|at_ms| now_ms.saturating_sub(*at_ms) > STALE_MS)
+    {
+        return None;
+    }
+    // Judging as of the latest report keeps the result steady between reports.
+    let latest_ms = times.into_iter().max()?;
+    let (group, reference) = (group.at(latest_ms), reference.at(latest_ms));
     [Symptom::Errors, Symptom::Latency]
         .into_iter()
         .find_map(|symptom| find(symptom, &group, &reference))
@@ -83,13 +93,13 @@ fn find(symptom: Symptom, group: &Recent, reference: &Recent) -> Option<Harm> {
 /// window. An outage of both groups at such a time raises the group's rate by that factor more.
 fn drift(group: &Recent, reference: &Recent, window: usize) -> f64 {
     let volumes = group.volumes().into_iter().zip(reference.volumes());
-    let mixes = volumes.map(|(ours, theirs)| {
-        (ours + theirs >= MIN_MIX_REQUESTS).then(|| (ours + 1.0) / (theirs + 1.0))
-    });
+    let mixes = volumes
+        .map(|(ours, theirs)| (ours + theirs >= MIN_MIX_REQUESTS).then(|| ours / (theirs + 1.0)));
     let own = mixes.clone().nth(window + 1).flatten();
     // Shorter windows show a rise of the group's share, and the next longer one shows a fall.
     let peak = mixes.take(window + 3).flatten().fold(0.0, f64::max);
-    own.map_or(1.0, |own| peak / own)
+    own.filter(|own| own.is_normal())
+        .map_or(1.0, |own| peak / own)
 }
 
 impl Symptom {
@@ -148,7 +158,8 @@ impl Contrast {
     }
 
     fn has_recovered_from(&self, rate: f64) -> bool {
+        let now = self.group.rate();
         self.group.requests() * rate >= MIN_EXPECTED_BAD
-            && !self.symptom.matters(self.group.rate(), self.baseline)
+            && (now < rate / 2.0 || !self.symptom.matters(now, self.baseline))
     }
 }

@@ -9,6 +9,7 @@ mod forecast;
 mod health;
 mod moments;
 mod sample_ratio;
+mod sums;
 mod tally;
 mod verdict;
 

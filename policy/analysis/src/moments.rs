@@ -2,7 +2,7 @@
 
 use std::ops::Add;
 
-use crate::design::{Design, Measure};
+use crate::design::Measure;
 
 /// Sums over a set of units for one goal, or the change of those sums between two looks.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -11,17 +11,6 @@ pub(crate) struct Moments {
     pub(crate) converted: u64,
     pub(crate) sum: f64,
     pub(crate) squares: f64,
-}
-
-/// The moments of every stratum, group and goal. Callers keep indices within the design.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Sums {
-    groups: usize,
-    goals: usize,
-    /// By stratum and group. Kept apart from `moments`, since a design may have no goal.
-    units: Vec<u64>,
-    /// By stratum, group and goal, without their `units`.
-    moments: Vec<Moments>,
 }
 
 impl Moments {
@@ -52,63 +41,5 @@ impl Add for Moments {
             sum: self.sum + other.sum,
             squares: self.squares + other.squares,
         }
-    }
-}
-
-impl Sums {
-    pub(crate) fn new(design: &Design) -> Self {
-        let (groups, goals) = (design.groups.len(), design.goals.len());
-        let cells = design.strata.len() * groups;
-        Self {
-            groups,
-            goals,
-            units: vec![0; cells],
-            moments: vec![Moments::default(); cells * goals],
-        }
-    }
-
-    pub(crate) fn add_unit(&mut self, stratum: usize, group: usize) {
-        if let Some(units) = self.units.get_mut(stratum * self.groups + group) {
-            *units += 1;
-        }
-    }
-
-    pub(crate) fn add(&mut self, stratum: usize, group: usize, goal: usize, change: Moments) {
-        let index = self.index(stratum, group, goal);
-        if let Some(moments) = self.moments.get_mut(index) {
-            *moments = *moments + change;
-        }
-    }
-
-    pub(crate) fn absorb(&mut self, change: &Self) {
-        for (units, more) in self.units.iter_mut().zip(&change.units) {
-            *units += more;
-        }
-        for (moments, more) in self.moments.iter_mut().zip(&change.moments) {
-            *moments = *moments + *more;
-        }
-    }
-
-    pub(crate) fn all_units(&self) -> u64 {
-        self.units.iter().sum()
-    }
-
-    pub(crate) fn units(&self, stratum: usize, group: usize) -> u64 {
-        self.units
-            .get(stratum * self.groups + group)
-            .copied()
-            .unwrap_or(0)
-    }
-
-    pub(crate) fn moments(&self, stratum: usize, group: usize, goal: usize) -> Moments {
-        let moments = self.moments.get(self.index(stratum, group, goal));
-        Moments {
-            units: self.units(stratum, group),
-            ..moments.copied().unwrap_or_default()
-        }
-    }
-
-    fn index(&self, stratum: usize, group: usize, goal: usize) -> usize {
-        (stratum * self.groups + group) * self.goals + goal
     }
 }

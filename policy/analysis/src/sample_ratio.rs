@@ -5,7 +5,7 @@ use statrs::function::gamma::ln_gamma;
 
 use crate::comparison::MIN_UNITS;
 use crate::design::Design;
-use crate::moments::Sums;
+use crate::sums::Sums;
 
 /// The p-value below which the split counts as broken.
 pub const RATIO_ALPHA: f64 = 0.001;

@@ -2,7 +2,8 @@
 
 use crate::analysis::Analysis;
 use crate::design::{Design, Measure};
-use crate::moments::{Moments, Sums};
+use crate::moments::Moments;
+use crate::sums::Sums;
 
 /// The most looks in a timeline.
 pub const MAX_LOOKS: u64 = 40;

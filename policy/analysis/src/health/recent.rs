@@ -10,7 +10,7 @@ pub const HALF_LIVES_MS: [u64; 3] = [30_000, 300_000, 3_600_000];
 pub const STALE_MS: u64 = 600_000;
 
 /// Short enough to show a change of traffic that the shortest window has not caught up with.
-const PULSE_HALF_LIFE_MS: u64 = 4_000;
+const PULSE_HALF_LIFE_MS: u64 = 1_000;
 /// Keeps squares of counts finite.
 const MAX_COUNT: f64 = 1e15;
 
@@ -30,7 +30,7 @@ pub struct Cell {
 pub struct Recent {
     /// The time of the latest request, to which all counts are decayed.
     at_ms: u64,
-    /// The requests of the last few seconds.
+    /// The requests of the last second or two.
     pulse: f64,
     windows: [[Cell; BUCKETS]; HALF_LIVES_MS.len()],
 }
@@ -56,6 +56,10 @@ impl Recent {
         }
     }
 
+    pub(super) fn latest_ms(&self) -> u64 {
+        self.at_ms
+    }
+
     /// The counts as they stand at `now_ms`. An earlier time leaves them as they are.
     pub(super) fn at(&self, now_ms: u64) -> Self {
         let age_ms = now_ms.saturating_sub(self.at_ms);
@@ -78,7 +82,7 @@ impl Recent {
         &self.windows
     }
 
-    /// The requests of the last few seconds, then those of each window.
+    /// The requests of the last second or two, then those of each window.
     pub(super) fn volumes(&self) -> [f64; HALF_LIVES_MS.len() + 1] {
         let total = |window: &[Cell; BUCKETS]| window.iter().map(|cell| cell.requests).sum();
         let [short, medium, long] = self.windows.each_ref().map(total);
