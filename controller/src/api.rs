@@ -13,6 +13,7 @@ pub mod deprecated;
 mod envoy_views;
 pub mod errors;
 pub mod events;
+mod experiments;
 pub mod explain;
 mod explain_past;
 pub mod explain_request;
@@ -20,6 +21,8 @@ mod fleet;
 pub mod health;
 pub mod history;
 pub mod metrics_page;
+mod observations;
+mod ofrep;
 pub mod openapi;
 pub mod outcomes;
 pub mod overrides;
@@ -39,16 +42,18 @@ use std::time::{Duration, Instant};
 
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::{Extension, Router, middleware};
+use ombre_api::experiments::Experiment;
 use ombre_listen::Tls;
 use ombre_xds::server::Client;
 use tokio::sync::watch;
 use tower_http::validate_request::ValidateRequestHeaderLayer;
 
-use crate::access::Access;
+use crate::access::{Access, Principal};
 use crate::audit::Audit;
 use crate::envoys::Envoys;
 use crate::envoys::config_watch::ConfigWatch;
 use crate::evidence::outcomes::OutcomeInbox;
+use crate::experiments::Experiments;
 use crate::metrics::Metrics;
 use crate::policies::publish::{ActivePolicy, Publisher};
 use crate::releases::Handle;
@@ -68,7 +73,9 @@ pub struct App {
     pub envoys: Arc<Envoys>,
     /// What their filters have reported.
     pub outcomes: Arc<OutcomeInbox>,
-    /// What they are configured with.
+    /// What is measured of experiments.
+    pub experiments: Arc<Experiments>,
+    /// What the Envoys are configured with.
     pub configurations: ConfigWatch,
     /// The certificates of all addresses.
     pub certificates: Arc<[Tls]>,
@@ -100,6 +107,14 @@ impl App {
         let active = self.publisher.status().active;
         active.ok_or_else(ApiError::no_policy)
     }
+
+    /// The experiments of a principal's services, with the last findings.
+    fn experiments_of(&self, principal: &Principal) -> Vec<Experiment> {
+        let active = self.publisher.status().active;
+        let all = active.iter().flat_map(|it| &it.compiled.experiments);
+        let own = all.filter(|it| principal.services.contain(&it.service));
+        own.map(|it| self.experiments.summary(it)).collect()
+    }
 }
 
 /// The whole API.
@@ -107,6 +122,7 @@ pub fn router(app: App) -> Router {
     let lookup = (Arc::clone(&app.sign_in), Arc::clone(&app.access));
     with_layers(routes::all(), app).layer((
         middleware::map_response(console::forbid_caching),
+        middleware::from_fn(ofrep::allow_any_origin),
         middleware::map_request_with_state(lookup, proof::add_lookup),
     ))
 }

@@ -16,6 +16,7 @@ pub mod doctor;
 pub mod embedded;
 pub mod envoys;
 pub mod exit;
+pub mod experiment;
 pub mod explain;
 pub mod guardrail_args;
 mod help;
@@ -188,6 +189,8 @@ pub enum Subcommand {
     FollowPolicy(commands::CommandArgs),
     /// Unlock a release that failed back too often.
     Unlock(commands::CommandArgs),
+    /// Show the results of experiments, and stop, ship or resume them.
+    Experiment(experiment::ExperimentArgs),
     /// Decide something beside the releases: send a version's requests to another one, or refuse writes to it.
     Override(overrides::OverrideArgs),
     /// Switch a route off, or on again.
@@ -257,6 +260,7 @@ impl Cli {
             Subcommand::SetWeight(args) => {
                 return commands::run(&args.command, Command::SetWeight(args.weight), output);
             }
+            Subcommand::Experiment(args) => experiment::run(&args, output),
             Subcommand::Override(args) => overrides::run(&args, output),
             Subcommand::Route(args) => overrides::route(&args, output),
             Subcommand::Blackout(args) => overrides::blackout(&args, output),

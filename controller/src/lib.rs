@@ -4,7 +4,7 @@
 //! Folders import in one direction:
 //!
 //! ```text
-//! cli -> server -> api -> ha -> releases -> evidence, notify -> envoys -> access, policies -> audit, files -> store
+//! cli -> server -> api -> ha -> releases -> experiments -> evidence, notify -> envoys -> access, policies -> audit, files -> store
 //! ```
 //!
 //! The files beside them (`clock`, `http_clients`, `logging`, `metrics`, `terminal`, `timestamp`) may be imported by all
@@ -17,6 +17,7 @@ pub mod cli;
 pub mod clock;
 pub mod envoys;
 pub mod evidence;
+pub mod experiments;
 pub mod files;
 pub mod ha;
 pub mod http_clients;

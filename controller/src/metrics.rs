@@ -39,6 +39,7 @@ pub struct Metrics {
     policy_loads: Counters<1>,
     polls: Counters<2>,
     reports: Counters<1>,
+    events: Counters<1>,
     xds_messages: Counters<2>,
     breaker_updates: Counters<1>,
     commands: Counters<2>,
@@ -82,6 +83,20 @@ pub enum ReportResult {
     Accepted,
     /// It is damaged, too large or under a wrong name, or too many are waiting.
     Refused,
+}
+
+/// What became of a posted event.
+#[derive(Clone, Copy, Debug, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub enum EventResult {
+    /// It is stored.
+    Accepted,
+    /// Its id was known.
+    Duplicate,
+    /// It is not valid.
+    Rejected,
+    /// No running experiment has a goal for it.
+    Ignored,
 }
 
 /// A message on an xDS stream.
@@ -175,6 +190,11 @@ impl Default for Metrics {
                 "outcome_reports",
                 "Reports of filters about their requests, by result",
             ),
+            events: register(
+                all,
+                "experiment_events",
+                "Events that applications posted, by result",
+            ),
             xds_messages: register(
                 all,
                 "xds_messages",
@@ -227,6 +247,12 @@ impl Metrics {
         self.reports.get_or_create_owned(&labels)
     }
 
+    /// Counts posted events.
+    pub fn events(&self, result: EventResult) -> Counter {
+        self.events
+            .get_or_create_owned(&[("result", result.into())])
+    }
+
     /// Messages on xDS streams about resources of this type.
     pub fn xds_messages(&self, kind: Type, message: XdsMessage) -> Counter {
         let labels = [("resource", kind.short()), ("message", message.into())];
@@ -275,6 +301,9 @@ impl Metrics {
         }
         for result in ReportResult::VARIANTS {
             self.reports(*result);
+        }
+        for result in EventResult::VARIANTS {
+            self.events(*result);
         }
         for message in XdsMessage::VARIANTS {
             for kind in Type::ALL {

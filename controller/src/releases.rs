@@ -46,6 +46,7 @@ use crate::evidence::collector::{Collected, SourceStatus};
 use crate::evidence::guardrails::{GuardrailStore, Guardrails};
 use crate::evidence::samples::ClusterSamples;
 pub use crate::evidence::{collector, guardrails, pushed, pushed_filter, serving_clusters};
+use crate::experiments::monitor::HarmfulGroups;
 pub use crate::ha::reports;
 use crate::http_clients::Clients;
 use crate::metrics::Metrics;
@@ -124,6 +125,7 @@ pub struct Engine {
     snapshot: watch::Sender<Arc<ReleaseSnapshot>>,
     events: EventBus,
     series: Arc<SeriesRecorder>,
+    harmful_groups: HarmfulGroups,
     next_check: Instant,
     /// Whether a release was stored whose decision may not be published yet.
     is_unpublished: bool,

@@ -24,6 +24,8 @@ use crate::envoys::{Envoys, FilterCheck, long_poll};
 use crate::evidence::collector::Collector;
 use crate::evidence::guardrails::GuardrailStore;
 use crate::evidence::pushed::{PushedStatistics, Receiver};
+use crate::experiments::monitor::Monitor;
+use crate::experiments::{ExperimentSettings, Experiments};
 use crate::ha::Elector;
 use crate::ha::reports::Reports;
 use crate::http_clients::Clients;
@@ -61,6 +63,7 @@ pub(crate) struct Server {
     pub(crate) envoy_admins: Vec<Url>,
     pub(crate) collector: NewCollector,
     pub(crate) guardrails: Option<GuardrailStore>,
+    pub(crate) experiments: ExperimentSettings,
     pub(crate) gates: GateClient,
     pub(crate) webhooks: Vec<Webhook>,
     pub(crate) exports: Vec<AuditExport>,
@@ -80,6 +83,7 @@ impl Server {
         let listeners = listeners.chain(&self.http.delivery).chain([&self.http.api]);
         let app = App {
             outcomes: Arc::default(),
+            experiments: Experiments::new(&store, self.experiments),
             envoys: Arc::new(Envoys::new(
                 Arc::clone(self.publisher.documents()),
                 registry,
@@ -101,6 +105,7 @@ impl Server {
         let first_term = self.stored.map(|it| (it, app.releases.open_inbox()));
         start_notifiers(&app, self.webhooks, self.exports);
         start_peers(&app, &pushed, &clock);
+        start_monitor(&app);
 
         // These finish what they write before the lease is given up.
         let writers = TaskTracker::new();
@@ -156,6 +161,15 @@ fn start_notifiers(app: &App, webhooks: Vec<Webhook>, exports: Vec<AuditExport>)
         tokio::spawn(export.run(Arc::clone(&app.store), app.stop.clone()));
     }
     tokio::spawn(Arc::clone(&app.releases.series).write(Arc::clone(&app.store)));
+}
+
+fn start_monitor(app: &App) {
+    let (experiments, publisher) = (Arc::clone(&app.experiments), Arc::clone(&app.publisher));
+    let (events, harmful) = (
+        app.releases.events.clone(),
+        Arc::clone(&app.releases.harmful_groups),
+    );
+    tokio::spawn(Monitor::new(experiments, publisher, events, harmful).run());
 }
 
 /// Starts the exchange with other controllers.

@@ -1,6 +1,7 @@
 //! The types of the controller's HTTP API.
 
 pub mod error;
+pub mod experiments;
 pub mod messages;
 pub mod records;
 pub mod schemas;

@@ -7,6 +7,7 @@ use ombre_release::machine::{Command, PhaseName};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::experiments::Experiment;
 use crate::records::OverrideEntry;
 use crate::schemas;
 
@@ -139,6 +140,9 @@ pub struct Service {
     /// Its versions that have fallen back for lack of hosts, or cannot, in sentences.
     #[serde(default)]
     pub lanes: Vec<String>,
+    /// Its experiments.
+    #[serde(default)]
+    pub experiments: Vec<Experiment>,
 }
 
 /// The part of the users that a version gets.

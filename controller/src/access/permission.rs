@@ -32,6 +32,10 @@ pub enum Role {
     Writer,
     /// Is an Envoy: gets the policy, shares and overrides.
     Envoy,
+    /// Posts events for the experiments of its services.
+    Tracker,
+    /// Evaluates the features of its services, and nothing else. Its token may stand in a web page.
+    Evaluator,
 }
 
 /// What a route needs.
@@ -55,12 +59,16 @@ pub enum Permission {
     Administer,
     /// To get the documents that Envoys run.
     Deliver,
+    /// To post events.
+    Track,
+    /// To evaluate features.
+    Evaluate,
 }
 
 impl Permission {
     /// The roles that have this permission.
     pub const fn roles(self) -> &'static [Role] {
-        use Role::{Admin, Envoy, Operator, Viewer, Writer};
+        use Role::{Admin, Envoy, Evaluator, Operator, Tracker, Viewer, Writer};
         match self {
             Self::Open => Role::VARIANTS,
             Self::Metrics | Self::Readiness | Self::Read => &[Viewer, Operator, Admin],
@@ -69,6 +77,8 @@ impl Permission {
             Self::Operate => &[Operator, Admin],
             Self::Administer => &[Admin],
             Self::Deliver => &[Admin, Envoy],
+            Self::Track => &[Admin, Tracker],
+            Self::Evaluate => &[Admin, Evaluator],
         }
     }
 }

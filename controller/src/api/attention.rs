@@ -25,6 +25,7 @@ pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec
         .problem()
         .map(|text| Attention { about: None, text });
     let mut found: Vec<Attention> = store.into_iter().collect();
+    found.extend(experiments(app, principal));
     found.extend(releases(&snapshot, principal));
     let refused = status.rejected.iter();
     found.extend(refused.flat_map(|file| refusal(file, principal)));
@@ -47,6 +48,18 @@ fn releases(snapshot: &ReleaseSnapshot, principal: &Principal) -> Vec<Attention>
         needs.map(|text| Attention::new(&view.service, format!("{}: {text}", view.service)))
     });
     needs.collect()
+}
+
+fn experiments(app: &App, principal: &Principal) -> Vec<Attention> {
+    let own = app.experiments_of(principal);
+    let store = app.experiments.problem().filter(|_| !own.is_empty());
+    let needs = own.iter().flat_map(|experiment| {
+        let (service, needs) = (&experiment.service, experiment.needs_person.iter());
+        needs.map(move |text| Attention::new(service, format!("{service}: {text}")))
+    });
+    needs
+        .chain(store.map(|text| Attention { about: None, text }))
+        .collect()
 }
 
 fn refusal(file: &RejectedFile, principal: &Principal) -> Vec<Attention> {

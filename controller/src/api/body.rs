@@ -15,9 +15,13 @@ pub(super) fn json<T: DeserializeOwned>(
     body: Result<Bytes, BytesRejection>,
     what: &str,
 ) -> Result<T, ApiError> {
-    let body = body.map_err(|error| unreadable(&error))?;
-    serde_json::from_slice(&body)
+    serde_json::from_slice(&bytes(body)?)
         .map_err(|error| ApiError::bad_request(format!("the body is not {what}: {error}")))
+}
+
+/// Reads a body of any kind.
+pub(super) fn bytes(body: Result<Bytes, BytesRejection>) -> Result<Bytes, ApiError> {
+    body.map_err(|error| unreadable(&error))
 }
 
 fn unreadable(error: &BytesRejection) -> ApiError {

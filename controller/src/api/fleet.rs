@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::{Extension, Json};
+use ombre_api::experiments::Experiment;
 use ombre_release::machine::PhaseName;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -23,6 +24,7 @@ pub(super) struct FleetView {
     /// The most urgent first.
     needs_person: Vec<Attention>,
     releases: Vec<ReleaseSummary>,
+    experiments: Vec<Experiment>,
 }
 
 /// Some fields of `ServiceView`.
@@ -57,6 +59,7 @@ pub(super) async fn get(
     Json(FleetView {
         has_begun: snapshot.has_begun,
         needs_person: attention::all(&app, &principal, &EnvoyView::all(&app, &principal)),
+        experiments: app.experiments_of(&principal),
         releases: own.map(ReleaseSummary::from).collect(),
     })
 }

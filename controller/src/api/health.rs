@@ -60,6 +60,9 @@ pub async fn metrics(State(app): State<App>) -> Response {
         polls_waiting: documents.waiting(),
         envoys: EnvoyCounts::of(&app.envoys.list(), Instant::now(), newer_since),
         releases,
+        experiments: app
+            .experiments
+            .watched(status.active.iter().flat_map(|it| &it.compiled.experiments)),
     };
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     let text = deprecated::metrics::added_to(&page.text(&app.metrics));

@@ -2,12 +2,14 @@
 //! requested. A service that has left the policy is thus not on the page any more.
 
 mod encoder;
+mod experiments;
 mod outcomes;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use ombre_api::experiments::Experiment;
 use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
 use ombre_release::guardrail::GuardrailState;
@@ -43,6 +45,8 @@ pub struct MetricsPage {
     pub envoys: EnvoyCounts,
     /// All releases.
     pub releases: Arc<ReleaseSnapshot>,
+    /// The experiments whose health is known.
+    pub experiments: Vec<Experiment>,
 }
 
 impl MetricsPage {
@@ -58,6 +62,7 @@ impl MetricsPage {
             polls_waiting: 0,
             envoys: EnvoyCounts::default(),
             releases: Arc::default(),
+            experiments: Vec::new(),
         }
     }
 
@@ -270,6 +275,7 @@ impl Collector for MetricsPage {
         self.write_envoys(&mut out)?;
         self.write_evidence(&mut out)?;
         self.write_releases(&mut out)?;
+        experiments::write(&self.experiments, &mut out)?;
         outcomes::write(&self.releases.services, &mut out)?;
         self.write_guardrails(&mut out)?;
         self.write_breakers(&mut out)

@@ -11,11 +11,12 @@ use super::auth::{session, session_start};
 use super::deprecated::answers;
 use super::{
     App, audit, command_preview, commands, console, decisions, delivery, deprecated, events,
-    explain, fleet, health, history, openapi, outcomes, overrides, policy, preview, recover,
-    series, services, status, sync_log,
+    experiments, explain, fleet, health, history, observations, ofrep, openapi, outcomes,
+    overrides, policy, preview, recover, series, services, status, sync_log,
 };
 use crate::access::Permission::{
-    self, Administer, Deliver, Metrics, Open, Operate, Read, ReadSyncLog, Readiness, WriteSyncLog,
+    self, Administer, Deliver, Evaluate, Metrics, Open, Operate, Read, ReadSyncLog, Readiness,
+    Track, WriteSyncLog,
 };
 pub(super) use permissions::{Needs, Permissions};
 
@@ -52,6 +53,7 @@ pub(super) fn all() -> Routes {
     Routes::new(OpenApiRouter::with_openapi(openapi::head()))
         .add(Deliver, All, routes!(delivery::poll))
         .add(Deliver, All, routes!(outcomes::post))
+        .add(Deliver, All, routes!(observations::report))
         .add_to_leader(Administer, All, routes!(recover::post))
         .add_to_leader(Read, Any, status)
         .add_to_leader(Read, Any, routes!(status::envoys))
@@ -69,6 +71,13 @@ pub(super) fn all() -> Routes {
         .add_to_leader(Operate, Path, routes!(command_preview::post))
         .add_to_leader(ReadSyncLog, Path, routes!(sync_log::get))
         .add_to_leader(WriteSyncLog, Path, routes!(sync_log::post))
+        .add_to_leader(Read, Any, routes!(experiments::list))
+        .add(Read, Path, routes!(experiments::results))
+        .add(Read, Path, routes!(experiments::as_csv))
+        .add_to_leader(Operate, Path, routes!(experiments::command))
+        .add(Track, Path, routes!(observations::events))
+        .add(Evaluate, Any, routes!(ofrep::one))
+        .add(Evaluate, Any, routes!(ofrep::all))
         .add(Read, Any, history)
         .add(Administer, All, routes!(audit::get))
         .add(Read, Any, routes!(events::stream))
@@ -104,9 +113,11 @@ pub(super) fn delivery() -> Routes {
         .add(Open, Scope::Any, routes!(health::delivers))
 }
 
-/// The route that Envoys need beside xDS.
+/// The routes that Envoys need beside xDS.
 pub(super) fn reports() -> Routes {
-    Routes::new(OpenApiRouter::new()).add(Deliver, Scope::All, routes!(outcomes::post))
+    Routes::new(OpenApiRouter::new())
+        .add(Deliver, Scope::All, routes!(outcomes::post))
+        .add(Deliver, Scope::All, routes!(observations::report))
 }
 
 impl Routes {

@@ -93,7 +93,7 @@ pub async fn status(
         policy: status
             .active
             .as_ref()
-            .map(|active| policy_status(active, &snapshot, &principal)),
+            .map(|active| policy_status(&app, active, &snapshot, &principal)),
         decisions: status.active.as_ref().map(|active| DecisionsStatus {
             revision: active.decisions_revision,
             without_effect: principal.without_effect(&active.decided),
@@ -150,6 +150,7 @@ fn lanes<'a>(
 }
 
 fn policy_status(
+    app: &App,
     active: &ActivePolicy,
     snapshot: &ReleaseSnapshot,
     principal: &Principal,
@@ -159,6 +160,13 @@ fn policy_status(
     let now = wall();
     let files: BTreeMap<&str, &str> = policy.files_of_services().collect();
     let mut lanes = lanes(active, snapshot);
+    let mut experiments = BTreeMap::<_, Vec<_>>::new();
+    for experiment in app.experiments_of(principal) {
+        experiments
+            .entry(experiment.service.clone())
+            .or_default()
+            .push(experiment);
+    }
     let services = policy
         .services()
         .zip(policy.traffic(&active.decided.decisions))
@@ -188,6 +196,7 @@ fn policy_status(
             reads_claims: needs.reads_claims,
             audiences: audiences.to_vec(),
             lanes: lanes.remove(name).unwrap_or_default(),
+            experiments: experiments.remove(name).unwrap_or_default(),
         }
     });
     let loaded = active.files.iter();

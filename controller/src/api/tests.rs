@@ -42,6 +42,7 @@ impl Fixture {
         let (stop, stopped) = watch::channel(false);
         let app = App {
             outcomes: Arc::default(),
+            experiments: crate::experiments::Experiments::new(&store, Default::default()),
             sign_in: Arc::new(SignIn::usual(&store)),
             publisher: Arc::new(Publisher::new(Arc::clone(&store), Arc::clone(&metrics))),
             store,

@@ -1,10 +1,12 @@
 //! `ombre assign`: prints the experiment groups of users. The slots and groups are computed by the code that runs in
 //! the filter.
 
+use std::env;
+use std::ffi::OsString;
 use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use ombre_language::assign::{Assignment, assign_list};
 use ombre_language::policy::SlotTables;
 use ombre_language::similar::similar;
@@ -18,12 +20,12 @@ use super::credentials::CredentialArgs;
 use super::output::OutputFormat;
 use super::values::address;
 use crate::policies::compiled::Compiled;
-use crate::store::Store;
+use crate::store::{Store, StoreError, Stored};
 
 /// `ombre assign`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct AssignArgs {
-    /// Use this policy file. Repeat it for several files.
+    /// Use this policy file, as a controller would that never had other weights. Repeat it for several files.
     #[arg(
         long = "policy",
         value_name = "FILE",
@@ -34,8 +36,8 @@ pub struct AssignArgs {
     /// those that the controller's next load of the files gives them.
     #[arg(long, value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
-    /// Use the groups of this running controller. Ignored when there is a `--policy` or a `--state-dir`, because the
-    /// environment variable may be set for other commands.
+    /// Use the groups of this running controller, which are the ones that Envoys give. The option outranks `--policy` and
+    /// `--state-dir`; the environment variable does not, because it may be set for other commands.
     #[arg(long, value_name = "URL", env = "OMBRE_CONTROLLER", value_parser = address)]
     pub controller: Option<Url>,
     /// What proves who asks.
@@ -52,7 +54,7 @@ pub struct AssignArgs {
 /// Reads one identifier per line from standard input, and prints `id<TAB>experiment<TAB>slot<TAB>group` for each of its
 /// groups.
 pub fn run(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<()> {
-    let plan = plan(args)?;
+    let plan = plan(args, output)?;
     let names: Vec<&str> = plan.services().iter().map(|it| it.name.as_str()).collect();
     let mut services = plan.services().iter();
     let service = services.find(|service| service.name == args.service);
@@ -105,32 +107,67 @@ fn assignment_json(id: &str, assignment: Assignment<'_>) -> Value {
     json!({ "id": id, "experiment": experiment, "slot": slot, "group": group })
 }
 
-fn plan(args: &AssignArgs) -> anyhow::Result<Plan> {
-    let stored = args.state_dir.as_deref().map(Store::open_read_only);
-    let stored = stored.transpose()?.map(|store| store.load()).transpose()?;
-    if !args.policies.is_empty() {
-        let slots = stored.map_or_else(SlotTables::default, |stored| stored.slots);
-        let compiled = Compiled::from_files(&args.policies, &slots);
-        return Ok(compiled.map_err(anyhow::Error::msg)?.plan);
+fn plan(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<Plan> {
+    let is_local = !args.policies.is_empty() || args.state_dir.is_some();
+    let controller = args.controller.as_ref();
+    if let Some(controller) = controller.filter(|_| !is_local || is_controller_named()) {
+        if !args.policies.is_empty() {
+            output.remark("these are the groups of the controller: `--policy` is not read");
+        }
+        let client = ControllerClient::new(&ControllerArgs {
+            controller: controller.clone(),
+            state_dir: args.state_dir.clone(),
+            credentials: args.credentials.clone(),
+            trust: args.trust.clone(),
+        })?;
+        return decoded(&client.post_for_bytes("/v1/delivery/policy", &json!({ "after": 0 }))?);
     }
-    let document = match (stored, &args.controller) {
-        (Some(stored), _) => {
-            let documents = stored.documents;
-            documents
+    let stored = args.state_dir.as_deref().map(stored).transpose()?;
+    if args.policies.is_empty() {
+        let documents = stored
+            .context("give --policy, --state-dir or --controller")?
+            .documents;
+        return decoded(
+            &documents
                 .context("the controller has not published a policy yet")?
-                .policy
+                .policy,
+        );
+    }
+    let slots = stored.map(|stored| stored.slots);
+    let compiled = Compiled::from_files(
+        &args.policies,
+        slots.as_ref().unwrap_or(&SlotTables::default()),
+    );
+    let compiled = compiled.map_err(anyhow::Error::msg)?;
+    if slots.is_none()
+        && compiled
+            .experiments
+            .iter()
+            .any(|it| it.service == args.service)
+    {
+        output.warn("a running controller gives other groups once weights or shares have changed: `--controller URL` prints the real ones");
+    }
+    Ok(compiled.plan)
+}
+
+/// Whether the address comes from the command line, and not from the environment.
+fn is_controller_named() -> bool {
+    let is_option = |arg: OsString| arg.as_encoded_bytes().starts_with(b"--controller");
+    env::var_os("OMBRE_CONTROLLER").is_none() || env::args_os().any(is_option)
+}
+
+fn stored(dir: &Path) -> anyhow::Result<Stored> {
+    match Store::open_read_only(dir) {
+        Err(StoreError::File { path, source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+            bail!(
+                "`{}`: {source}; name the --state-dir of a controller, or use `--controller URL` if it keeps its state in PostgreSQL",
+                path.display()
+            )
         }
-        (None, Some(controller)) => {
-            let client = ControllerClient::new(&ControllerArgs {
-                controller: controller.clone(),
-                state_dir: None,
-                credentials: args.credentials.clone(),
-                trust: args.trust.clone(),
-            })?;
-            client.post_for_bytes("/v1/delivery/policy", &json!({ "after": 0 }))?
-        }
-        (None, None) => anyhow::bail!("give --policy, --state-dir or --controller"),
-    };
-    let (plan, _) = Plan::decode(open(&document)?.body)?;
-    Ok(plan)
+        opened => Ok(opened?.load()?),
+    }
+}
+
+fn decoded(document: &[u8]) -> anyhow::Result<Plan> {
+    Ok(Plan::decode(open(document)?.body)?.0)
 }

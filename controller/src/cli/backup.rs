@@ -1,7 +1,9 @@
 //! `ombre backup` copies what a controller has stored into one file, and `ombre restore` brings it back.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 
+use anyhow::Context;
 use serde_json::json;
 
 use super::controller_client::TrustArgs;
@@ -9,7 +11,7 @@ use super::output::OutputFormat;
 use super::server_args::ServerArgs;
 use super::state_dir::StateDirArgs;
 use crate::http_clients::Clients;
-use crate::store::Store;
+use crate::store::{ExperimentStore, PostgresServer, Store, StoreError};
 
 /// `ombre backup`.
 #[derive(Clone, Debug, clap::Args)]
@@ -46,24 +48,47 @@ pub struct RestoreArgs {
 /// Writes the backup.
 pub fn backup(args: &BackupArgs, output: OutputFormat) -> anyhow::Result<()> {
     let clients = Clients::new(args.trust.ca_file.as_deref())?;
-    match args.server.server(&clients)? {
-        Some(server) => Store::backup_postgres(&server, &args.file)?,
-        None => Store::backup(&args.state.state_dir, &args.file)?,
+    let (server, dir) = (args.server.server(&clients)?, &args.state.state_dir);
+    match &server {
+        Some(server) => Store::backup_postgres(server, &args.file)?,
+        None => Store::backup(dir, &args.file)?,
+    }
+    if server.is_some() || ExperimentStore::is_in(dir) {
+        let added = match experiments(server.as_ref(), dir) {
+            // A database of an earlier release has no experiments.
+            Err(StoreError::NotMigrated(_)) => Ok(()),
+            opened => opened.and_then(|store| store.add_to_backup(&args.file)),
+        };
+        // An incomplete copy must not be taken for a backup.
+        added.inspect_err(|_| drop(fs::remove_file(&args.file)))?;
     }
     let file = args.file.display().to_string();
     output.print(&json!({ "file": file }), format_args!("wrote `{file}`"))
 }
 
-/// Restores the backup. When that fails, nothing changes.
+/// Restores the backup. Releases come first, and do not depend on the store of experiments.
 pub fn restore(args: &RestoreArgs, output: OutputFormat) -> anyhow::Result<()> {
     let clients = Clients::new(args.trust.ca_file.as_deref())?;
-    match args.server.server(&clients)? {
-        Some(server) => Store::restore_postgres(&server, &args.file)?,
-        None => Store::restore(&args.state.state_dir, &args.file)?,
+    let (server, dir) = (args.server.server(&clients)?, &args.state.state_dir);
+    let has_experiments = ExperimentStore::is_in_backup(&args.file)?;
+    match &server {
+        Some(server) => Store::restore_postgres(server, &args.file)?,
+        None => Store::restore(dir, &args.file)?,
+    }
+    if has_experiments {
+        let restored =
+            experiments(server.as_ref(), dir).and_then(|store| store.restore(&args.file));
+        restored.context(
+            "releases, policies and history are restored, but not the results of experiments",
+        )?;
     }
     let file = args.file.display().to_string();
     let text = format!("restored `{file}`: a running controller goes on from it within seconds");
     output.print(&json!({ "file": file }), text)
+}
+
+fn experiments(server: Option<&PostgresServer>, dir: &Path) -> Result<ExperimentStore, StoreError> {
+    server.map_or_else(|| ExperimentStore::open(dir), ExperimentStore::connect)
 }
 
 #[cfg(test)]

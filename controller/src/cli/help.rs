@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use clap::{Arg, Command};
 
-const COMMANDS: [(&str, &str); 7] = [
+const COMMANDS: [(&str, &str); 8] = [
     (
         "Get started",
         "init run serve doctor filter example bootstrap",
@@ -21,6 +21,7 @@ const COMMANDS: [(&str, &str); 7] = [
         "Move a release",
         "promote approve pause resume rollback set-weight follow-policy unlock",
     ),
+    ("Run experiments", "experiment"),
     ("Override", "override route blackout"),
     (
         "Administer",
@@ -40,7 +41,10 @@ const OPTIONS: [(&str, &str); 7] = [
     ),
     ("Notifications", "webhook slack-"),
     ("Audit log", "audit-"),
-    ("Storage", "state-dir store sync-log- lease name"),
+    (
+        "Storage",
+        "state-dir store sync-log- experiment- lease name",
+    ),
 ];
 
 /// The same command line with grouped help.

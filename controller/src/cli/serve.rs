@@ -105,6 +105,7 @@ fn open(args: ServeArgs) -> anyhow::Result<Server> {
             admin: admin_socket(dir),
         },
         collector: collector(&args),
+        experiments: args.store.experiments(),
         guardrails: args.guardrails.store(&clients)?,
         sign_in: args.console.sign_in(publisher.store(), &clients)?,
         webhooks: events.chain(slack).collect(),

@@ -123,6 +123,7 @@ fn of_service(
         overrides: service.map(|it| &*it.overrides),
         audiences: service.map(|it| &*it.audiences),
         lanes: service.map(|it| &*it.lanes),
+        experiments: service.map(|it| &*it.experiments),
         silence: service.and_then(|it| it.silence.as_deref()),
         envoys_behind: behind.collect(),
         needs_person: needs_person(&controller.needs_person, name, service.map(|it| &*it.file)),

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use ombre_language::compile::compile;
 use ombre_language::decisions::{self, CandidateDecision, Overrides};
+use ombre_language::experiments::ExperimentSpec;
 use ombre_language::load::{Loaded, SourceFile, load};
 use ombre_language::policy::{Policy, SlotTables};
 use ombre_language::problem::{Problem, Problems};
@@ -28,6 +29,8 @@ pub struct Compiled {
     pub warnings: Vec<Problem>,
     /// Equal for policies that filters cannot tell apart.
     pub fingerprint: u64,
+    /// Its experiments, in the order of their positions.
+    pub experiments: Vec<ExperimentSpec>,
 }
 
 /// Who decides what holds between two policies.
@@ -46,15 +49,32 @@ pub struct Deciders {
 impl Compiled {
     /// Compiles a loaded policy. `previous` are the slots of the policy before it.
     pub fn new(loaded: Loaded, previous: &SlotTables) -> Self {
-        let slots = loaded.policy.slots(previous);
-        let plan = compile(&loaded.policy, &slots);
+        Self::planned(loaded.policy, loaded.warnings, previous)
+    }
+
+    /// The same policy, planned from other slots.
+    pub(crate) fn replanned(&self, previous: &SlotTables) -> Self {
+        Self::planned(self.policy.clone(), self.warnings.clone(), previous)
+    }
+
+    fn planned(policy: Policy, warnings: Vec<Problem>, previous: &SlotTables) -> Self {
+        let slots = policy.slots(previous);
+        let plan = compile(&policy, &slots);
         Self {
             fingerprint: fingerprint(&plan),
-            policy: loaded.policy,
+            experiments: policy.experiments(&slots),
+            policy,
             plan,
             slots,
-            warnings: loaded.warnings,
+            warnings,
         }
+    }
+
+    /// An experiment of a service.
+    pub fn experiment(&self, service: &str, name: &str) -> Option<&ExperimentSpec> {
+        self.experiments
+            .iter()
+            .find(|it| it.service == service && it.name == name)
     }
 
     /// Loads and compiles files for a command.

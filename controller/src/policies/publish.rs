@@ -4,6 +4,7 @@
 mod commit;
 mod edits;
 mod follow;
+mod intervene;
 mod raise;
 mod resume;
 mod status;
@@ -31,6 +32,7 @@ use crate::metrics::{LoadResult, Metrics};
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EntryKind, OverrideEntry, PolicyFile, PublishedPolicy, Revisions, Store};
 use commit::{Change, OverridesChange};
+pub(crate) use intervene::InterveneError;
 use raise::Raises;
 pub use raise::RecoverError;
 pub use status::{ActivePolicy, PublisherStatus, RejectedFile};
@@ -182,7 +184,8 @@ impl Publisher {
             return Ok(PublishOutcome::Outdated);
         }
         let table = status.active.map(|active| active.decided.table.encode());
-        let done = self.activate(&mut state, compiled, files, table, false);
+        let compiled = state.up_to_date(compiled);
+        let done = self.activate(&mut state, compiled, files, table, Change::of_policy(false));
         let result = match done {
             Ok(PublishOutcome::Published(_)) => LoadResult::Accepted,
             Ok(PublishOutcome::Unchanged(_) | PublishOutcome::Outdated) => LoadResult::Unchanged,
@@ -298,7 +301,7 @@ impl Publisher {
         compiled: Compiled,
         files: Vec<PolicyFile>,
         decisions: Option<Vec<u8>>,
-        urgent: bool,
+        change: Change,
     ) -> Result<PublishOutcome, StoreUnavailable> {
         let compiled = Arc::new(compiled);
         let now = wall();
@@ -325,11 +328,6 @@ impl Publisher {
             overrides: Arc::default(),
             files: Arc::new(files),
             loaded_at: SystemTime::now(),
-        };
-        let change = Change {
-            is_policy: true,
-            overrides: None,
-            urgent,
         };
         self.commit(state, active, revisions, change)?;
         state.decided_at = now;

@@ -10,6 +10,7 @@ use super::recording::{Input, Line, RecordedRelease};
 use super::series::SeriesRecorder;
 use super::{CommandError, Message, ReleaseSnapshot};
 use crate::clock::Clock;
+use crate::experiments::monitor::HarmfulGroups;
 use crate::notify::{BusEvent, EventBus};
 
 /// Messages that can wait for the loop.
@@ -27,6 +28,8 @@ pub struct Handle {
     pub events: EventBus,
     /// The evidence over time.
     pub series: Arc<SeriesRecorder>,
+    /// The groups of experiments that may explain a fault of both versions.
+    pub(crate) harmful_groups: HarmfulGroups,
     clock: Clock,
 }
 
@@ -38,6 +41,7 @@ impl Handle {
             snapshot: watch::Sender::default(),
             events: EventBus::default(),
             series: Arc::default(),
+            harmful_groups: Arc::default(),
             clock,
         }
     }

@@ -192,6 +192,7 @@ impl Engine {
             circuits: self.fleet.circuits(member),
             unseen: &self.unseen,
             bypassed: &self.bypassed,
+            harmful_group: self.harmful_groups.read().get(service).cloned(),
             ..from_elsewhere
         };
         let mut view = ServiceView::of(service, member, runtime, &around);

@@ -65,6 +65,7 @@ impl Engine {
             snapshot: handle.snapshot.clone(),
             events: handle.events.clone(),
             series: Arc::clone(&handle.series),
+            harmful_groups: Arc::clone(&handle.harmful_groups),
             next_check: Instant::now(),
             is_unpublished: false,
             serving: BTreeSet::new(),

@@ -122,6 +122,7 @@ impl Story {
         runtime.last_move = self.last.clone();
         let unseen = ["edge-9".to_owned()];
         let around = Surroundings {
+            harmful_group: None,
             bypassed: &[],
             now: self.now,
             circuits: Circuits::default(),

@@ -102,6 +102,11 @@ impl StoreAccess {
         opened
     }
 
+    /// The database, if it is not a file in the directory.
+    pub(crate) const fn server(&self) -> Option<&PostgresServer> {
+        self.server.as_ref()
+    }
+
     /// Whether several controllers may use the store. Then nothing is published that is not stored: another one may lead.
     pub const fn is_shared(&self) -> bool {
         self.server.is_some()

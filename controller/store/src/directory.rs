@@ -78,6 +78,7 @@ fn is_ours(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let begins = [
         "ombre.db",
+        "experiments.db",
         "policy.sealed",
         "decisions.sealed",
         "state.",

@@ -1,11 +1,12 @@
 //! Everything that must survive a restart, in one database: revisions, slots, the last good policies, overrides, releases,
 //! history and sync logs. It is a file of SQLite for one controller, or a database of PostgreSQL for several. Blocking:
-//! call it off the async threads. When a call returns, its change is durable.
+//! call it off the async threads. When a call returns, its change is durable. Experiments have a store of their own.
 
 mod backup;
 pub mod clock;
 mod directory;
 mod error;
+mod experiments;
 #[cfg(any(test, feature = "test-hooks"))]
 pub mod fault;
 mod follow;
@@ -34,6 +35,9 @@ use sqlite::{Space, Sqlite, connection, schema};
 use tables::{audit, history};
 
 pub use error::StoreError;
+pub use experiments::{
+    Delivery, Event, ExperimentStore, Fact, FactKind, GroupHealth, Run, StoredStratum,
+};
 pub use follow::{Question, ReportAge, ReportKey, Request};
 pub use freshness::Freshness;
 pub use postgres::behind::Owner;
@@ -112,7 +116,8 @@ impl Store {
 
     /// Brings the tables of a PostgreSQL database up to date, and returns the schema before and after.
     pub fn migrate(server: &PostgresServer) -> Result<(i64, i64), StoreError> {
-        postgres::migrate(server)
+        let schemas = postgres::migrate(server)?;
+        ExperimentStore::migrate(server).map(|()| schemas)
     }
 
     /// The releases of a PostgreSQL database that went back in time; `None` if it did not.

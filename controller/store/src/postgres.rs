@@ -4,7 +4,7 @@
 pub(crate) mod behind;
 pub(crate) mod leader;
 mod migrations;
-mod readers;
+pub(crate) mod readers;
 mod server;
 pub(crate) mod session;
 pub(crate) mod transfer;
@@ -35,7 +35,8 @@ const BEGIN: &str = "BEGIN;
     SET LOCAL lock_timeout = '1s';
     SET LOCAL idle_in_transaction_session_timeout = '1s'";
 /// All statements see the same contents.
-const BEGIN_READING: &str = "BEGIN TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY";
+pub(crate) const BEGIN_READING: &str =
+    "BEGIN TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY";
 /// The time between two attempts to connect.
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long the database is asked what became of a change.
@@ -259,7 +260,7 @@ impl Postgres {
     }
 }
 
-fn failure(server: &PostgresServer, source: SqlError) -> StoreError {
+pub(crate) fn failure(server: &PostgresServer, source: SqlError) -> StoreError {
     let address = server.address().to_owned();
     StoreError::Postgres { address, source }
 }
@@ -303,7 +304,7 @@ fn with_tables<T>(
 }
 
 /// Commits all of `work` or nothing. `begin` has the statements that begin the transaction.
-fn transaction<T>(
+pub(crate) fn transaction<T>(
     session: &Session,
     begin: &str,
     work: impl FnOnce(&Transaction<'_>) -> SqlResult<T>,

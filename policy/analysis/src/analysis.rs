@@ -1,6 +1,6 @@
 //! The results of an experiment, from the sums at each look.
 
-use crate::comparison::{Comparison, Lift};
+use crate::comparison::{Comparison, Lift, MIN_UNITS};
 use crate::design::{Design, Measure};
 use crate::moments::Moments;
 use crate::sums::Sums;
@@ -63,7 +63,7 @@ impl Analysis {
             timeline.push(look(design, &sums, *at_ms));
         }
         let ratio_p_value = sample_ratio::p_value(design, &sums);
-        let several_share = saw_several as f64 / sums.all_units().max(1) as f64;
+        let several_share = saw_several as f64 / sums.all_units().max(MIN_UNITS) as f64;
         let verdict = match doubt(ratio_p_value, lost_share, several_share) {
             Some(doubt) => Verdict::NotTrustworthy(doubt),
             None => conclude(design, &sums, &timeline),

@@ -79,7 +79,7 @@ pub struct ExplanationStep {
 
 /// Explains what happens to a request. A minted unit is all zeros here.
 pub fn explain(active: &mut ActivePlan, question: &Question) -> Explanation {
-    let (plan, headers) = (active.snapshot(), encoded(question));
+    let (plan, headers) = (active.snapshot(), question.encoded());
     let mut scratch = Scratch::default();
     let verdict = decide(
         plan,
@@ -103,7 +103,7 @@ pub fn explain_client(
     question: &Question,
     client: &KnownClient,
 ) -> Explanation {
-    let (headers, mut scratch) = (encoded(question), Scratch::default());
+    let (headers, mut scratch) = (question.encoded(), Scratch::default());
     let trace = Trace::of(decide(plan, &headers, client, &mut scratch, [0; 16]));
     let mut explanation = Explanation::of(&trace);
     let TracedVerdict::Routed(routed) = &trace.verdict else {
@@ -141,20 +141,22 @@ pub fn explain_client(
     explanation
 }
 
-/// The request as a filter reads it.
-fn encoded(question: &Question) -> Vec<u8> {
-    let lower = |(name, value): &(String, String)| (name.to_ascii_lowercase(), value.clone());
-    let pseudo = [
-        (":method", &question.method),
-        (":authority", &question.authority),
-        (":path", &question.target),
-        ("x-forwarded-proto", &question.scheme),
-    ];
-    let pseudo = pseudo.map(|(name, value)| (name.to_owned(), value.clone()));
-    // Envoy removes headers with ombre's prefix from clients before the filter reads them.
-    let sent = question.headers.iter().map(lower);
-    let sent = sent.filter(|(name, _)| !name.starts_with("x-ombre-"));
-    HeaderMap::encode(&pseudo.into_iter().chain(sent).collect::<Vec<_>>())
+impl Question {
+    /// The request as a filter reads it.
+    pub fn encoded(&self) -> Vec<u8> {
+        let lower = |(name, value): &(String, String)| (name.to_ascii_lowercase(), value.clone());
+        let pseudo = [
+            (":method", &self.method),
+            (":authority", &self.authority),
+            (":path", &self.target),
+            ("x-forwarded-proto", &self.scheme),
+        ];
+        let pseudo = pseudo.map(|(name, value)| (name.to_owned(), value.clone()));
+        // Envoy removes headers with ombre's prefix from clients before the filter reads them.
+        let sent = self.headers.iter().map(lower);
+        let sent = sent.filter(|(name, _)| !name.starts_with("x-ombre-"));
+        HeaderMap::encode(&pseudo.into_iter().chain(sent).collect::<Vec<_>>())
+    }
 }
 
 fn decide<'a>(

@@ -196,11 +196,6 @@ impl Policy {
             secret: previous.secret,
         }
     }
-
-    /// Whether any service has an experiment.
-    pub fn has_experiments(&self) -> bool {
-        self.services.iter().any(|it| !it.layers.is_empty())
-    }
 }
 
 impl SlotTables {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{ConnectInfo, MatchedPath};
-use axum::http::{Request, StatusCode};
+use axum::http::{Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ombre_language::policy::is_name;
 use ombre_listen::Peer;
@@ -15,7 +15,7 @@ use tower_http::validate_request::ValidateRequest;
 
 use super::proof::{self, Lookup};
 use super::{browser, host};
-use crate::access::{Access, Principal};
+use crate::access::{Access, Permission, Principal};
 use crate::api::errors::ApiError;
 use crate::api::routes::{Needs, Permissions, Scope};
 use crate::audit::{Audit, AuditEntry, AuditOutcome};
@@ -92,7 +92,10 @@ impl Guard {
         needs: Needs,
         service: Option<&str>,
     ) -> Result<Option<Arc<Principal>>, Refusal> {
-        if !request.method().is_safe() {
+        // A page that sends a token acts with its own rights, not with its visitor's.
+        let may_be_foreign = needs.permission == Permission::Evaluate
+            && request.headers().contains_key(header::AUTHORIZATION);
+        if !request.method().is_safe() && !may_be_foreign {
             browser::check(request.headers(), self.console_origin.as_deref())?;
         }
         if self.access.is_open_for(needs.permission) {

@@ -124,6 +124,7 @@ fn page_has_every_metric_with_all_labels() {
         ],
     };
     let page = MetricsPage {
+        experiments: Vec::new(),
         at: AT,
         ready: true,
         standby: true,

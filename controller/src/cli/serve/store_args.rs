@@ -6,6 +6,7 @@ use ombre_release::duration::Millis;
 use reqwest::Url;
 
 use crate::cli::values::address;
+use crate::experiments::ExperimentSettings;
 use crate::store::StoreSettings;
 
 /// What the store keeps.
@@ -57,9 +58,29 @@ pub struct StoreArgs {
         env = "OMBRE_SYNC_LOG_BYTES"
     )]
     pub sync_log_bytes: u64,
+    /// How many units of one experiment are kept, with up to ten times as many exposures and goals. Past that, results
+    /// come from a sample of the units.
+    #[arg(long, value_name = "NUMBER", default_value_t = ExperimentSettings::default().units, value_parser = clap::value_parser!(u64).range(1000..), env = "OMBRE_EXPERIMENT_UNITS")]
+    pub experiment_units: u64,
+    /// How long the data of an experiment is kept after it has left the policy.
+    #[arg(
+        long,
+        value_name = "DURATION",
+        default_value = "90d",
+        env = "OMBRE_EXPERIMENT_RETENTION"
+    )]
+    pub experiment_retention: Millis,
 }
 
 impl StoreArgs {
+    /// How much is kept of experiments.
+    pub(super) const fn experiments(&self) -> ExperimentSettings {
+        ExperimentSettings {
+            units: self.experiment_units,
+            retention: self.experiment_retention,
+        }
+    }
+
     /// The settings that these options ask for.
     pub(super) const fn settings(&self) -> StoreSettings {
         StoreSettings {

@@ -82,6 +82,9 @@ fn line(service: &Service, release: Option<&Release>) -> String {
         }
     };
     parts.extend(service.overrides.iter().chain(&service.silence).cloned());
+    let experiments = service.experiments.iter();
+    parts
+        .extend(experiments.map(|it| format!("experiment {} {}", it.name, <&str>::from(it.state))));
     parts.join("; ")
 }
 

@@ -1,5 +1,6 @@
 //! One service in full.
 
+use ombre_api::experiments::Experiment;
 use ombre_api::messages::Traffic;
 use ombre_api::views::{Envoy, Line, Release, Whole};
 use ombre_release::duration::{Millis, Moment};
@@ -32,6 +33,7 @@ pub(super) struct Report<'a> {
     pub(super) overrides: Option<&'a [String]>,
     pub(super) audiences: Option<&'a [String]>,
     pub(super) lanes: Option<&'a [String]>,
+    pub(super) experiments: Option<&'a [Experiment]>,
     pub(super) silence: Option<&'a str>,
     pub(super) envoys_behind: Vec<&'a Whole<Envoy>>,
     pub(super) needs_person: Vec<String>,
@@ -57,6 +59,12 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
     }
     for lane in report.lanes.unwrap_or_default() {
         row("lane", lane);
+    }
+    for experiment in report.experiments.unwrap_or_default() {
+        row(
+            "experiment",
+            &format!("{}, {}", experiment.name, experiment.line()),
+        );
     }
     for found in report.overrides.unwrap_or_default() {
         row("override", found);

@@ -13,7 +13,7 @@ pub(super) fn message(event: &BusEvent) -> Option<String> {
     let text = |path: &str| event.data.pointer(path).and_then(Value::as_str);
     let share = |name: &str| event.data.pointer(&format!("/detail/transition/{name}"));
     let is_told = match event.kind.as_str() {
-        "begun" | "alert" | "promoted" => true,
+        "begun" | "alert" | "promoted" | "experiment" => true,
         // A command or an edit that moves users is told by the move.
         "transition" => share("from_share") != share("to_share"),
         _ => false,

@@ -34,6 +34,17 @@ pub(super) struct Change {
     pub(super) urgent: bool,
 }
 
+impl Change {
+    /// Another policy, with the overrides as they are.
+    pub(super) const fn of_policy(urgent: bool) -> Self {
+        Self {
+            is_policy: true,
+            overrides: None,
+            urgent,
+        }
+    }
+}
+
 impl Publisher {
     /// Stores and publishes `active` under these revisions.
     ///

@@ -58,7 +58,11 @@ impl Publisher {
         self.metrics.policy_revision.set(revisions.0.get());
         self.metrics.decisions_revision.set(revisions.1.get());
         let compiled = match self.status().active {
-            Some(active) if *active.files == stored.policies => Ok(active.compiled),
+            Some(active)
+                if *active.files == stored.policies && active.compiled.slots == stored.slots =>
+            {
+                Ok(active.compiled)
+            }
             _ => StoredFiles(&stored.policies)
                 .load()
                 .map(|loaded| Arc::new(Compiled::new(loaded, &stored.slots))),

@@ -126,7 +126,13 @@ impl Publisher {
                 let kept = kept.and_then(|documents| open(&documents.decisions).ok());
                 let kept = kept.map(|document| document.body.to_vec());
                 // It is urgent, and so it is published also if it cannot be stored.
-                let _ = self.activate(state, compiled, stored.policies, kept, true);
+                let _ = self.activate(
+                    state,
+                    compiled,
+                    stored.policies,
+                    kept,
+                    commit::Change::of_policy(true),
+                );
             }
             Err(problems) => {
                 error!(%problems, "this release cannot read the stored policy: its documents are served as they were");

@@ -95,7 +95,16 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             );
             (text, false)
         }
-        Hold::SharedFault => (alert(Alert::SharedFault(Trigger::Outage)), true),
+        Hold::SharedFault => match &around.harmful_group {
+            // The experiment asks for a person itself.
+            Some(group) => (
+                format!(
+                    "{group} fails on {candidate} and on {stable}, so a fail-back would not help"
+                ),
+                false,
+            ),
+            None => (alert(Alert::SharedFault(Trigger::Outage)), true),
+        },
         Hold::UnknownEvidence => (alert(Alert::EvidenceUnknown), release.unknown_alerted),
         Hold::CandidateBreaker => {
             let text = format!(

@@ -20,6 +20,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) bypassed: &'a [String],
     /// What keeps all releases from going forward.
     pub(crate) blackout: Option<&'a OverrideEntry>,
+    /// A harmful group of one of the service's experiments.
+    pub(crate) harmful_group: Option<String>,
     /// What the release knows from elsewhere.
     pub(crate) outside: Outside,
     /// Why values of its guardrails are missing, by their names.

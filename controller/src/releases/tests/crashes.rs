@@ -446,6 +446,7 @@ impl Round {
             let snapshot = handle.snapshot.subscribe();
             let app = router(App {
                 outcomes: Arc::default(),
+                experiments: crate::experiments::Experiments::new(&store, Default::default()),
                 configurations: Default::default(),
                 certificates: Arc::default(),
                 sign_in: Arc::new(crate::api::SignIn::usual(&store)),

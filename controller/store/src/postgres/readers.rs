@@ -20,12 +20,12 @@ pub(crate) struct Readers(Pool<Connector>);
 struct Connector(PostgresServer);
 
 impl Readers {
-    pub(super) fn new(server: PostgresServer) -> SqlResult<Self> {
+    pub(crate) fn new(server: PostgresServer) -> SqlResult<Self> {
         let pool = Pool::builder(Connector(server)).max_size(READERS).build();
         Ok(Self(pool.map_err(io::Error::other)?))
     }
 
-    pub(super) fn read<T>(&self, work: impl FnOnce(&Db<'_>) -> SqlResult<T>) -> SqlResult<T> {
+    pub(crate) fn read<T>(&self, work: impl FnOnce(&Db<'_>) -> SqlResult<T>) -> SqlResult<T> {
         let session = wait(CONNECTING, async {
             self.0.get().await.map_err(|error| match error {
                 PoolError::Backend(error) => error,

@@ -41,7 +41,7 @@ pub(crate) struct Session {
 
 impl Session {
     /// Connects.
-    pub(super) fn open(server: &PostgresServer) -> SqlResult<Self> {
+    pub(crate) fn open(server: &PostgresServer) -> SqlResult<Self> {
         wait(CONNECTING, Self::connect(server))
     }
 
@@ -56,7 +56,7 @@ impl Session {
     }
 
     /// Whether it can be used no more.
-    pub(super) fn is_broken(&self) -> bool {
+    pub(crate) fn is_broken(&self) -> bool {
         self.is_late.get() || self.client.is_closed()
     }
 
@@ -66,7 +66,7 @@ impl Session {
     }
 
     /// Runs statements that change tables.
-    pub(super) fn migrate(&self, sql: &str) -> SqlResult<()> {
+    pub(crate) fn migrate(&self, sql: &str) -> SqlResult<()> {
         self.wait(MIGRATION, self.client.batch_execute(sql))
     }
 

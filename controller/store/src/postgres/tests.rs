@@ -52,7 +52,7 @@ fn both_databases_have_the_same_columns() {
     let postgres = "SELECT CAST(table_name || '.' || column_name || ' ' || data_type
             || CASE is_nullable WHEN 'NO' THEN '' ELSE ' or null' END AS TEXT)
         FROM information_schema.columns
-        WHERE table_schema = 'public'
+        WHERE table_schema = 'public' AND table_name NOT LIKE 'experiment_%'
             AND table_name NOT IN ('access_files', 'leader', 'reports', 'requests', 'schema_version')";
     let sqlite = columns(&Place::sqlite().open(), sqlite);
     assert!(

@@ -28,7 +28,7 @@ impl Table {
     /// All that are copied, as a database of SQLite has them.
     fn all(sqlite: &Connection) -> SqlResult<Vec<Self>> {
         let tables = "SELECT name FROM sqlite_schema
-            WHERE type = 'table' AND name NOT LIKE 'sqlite_%' ORDER BY name";
+            WHERE type = 'table' AND name NOT LIKE 'sqlite_%' AND name NOT LIKE 'experiment_%' ORDER BY name";
         let mut tables = sqlite.prepare(tables)?;
         let names = tables.query_map([], |row| row.get::<_, String>(0))?;
         let names = names.collect::<rusqlite::Result<Vec<_>>>()?;

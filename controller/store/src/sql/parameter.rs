@@ -29,7 +29,7 @@ pub enum SqlError {
     Value(#[from] serde_json::Error),
 }
 
-/// A value for a parameter. Numbers are `i64`, in both databases.
+/// A value for a parameter. Integers are `i64`, in both databases.
 pub(crate) trait Parameter: rusqlite::ToSql + tokio_postgres::types::ToSql + Sync {
     /// Its type in PostgreSQL, so that the server need not guess.
     fn kind(&self) -> Type;
@@ -52,6 +52,10 @@ where
 
 impl Kind for i64 {
     const KIND: Type = Type::INT8;
+}
+
+impl Kind for f64 {
+    const KIND: Type = Type::FLOAT8;
 }
 
 impl Kind for &str {

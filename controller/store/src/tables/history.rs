@@ -64,6 +64,8 @@ pub enum EntryKind {
     Policy,
     /// A fail-back does not wait any more for Envoys that have confirmed nothing.
     NotAwaited,
+    /// An experiment was stopped, shipped or resumed.
+    Experiment,
 }
 
 /// Selects entries.
@@ -203,7 +205,7 @@ pub(crate) fn add(
 /// Adds what people did to the audit log. Both are stored together or not at all.
 fn audit(change: &Transaction<'_>, service: &str, new: &NewEntry) -> SqlResult<()> {
     let outcome = match new.kind {
-        EntryKind::Command | EntryKind::Override => AuditOutcome::Done,
+        EntryKind::Command | EntryKind::Override | EntryKind::Experiment => AuditOutcome::Done,
         EntryKind::Refused => AuditOutcome::Refused,
         _ => return Ok(()),
     };

@@ -1,0 +1,234 @@
+//! Experiments, their results, and the events that applications post for them. Times are Unix milliseconds; lifts and
+//! rates are fractions, so 0.05 is 5 %.
+
+use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
+use utoipa::ToSchema;
+
+/// The experiments of the principal's services.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ExperimentList {
+    /// In the order of the policy.
+    pub experiments: Vec<Experiment>,
+}
+
+/// An experiment at a glance.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Experiment {
+    /// Its service.
+    pub service: String,
+    /// Its name.
+    pub name: String,
+    /// Whether it still divides units.
+    pub state: ExperimentState,
+    /// The group that all units get once it has ended.
+    pub serves: Option<String>,
+    /// Its state in a sentence, with who decided it and why.
+    pub text: String,
+    /// The first is the control.
+    pub groups: Vec<ExperimentGroup>,
+    /// `null` until it has been analyzed.
+    pub verdict: Option<ExperimentVerdict>,
+    /// What a person should look at, and what to type.
+    pub needs_person: Vec<String>,
+}
+
+/// Whether an experiment still divides units.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, IntoStaticStr)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum ExperimentState {
+    /// It does.
+    Running,
+    /// All units get the first group.
+    Stopped,
+    /// All units get the group that was shipped.
+    Shipped,
+}
+
+/// A group of an experiment.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ExperimentGroup {
+    /// Its name.
+    pub name: String,
+    /// Its weight in the policy, in percent.
+    pub weight: f64,
+    /// Whether this group alone was stopped, so that its units get the first group.
+    pub stopped: bool,
+    /// The units that were first exposed to it. `null` without goals, and until it has been analyzed.
+    pub units: Option<u64>,
+    /// Its requests since the experiment began.
+    pub requests: u64,
+    /// Those that failed.
+    pub failed: u64,
+    /// Those that were answered slowly.
+    pub slow: u64,
+    /// The median latency, in milliseconds.
+    pub p50_ms: Option<f64>,
+    /// The 95th percentile of latency, in milliseconds.
+    pub p95_ms: Option<f64>,
+    /// How it harms its users now, in words. `null` if it does not.
+    pub harm: Option<String>,
+}
+
+/// The answer of an experiment.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ExperimentVerdict {
+    /// For programs.
+    pub kind: VerdictKind,
+    /// The group, for `winner`.
+    pub winner: Option<String>,
+    /// For `keep_running`: an estimate of the further units that a verdict needs.
+    pub more_units: Option<u64>,
+    /// For `keep_running`: an estimate of the seconds that these take.
+    pub more_seconds: Option<u64>,
+    /// For people, with the reason.
+    pub text: String,
+}
+
+/// The kinds of verdicts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, IntoStaticStr)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum VerdictKind {
+    /// One group is better by the first goal.
+    Winner,
+    /// No group differs from the control by more than `min_effect`.
+    NoDifference,
+    /// There is not enough data yet.
+    KeepRunning,
+    /// The data cannot be trusted.
+    NotTrustworthy,
+}
+
+/// An experiment in full.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ExperimentResults {
+    /// Its state, groups and verdict.
+    pub experiment: Experiment,
+    /// When the first observation was made.
+    pub since: Option<u64>,
+    /// The smallest lift that matters.
+    pub min_effect: f64,
+    /// The first decides the verdict.
+    pub goals: Vec<GoalResults>,
+    /// The units that were exposed to more than one group. They count for their first.
+    pub saw_several_groups: u64,
+    /// The exposures and goals that were dropped because the controller could not store them in time.
+    pub lost: u64,
+    /// All counts of units are of a sample: one in so many units.
+    pub sampled_one_in: u64,
+    /// The always-valid p-value of the units' split against the weights.
+    pub sample_ratio_p_value: f64,
+    /// What a reader must know beside the figures, such as losses, in sentences.
+    pub notes: Vec<String>,
+}
+
+/// The groups by one goal.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct GoalResults {
+    /// Its name.
+    pub name: String,
+    /// `conversion`, `count` or `sum`.
+    pub value: String,
+    /// `higher` or `lower`.
+    pub better: String,
+    /// In the order of the experiment's groups.
+    pub groups: Vec<GroupResult>,
+}
+
+/// One group by one goal.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct GroupResult {
+    /// The group.
+    pub group: String,
+    /// Its units.
+    pub units: u64,
+    /// Those that reached the goal.
+    pub converted: u64,
+    /// The sum over its units.
+    pub total: f64,
+    /// The conversion rate, or the mean for each unit.
+    pub mean: Option<f64>,
+    /// Relative to the control. `null` for the control, and without enough data.
+    pub lift: Option<Lift>,
+    /// The lift as the data stood at earlier times, oldest first.
+    pub timeline: Vec<TimedLift>,
+}
+
+/// A relative difference, with a 95 % interval that is valid however often one looks.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Lift {
+    /// The estimate.
+    pub estimate: f64,
+    /// The lower end.
+    pub low: f64,
+    /// The upper end.
+    pub high: f64,
+}
+
+/// A lift at one time.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+pub struct TimedLift {
+    /// The time.
+    pub at: u64,
+    /// The lift.
+    pub lift: Lift,
+}
+
+/// A command to an experiment.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ExperimentCommand {
+    /// What to do.
+    pub command: ExperimentAction,
+    /// For `stop`, a group that is to be stopped alone. For `ship`, the group; without it the winner.
+    pub group: Option<String>,
+    /// The reason, for the history.
+    pub reason: String,
+    /// The person who decides, when that is another one than the principal.
+    pub actor: Option<String>,
+}
+
+/// What can be done to an experiment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, IntoStaticStr)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum ExperimentAction {
+    /// Give its units the first group.
+    Stop,
+    /// Give its units one group.
+    Ship,
+    /// Give its units their own groups again.
+    Resume,
+}
+
+/// What became of a batch of events. All that are accepted are stored.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct EventReceipt {
+    /// The number of new events.
+    pub accepted: usize,
+    /// The number of events whose id is known already.
+    pub duplicates: usize,
+    /// The rows that are not valid.
+    pub rejected: Vec<RowProblem>,
+    /// The valid rows that no running experiment has a goal for. They are not stored.
+    pub ignored: Vec<RowProblem>,
+}
+
+/// Why a row of a batch is not stored.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RowProblem {
+    /// Its position in `events`, from 0.
+    pub row: usize,
+    /// What is wrong, and what to do.
+    pub detail: String,
+}
+
+impl Experiment {
+    /// Its state and its verdict in one line.
+    pub fn line(&self) -> String {
+        let verdict = self.verdict.as_ref().map(|it| format!("; {}", it.text));
+        format!("{}{}", self.text, verdict.unwrap_or_default())
+    }
+}

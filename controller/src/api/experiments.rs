@@ -1,0 +1,188 @@
+//! `/v1/experiments` and the routes of one experiment: its results, and commands to it.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::rejection::BytesRejection;
+use axum::extract::{Path, State};
+use axum::http::{StatusCode, header};
+use axum::response::IntoResponse;
+use axum::{Extension, Json};
+use ombre_api::error::ErrorCode;
+use ombre_api::experiments::{
+    Experiment, ExperimentAction, ExperimentCommand, ExperimentList, ExperimentResults,
+    ExperimentVerdict,
+};
+use ombre_language::experiments::ExperimentSpec;
+use ombre_language::interventions::{Intervention, InterventionError, Signature};
+use tokio::task::spawn_blocking;
+use tracing::info;
+
+use super::audit::record_unstored;
+use super::commands::signature;
+use super::errors::{ApiError, Conflict, Invalid, NotFound, Unavailable};
+use super::services::{services_of, unknown_service};
+use super::{App, body};
+use crate::access::Principal;
+use crate::clock::wall;
+use crate::experiments::{csv, intervene};
+use crate::policies::publish::InterveneError;
+
+/// `GET /v1/experiments`. Health is about a second old; the verdict of a large experiment up to a minute.
+#[utoipa::path(get, path = "/v1/experiments", operation_id = "experiments", tag = "experiments",
+    responses((status = 200, description = "the experiments of the principal's services", body = ExperimentList)))]
+pub(super) async fn list(
+    State(app): State<App>,
+    Extension(principal): Extension<Arc<Principal>>,
+) -> Json<ExperimentList> {
+    let experiments = app.experiments_of(&principal);
+    Json(ExperimentList { experiments })
+}
+
+/// `GET /v1/services/{service}/experiments/{experiment}`: analyzes everything that is stored now.
+#[utoipa::path(get, path = "/v1/services/{service}/experiments/{experiment}", operation_id = "experiment_results", tag = "experiments",
+    params(("service" = String, Path), ("experiment" = String, Path)),
+    responses((status = 200, description = "the results", body = ExperimentResults), NotFound, Conflict, Unavailable))]
+pub(super) async fn results(
+    State(app): State<App>,
+    Extension(principal): Extension<Arc<Principal>>,
+    Path(names): Path<(String, String)>,
+) -> Result<Json<ExperimentResults>, ApiError> {
+    let spec = find(&app, &principal, &names)?;
+    Ok(Json(app.experiments.results(&spec).await?))
+}
+
+/// `GET /v1/services/{service}/experiments/{experiment}/csv`.
+#[utoipa::path(get, path = "/v1/services/{service}/experiments/{experiment}/csv", operation_id = "experiment_csv", tag = "experiments",
+    params(("service" = String, Path), ("experiment" = String, Path)),
+    responses((status = 200, description = "a row for each goal and group", body = String, content_type = "text/csv"), NotFound, Conflict, Unavailable))]
+pub(super) async fn as_csv(
+    app: State<App>,
+    principal: Extension<Arc<Principal>>,
+    names: Path<(String, String)>,
+) -> Result<impl IntoResponse, ApiError> {
+    let Json(found) = results(app, principal, names).await?;
+    Ok((
+        [(header::CONTENT_TYPE, "text/csv; charset=utf-8")],
+        csv::text(&found),
+    ))
+}
+
+/// `POST /v1/services/{service}/experiments/{experiment}/commands`: answered when the change is stored and published.
+#[utoipa::path(post, path = "/v1/services/{service}/experiments/{experiment}/commands", operation_id = "experiment_command", tag = "experiments",
+    params(("service" = String, Path), ("experiment" = String, Path)), request_body = ExperimentCommand,
+    responses((status = 200, description = "the experiment afterwards", body = Experiment), Invalid, NotFound, Conflict, Unavailable))]
+pub(super) async fn command(
+    State(app): State<App>,
+    Extension(principal): Extension<Arc<Principal>>,
+    Path(names): Path<(String, String)>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Experiment>, ApiError> {
+    let given: ExperimentCommand = body::json(body, "a command to an experiment")?;
+    let action = format!("experiment_{}", <&str>::from(given.command));
+    let done = carry_out(&app, &principal, &names, given).await;
+    done.inspect_err(|error| record_unstored(&app, &principal, &action, Some(&names.0), error))?;
+    info!(
+        service = names.0,
+        experiment = names.1,
+        action,
+        "experiment changed"
+    );
+    Ok(Json(
+        app.experiments.summary(&find(&app, &principal, &names)?),
+    ))
+}
+
+async fn carry_out(
+    app: &App,
+    principal: &Principal,
+    names: &(String, String),
+    given: ExperimentCommand,
+) -> Result<(), ApiError> {
+    let actor = signature(principal, given.actor.as_deref(), &given.reason)?;
+    let spec = find(app, principal, names)?;
+    // A stop must work while the store of experiments does not, so it takes the last verdict.
+    let verdict = match (given.command, &given.group) {
+        (ExperimentAction::Ship, None) => app.experiments.results(&spec).await?.experiment.verdict,
+        _ => app.experiments.summary(&spec).verdict,
+    };
+    let change = intervention(given.command, given.group, verdict.as_ref())?;
+    let by = Signature {
+        actor: Some(actor),
+        reason: given.reason,
+        at: wall(),
+    };
+    let (publisher, events) = (Arc::clone(&app.publisher), app.releases.events.clone());
+    let done =
+        spawn_blocking(move || intervene((&publisher, &events), &spec, (change, by), verdict));
+    done.await?.map_err(|error| refusal(&names.1, &error))
+}
+
+fn intervention(
+    action: ExperimentAction,
+    group: Option<String>,
+    verdict: Option<&ExperimentVerdict>,
+) -> Result<Intervention, ApiError> {
+    match (action, group) {
+        (ExperimentAction::Stop, group) => {
+            Ok(group.map_or(Intervention::Stop, Intervention::StopGroup))
+        }
+        (ExperimentAction::Resume, None) => Ok(Intervention::Resume),
+        (ExperimentAction::Resume, Some(_)) => Err(ApiError::bad_request(
+            "`resume` applies to all groups: remove `group`",
+        )),
+        (ExperimentAction::Ship, group) => {
+            let group = group.or_else(|| verdict?.winner.clone());
+            group.map(Intervention::Ship).ok_or_else(|| {
+                let why = verdict.map_or("it has no goals", |it| &it.text);
+                ApiError::new(
+                    StatusCode::CONFLICT,
+                    format!("there is no winner ({why}): name the group to ship"),
+                )
+            })
+        }
+    }
+}
+
+fn refusal(experiment: &str, error: &InterveneError) -> ApiError {
+    let with = |status| ApiError::new(status, format!("experiment `{experiment}`: {error}"));
+    match error {
+        InterveneError::Gone | InterveneError::Refused(InterventionError::UnknownGroup(..)) => {
+            with(StatusCode::NOT_FOUND)
+        }
+        InterveneError::Refused(InterventionError::AlreadyDone(_)) => {
+            with(StatusCode::CONFLICT).with_code(ErrorCode::AlreadyDone)
+        }
+        InterveneError::Refused(_) => with(StatusCode::CONFLICT),
+        InterveneError::Store(_) => with(StatusCode::SERVICE_UNAVAILABLE),
+    }
+}
+
+fn find(
+    app: &App,
+    principal: &Principal,
+    (service, name): &(String, String),
+) -> Result<ExperimentSpec, ApiError> {
+    let active = app.active()?;
+    let found = active.compiled.experiment(service, name).cloned();
+    found.ok_or_else(|| {
+        let own = active
+            .compiled
+            .experiments
+            .iter()
+            .filter(|it| it.service == *service);
+        let (own, services) = (
+            Vec::from_iter(own.map(|it| it.name.as_str())),
+            services_of(Some(&active), principal),
+        );
+        let detail = match own.is_empty() {
+            true if !services.iter().any(|it| it == service) => unknown_service(service, &services),
+            true => format!("`{service}` has no experiment"),
+            false => format!(
+                "`{service}` has no such experiment, only `{}`",
+                own.join("`, `")
+            ),
+        };
+        ApiError::new(StatusCode::NOT_FOUND, detail)
+    })
+}

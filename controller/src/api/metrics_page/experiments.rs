@@ -1,0 +1,49 @@
+//! The metrics of experiments' groups. Only the leader has them.
+
+use std::fmt;
+
+use ombre_api::experiments::{Experiment, ExperimentGroup};
+
+use super::encoder::SampleEncoder;
+
+pub(super) fn write(all: &[Experiment], out: &mut SampleEncoder<'_>) -> fmt::Result {
+    let each = |value: fn(&ExperimentGroup) -> Option<u64>| {
+        let groups = all
+            .iter()
+            .flat_map(|it| it.groups.iter().map(move |group| (it, group)));
+        groups.filter_map(move |(experiment, group)| {
+            let labels = [
+                ("service", &*experiment.service),
+                ("experiment", &experiment.name),
+                ("group", &group.name),
+            ];
+            Some((labels, value(group)?))
+        })
+    };
+    out.counters(
+        "group_requests",
+        "Requests of each group of an experiment",
+        each(|it| Some(it.requests)),
+    )?;
+    out.counters(
+        "group_failed_requests",
+        "Those that failed",
+        each(|it| Some(it.failed)),
+    )?;
+    out.counters(
+        "group_slow_requests",
+        "Those that were answered slowly",
+        each(|it| Some(it.slow)),
+    )?;
+    out.gauges(
+        "group_units",
+        "Units that were first exposed to the group",
+        each(|it| it.units),
+    )?;
+    let help = "1 while the group has clearly more errors or slow answers than another";
+    out.gauges(
+        "group_harmful",
+        help,
+        each(|it| Some(it.harm.is_some().into())),
+    )
+}

@@ -1,0 +1,138 @@
+//! `ombre experiment`: lists experiments, shows their results, and stops, ships or resumes them.
+
+mod report;
+
+use anyhow::ensure;
+use ombre_api::experiments::{
+    Experiment, ExperimentAction, ExperimentCommand, ExperimentList, ExperimentResults,
+};
+use ombre_api::views::Whole;
+use ombre_language::policy::is_name;
+
+use super::actor::ActorArgs;
+use super::controller_client::{ControllerArgs, ControllerClient, service_path, typed};
+use super::output::OutputFormat;
+use super::propagation::Followers;
+use crate::experiments::csv;
+
+/// `ombre experiment`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ExperimentArgs {
+    /// What to do.
+    #[command(subcommand)]
+    pub subcommand: ExperimentSubcommand,
+}
+
+/// The subcommands of `ombre experiment`.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum ExperimentSubcommand {
+    /// Show all experiments, with their verdicts.
+    List(ControllerArgs),
+    /// Show the verdict, each group by each goal, and the health of the groups.
+    Results(ResultsArgs),
+    /// End an experiment, and give all its units the first group. With a group, stop only that one.
+    Stop(GroupArgs),
+    /// End an experiment, and give all its units one group: the winner, unless another is named.
+    Ship(GroupArgs),
+    /// Undo `stop` and `ship`: units get their own groups again, and measuring continues.
+    Resume(ResumeArgs),
+}
+
+/// One experiment of a controller.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ExperimentName {
+    /// The controller.
+    #[command(flatten)]
+    pub at: ControllerArgs,
+    /// The service.
+    pub service: String,
+    /// The experiment.
+    pub experiment: String,
+}
+
+/// `ombre experiment results`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ResultsArgs {
+    /// The experiment.
+    #[command(flatten)]
+    pub of: ExperimentName,
+    /// Print CSV: a row for each goal and group.
+    #[arg(long, conflicts_with = "output")]
+    pub csv: bool,
+}
+
+/// `ombre experiment stop` and `ship`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct GroupArgs {
+    /// The experiment.
+    #[command(flatten)]
+    pub of: ExperimentName,
+    /// The group.
+    pub group: Option<String>,
+    /// Who decides, and why.
+    #[command(flatten)]
+    pub by: ActorArgs,
+}
+
+/// `ombre experiment resume`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ResumeArgs {
+    /// The experiment.
+    #[command(flatten)]
+    pub of: ExperimentName,
+    /// Who decides, and why.
+    #[command(flatten)]
+    pub by: ActorArgs,
+}
+
+/// Runs the subcommand.
+pub fn run(args: &ExperimentArgs, output: OutputFormat) -> anyhow::Result<()> {
+    let (of, command, group, by) = match &args.subcommand {
+        ExperimentSubcommand::List(at) => {
+            let list: Whole<ExperimentList> =
+                typed(ControllerClient::new(at)?.get("/v1/experiments"))?;
+            return output.print(&list, report::list(&list.experiments));
+        }
+        ExperimentSubcommand::Results(args) => return results(args, output),
+        ExperimentSubcommand::Stop(args) => {
+            (&args.of, ExperimentAction::Stop, &args.group, &args.by)
+        }
+        ExperimentSubcommand::Ship(args) => {
+            (&args.of, ExperimentAction::Ship, &args.group, &args.by)
+        }
+        ExperimentSubcommand::Resume(args) => (&args.of, ExperimentAction::Resume, &None, &args.by),
+    };
+    let command = ExperimentCommand {
+        command,
+        group: group.clone(),
+        reason: by.reason.clone(),
+        actor: Some(by.actor()),
+    };
+    let client = ControllerClient::new(&of.at)?;
+    let mut answer: Whole<Experiment> = typed(client.post(&of.path("/commands")?, &command))?;
+    let followers = Followers::wait(&client);
+    answer
+        .json
+        .insert("envoys_behind".to_owned(), followers.behind());
+    output.print(
+        &answer,
+        format_args!("{} is {}\n\n{}", answer.name, answer.text, followers.text()),
+    )
+}
+
+fn results(args: &ResultsArgs, output: OutputFormat) -> anyhow::Result<()> {
+    let client = ControllerClient::new(&args.of.at)?;
+    let results: Whole<ExperimentResults> = typed(client.get(&args.of.path("")?))?;
+    match args.csv {
+        true => output.print_raw(&results, &csv::text(&results)),
+        false => output.print(&results, report::results(&results)),
+    }
+}
+
+impl ExperimentName {
+    fn path(&self, rest: &str) -> anyhow::Result<String> {
+        let name = &self.experiment;
+        ensure!(is_name(name), "`{name}` is not the name of an experiment");
+        service_path(&self.service, &format!("/experiments/{name}{rest}"))
+    }
+}

@@ -1,0 +1,84 @@
+//! The features of a named unit, by the code and the plan that Envoys run.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ombre_language::experiments::{ExperimentSpec, GroupSpec};
+use ombre_plan::experiments::{Observations, Sighted, Sighting};
+use ombre_plan::headers::HeaderMap;
+use ombre_plan::plan::Cohort;
+use ombre_plan::targeting::KnownClient;
+
+use crate::policies::compiled::Compiled;
+
+/// A unit, and what audiences may ask about it.
+pub(crate) struct Subject {
+    pub(crate) unit: String,
+    /// In the host's serialization.
+    pub(crate) headers: Vec<u8>,
+    pub(crate) client: KnownClient,
+}
+
+/// The group that a unit gets in one experiment.
+pub(crate) struct Membership<'p> {
+    pub(crate) experiment: &'p ExperimentSpec,
+    pub(crate) group: &'p GroupSpec,
+    cohort: Cohort,
+}
+
+/// The names of the features of any of its groups.
+pub(crate) fn features(experiment: &ExperimentSpec) -> BTreeSet<&str> {
+    let names = experiment.groups.iter().flat_map(|it| it.features.keys());
+    names.map(String::as_str).collect()
+}
+
+/// The groups of a unit in the service at this position.
+pub(crate) fn memberships<'p>(
+    policy: &'p Compiled,
+    service: usize,
+    subject: &Subject,
+) -> Vec<Membership<'p>> {
+    let Some(plan) = policy.plan.services().get(service) else {
+        return Vec::new();
+    };
+    let groups = plan.evaluate(
+        subject.unit.as_bytes(),
+        HeaderMap::new(&subject.headers),
+        &subject.client,
+    );
+    let found = groups.into_iter().filter_map(|(cohort, served)| {
+        let (layer, position) = cohort.experiment();
+        let at = policy
+            .experiments
+            .binary_search_by_key(&[service, layer, position], |it| it.position);
+        let experiment = policy.experiments.get(at.ok()?)?;
+        let (_, name) = served.label.split_once('=')?;
+        let group = experiment.groups.iter().find(|it| it.name == name)?;
+        Some(Membership {
+            experiment,
+            group,
+            cohort,
+        })
+    });
+    found.collect()
+}
+
+impl Membership<'_> {
+    /// Whether the hash of the unit chose the group, and not an audience, a stop or a shipment.
+    pub(crate) fn is_split(&self) -> bool {
+        self.cohort.slot.is_some() && self.cohort.group() < self.experiment.groups.len()
+    }
+
+    /// The exposure of the unit to this group, if it counts.
+    pub(crate) fn exposure(&self, unit: &str, at_ms: u64) -> Option<Observations> {
+        let measured = self.experiment.measured.as_ref();
+        let measured = measured.filter(|it| it.goals.is_some() && self.is_split())?;
+        let mut observed = Observations::new(Arc::clone(&measured.stratum), at_ms);
+        observed.sightings.push(Sighting {
+            unit: measured.key.hash(unit.as_bytes()),
+            at_ms,
+            what: Sighted::Exposure(self.cohort.group().try_into().ok()?),
+        });
+        Some(observed)
+    }
+}

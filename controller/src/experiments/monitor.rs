@@ -1,0 +1,220 @@
+//! The leader's periodic work on experiments: it watches the health of groups, keeps verdicts fresh, and deletes what
+//! has expired. Health has a loop of its own, so that a long analysis delays no stop.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ombre_language::experiments::ExperimentSpec;
+use ombre_language::interventions::{Intervention, Signature};
+use ombre_language::raw::OnHarm;
+use ombre_release::duration::Moment;
+use parking_lot::{Mutex, RwLock};
+use serde_json::json;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::commands::{announce, intervene};
+use super::{Experiments, health, run_of, sentences};
+use crate::clock::wall;
+use crate::notify::EventBus;
+use crate::policies::compiled::Compiled;
+use crate::policies::publish::Publisher;
+use crate::store::{EntryKind, NewEntry};
+
+const TICK: Duration = Duration::from_secs(1);
+/// Analyses in the background pause for this multiple of the time that they took.
+const REST: u32 = 30;
+const CLEAN_UP: Duration = Duration::from_secs(3600);
+/// A group is stopped or reported once it has been harmful for this long. An outage of all groups can look like one
+/// group's for a moment.
+const CONFIRMATION: Duration = Duration::from_secs(3);
+/// A group that stays harmful, or is so again, raises no further alert within this time.
+const QUIET: Duration = Duration::from_secs(3600);
+
+/// By service, the name of a harmful group. It explains a fault that both versions of a release share.
+pub(crate) type HarmfulGroups = Arc<RwLock<BTreeMap<String, String>>>;
+
+/// Watches all experiments.
+pub(crate) struct Monitor {
+    experiments: Arc<Experiments>,
+    publisher: Arc<Publisher>,
+    events: EventBus,
+    harmful: HarmfulGroups,
+    /// Since when each group of each run has been harmful.
+    suspects: Mutex<BTreeMap<(u64, String), Instant>>,
+    /// When it was last reported.
+    alerted: Mutex<BTreeMap<(u64, String), Instant>>,
+}
+
+impl Monitor {
+    pub(crate) fn new(
+        experiments: Arc<Experiments>,
+        publisher: Arc<Publisher>,
+        events: EventBus,
+        harmful: HarmfulGroups,
+    ) -> Arc<Self> {
+        let (suspects, alerted) = Default::default();
+        Arc::new(Self {
+            experiments,
+            publisher,
+            events,
+            harmful,
+            suspects,
+            alerted,
+        })
+    }
+
+    /// Never returns.
+    pub(crate) async fn run(self: Arc<Self>) {
+        tokio::join!(self.watch_health(), self.refresh_verdicts());
+    }
+
+    /// The policy, while this controller leads.
+    fn policy(&self) -> Option<Arc<Compiled>> {
+        let active = self.publisher.status().active;
+        active
+            .filter(|_| self.publisher.leads())
+            .map(|it| it.compiled)
+    }
+
+    async fn watch_health(self: &Arc<Self>) {
+        loop {
+            sleep(TICK).await;
+            let (this, policy) = (Arc::clone(self), self.policy());
+            let _ = spawn_blocking(move || {
+                this.check(policy.as_ref().map_or(&[], |it| &it.experiments))
+            })
+            .await;
+        }
+    }
+
+    /// Reads the health of all groups, and acts on it. Blocks.
+    fn check(&self, all: &[ExperimentSpec]) {
+        let (mut harmful, runs) = (
+            BTreeMap::new(),
+            BTreeSet::from_iter(all.iter().filter_map(run_of)),
+        );
+        self.experiments
+            .findings
+            .write()
+            .retain(|run, _| runs.contains(run));
+        self.alerted.lock().retain(|_, at| at.elapsed() < QUIET);
+        let suspects = std::mem::take(&mut *self.suspects.lock());
+        for (spec, run) in all.iter().filter_map(|spec| Some((spec, run_of(spec)?))) {
+            let Ok(stored) = self.experiments.storage.with(|store| store.run(run)) else {
+                break;
+            };
+            let health = health::of(spec, &stored, wall());
+            self.experiments
+                .findings
+                .write()
+                .entry(run)
+                .or_default()
+                .health = health;
+            let groups = self
+                .experiments
+                .summary(spec)
+                .groups
+                .into_iter()
+                .enumerate();
+            for (at, group, harm) in groups.filter_map(|(at, it)| Some((at, it.name, it.harm?))) {
+                harmful.insert(
+                    spec.service.clone(),
+                    format!("group {group} of experiment {}", spec.name),
+                );
+                let key = (run, group.clone());
+                let since = suspects.get(&key).copied().unwrap_or_else(Instant::now);
+                self.suspects.lock().insert(key.clone(), since);
+                if since.elapsed() < CONFIRMATION {
+                    continue;
+                }
+                if at > 0 && spec.evaluation.on_harm == OnHarm::Stop {
+                    self.stop(spec, group, harm);
+                } else if !self.alerted.lock().contains_key(&key) {
+                    self.alert(spec, key, &sentences::harmful(spec, at, &harm));
+                }
+            }
+        }
+        *self.harmful.write() = harmful;
+    }
+
+    fn stop(&self, spec: &ExperimentSpec, group: String, reason: String) {
+        let by = Signature {
+            actor: None,
+            reason,
+            at: wall(),
+        };
+        let (change, verdict) = (
+            Intervention::StopGroup(group),
+            self.experiments.summary(spec).verdict,
+        );
+        if let Err(error) = intervene((&self.publisher, &self.events), spec, (change, by), verdict)
+        {
+            warn!(%error, service = spec.service, experiment = spec.name, "a harmful group is not stopped yet");
+        }
+    }
+
+    fn alert(&self, spec: &ExperimentSpec, (run, group): (u64, String), text: &str) {
+        let entry = NewEntry {
+            at: wall(),
+            kind: EntryKind::Alert,
+            by: None,
+            detail: json!({ "text": text, "alert": "harmful_group", "experiment": spec.name, "group": group }),
+        };
+        let entries = BTreeMap::from([(spec.service.clone(), entry)]);
+        if self
+            .publisher
+            .store()
+            .write(|store| store.save_history(&entries))
+            .is_ok()
+        {
+            self.alerted.lock().insert((run, group), Instant::now());
+            announce(
+                &self.publisher,
+                &self.events,
+                &spec.service,
+                EntryKind::Alert,
+            );
+        }
+    }
+
+    async fn refresh_verdicts(&self) {
+        let (mut due, mut cleaned) = (BTreeMap::<u64, Instant>::new(), None::<Instant>);
+        loop {
+            sleep(TICK).await;
+            let Some(policy) = self.policy() else {
+                continue;
+            };
+            due.retain(|_, at| *at > Instant::now());
+            let with_goals = policy
+                .experiments
+                .iter()
+                .filter(|it| !it.evaluation.goals.is_empty());
+            for (spec, run) in with_goals.filter_map(|spec| Some((spec, run_of(spec)?))) {
+                if let std::collections::btree_map::Entry::Vacant(next) = due.entry(run) {
+                    let begun = Instant::now();
+                    // `Experiments::problem` has the error.
+                    let _ = self.experiments.results(spec).await;
+                    next.insert(Instant::now() + begun.elapsed() * REST);
+                }
+            }
+            if cleaned.is_none_or(|at| at.elapsed() >= CLEAN_UP) && policy.slots.secret.is_some() {
+                cleaned = Some(Instant::now());
+                let experiments = Arc::clone(&self.experiments);
+                let _ = spawn_blocking(move || clean_up(&experiments, &policy.experiments)).await;
+            }
+        }
+    }
+}
+
+fn clean_up(experiments: &Experiments, all: &[ExperimentSpec]) {
+    let (runs, now) = (Vec::from_iter(all.iter().filter_map(run_of)), wall());
+    let expired = now
+        .unix_millis()
+        .saturating_sub(experiments.settings.retention.get());
+    let _ = experiments
+        .storage
+        .with(|store| store.retain(&runs, now, Moment::from_unix_millis(expired)));
+}

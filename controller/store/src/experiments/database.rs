@@ -1,0 +1,169 @@
+//! The connections of the store of experiments: one for writes, and others for reads.
+
+use std::path::{Path, PathBuf};
+
+use parking_lot::Mutex;
+use rusqlite::{Connection, TransactionBehavior};
+
+use super::schema;
+use crate::postgres::readers::Readers;
+use crate::postgres::session::Session;
+use crate::postgres::{BEGIN_READING, failure, transaction};
+use crate::sql::{Db, SqlError, SqlResult, Transaction};
+use crate::sqlite::connection;
+use crate::{PostgresServer, StoreError, directory};
+
+pub(super) const FILE: &str = "experiments.db";
+/// In KiB. Units arrive in random order, so every write needs pages from all over the file.
+const CACHE: i64 = 16 << 10;
+/// Writers of all controllers take turns, so that none deadlocks another or overwrites its counts. One that stops
+/// within a change loses its turn.
+const BEGIN: &str = "BEGIN;
+    SET LOCAL lock_timeout = '3s';
+    SET LOCAL idle_in_transaction_session_timeout = '3s';
+    SELECT version FROM experiment_schema FOR UPDATE";
+
+#[derive(Debug)]
+pub(super) enum Database {
+    Sqlite(Box<File>),
+    Postgres(Box<Server>),
+}
+
+#[derive(Debug)]
+pub(super) struct File {
+    path: PathBuf,
+    writer: Mutex<Connection>,
+    readers: Mutex<Vec<Connection>>,
+}
+
+#[derive(Debug)]
+pub(super) struct Server {
+    server: PostgresServer,
+    writer: Mutex<Option<Session>>,
+    readers: Readers,
+}
+
+impl Database {
+    pub(super) fn open(dir: &Path) -> Result<Self, StoreError> {
+        directory::create(dir)?;
+        let path = dir.join(FILE);
+        let writer = connection::open(&path).map_err(explained)?;
+        let sized = writer.pragma_update(None, "cache_size", -CACHE);
+        sized.map_err(|error| StoreError::of_database(&path, error))?;
+        schema::upgrade_file(&writer, &path).map_err(explained)?;
+        Ok(Self::Sqlite(Box::new(File {
+            path,
+            writer: Mutex::new(writer),
+            readers: Mutex::default(),
+        })))
+    }
+
+    pub(super) fn connect(server: &PostgresServer) -> Result<Self, StoreError> {
+        let (session, missing) = missing_steps(server)?;
+        if missing.is_some() {
+            return Err(StoreError::NotMigrated(server.address().to_owned()));
+        }
+        Ok(Self::Postgres(Box::new(Server {
+            server: server.clone(),
+            writer: Mutex::new(Some(session)),
+            readers: Readers::new(server.clone()).map_err(|error| failure(server, error))?,
+        })))
+    }
+
+    pub(super) fn migrate(server: &PostgresServer) -> Result<(), StoreError> {
+        let (session, missing) = missing_steps(server)?;
+        let migrated = missing.map_or(Ok(()), |sql| session.migrate(&sql));
+        migrated.map_err(|error| failure(server, error))
+    }
+
+    /// Stores all of `work` or nothing. When it returns, the change is durable.
+    pub(super) fn write<T>(
+        &self,
+        work: impl FnOnce(&Transaction<'_>) -> SqlResult<T>,
+    ) -> Result<T, StoreError> {
+        let written = || match self {
+            Self::Sqlite(file) => {
+                let mut writer = file.writer.lock();
+                let change = writer.transaction_with_behavior(TransactionBehavior::Immediate)?;
+                let done = work(&Transaction::new(Db::Sqlite(&change)))?;
+                change.commit()?;
+                Ok(done)
+            }
+            Self::Postgres(database) => {
+                let mut writer = database.writer.lock();
+                let session = writer.take().filter(|session| !session.is_broken());
+                let session = session.map_or_else(|| Session::open(&database.server), Ok)?;
+                // After a failure the connection may be within a transaction, and so it is not kept.
+                let done = transaction(&session, BEGIN, work)?;
+                *writer = Some(session);
+                Ok(done)
+            }
+        };
+        written().map_err(|error| self.failed(error))
+    }
+
+    /// Reads. Each statement sees what was committed before it.
+    pub(super) fn read<T>(
+        &self,
+        work: impl FnOnce(&Db<'_>) -> SqlResult<T>,
+    ) -> Result<T, StoreError> {
+        let read = match self {
+            Self::Sqlite(file) => {
+                let idle = file.readers.lock().pop();
+                let fix = "restart the controller, which creates it";
+                let reader =
+                    idle.map_or_else(|| connection::open_read_only(&file.path, fix), Ok)?;
+                let read = work(&Db::Sqlite(&reader));
+                file.readers.lock().push(reader);
+                read
+            }
+            Self::Postgres(database) => database.readers.read(work),
+        };
+        read.map_err(|error| self.failed(error))
+    }
+
+    /// Reads the contents as they were at one time.
+    pub(super) fn read_at_once<T>(
+        &self,
+        work: impl FnOnce(&Db<'_>) -> SqlResult<T>,
+    ) -> Result<T, StoreError> {
+        match self {
+            Self::Sqlite(_) => self.read(|db| match db {
+                Db::Sqlite(reader) => reader.unchecked_transaction().map(|_open| work(db))?,
+                Db::Postgres(_) => work(db),
+            }),
+            Self::Postgres(database) => Session::open(&database.server)
+                .and_then(|session| transaction(&session, BEGIN_READING, |db| work(db)))
+                .map_err(|error| self.failed(error)),
+        }
+    }
+
+    fn failed(&self, error: SqlError) -> StoreError {
+        match self {
+            Self::Sqlite(file) => explained(StoreError::of_database(&file.path, error)),
+            Self::Postgres(database) => failure(&database.server, error),
+        }
+    }
+}
+
+fn missing_steps(server: &PostgresServer) -> Result<(Session, Option<String>), StoreError> {
+    let failed = |error| failure(server, error);
+    let session = Session::open(server).map_err(failed)?;
+    let found = schema::version(&Db::Postgres(&session)).map_err(failed)?;
+    Ok((
+        session,
+        schema::upgrade(found, Path::new(server.address()))?,
+    ))
+}
+
+/// Damage here costs results, not the groups of users.
+fn explained(error: StoreError) -> StoreError {
+    match error {
+        StoreError::Damaged { path, found } => StoreError::File {
+            path,
+            source: std::io::Error::other(format!("it is damaged: {found}")),
+            fix: "stop ombre and move the file away; `ombre restore` then brings results back from a backup",
+        },
+        other => other,
+    }
+}

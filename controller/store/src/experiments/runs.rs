@@ -1,0 +1,153 @@
+//! Runs and their strata: what is known of an experiment beside its units, and how long it is kept.
+
+use ombre_plan::experiments::Stratum;
+use ombre_release::duration::Moment;
+use xxhash_rust::xxh64::Xxh64;
+
+use super::facts::last_unit;
+use super::{ExperimentStore, GroupHealth};
+use crate::StoreError;
+use crate::sql::{Db, SqlResult, Transaction};
+use crate::tables::columns::{signed, to_json, unsigned};
+
+/// A filter that has sent nothing for this long repeats no report any more.
+const SENDER_MS: i64 = 86_400_000;
+
+/// An experiment with one salt.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Run {
+    /// Of its units, one in 2^`halvings` is kept.
+    pub halvings: u32,
+    /// The sightings that filters and controllers had no room for.
+    pub lost: u64,
+    /// Oldest first.
+    pub strata: Vec<StoredStratum>,
+}
+
+/// A period of a run with constant weights.
+#[derive(Clone, Debug, PartialEq)]
+pub struct StoredStratum {
+    /// See [`StoredStratum::id_of`].
+    pub id: i64,
+    /// The time of its first observation, in Unix milliseconds.
+    pub since_ms: u64,
+    /// The name and the slots of each group.
+    pub groups: Vec<(String, u32)>,
+    /// The requests of each group.
+    pub health: Vec<GroupHealth>,
+}
+
+impl StoredStratum {
+    /// 40 bits that identify a stratum within its run.
+    pub fn id_of(stratum: &Stratum) -> i64 {
+        let mut hash = Xxh64::new(stratum.resumed_ms);
+        for (name, slots) in &stratum.groups {
+            hash.update(format!("{name} {slots} ").as_bytes());
+        }
+        signed(hash.digest() >> 24)
+    }
+
+    pub(super) fn new(stratum: &Stratum, since_ms: u64) -> Self {
+        Self {
+            id: Self::id_of(stratum),
+            since_ms,
+            groups: stratum.groups.clone(),
+            health: vec![GroupHealth::default(); stratum.groups.len()],
+        }
+    }
+
+    /// The strata of a run, or only the one with this id.
+    pub(super) fn read(db: &Db<'_>, run: i64, only: Option<i64>) -> SqlResult<Vec<Self>> {
+        let sql = "SELECT stratum, since, weights, health FROM experiment_strata
+            WHERE run = ?1 AND (?2 IS NULL OR stratum = ?2) ORDER BY since";
+        db.query(sql, &[&run, &only], |row| {
+            Ok(Self {
+                id: row.get(0)?,
+                since_ms: unsigned(row.get(1)?),
+                groups: serde_json::from_str(&row.get::<String>(2)?)?,
+                health: serde_json::from_str(&row.get::<String>(3)?)?,
+            })
+        })
+    }
+
+    pub(super) fn store(&self, change: &Transaction<'_>, run: i64) -> SqlResult<()> {
+        let sql = "INSERT INTO experiment_strata VALUES (?1, ?2, ?3, ?4, ?5)
+            ON CONFLICT (run, stratum) DO UPDATE SET since = excluded.since, health = excluded.health";
+        let (groups, health) = (to_json(&self.groups)?, to_json(&self.health)?);
+        change
+            .execute(
+                sql,
+                &[&run, &self.id, &signed(self.since_ms), &groups, &health],
+            )
+            .map(drop)
+    }
+}
+
+/// Adds a run or its losses, and returns its halvings.
+pub(super) fn touch(change: &Transaction<'_>, run: i64, lost: u64, now: Moment) -> SqlResult<u32> {
+    let sql = "INSERT INTO experiment_runs AS known VALUES (?1, 0, ?2, ?3)
+        ON CONFLICT (run) DO UPDATE SET lost = known.lost + excluded.lost, used = excluded.used RETURNING halvings";
+    let now = signed(now.unix_millis());
+    let halvings =
+        change.query_first(sql, &[&run, &signed(lost), &now], |row| row.get::<i64>(0))?;
+    Ok(halvings.unwrap_or(0) as u32)
+}
+
+impl ExperimentStore {
+    /// A run; an empty one if nothing of it is stored.
+    pub fn run(&self, run: u64) -> Result<Run, StoreError> {
+        let (sql, run) = (
+            "SELECT halvings, lost FROM experiment_runs WHERE run = ?1",
+            signed(run),
+        );
+        self.database.read(|db| {
+            let found =
+                db.query_first(sql, &[&run], |row| Ok((row.get::<i64>(0)?, row.get(1)?)))?;
+            let (halvings, lost) = found.unwrap_or_default();
+            Ok(Run {
+                halvings: halvings as u32,
+                lost: unsigned(lost),
+                strata: StoredStratum::read(db, run, None)?,
+            })
+        })
+    }
+
+    /// From now on keeps one in 2^`halvings` units of a run, the same share in every group.
+    pub fn narrow(&self, run: u64, halvings: u32) -> Result<(), StoreError> {
+        let sql = "UPDATE experiment_runs SET halvings = ?2 WHERE run = ?1 AND halvings < ?2";
+        let run = signed(run);
+        self.database
+            .write(|change| change.execute(sql, &[&run, &i64::from(halvings)]))?;
+        self.delete_after(run, last_unit(halvings))
+    }
+
+    /// Notes that the policy has these runs, and deletes those that no policy has had since `expired`.
+    pub fn retain(&self, runs: &[u64], now: Moment, expired: Moment) -> Result<(), StoreError> {
+        let (now, expired) = (signed(now.unix_millis()), signed(expired.unix_millis()));
+        let old = self.database.write(|change| {
+            for run in runs {
+                change.execute(
+                    "UPDATE experiment_runs SET used = ?2 WHERE run = ?1",
+                    &[&signed(*run), &now],
+                )?;
+            }
+            change.execute(
+                "DELETE FROM experiment_senders WHERE used < ?1",
+                &[&(now - SENDER_MS)],
+            )?;
+            change.query(
+                "SELECT run FROM experiment_runs WHERE used < ?1",
+                &[&expired],
+                |row| row.get(0),
+            )
+        })?;
+        for run in old {
+            self.delete_after(run, -1)?;
+            self.database.write(|change| {
+                change.execute("DELETE FROM experiment_strata WHERE run = ?1", &[&run])?;
+                change.execute("DELETE FROM experiment_runs WHERE run = ?1", &[&run])
+            })?;
+        }
+        Ok(())
+    }
+}
