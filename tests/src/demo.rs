@@ -5,6 +5,7 @@ mod args;
 mod lines;
 mod policy_file;
 mod several;
+mod shoppers;
 mod tour;
 mod xds;
 
@@ -183,6 +184,9 @@ impl Demo {
             println!("all {} lines show what they should\n", LINES.len());
         }
         let _load = (rate > 0).then(|| self.traffic(rate)).transpose()?;
+        if rate > 0 {
+            shoppers::start(self.envoy.address(), &self.controller)?;
+        }
         let several = self.several.as_ref().filter(|_| rate > 0);
         let pace = Duration::from_secs(1) / rate.max(1);
         let _more = several.map(|it| it.traffic(pace, shots())).transpose()?;
@@ -254,7 +258,7 @@ impl Demo {
         println!(
             "\nThe demo page releases v2 step by step, and makes it fail.\n\nLet the commands of the documentation work with this demo, and see how the release stands:\n  \
              export PATH={}:$PATH OMBRE_CONTROLLER=http://{} OMBRE_STATE_DIR={}\n  \
-             ombre status shop\n\nCtrl-C ends the demo.\n",
+             ombre status shop\n  ombre experiment results shop button\n\nCtrl-C ends the demo.\n",
             binaries::ombre().map_or_else(
                 |_| "target/debug".to_owned(),
                 |ombre| ombre.with_file_name("").display().to_string()

@@ -26,9 +26,9 @@ pub struct ExperimentArgs {
 /// The subcommands of `ombre experiment`.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ExperimentSubcommand {
-    /// Show all experiments, with their verdicts.
+    /// Show all experiments, and which group wins each.
     List(ControllerArgs),
-    /// Show the verdict, each group by each goal, and the health of the groups.
+    /// Show which group wins, each group by each goal, and the health of the groups.
     Results(ResultsArgs),
     /// End an experiment, and give all its units the first group. With a group, stop only that one.
     Stop(GroupArgs),

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use serde_json::Value;
 
+use super::shoppers;
 use crate::binaries;
 
 /// `file:line:column: path: message`, as far as the place is known.
@@ -32,8 +33,9 @@ pub(super) fn prepare(dir: &Path) -> Result<PathBuf> {
         std::fs::remove_file(dir.join(log)).ok();
     }
     let example = binaries::workspace().join("envoy/demo-policy.yaml");
-    let text = std::fs::read(&example)
+    let mut text = std::fs::read(&example)
         .with_context(|| format!("`{}` cannot be read", example.display()))?;
+    text.extend(format!("\n{}", shoppers::experiment()).bytes());
     if std::fs::read(&policy).is_ok_and(|edited| edited != text) {
         std::fs::rename(&policy, dir.join("policy.previous.yaml"))?;
     }

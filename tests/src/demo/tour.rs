@@ -13,6 +13,7 @@ use serde::Deserialize;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
+use super::shoppers;
 use crate::controller::Controller;
 use crate::upstream::{Faults, Upstream};
 
@@ -93,5 +94,5 @@ fn new_release() -> Result<String> {
         .lines()
         .map(|line| format!("    {line}\n"))
         .collect();
-    Ok(service.replace(BUILD, &format!("bld-{build:x}")) + &release)
+    Ok(service.replace(BUILD, &format!("bld-{build:x}")) + &release + &shoppers::experiment())
 }

@@ -39,6 +39,7 @@ async fn only_documents_and_health_are_served() {
     }
     let expected = [
         "GET /healthz: 200",
+        "POST /v1/delivery/observations: 400",
         "POST /v1/delivery/outcomes: 400",
         "POST /v1/delivery/{kind}: 200",
     ];

@@ -108,7 +108,10 @@ fn failure_is_never_a_slow_or_fast_answer() {
 #[test]
 fn hashes_of_units_never_change() {
     // Stored units are found by them.
-    assert_eq!(KEY.derive("arm:shop/shop/button").hash(b"ann"), 0);
+    assert_eq!(
+        KEY.derive("arm:shop/shop/button").hash(b"ann"),
+        7_790_362_280_126_767_215
+    );
 }
 
 proptest! {

@@ -1,0 +1,9 @@
+# The demo appends these lines to the service of demo-policy.yaml. Its shoppers buy more often with the green button.
+experiment:
+  experiment: button
+  groups:
+    - { name: control, weight: 50, features: { color: gray } }
+    - { name: green, weight: 50, features: { color: green } }
+  goals:
+    - { name: purchase, route: shop-api }
+    - { name: revenue, event: order, value: sum }
