@@ -139,6 +139,3 @@ impl Experiments {
 fn run_of(spec: &ExperimentSpec) -> Option<u64> {
     spec.measured.as_ref().map(|it| it.stratum.run)
 }
-
-#[cfg(test)]
-mod tests;

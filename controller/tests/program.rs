@@ -9,6 +9,8 @@
 
 #[path = "program/docs.rs"]
 mod docs;
+#[path = "program/experiments.rs"]
+mod experiments;
 #[path = "program/files.rs"]
 mod files;
 #[path = "program/leader.rs"]

@@ -116,7 +116,12 @@ async fn guardrail_store() -> Result<String> {
 #[tokio::test]
 async fn metrics_and_docs_agree() -> Result<()> {
     let store = guardrail_store().await?;
-    let setup = Setup::new(POLICY).arguments(&[
+    let groups = "[{ name: a, weight: 50 }, { name: b, weight: 50 }]";
+    let goals = "[{ name: views, route: pages }]";
+    let policy = format!(
+        "{POLICY}    experiment: {{ experiment: look, groups: {groups}, goals: {goals} }}\n"
+    );
+    let setup = Setup::new(&policy).arguments(&[
         "--webhook",
         "http://127.0.0.1:1/hook",
         "--guardrail-promql",
@@ -138,6 +143,7 @@ async fn metrics_and_docs_agree() -> Result<()> {
                 ensure!(is_sampled, "no evidence yet");
                 let has_value = text.contains("ombre_guardrail_value{");
                 ensure!(has_value, "no guardrail yet");
+                ensure!(text.contains("ombre_group_units{"), "no analysis yet");
                 Ok(text)
             })
             .await?;

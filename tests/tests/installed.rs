@@ -45,6 +45,16 @@ fn pid(process: &Process) -> Result<Pid> {
 
 #[tokio::test]
 async fn tutorial_goes_to_a_fail_back_and_the_next_version() -> Result<()> {
+    follow("first-canary.md", 6).await
+}
+
+#[tokio::test]
+async fn tutorial_finds_and_ships_a_winner() -> Result<()> {
+    follow("first-experiment.md", 1).await
+}
+
+/// Runs the commands of a page, which checks the answers to so many requests.
+async fn follow(name: &str, requests: usize) -> Result<()> {
     let (dir, bin) = (tempfile::tempdir()?, tempfile::tempdir()?);
     symlink(binaries::ombre()?, bin.path().join("ombre"))?;
     let envoy = format!(
@@ -52,7 +62,7 @@ async fn tutorial_goes_to_a_fail_back_and_the_next_version() -> Result<()> {
         binaries::envoy()?.display()
     );
     program(&bin.path().join("envoy"), &envoy)?;
-    let mut page = fs::read_to_string(binaries::workspace().join("docs/first-canary.md"))?;
+    let mut page = fs::read_to_string(binaries::workspace().join("docs").join(name))?;
     let (mut ports, mut sed) = (Vec::new(), String::new());
     for example in ["8080", "9901", "9001", "9002", "9003"] {
         let port = Port::free()?;
@@ -74,9 +84,13 @@ async fn tutorial_goes_to_a_fail_back_and_the_next_version() -> Result<()> {
             None => format!("{line}\n"),
         });
     let script: String = lines.collect();
-    ensure!(script.matches("prints 'curl").count() == 6, "{script}");
+    ensure!(
+        script.matches("prints 'curl").count() == requests,
+        "{script}"
+    );
 
     let api = Port::free()?;
+    let script = script.replace("127.0.0.1:8600", &api.address().to_string());
     let mut bash = Command::new("bash");
     bash.args(["-c", &format!("{PRELUDE}{script}")])
         .current_dir(&dir);

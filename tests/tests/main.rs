@@ -21,6 +21,7 @@ mod eight_places;
 mod entry;
 mod envoys;
 mod evidence;
+mod experiments;
 mod explain_in_band;
 mod fail_back;
 mod failure;

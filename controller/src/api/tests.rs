@@ -19,6 +19,7 @@ use crate::testing::policies::{publish, text};
 mod access;
 mod audit;
 mod delivery_port;
+mod experiments;
 mod other_releases;
 mod pending_polls;
 mod previews;
@@ -329,6 +330,7 @@ async fn status_shows_active_policy_and_last_error() {
         "reads_claims": false,
         "audiences": [],
         "lanes": [],
+        "experiments": [],
     }]);
     assert_eq!(status["policy"]["services"], services);
     assert_eq!(

@@ -145,7 +145,7 @@ fn plan(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<Plan> {
             .iter()
             .any(|it| it.service == args.service)
     {
-        output.warn("a running controller gives other groups once weights or shares have changed: `--controller URL` prints the real ones");
+        output.remark("note: a running controller gives other groups once weights or shares have changed: `--controller URL` prints the real ones");
     }
     Ok(compiled.plan)
 }

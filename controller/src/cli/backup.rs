@@ -1,6 +1,5 @@
 //! `ombre backup` copies what a controller has stored into one file, and `ombre restore` brings it back.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -54,13 +53,14 @@ pub fn backup(args: &BackupArgs, output: OutputFormat) -> anyhow::Result<()> {
         None => Store::backup(dir, &args.file)?,
     }
     if server.is_some() || ExperimentStore::is_in(dir) {
-        let added = match experiments(server.as_ref(), dir) {
+        match experiments(server.as_ref(), dir).and_then(|store| store.add_to_backup(&args.file)) {
             // A database of an earlier release has no experiments.
-            Err(StoreError::NotMigrated(_)) => Ok(()),
-            opened => opened.and_then(|store| store.add_to_backup(&args.file)),
-        };
-        // An incomplete copy must not be taken for a backup.
-        added.inspect_err(|_| drop(fs::remove_file(&args.file)))?;
+            Ok(()) | Err(StoreError::NotMigrated(_)) => {}
+            // The backup of releases is whole, and matters more.
+            Err(error) => output.warn(format_args!(
+                "the backup lacks the results of experiments: {error}"
+            )),
+        }
     }
     let file = args.file.display().to_string();
     output.print(&json!({ "file": file }), format_args!("wrote `{file}`"))

@@ -34,7 +34,7 @@ pub(crate) fn intervene(
         kind: EntryKind::Experiment,
         by: Some((actor.to_owned(), by.reason.clone())),
         detail: json!({
-            "text": text, "command": command, "experiment": spec.name, "group": group, "verdict": verdict,
+            "text": text, "command": command, "experiment": spec.name, "group": group, "verdict": verdict.map(|it| it.text),
         }),
     };
     publisher.intervene(spec, &change, by, entry)?;

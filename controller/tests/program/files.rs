@@ -71,7 +71,13 @@ fn status_with(dir: &Path, serving: &Serving, words: &[&str]) -> String {
 fn ids_of_an_ordinary_list_get_their_groups() {
     let dir = shop();
     let clean = assign(dir.path(), "ann\nzoë\n".as_bytes(), "text");
-    assert_eq!((clean.0, clean.1.lines().count(), &*clean.2), (0, 2, ""));
+    assert_eq!((clean.0, clean.1.lines().count()), (0, 2));
+    assert!(
+        clean
+            .2
+            .starts_with("note: a running controller gives other groups")
+            && clean.2.lines().count() == 1
+    );
     for ids in [
         "ann \n\tzoë".into(),
         "\u{feff}ann\r\n\r\n# the second\r\nzoë\r\n".into(),

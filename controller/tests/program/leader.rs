@@ -9,7 +9,7 @@ use super::state::Stored;
 use super::*;
 
 /// A server with the tables of ombre.
-fn database() -> Postgres {
+pub(super) fn database() -> Postgres {
     let database = Postgres::start().unwrap();
     let dir = dir_with(&[]);
     let output = run(dir.path(), &["migrate", "--store", &database.url()]);
@@ -22,7 +22,7 @@ fn folder() -> tempfile::TempDir {
     dir_with(&[("policy.yaml", &format!("{POLICY}{RELEASED}"))])
 }
 
-fn start(dir: &Path, database: &Postgres) -> Stored {
+pub(super) fn start(dir: &Path, database: &Postgres) -> Stored {
     Stored {
         serving: Serving::with(dir, &["--store", &database.url()]),
         state: dir.join("state"),
@@ -42,7 +42,7 @@ fn leads(controller: &Stored) -> bool {
     metrics.lines().any(|line| line == "ombre_standby 0")
 }
 
-fn wait_until(what: &str, holds: impl Fn() -> bool) {
+pub(super) fn wait_until(what: &str, holds: impl Fn() -> bool) {
     let start = Instant::now();
     while !holds() {
         assert!(start.elapsed() < SOON, "not in time: {what}");

@@ -16,7 +16,7 @@ const EXPERIMENT: &str =
     "    experiment: { experiment: look, groups: [{ name: dark, weight: 100 }] }\n";
 
 /// Each command in an order in which it has something to answer, and its exit code.
-const COMMANDS: [(&str, &[&str], i32); 45] = [
+const COMMANDS: [(&str, &[&str], i32); 51] = [
     ("validate", &["policy.yaml"], 0),
     ("plan", &["policy.yaml"], 0),
     ("plan", &["next.yaml"], 2),
@@ -64,6 +64,12 @@ const COMMANDS: [(&str, &[&str], i32); 45] = [
     ("wait", &["shop", "--for", "failed-back"], 0),
     ("wait", &["shop", "--for", "promoted"], 2),
     ("unlock", &["shop"], 1),
+    ("experiment list", &[], 0),
+    ("experiment results", &["shop", "look"], 0),
+    ("experiment ship", &["shop", "look"], 1),
+    ("experiment ship", &["shop", "look", "dark"], 0),
+    ("experiment stop", &["shop", "look"], 0),
+    ("experiment resume", &["shop", "look"], 0),
     ("history", &[], 0),
     ("audit", &[], 0),
     ("console", &[], 0),
@@ -191,6 +197,9 @@ fn every_command_answers_in_json_and_with_its_exit_code() {
             "route on",
             "blackout",
             "approve",
+            "experiment ship",
+            "experiment stop",
+            "experiment resume",
         ];
         if is_command.contains(&name) {
             all.extend(REASON);

@@ -235,3 +235,44 @@ fn report_is_repeated_until_it_is_too_old() {
     assert_eq!(vm.tick(10_000, "403"), Some((3, 0)), "both are stale");
     assert_eq!(vm.tick(900, "204"), None, "a refusal is not repeated");
 }
+
+#[test]
+fn observations_are_repeated_until_they_are_stored() {
+    use ombre_plan::experiments::{ObservationReport, Observations, Stratum};
+    let host = FakeHost::default();
+    let uplink = Uplink {
+        cluster: "ombre".to_owned(),
+        token: None,
+        node: "envoy".to_owned(),
+        instance: 1,
+    };
+    let stratum = Stratum {
+        run: 1,
+        resumed_ms: 0,
+        groups: Vec::new(),
+    };
+    let observed = Observations::new(stratum.into(), 0);
+    let mut uploader = Uploader::new(&host);
+    for (name, after_ms, expected, answer) in [
+        ("first", 0, Some(1), Some("503")),
+        ("too soon", 400, None, None),
+        ("after a failure", 100, Some(1), None),
+        ("under way", 3000, None, None),
+        ("call dropped", 1000, Some(1), Some("403")),
+        ("refused", 9000, None, None),
+        ("an hour later", 3_600_000, Some(1), Some("204")),
+        ("next", 500, Some(2), None),
+    ] {
+        host.advance(after_ms);
+        let before = host.uploads.borrow().len();
+        if uploader.is_due(host.now_ms(), true) {
+            uploader.send(&host, &uplink, |taken, _| taken.push(observed.clone()));
+        }
+        let sent = host.uploads.borrow().get(before).cloned();
+        let sent = sent.map(|bytes| ObservationReport::decode(&bytes).unwrap().head.sequence);
+        assert_eq!(sent, expected, "{name}");
+        if let Some(status) = answer {
+            uploader.on_response(&host, before as u32, status.as_bytes());
+        }
+    }
+}

@@ -1,4 +1,4 @@
-//! Every example in `docs/policy.md` and `docs/audiences.md` loads, and every field of the language has an example.
+//! Every example in `docs/policy.md`, `docs/audiences.md` and `docs/experiments.md` loads, and every field of the language has an example.
 #![expect(clippy::panic, reason = "a test that cannot go on must stop")]
 
 use std::collections::BTreeSet;
@@ -14,7 +14,8 @@ use serde_json::Value;
 
 const PAGE: &str = concat!(
     include_str!("../../../docs/policy.md"),
-    include_str!("../../../docs/audiences.md")
+    include_str!("../../../docs/audiences.md"),
+    include_str!("../../../docs/experiments.md")
 );
 
 /// A fenced block: the words after the fence, and its text.

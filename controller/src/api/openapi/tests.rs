@@ -19,6 +19,7 @@ const OPERATIONS: &[&str] = &[
     "GET /v1/decisions",
     "GET /v1/envoys",
     "GET /v1/events",
+    "GET /v1/experiments",
     "GET /v1/fleet",
     "GET /v1/history",
     "GET /v1/nodes",
@@ -27,12 +28,17 @@ const OPERATIONS: &[&str] = &[
     "GET /v1/policy",
     "GET /v1/services",
     "GET /v1/services/{service}",
+    "GET /v1/services/{service}/experiments/{experiment}",
+    "GET /v1/services/{service}/experiments/{experiment}/csv",
     "GET /v1/services/{service}/series",
     "GET /v1/services/{service}/sync-log",
     "GET /v1/session",
     "GET /v1/session/provider",
     "GET /v1/status",
     "PATCH /v1/overrides",
+    "POST /ofrep/v1/evaluate/flags",
+    "POST /ofrep/v1/evaluate/flags/{key}",
+    "POST /v1/delivery/observations",
     "POST /v1/delivery/outcomes",
     "POST /v1/delivery/{kind}",
     "POST /v1/explain",
@@ -41,6 +47,8 @@ const OPERATIONS: &[&str] = &[
     "POST /v1/recover",
     "POST /v1/services/{service}/commands",
     "POST /v1/services/{service}/commands/preview",
+    "POST /v1/services/{service}/events",
+    "POST /v1/services/{service}/experiments/{experiment}/commands",
     "POST /v1/services/{service}/orders",
     "POST /v1/services/{service}/sync-log",
     "POST /v1/session",
@@ -85,7 +93,10 @@ async fn document_is_valid_and_complete() {
             .flatten()
             .filter(|it| it["in"] == "path");
         assert_eq!(in_path.count(), wanted, "{name}");
-        let is_report = operation["operationId"] == "report_outcomes";
+        let is_report = operation["operationId"]
+            .as_str()
+            .unwrap()
+            .starts_with("report_");
         let success = if is_report { "204" } else { "200" };
         assert!(operation["responses"][success].is_object(), "{name}");
     }

@@ -14,7 +14,7 @@ use crate::sqlite::connection;
 const FIX: &str = "name a file that `ombre backup` has written";
 
 impl ExperimentStore {
-    /// Adds all experiments to a backup, as they are at one time.
+    /// Adds all experiments to a backup, as they are at one time. When that fails, it has none.
     pub fn add_to_backup(&self, backup: &Path) -> Result<(), StoreError> {
         let failed = |error| StoreError::of_database(backup, error);
         let file = Connection::open(backup).map_err(failed)?;
@@ -32,8 +32,10 @@ impl ExperimentStore {
     pub fn is_in_backup(backup: &Path) -> Result<bool, StoreError> {
         let file = connection::open_read_only(backup, FIX)?;
         // The restore of the other tables says what is wrong with a file that is no database.
-        let found = schema::version(&Db::Sqlite(&file)).unwrap_or(0);
-        schema::upgrade(found, backup).map(|_| found > 0)
+        let db = Db::Sqlite(&file);
+        schema::upgrade(schema::version(&db).unwrap_or(0), backup)?;
+        let run = db.query_first("SELECT run FROM experiment_runs LIMIT 1", &[], |_| Ok(()));
+        Ok(run.is_ok_and(|found| found.is_some()))
     }
 
     /// Replaces all experiments by those of a backup that has some. When that fails, nothing changes.

@@ -152,15 +152,23 @@ fn changed(before: &[PolicyFile], after: &[PolicyFile]) -> Map<String, Value> {
         .collect()
 }
 
-/// The row of `slots` that holds the imported rollouts. The names of all others contain a colon.
+/// The row of `slots` that holds the imported rollouts. The names of slot tables contain a colon.
 const IMPORTED: &str = "imported";
+/// The row that holds all further fields of [`SlotTables`]. It has the form of a slot table with one empty arm, because
+/// controllers of release 2144a06 read every row as one, also during a rolling upgrade.
+const FURTHER: &str = "further";
 
 /// The slots of all groups.
 pub(crate) fn read_slots(db: &Db<'_>) -> SqlResult<SlotTables> {
     let sql = "SELECT name, arms FROM slots";
     let tables = db.query(sql, &[], |row| Ok((row.get(0)?, json(row, 1)?)))?;
     let mut tables: Map<String, Value> = tables.into_iter().collect();
-    let mut slots = Map::from_iter(tables.remove_entry(IMPORTED));
+    let further = tables.remove(FURTHER);
+    let further = further
+        .as_ref()
+        .and_then(|it| it.pointer("/0/fields")?.as_object());
+    let mut slots = further.cloned().unwrap_or_default();
+    slots.extend(tables.remove_entry(IMPORTED));
     slots.insert("tables".to_owned(), tables.into());
     Ok(serde_json::from_value(slots.into())?)
 }
@@ -168,10 +176,17 @@ pub(crate) fn read_slots(db: &Db<'_>) -> SqlResult<SlotTables> {
 /// Replaces the slots of all groups.
 pub(crate) fn replace_slots(change: &Transaction<'_>, slots: &SlotTables) -> SqlResult<()> {
     change.execute("DELETE FROM slots", &[])?;
-    let slots = serde_json::to_value(slots)?;
-    let tables = slots.get("tables").and_then(Value::as_object);
-    let imported = slots.as_object().and_then(|it| it.get_key_value(IMPORTED));
-    for (name, arms) in tables.into_iter().flatten().chain(imported) {
+    let mut fields: Map<String, Value> = serde_json::from_value(serde_json::to_value(slots)?)?;
+    let mut rows: Map<String, Value> =
+        serde_json::from_value(fields.remove("tables").unwrap_or_default())?;
+    rows.extend(fields.remove_entry(IMPORTED));
+    if !fields.is_empty() {
+        rows.insert(
+            FURTHER.to_owned(),
+            json!([{ "name": FURTHER, "stack": [], "fields": fields }]),
+        );
+    }
+    for (name, arms) in &rows {
         let sql = "INSERT INTO slots (name, arms) VALUES (?1, ?2)";
         change.execute(sql, &[name, &arms.to_string()])?;
     }

@@ -1,0 +1,127 @@
+//! `ombre experiment stop`, `ship` and `resume`, as users and the history see them.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use ombre_tests::binaries;
+use ombre_tests::envoy::Example;
+use ombre_tests::feed::Feed;
+use ombre_tests::poll::{SOON, eventually};
+use ombre_tests::previous::gunzip;
+use ombre_tests::stack::{Setup, Stack};
+use ombre_tests::with_every_feed;
+use serde_json::json;
+
+use super::{is_green, ombre, page, policy, results_with, visit};
+
+with_every_feed!(decision_outlasts_restarts_and_edits);
+
+const GOAL: &str = "      goals: [{ name: views, route: pages, value: count }]\n";
+
+async fn command(stack: &Stack, words: &[&str]) -> Result<String> {
+    let (verb, group) = words.split_at(1);
+    let all = [
+        &["experiment"],
+        verb,
+        &["shop", "button"],
+        group,
+        &["--reason", "a test"],
+    ];
+    ombre(stack, &all.concat()).await
+}
+
+async fn users_get(stack: &Stack, expected: &[bool]) -> Result<()> {
+    eventually(SOON, "users get their groups", async || {
+        ensure!(visit(stack, 0..expected.len()).await? == expected);
+        Ok(())
+    })
+    .await
+}
+
+async fn decision_outlasts_restarts_and_edits(feed: Feed) -> Result<()> {
+    Stack::fed(feed, &policy(GOAL), async |stack| {
+        let own = visit(stack, 0..60).await?;
+        let greens = own.iter().filter(|it| **it).count();
+        let views = |each: usize| [("/goals/0/groups/1/total", json!((greens * each) as f64))];
+        results_with(stack, &views(1)).await?;
+        let status = ombre(stack, &["status", "shop"]).await?;
+        ensure!(
+            status.contains("button, running: control 50%, green 50%"),
+            "{status}"
+        );
+        let refusal = command(stack, &["ship"])
+            .await
+            .err()
+            .map(|it| it.to_string());
+        ensure!(refusal.is_some_and(|it| it.contains("there is no winner")));
+
+        command(stack, &["ship", "green"]).await?;
+        stack.in_force().await?;
+        users_get(stack, &[true; 60]).await?;
+        stack.controller.restart()?;
+        stack
+            .change_policy(&policy(&format!("{GOAL}      min_effect: 10\n")))
+            .await?;
+        ensure!(visit(stack, 0..60).await? == [true; 60]);
+
+        command(stack, &["stop"]).await?;
+        users_get(stack, &[false; 60]).await?;
+        ensure!(is_green(
+            &stack
+                .ask(&page(0).header("x-stage", "button=green"))
+                .await?
+        )?);
+        let stopped = results_with(stack, &views(1)).await?;
+        ensure!(
+            stopped.pointer("/experiment/state") == Some(&json!("stopped")),
+            "{stopped}"
+        );
+
+        command(stack, &["resume"]).await?;
+        users_get(stack, &own).await?;
+        let history = ombre(stack, &["history"]).await?;
+        ensure!(
+            history.contains("experiment button is shipped, and all its units get green"),
+            "{history}"
+        );
+        let audit = ombre(stack, &["audit"]).await?;
+        for (action, times) in [
+            ("experiment_ship", 2),
+            ("experiment_stop", 1),
+            ("experiment_resume", 1),
+        ] {
+            ensure!(
+                audit.lines().filter(|it| it.contains(action)).count() == times,
+                "{audit}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn released_filter_assigns_and_follows_a_stop() -> Result<()> {
+    let (dir, fixtures) = (
+        tempfile::tempdir()?,
+        binaries::workspace().join("tests/compat/2144a06"),
+    );
+    let wasm = dir.path().join("released.wasm");
+    gunzip(&fixtures.join("ombre.wasm.gz"), &wasm)?;
+    let config = fs::read_to_string(fixtures.join("envoy/envoy.yaml"))?;
+    let config = config.replace("target/ombre.wasm", &wasm.display().to_string());
+    let setup = Setup::new(&policy(GOAL))
+        .feed(Feed::File)
+        .example(Example::Full);
+    let setup = setup.edit(&Example::Full.template()?, &config);
+    setup
+        .run(async |stack| {
+            let own = visit(stack, 0..60).await?;
+            ensure!(own.contains(&true) && own.contains(&false));
+            let results = ombre(stack, &["experiment", "results", "shop", "button"]).await?;
+            ensure!(results.contains("nothing was reported yet"), "{results}");
+            command(stack, &["stop", "green"]).await?;
+            users_get(stack, &[false; 60]).await
+        })
+        .await
+}

@@ -1,0 +1,117 @@
+//! A group whose requests fail, on whichever version serves them.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use ombre_tests::client::Ask;
+use ombre_tests::load::{Load, Shot};
+use ombre_tests::poll::eventually;
+use ombre_tests::release::LONG;
+use ombre_tests::stack::Stack;
+use ombre_tests::upstream::Faults;
+use serde_json::json;
+
+use super::{as_user, ombre, page, policy, visit};
+
+/// Lets 30 % of the green users' requests fail on both versions: they write, and only writes fail.
+async fn break_green(stack: &Stack) -> Result<Load> {
+    let shots =
+        visit(stack, 0..601).await?.into_iter().enumerate().map(
+            |(user, is_green)| match is_green {
+                true => Shot::new("green", as_user(Ask::new("POST", "/shop/cart"), user), None),
+                false => Shot::new("control", page(user), None),
+            },
+        );
+    for upstream in [&stack.v1, &stack.v2] {
+        upstream.set_faults(Faults {
+            fail: 0.3,
+            only_writes: true,
+            ..Faults::default()
+        });
+    }
+    Load::start(
+        stack.envoy.address(),
+        4,
+        Duration::from_millis(20),
+        shots.collect(),
+    )
+}
+
+async fn prints(stack: &Stack, arguments: &[&str], parts: &[&str]) -> Result<String> {
+    eventually(LONG, "the command says so", async || {
+        let text = ombre(stack, arguments).await?;
+        ensure!(parts.iter().all(|part| text.contains(part)), "{text}");
+        Ok(text)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn harmful_group_is_named_instead_of_the_versions() -> Result<()> {
+    let release = "    rollout: { candidate: v2, weight: 50, hold: 1h }
+    degrade:
+      sustained: { for: 3s, errors: 0.05 }
+      evidence: { judge: 1s, short: 3s, window: 5s, longest: 30s, enough: 100 }
+";
+    Stack::with(&policy(release), async |stack| {
+        let _load = break_green(stack).await?;
+        let named = [
+            "group green of experiment button is harmful: ",
+            "`ombre experiment stop shop button green --reason WHY`",
+            "group green of experiment button fails on v2 and on v1",
+        ];
+        let status = prints(stack, &["status", "shop"], &named).await?;
+        ensure!(status.contains("v1 50%, v2 50%") && !status.contains("what they share"), "{status}");
+        prints(stack, &["history"], &["group green of experiment button is harmful"]).await?;
+        let (_, metrics) = stack.controller.text("/metrics").await?;
+        for (name, group, value) in [("harmful", "green", 1), ("harmful", "control", 0), ("failed_requests_total", "control", 0)] {
+            let line = format!(r#"ombre_group_{name}{{service="shop",experiment="button",group="{group}"}} {value}"#);
+            ensure!(metrics.lines().any(|it| it == line), "{line}\n{metrics}");
+        }
+        let list = stack.controller.json("/v1/fleet").await?;
+        ensure!(list.pointer("/experiments/0/state") == Some(&json!("running")), "{list}");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn harmful_group_is_stopped_if_the_experiment_asks() -> Result<()> {
+    Stack::with(&policy("      on_harm: stop\n"), async |stack| {
+        let load = break_green(stack).await?;
+        let stopped = [
+            "needs a person",
+            "group green of experiment button was stopped (ombre at",
+            "% of its requests fail",
+        ];
+        prints(stack, &["status"], &stopped).await?;
+        drop(load);
+        stack.in_force().await?;
+        stack.v1.set_faults(Faults::default());
+        eventually(LONG, "nobody gets green", async || {
+            ensure!(visit(stack, 0..100).await? == [false; 100]);
+            Ok(())
+        })
+        .await?;
+        ombre(
+            stack,
+            &[
+                "experiment",
+                "resume",
+                "shop",
+                "button",
+                "--reason",
+                "fixed",
+            ],
+        )
+        .await?;
+        // The failures before the stop are no reason for another.
+        let results = ombre(stack, &["experiment", "results", "shop", "button"]).await?;
+        ensure!(
+            results.contains("running") && !results.contains("harmful"),
+            "{results}"
+        );
+        Ok(())
+    })
+    .await
+}

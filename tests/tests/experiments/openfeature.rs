@@ -1,0 +1,85 @@
+//! A stock OpenFeature provider gets the features that Envoy sends to upstreams.
+
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use ombre_tests::stack::Stack;
+use serde_json::{Value, json};
+
+use super::{ask_all, page, policy, results_with};
+
+const UNITS: usize = 10_000;
+const LAYERS: &str = r#"    experiments:
+      - experiment: button
+        groups:
+          - { name: control, weight: 50, features: { new_cart: false } }
+          - { name: green, weight: 50, features: { new_cart: true } }
+        goals: [{ name: purchase, event: order }]
+      - experiment: look
+        share: 80
+        audience: { header: x-ring, is: beta }
+        groups:
+          - { name: plain, weight: 20, features: { theme: "grün \"1\"" } }
+          - { name: dark, weight: 30, features: { theme: "true" } }
+          - { name: none, weight: 25, features: { theme: ~ } }
+          - { name: absent, weight: 25 }
+"#;
+
+#[tokio::test]
+async fn provider_agrees_with_envoy() -> Result<()> {
+    let script = std::env::var("OPENFEATURE_PATH")
+        .context("set OPENFEATURE_PATH=$(tests/find-openfeature)")?;
+    let service = policy("");
+    let (service, _) = service
+        .split_once("    experiment:")
+        .context("no experiment")?;
+    Stack::with(&format!("{service}{LAYERS}"), async |stack| {
+        // Now the groups depend on the slots that the controller has stored.
+        let moved =
+            LAYERS
+                .replacen("weight: 50", "weight: 65", 1)
+                .replacen("weight: 50", "weight: 35", 1);
+        stack.change_policy(&format!("{service}{moved}")).await?;
+        let mut node = Command::new("node");
+        node.args([
+            script,
+            format!("http://{}", stack.controller.address()),
+            stack.controller.token(),
+            UNITS.to_string(),
+        ]);
+        let output = tokio::task::spawn_blocking(move || node.output()).await??;
+        ensure!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        let evaluated = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>();
+        let evaluated = evaluated.collect::<Result<Vec<_>, _>>()?;
+        let green = evaluated.iter().filter(|it| it["new_cart"] == true).count();
+        let units = [
+            ("/experiment/groups/0/units", json!(UNITS - green)),
+            ("/experiment/groups/1/units", json!(green)),
+        ];
+        results_with(stack, &units).await?;
+
+        let requests = (0..UNITS)
+            .map(|user| page(user).header("x-ring", if user % 2 == 1 { "beta" } else { "stable" }));
+        let answers = ask_all(stack.envoy.address(), requests.collect()).await?;
+        ensure!(answers.len() == evaluated.len());
+        for (user, (answer, evaluated)) in answers.iter().zip(evaluated).enumerate() {
+            let sent: Value = serde_json::from_str(
+                answer
+                    .echo()?
+                    .header("x-ombre-features")
+                    .context("no features")?,
+            )?;
+            let theme = sent.get("theme").and_then(Value::as_str).unwrap_or("unset");
+            ensure!(
+                evaluated == json!({ "new_cart": sent.get("new_cart"), "theme": theme }),
+                "user-{user}: {sent}, {evaluated}"
+            );
+        }
+        results_with(stack, &units).await.map(drop)
+    })
+    .await
+}
