@@ -78,6 +78,8 @@ pub(crate) enum Part {
     Failback,
     /// What Envoys that report outcomes or push statistics cost the controller.
     Evidence,
+    /// Time until an event counts, time and memory of results, and fail-backs beside events.
+    Experiments,
     /// Time to load, apply and look up policies, by number of routes.
     Plans,
     /// Instructions per decision, counted by valgrind.

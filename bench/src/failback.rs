@@ -37,7 +37,7 @@ const CANDIDATE: &str = "/tick/releases/shop/candidate/counted";
 const REST: Duration = Duration::from_secs(2);
 
 /// The defaults, except for settings that would delay the next round.
-const POLICY: &str = r#"apiVersion: ombre/v1
+pub(crate) const POLICY: &str = r#"apiVersion: ombre/v1
 services:
   - name: shop
     routes: [{ name: pages, path: "/shop/{*rest}" }]
@@ -62,7 +62,7 @@ pub(crate) enum Way {
 
 /// When things happened, since the Unix epoch.
 #[derive(Clone)]
-struct Times {
+pub(crate) struct Times {
     fault: Duration,
     /// The end of the first tick of which half failed.
     seen: Duration,
@@ -126,10 +126,7 @@ async fn run(way: Way, rounds: impl Iterator<Item = u64>) -> Result<Vec<Times>> 
         Way::Pushed => setup.admin(String::new()),
     };
     let rounds = async |stack: &mut Stack| {
-        let user = |number: u32| Ask::get("/shop/a").header("x-user-id", number.to_string());
-        let shots = (0..200).map(|number| Shot::new("user", user(number), None));
-        let address = stack.envoy.address();
-        let load = Load::start(address, CONNECTIONS, PACE, shots.collect())?;
+        let load = traffic(stack)?;
         let mut all = Vec::new();
         for round in rounds {
             all.push(fail_back(stack, round).await?);
@@ -140,7 +137,16 @@ async fn run(way: Way, rounds: impl Iterator<Item = u64>) -> Result<Vec<Times>> 
     setup.run(rounds).await
 }
 
-async fn fail_back(stack: &mut Stack, round: u64) -> Result<Times> {
+/// The requests by which the release is judged.
+pub(crate) fn traffic(stack: &Stack) -> Result<Load> {
+    let user = |number: u32| Ask::get("/shop/a").header("x-user-id", number.to_string());
+    let shots = (0..200).map(|number| Shot::new("user", user(number), None));
+    let address = stack.envoy.address();
+    Load::start(address, CONNECTIONS, PACE, shots.collect())
+}
+
+/// One fault, up to its fail-back.
+pub(crate) async fn fail_back(stack: &mut Stack, round: u64) -> Result<Times> {
     stack.v2.set_faults(Faults::default());
     // By then the controller has counted the last failures, so they do not affect the next round.
     sleep(REST).await;
@@ -198,6 +204,13 @@ async fn last_request(upstream: &Upstream) -> Result<Duration> {
 
 fn since_epoch() -> Result<Duration> {
     Ok(SystemTime::now().duration_since(UNIX_EPOCH)?)
+}
+
+impl Times {
+    /// From the fault to the last request of the candidate.
+    pub(crate) fn total(&self) -> Duration {
+        self.last.saturating_sub(self.fault)
+    }
 }
 
 impl Events {

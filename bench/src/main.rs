@@ -5,6 +5,7 @@ mod changes;
 mod counts;
 mod cpu;
 mod evidence;
+mod experiments;
 mod failback;
 mod fanout;
 mod machine;

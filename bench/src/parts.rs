@@ -12,7 +12,9 @@ use crate::failback::Way;
 use crate::requests::{self, Effort};
 use crate::table::Table;
 use crate::xds::pushes::What as Pushed;
-use crate::{changes, counts, evidence, failback, fanout, plans, report, takeover, xds};
+use crate::{
+    changes, counts, evidence, experiments, failback, fanout, plans, report, takeover, xds,
+};
 
 /// Numbers of clients, and of routes in their policy.
 const CLIENTS_AND_ROUTES: [(usize, usize); 3] = [(1000, 3), (1000, 1000), (100, 10_000)];
@@ -35,7 +37,7 @@ pub(crate) async fn all(effort: Effort) -> Result<()> {
 
 impl Part {
     /// All benchmarks with their names.
-    fn all() -> [(&'static str, Self); 12] {
+    fn all() -> [(&'static str, Self); 13] {
         let (build, only) = (Vec::new(), Vec::new());
         let (clients, routes) = (None, None);
         [
@@ -50,6 +52,7 @@ impl Part {
             ("takeover", Self::Takeover),
             ("failback", Self::Failback),
             ("evidence", Self::Evidence),
+            ("experiments", Self::Experiments),
             ("plans", Self::Plans),
         ]
     }
@@ -79,6 +82,7 @@ impl Part {
             Self::Evidence => {
                 evidence::measure(Duration::from_secs(effort.of(30, 10) as u64)).await
             }
+            Self::Experiments => experiments::measure(effort).await,
             Self::Plans => plans(effort),
             Self::Counts => counts::measure(),
         }

@@ -21,6 +21,8 @@ const MODULE_TWINS: &str = "ombre module, routing header alone, twin routes";
 pub(crate) const LUA: &str = "Lua, same decisions";
 pub(crate) const COUNTED: &str = "ombre wasm, counted";
 pub(crate) const MODULE_COUNTED: &str = "ombre module, counted";
+const EXPERIMENT: &str = "ombre wasm, experiment with goals";
+const MODULE_EXPERIMENT: &str = "ombre module, experiment with goals";
 const LUA_COUNTED: &str = "Lua, counted";
 const RULES: &str = "ombre wasm, ten rules";
 const MODULE_RULES: &str = "ombre module, ten rules";
@@ -37,7 +39,7 @@ const SECRET: &str = "6f1d0c7a9b3e42d58a7c1e90b4f2d365";
 pub(crate) const PROCESSOR: &str = "processor";
 
 /// The pairs whose ratios are printed.
-pub(crate) const COMPARED: [(&str, &str); 24] = [
+pub(crate) const COMPARED: [(&str, &str); 26] = [
     (RULES, DEMO),
     (MODULE_RULES, MODULE),
     (LONG_LIST, SHORT_LIST),
@@ -47,6 +49,8 @@ pub(crate) const COMPARED: [(&str, &str); 24] = [
     (COUNTED, LUA_COUNTED),
     (MODULE_COUNTED, LUA_COUNTED),
     (COUNTED, DEMO),
+    (EXPERIMENT, COUNTED),
+    (MODULE_EXPERIMENT, MODULE_COUNTED),
     (MODULE_COUNTED, MODULE),
     (MODULE, LUA),
     (MODULE, DEMO),
@@ -139,6 +143,8 @@ pub(crate) enum Policy {
     Demo,
     /// The demo policy with `degrade`.
     Counted,
+    /// The same with the demo's experiment.
+    Experiment,
     /// The demo policy with the routing header alone.
     Routing,
     Large,
@@ -173,6 +179,8 @@ pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
         (LUA_OWN, Kind::Lua { own_hash: true }),
         (COUNTED, Kind::Ombre(Policy::Counted, None)),
         (MODULE_COUNTED, module(Policy::Counted, true, None)),
+        (EXPERIMENT, Kind::Ombre(Policy::Experiment, None)),
+        (MODULE_EXPERIMENT, module(Policy::Experiment, true, None)),
         (LUA_COUNTED, Kind::CountingLua),
         (EXT_PROC, Kind::ExtProc),
         (RULES, Kind::Ombre(Policy::Rules, None)),

@@ -16,6 +16,7 @@ use ombre_language::load::load_text;
 use ombre_language::policy::SlotTables;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{Kind, Revision, seal};
+use ombre_plan::experiments::UnitKey;
 use ombre_tests::process::{Group, Process};
 
 use super::load::read;
@@ -29,7 +30,9 @@ const HOLD: Duration = Duration::from_secs(30);
 pub(crate) fn sealed(text: String) -> Result<Vec<u8>> {
     let loaded = load_text(&text);
     let policy = loaded.map_err(|problems| anyhow!("{problems}"))?.policy;
-    let plan = compile(&policy, &policy.slots(&SlotTables::default()));
+    let mut slots = policy.slots(&SlotTables::default());
+    slots.secret = Some(UnitKey::new([7; 16]));
+    let plan = compile(&policy, &slots);
     let first = Revision::new(1);
     let body = plan.encode(&DecisionTable::default());
     Ok(seal(Kind::Policy, first, first, &body))
@@ -77,7 +80,9 @@ fn first_document(socket: &Path) -> Result<Vec<u8>> {
 /// Serves the document.
 pub(crate) fn start(sealed: Vec<u8>) -> Result<SocketAddr> {
     serve(move |stream, request| {
-        if request.starts_with(b"POST /v1/delivery/outcomes ") {
+        if request.starts_with(b"POST /v1/delivery/outcomes ")
+            || request.starts_with(b"POST /v1/delivery/observations ")
+        {
             return stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n");
         }
         let is_first = request.ends_with(b"{\"after\":0}");

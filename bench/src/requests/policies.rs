@@ -59,6 +59,14 @@ pub(crate) fn large() -> Result<String> {
     Ok(text)
 }
 
+/// The demo's service, counted, with the demo's experiment.
+pub(crate) fn measured() -> Result<String> {
+    let lines = include_str!("../../../envoy/demo-experiment.yaml").lines();
+    Ok(demo()?
+        + "    degrade: {}\n"
+        + &String::from_iter(lines.map(|line| format!("    {line}\n"))))
+}
+
 /// The demo's service with ten rules on most kinds of input and test. No request of the mix meets one, so each evaluates all.
 pub(crate) fn rules() -> Result<String> {
     let audiences = [

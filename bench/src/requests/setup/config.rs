@@ -75,6 +75,7 @@ pub(super) fn of(
         };
         let text = match policy {
             Policy::Demo => policies::demo()?,
+            Policy::Experiment => policies::measured()?,
             Policy::Counted => policies::demo()? + "    degrade: {}\n",
             Policy::Routing => policies::routing()?,
             Policy::Large => policies::large()?,
