@@ -11,6 +11,7 @@ import { Sentence, Time } from "./parts/Text";
 import { theme, zone } from "./preferences";
 import { Audit } from "./screens/Audit";
 import { Envoys } from "./screens/Envoys";
+import { Experiment } from "./screens/Experiment";
 import { Explain } from "./screens/Explain";
 import { Fleet } from "./screens/Fleet";
 import { History } from "./screens/History";
@@ -19,16 +20,18 @@ import { Release } from "./screens/Release";
 import { type Signal, useSignal } from "./signal";
 
 const SCREENS = { Fleet, History, Explain, Policy, Envoys, Audit };
+// The names go into paths of the API, so a link can bring nothing but names.
+const ADDRESS = /^#\/(\w+)(?:\/(?!\.+(?:\/|$))([\w.-]+)(?:\/(?!\.+$)([\w.-]+))?)?$/;
 const OUTCOME_SHOWN = 8000;
 
 export function Shell({ session, address }: { session: Session; address: string }) {
-  // The name goes into paths of the API, so a link can bring nothing but a name.
-  const [, screen, service = ""] = /^#\/(\w+)(?:\/(?!\.+$)([\w.-]+))?$/.exec(address) ?? [];
+  const [, screen, service = "", experiment = ""] = ADDRESS.exec(address) ?? [];
   const names = (Object.keys(SCREENS) as (keyof typeof SCREENS)[]).filter(
     (name) => name !== "Audit" || (session.may_administer && session.all_services),
   );
   const current = names.find((name) => name.toLowerCase() === screen) ?? "Fleet";
-  const Screen = screen === "release" && service ? Release : SCREENS[current];
+  const Screen =
+    screen === "experiment" && experiment ? Experiment : screen === "release" && service ? Release : SCREENS[current];
   const [broken, outdated] = [useSignal(brokenSince), useSignal(outdatedSince)];
   const staleSince = outdated ?? broken;
   const main = useRef<HTMLElement>(null);
@@ -74,7 +77,7 @@ export function Shell({ session, address }: { session: Session; address: string 
             The controller sends no news, and the console keeps trying. Envoys go on with the last decisions.
           </p>
         )}
-        <Screen key={address} session={session} service={service} />
+        <Screen key={address} session={session} service={service} name={experiment} />
         <Outcome />
       </main>
     </>

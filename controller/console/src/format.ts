@@ -2,11 +2,14 @@
 
 const digits = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const large = new Intl.NumberFormat("en", { maximumSignificantDigits: 3, notation: "compact" });
+const tenths = new Intl.NumberFormat("en", { style: "percent", maximumFractionDigits: 1, signDisplay: "exceptZero" });
 
+export const count = (value: number) => value.toLocaleString("en");
 export const number = (value: number) => (Math.abs(value) < 10_000 ? digits : large).format(value);
 /** A share has up to three decimals, and 99.999% is not 100%. */
 export const share = (percent: number) => `${Number(percent.toFixed(3))}%`;
 export const fraction = (value: number) => `${number(value * 100)}%`;
+export const signed = (value: number) => tenths.format(value);
 export const latency = (millis: number) => (millis < 1000 ? `${number(millis)} ms` : `${number(millis / 1000)} s`);
 export const words = (name: string) => name.replaceAll("_", " ");
 

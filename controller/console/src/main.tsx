@@ -8,6 +8,7 @@ import { Shell } from "./Shell";
 import "./styles/base.css";
 import "./styles/parts.css";
 import "./styles/screens.css";
+import "./styles/experiments.css";
 
 function show() {
   const state = signInState.value;

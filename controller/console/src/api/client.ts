@@ -48,6 +48,14 @@ export async function send<O extends Operation>(method: string, path: string, bo
   return response.json().catch(noAnswer);
 }
 
+/** Saves an answer as a file. A plain link could not send the session's key. */
+export async function download(path: string, name: string) {
+  const response = await request(path, {});
+  const href = URL.createObjectURL(await response.blob().catch(noAnswer));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
 function noAnswer(): never {
   throw new ApiError(0, "the controller does not answer");
 }

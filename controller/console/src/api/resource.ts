@@ -22,6 +22,8 @@ export interface Resource<T> {
 interface Refresh {
   /** Milliseconds between two reads without an event. */
   every?: number;
+  /** Milliseconds between two reads during an outage. */
+  retry?: number;
   /** The service whose events matter; `false` for no events. */
   events?: string | false;
 }
@@ -34,7 +36,7 @@ export function useResource<O extends Operation>(path: string | undefined, refre
 
 function follow<O extends Operation>(
   path: string,
-  { every = 5000, events }: Refresh,
+  { every = 5000, retry = RETRY, events }: Refresh,
   show: (now: Resource<Answer<O>>) => void,
 ) {
   let current: Resource<Answer<O>> = {};
@@ -42,7 +44,7 @@ function follow<O extends Operation>(
   /** Undefined during a read. */
   let timer: number | undefined;
   const plan = () => {
-    const pause = owed > 0 ? GAP : current.error?.isOutage ? RETRY : every;
+    const pause = owed > 0 ? GAP : current.error?.isOutage ? retry : every;
     clearTimeout(timer);
     timer = window.setTimeout(read, askedAt + pause - performance.now());
   };

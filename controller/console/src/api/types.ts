@@ -10,11 +10,13 @@ export type Answer<O extends Operation> = operations[O]["responses"] extends { 2
 export type Body<O extends Operation> = operations[O] extends { requestBody: Json<infer T> } ? T : object;
 
 export type Release = Schema["ReleaseSummary"];
+export type Experiment = Schema["Experiment"];
 export type Session = Schema["SessionView"];
 
 /** The fields of a history entry's `detail`, which the document leaves open. */
 export interface Detail {
   text?: string;
+  experiment?: string;
   command?: Schema["Command"];
   transition?: { to: Schema["PhaseName"]; from_share: number; to_share: number };
   judgement?: Schema["Judgement"] | null;

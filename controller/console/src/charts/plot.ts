@@ -10,7 +10,7 @@ const FONT = "Inter, system-ui, sans-serif";
 export interface Line {
   label: string;
   /** Also the name of its color. Only the candidate's line is filled, and only a limit is dashed. */
-  kind: "candidate" | "stable" | "limit";
+  kind: "candidate" | "stable" | "limit" | "estimate" | "bound";
   values: (number | null)[];
 }
 
@@ -24,6 +24,8 @@ export interface Plot {
   marks?: { label: string; at: number }[];
   /** Makes it a chart of shares, whose grid has the steps of the ramp. */
   steps?: number[];
+  /** Makes it a chart of an estimate, whose lines are the estimate and its lower and upper bound. The rest is cut off. */
+  shown?: [number, number];
 }
 
 /** `plot` returns what is to be drawn now. */
@@ -34,7 +36,7 @@ export function options(plot: () => Plot, point: (index?: number) => void): Omit
   const isShare = !!plot().steps;
   const lines = plot().lines.map(({ kind }): uPlot.Series => ({
     stroke: color(kind),
-    width: kind === "candidate" ? 2 : 1.5,
+    width: { candidate: 2, estimate: 2, stable: 1.5, limit: 1.5, bound: 1 }[kind],
     ...(kind === "candidate" && { fill: `${color(kind)}20` }),
     ...(kind === "limit" && { dash: [5, 4] }),
     ...(isShare && { paths: uPlot.paths.stepped!({ align: 1 }) }),
@@ -49,7 +51,7 @@ export function options(plot: () => Plot, point: (index?: number) => void): Omit
     ...(zone.value === "utc" && { tzDate: (at: number) => uPlot.tzDate(new Date(at), "Etc/UTC") }),
     scales: {
       x: { range: () => plot().range },
-      y: { range: (_, min, max) => (isShare ? [0, 100] : valueRange(plot(), min, max)) },
+      y: { range: (_, min, max) => (isShare ? [0, 100] : (plot().shown ?? valueRange(plot(), min, max))) },
     },
     axes: [
       {
@@ -69,6 +71,7 @@ export function options(plot: () => Plot, point: (index?: number) => void): Omit
       },
     ],
     series: [{}, ...lines],
+    ...(plot().shown && { bands: [{ series: [3, 2], fill: `${color("estimate")}28` }] }),
     hooks: {
       setCursor: [(chart) => point(chart.cursor.idx ?? undefined)],
       draw: [(chart) => annotate(chart, plot(), color)],
@@ -96,7 +99,7 @@ const stepPoints = pointsWhere((before, value) => before != null && before !== v
 /** A point between two gaps has no line. */
 const lonePoints = pointsWhere((before, _, after) => before == null && after == null);
 
-function annotate(chart: uPlot, { limits = [], marks = [] }: Plot, color: (name: string) => string) {
+function annotate(chart: uPlot, { limits = [], marks = [], shown }: Plot, color: (name: string) => string) {
   const { ctx, bbox } = chart;
   const pixel = devicePixelRatio;
   const rule = (stroke: string, path: string) => {
@@ -111,6 +114,7 @@ function annotate(chart: uPlot, { limits = [], marks = [] }: Plot, color: (name:
     textBaseline: "bottom",
     fillStyle: color("text"),
   });
+  if (shown) rule("text", `M${bbox.left} ${chart.valToPos(0, "y", true)}h${bbox.width}`);
   ctx.setLineDash([5 * pixel, 4 * pixel]);
   for (const { value } of limits) rule("limit", `M${bbox.left} ${chart.valToPos(value, "y", true)}h${bbox.width}`);
   ctx.setLineDash([2 * pixel, 3 * pixel]);

@@ -3,6 +3,7 @@
 import { type Detail, type Schema, detailOf } from "../api/types";
 import { fraction, number, words } from "../format";
 import { Badge, Phase, type Tone } from "./Badge";
+import { addressOf } from "./Experiments";
 import { Empty, Table } from "./Layout";
 import { Sentence, Time } from "./Text";
 
@@ -13,7 +14,7 @@ export function Entries({ entries, named }: { entries: Schema["HistoryEntry"][];
   return (
     <ol class="entries">
       {entries.map((entry) => {
-        const { text, transition, judgement, guardrails, change } = detailOf(entry);
+        const { text, transition, judgement, guardrails, change, experiment } = detailOf(entry);
         return (
           <li key={entry.id}>
             <Time at={entry.at} />
@@ -27,7 +28,15 @@ export function Entries({ entries, named }: { entries: Schema["HistoryEntry"][];
             <div>
               {named && entry.service !== "*" && (
                 <>
-                  <a href={`#/release/${entry.service}`}>{entry.service}</a>{" "}
+                  <a
+                    href={
+                      experiment
+                        ? addressOf({ service: entry.service, name: experiment })
+                        : `#/release/${entry.service}`
+                    }
+                  >
+                    {entry.service}
+                  </a>{" "}
                 </>
               )}
               <Sentence text={text} />

@@ -18,7 +18,8 @@ function Code({ text }: { text: string }) {
   const verb = /^ombre (approve|promote|resume|rollback|unlock|follow-policy) (?!.*--(gate|force)).*WHY$/.exec(
     text,
   )?.[1];
-  return verb ? <code title={text}>{verb}</code> : <code>{text}</code>;
+  const short = verb ?? /^ombre experiment (\w+) \S+ \S+( \S+)? --reason WHY$/.exec(text)?.slice(1).join("");
+  return short ? <code title={text}>{short}</code> : <code>{text}</code>;
 }
 
 export function Problem({ text }: { text?: string }) {

@@ -1,15 +1,17 @@
-// All releases: first what needs a person, then what fails, what moves, and what rests.
+// All releases: first what needs a person, then what fails, what moves, and what rests. Then the experiments.
 
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { BlackoutDialog } from "../actions/BlackoutDialog";
 import { CommandDialog, type Intent } from "../actions/CommandDialog";
 import { useResource } from "../api/resource";
-import type { Release, Schema, Session } from "../api/types";
+import type { Experiment, Release, Schema, Session } from "../api/types";
 import { words } from "../format";
 import { Badge, PHASE_TONES, type Tone } from "../parts/Badge";
+import { addressOf } from "../parts/Experiments";
 import { useKeys } from "../parts/keys";
 import { Card, Empty, Heading, PAGE, Pending } from "../parts/Layout";
 import { Sentence, Time } from "../parts/Text";
+import { FleetExperiments } from "./FleetExperiments";
 import { FleetRow } from "./FleetRow";
 
 const GROUPS: [Tone, string][] = [
@@ -38,6 +40,7 @@ export function Fleet({ session }: { session: Session }) {
   const releases = useMemo(() => fleet.data?.releases.toSorted((a, b) => rank(a) - rank(b)) ?? [], [fleet.data]);
   const inGroup = (tone?: Tone) => releases.filter((it) => !tone || PHASE_TONES[it.phase] === tone);
   const found = inGroup(group).filter((it) => searchable(it).includes(search.trim().toLowerCase()));
+  const experiments = fleet.data?.experiments ?? [];
   // Warnings may stand for weeks, and would teach people to overlook the rest.
   const attention = fleet.data?.needs_person ?? [];
   const needs = attention.filter((it) => !it.text.startsWith("warning: "));
@@ -71,8 +74,8 @@ export function Fleet({ session }: { session: Session }) {
           . {blackout.actor}: {blackout.reason}
         </p>
       )}
-      {needs.length > 0 && <Needs needs={needs} releases={releases} />}
-      {fleet.data && (
+      {needs.length > 0 && <Needs needs={needs} releases={releases} experiments={experiments} />}
+      {fleet.data && (releases.length > 0 || experiments.length === 0) && (
         <>
           <div class="tiles" role="group" aria-label="Phases">
             {GROUPS.map(([tone, label]) => (
@@ -84,6 +87,7 @@ export function Fleet({ session }: { session: Session }) {
           <Releases releases={found} mayOperate={session.may_operate} />
         </>
       )}
+      {experiments.length > 0 && <FleetExperiments experiments={experiments} search={search.trim().toLowerCase()} />}
       {asksBlackout && (
         <BlackoutDialog blackout={blackout} ramping={inGroup("moving").length} close={() => setAsksBlackout(false)} />
       )}
@@ -91,7 +95,15 @@ export function Fleet({ session }: { session: Session }) {
   );
 }
 
-function Needs({ needs, releases }: { needs: Schema["Attention"][]; releases: Release[] }) {
+function Needs({
+  needs,
+  releases,
+  experiments,
+}: {
+  needs: Schema["Attention"][];
+  releases: Release[];
+  experiments: Experiment[];
+}) {
   const [most, setMost] = useState(MOST_NEEDS);
   return (
     <section class="notice warn needs" aria-label="Needs a person">
@@ -99,10 +111,12 @@ function Needs({ needs, releases }: { needs: Schema["Attention"][]; releases: Re
       <ul>
         {needs.slice(0, most).map(({ about, text }) => {
           const isRelease = text.startsWith(`${about}:`) && releases.some((it) => it.service === about);
+          const experiment = experiments.find((it) => it.needs_person.some((own) => text === `${it.service}: ${own}`));
+          const address = experiment ? addressOf(experiment) : isRelease && `#/release/${about}`;
           return (
             <li>
-              {isRelease && <a href={`#/release/${about}`}>{about}</a>}
-              <Sentence text={text.slice(isRelease ? about?.length : 0)} />
+              {address && <a href={address}>{about}</a>}
+              <Sentence text={text.slice(address ? about?.length : 0)} />
             </li>
           );
         })}

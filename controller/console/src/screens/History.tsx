@@ -5,7 +5,7 @@ import { useResource } from "../api/resource";
 import { Entries } from "../parts/Entries";
 import { Choice, Heading, PAGE, Pages, Pending } from "../parts/Layout";
 
-const KINDS = { All: "", Transitions: "transition", Commands: "command", Alerts: "alert" };
+const KINDS = { All: "", Transitions: "transition", Commands: "command", Alerts: "alert", Experiments: "experiment" };
 
 export function History({ service }: { service: string }) {
   const [{ kind, before }, setQuery] = useState<{ kind: string; before?: number }>({ kind: "" });

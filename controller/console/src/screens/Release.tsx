@@ -9,6 +9,7 @@ import { ReleaseCharts } from "../charts/ReleaseCharts";
 import { share, words } from "../format";
 import { Badge, Bar, Hold, Phase } from "../parts/Badge";
 import { Entries } from "../parts/Entries";
+import { addressOf, State, Verdict } from "../parts/Experiments";
 import { useKeys } from "../parts/keys";
 import { Card, Heading, Pending } from "../parts/Layout";
 import { Age, Sentence, Time } from "../parts/Text";
@@ -29,6 +30,7 @@ export function Release({ session, service }: { session: Session; service: strin
       <>
         <Heading title={service} />
         <Pending of={detail} />
+        {detail.error && <Experiments service={service} />}
       </>
     );
 
@@ -65,6 +67,7 @@ export function Release({ session, service }: { session: Session; service: strin
         <ReleaseCharts release={release} history={entries} />
         <div class="stack">
           <Triggers release={release} />
+          <Experiments service={service} />
           <Details release={release} />
           <SyncLog release={release} />
         </div>
@@ -188,6 +191,25 @@ function Triggers({ release }: Props) {
             <Sentence text={release.by_itself} />
           </small>
         </li>
+      </ul>
+    </Card>
+  );
+}
+
+function Experiments({ service }: { service: string }) {
+  const { data } = useResource<"experiments">("experiments", { events: false });
+  const own = data?.experiments.filter((it) => it.service === service) ?? [];
+  if (own.length === 0) return null;
+  return (
+    <Card title="Experiments">
+      <ul class="stack names">
+        {own.map((experiment) => (
+          <li class="buttons">
+            <a href={addressOf(experiment)}>{experiment.name}</a>
+            <State state={experiment.state} />
+            {experiment.verdict && <Verdict verdict={experiment.verdict} state={experiment.state} />}
+          </li>
+        ))}
       </ul>
     </Card>
   );

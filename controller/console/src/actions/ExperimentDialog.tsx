@@ -1,0 +1,81 @@
+// Stops, ships or resumes an experiment.
+
+import { useState } from "preact/hooks";
+import { send } from "../api/client";
+import type { Experiment, Schema } from "../api/types";
+import { Sentence } from "../parts/Text";
+import { ReasonDialog } from "./ReasonDialog";
+
+export type Action = Schema["ExperimentAction"];
+
+export const ACTIONS: Record<Action, { verb: string; reasons: string[] }> = {
+  ship: { verb: "Ship", reasons: ["It has won", "No difference, and it is simpler"] },
+  resume: { verb: "Resume", reasons: ["The fault is fixed", "More data is needed"] },
+  stop: { verb: "Stop", reasons: ["It harms users", "It shows no gain"] },
+};
+
+/** A person confirms an automatic stop by repeating it, so that stays on offer while it needs a person. */
+export function offered({ state, groups, needs_person }: Experiment): Action[] {
+  const mayResume = state !== "running" || groups.some((it) => it.stopped);
+  const mayStop = state !== "stopped" || needs_person.length > 0;
+  return (["ship", "resume", "stop"] as const).filter((it) => ({ ship: true, resume: mayResume, stop: mayStop })[it]);
+}
+
+function groupsFor(command: Action, { state, serves, groups, needs_person }: Experiment) {
+  if (command === "ship") return groups.filter((it) => state !== "shipped" || it.name !== serves);
+  if (command === "resume" || state !== "running") return [];
+  return groups.slice(1).filter((it) => !it.stopped || needs_person.length > 0);
+}
+
+export function ExperimentDialog(props: { command: Action; experiment: Experiment; close: () => void }) {
+  const { command, close } = props;
+  // The choice must not change under the pointer when a new verdict arrives.
+  const [seen] = useState(props.experiment);
+  const { service, name, verdict } = seen;
+  const names = groupsFor(command, seen).map((it) => it.name);
+  const [group, setGroup] = useState((command === "ship" && names.find((it) => it === verdict?.winner)) || "");
+  const { verb, reasons } = ACTIONS[command];
+  const act = async (reason: string) => {
+    const path = `services/${service}/experiments/${name}/commands`;
+    const after = await send<"experiment_command">("POST", path, { command, group: group || null, reason });
+    if (after.serves) return `${name} is ${after.state}, and all its units get ${after.serves}.`;
+    return group ? `Group ${group} of ${name} is stopped.` : `${name} is running again.`;
+  };
+  return (
+    <ReasonDialog
+      title={`${verb}: ${name} of ${service}`}
+      isDrastic={command === "stop"}
+      {...{ verb, reasons, act, close }}
+    >
+      {(command === "ship" || names.length > 0) && (
+        <label>
+          Group
+          <select required={command === "ship"} value={group} onChange={(event) => setGroup(event.currentTarget.value)}>
+            <option value="">{command === "ship" ? "Choose a group" : "The whole experiment"}</option>
+            {names.map((it) => (
+              <option value={it}>{it === verdict?.winner ? `${it} (the winner)` : it}</option>
+            ))}
+          </select>
+        </label>
+      )}
+      <div id="preview" class="preview" aria-live="polite">
+        <p>{effect(command, group, seen)}</p>
+        {verdict && (
+          <p class="muted">
+            Verdict: <Sentence text={verdict.text} />
+          </p>
+        )}
+      </div>
+    </ReasonDialog>
+  );
+}
+
+function effect(command: Action, group: string, { groups }: Experiment) {
+  const first = groups[0]?.name;
+  if (command === "resume") return "All units get their own groups again, and measuring goes on.";
+  if (command === "ship") return `The experiment ends, and all its units get ${group || "the group that you choose"}.`;
+  const goesOn = group && groups.slice(1).some((it) => it.name !== group && !it.stopped);
+  return goesOn
+    ? `The units of ${group} get ${first}. The other groups go on.`
+    : `The experiment ends, and all its units get ${first}.`;
+}

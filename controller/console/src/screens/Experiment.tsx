@@ -1,0 +1,119 @@
+// One experiment: its verdict, its results by each goal, and the commands for it.
+
+import { useState } from "preact/hooks";
+import { ACTIONS, type Action, ExperimentDialog, offered } from "../actions/ExperimentDialog";
+import { outcome } from "../actions/ReasonDialog";
+import { download } from "../api/client";
+import { useResource } from "../api/resource";
+import { type Schema, type Session, detailOf } from "../api/types";
+import { Entries } from "../parts/Entries";
+import { State, VERDICT_TONES } from "../parts/Experiments";
+import { Card, Heading, Pending } from "../parts/Layout";
+import { Sentence, Time } from "../parts/Text";
+import { ExperimentGoal } from "./ExperimentGoal";
+import { ExperimentHealth } from "./ExperimentHealth";
+
+/** Each read of the results is a full analysis. */
+const ANALYSIS = { every: 5000, retry: 5000, events: false } as const;
+
+export function Experiment({ session, service, name }: { session: Session; service: string; name: string }) {
+  const path = `services/${service}/experiments/${name}`;
+  const results = useResource<"experiment_results">(path, ANALYSIS);
+  // The list is cheap enough to follow events, and lets a person stop the experiment while there are no results.
+  const list = useResource<"experiments">("experiments", { events: service });
+  const [command, setCommand] = useState<Action>();
+  const listed = list.data?.experiments.find((it) => it.service === service && it.name === name);
+  if (!listed)
+    return (
+      <div class="stack names">
+        <Heading title={name} />
+        <Pending of={results.error ? results : { error: list.error }} />
+      </div>
+    );
+
+  // The verdict is that of the figures below it.
+  const experiment = { ...listed, verdict: (results.data?.experiment ?? listed).verdict };
+  const save = () =>
+    download(`${path}/csv`, `${service}-${name}.csv`).catch(
+      (error) => (outcome.value = `Not downloaded: ${error.message}`),
+    );
+  return (
+    <div class="stack names">
+      <Heading title={name} tab={`${name} ${experiment.state}`}>
+        <span role="status" aria-label="State">
+          <State state={experiment.state} />
+        </span>
+        <span class="muted">
+          experiment of {service}
+          {results.data?.since && (
+            <>
+              , since <Time at={results.data.since} />
+            </>
+          )}
+        </span>
+        <div class="buttons end">
+          {!!results.data?.goals.length && <button onClick={save}>Download CSV</button>}
+          {session.may_operate ? (
+            offered(experiment).map((it) => (
+              <button key={it} class={it === "stop" ? "drastic" : undefined} onClick={() => setCommand(it)}>
+                {ACTIONS[it].verb}
+              </button>
+            ))
+          ) : (
+            <span class="muted">Commands need the role operator.</span>
+          )}
+        </div>
+      </Heading>
+      {experiment.needs_person.map((text) => (
+        <p class="notice warn">
+          <b>Needs a person:</b> <Sentence text={text} />
+        </p>
+      ))}
+      <Verdict experiment={experiment} notes={results.data?.notes ?? []} />
+      <Pending of={results} />
+      {results.data?.goals.map((goal) => (
+        <ExperimentGoal key={goal.name} goal={goal} results={results.data!} />
+      ))}
+      <ExperimentHealth groups={experiment.groups} />
+      <Decisions service={service} name={name} />
+      {command && <ExperimentDialog {...{ command, experiment }} close={() => setCommand(undefined)} />}
+    </div>
+  );
+}
+
+function Verdict({ experiment: { verdict, text }, notes }: { experiment: Schema["Experiment"]; notes: string[] }) {
+  return (
+    <section class={`card verdict ${verdict ? VERDICT_TONES[verdict.kind] : "plain"}`} aria-label="Verdict">
+      <strong>
+        <Sentence text={verdict?.text ?? "no verdict"} />
+      </strong>
+      <dl>
+        <dt>State</dt>
+        <dd>
+          <Sentence text={text} />
+        </dd>
+        {notes.map((note) => (
+          <>
+            <dt>Note</dt>
+            <dd>
+              <Sentence text={note} />
+            </dd>
+          </>
+        ))}
+      </dl>
+    </section>
+  );
+}
+
+function Decisions({ service, name }: { service: string; name: string }) {
+  const history = useResource<"history">(`history?service=${service}&kind=experiment`, {
+    every: 30_000,
+    events: service,
+  });
+  const entries = history.data?.entries.filter((it) => detailOf(it).experiment === name);
+  return (
+    <Card title="History" aside={<a href={`#/history/${service}`}>All entries</a>}>
+      {entries ? <Entries entries={entries.slice(0, 6)} /> : <Pending of={history} />}
+    </Card>
+  );
+}

@@ -1,0 +1,64 @@
+// The groups of an experiment by one goal: their figures, and their lifts now and over time.
+
+import type { Schema } from "../api/types";
+import { type Axis, Interval, axisOf, side } from "../charts/Interval";
+import { LiftChart } from "../charts/LiftChart";
+import { count, fraction, number, signed } from "../format";
+import { Badge } from "../parts/Badge";
+import { Card, Table } from "../parts/Layout";
+
+type Goal = Schema["GoalResults"];
+
+export function ExperimentGoal({ goal, results }: { goal: Goal; results: Schema["ExperimentResults"] }) {
+  const lifts = goal.groups.flatMap((it) => it.lift ?? []);
+  const axis = axisOf(lifts, results.min_effect);
+  const isRate = goal.value === "conversion";
+  const about = `${goal.value}, ${goal.better} is better${goal === results.goals[0] ? "; decides the verdict" : ""}`;
+  return (
+    <div class="goal">
+      <Card title={`Goal ${goal.name}`} aside={<small>{about}</small>}>
+        <Table
+          label={`Groups by ${goal.name}`}
+          columns={["Group", "Units", "Converted", isRate ? "Rate" : "Mean", "Lift", "95% interval"]}
+        >
+          {goal.groups.map(({ group, units, converted, mean, lift }, index) => (
+            <tr key={group}>
+              <th scope="row">{group}</th>
+              <td>{count(units)}</td>
+              <td>{count(converted)}</td>
+              <td>{mean == null ? "–" : (isRate ? fraction : number)(mean)}</td>
+              {lift ? (
+                <Lift lift={lift} axis={axis} better={goal.better} />
+              ) : (
+                <td class="muted" colSpan={2}>
+                  {index === 0 ? "the baseline" : "not enough data"}
+                </td>
+              )}
+            </tr>
+          ))}
+        </Table>
+        {lifts.length > 0 && (
+          <small>The shaded band is ±{fraction(axis.minEffect)}, the smallest lift that matters.</small>
+        )}
+      </Card>
+      <LiftChart goal={goal} winner={results.experiment.verdict?.winner} />
+    </div>
+  );
+}
+
+function Lift({ lift, axis, better }: { lift: Schema["Lift"]; axis: Axis; better: string }) {
+  const [tone, word] = side(lift, better, axis.minEffect);
+  return (
+    <>
+      <td class="lift">
+        <b>{signed(lift.estimate)}</b> <Badge tone={tone}>{word}</Badge>
+        <small>
+          {signed(lift.low)} to {signed(lift.high)}
+        </small>
+      </td>
+      <td class="drawn">
+        <Interval {...{ axis, lift, tone }} />
+      </td>
+    </>
+  );
+}

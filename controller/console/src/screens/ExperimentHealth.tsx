@@ -1,0 +1,41 @@
+// How the requests of each group of an experiment fare.
+
+import type { Schema } from "../api/types";
+import { count, fraction, latency, share } from "../format";
+import { Badge } from "../parts/Badge";
+import { Card, Table } from "../parts/Layout";
+
+const part = (some: number, all: number) => (all > 0 ? `${count(some)} (${fraction(some / all)})` : "–");
+
+export function ExperimentHealth({ groups }: { groups: Schema["ExperimentGroup"][] }) {
+  return (
+    <Card title="Health">
+      <div class="health">
+        <Table
+          label="Health of the groups"
+          columns={["Group", "Weight", "Requests", "Errors", "Slow", "p50", "p95", "Harm"]}
+        >
+          {groups.map(({ name, weight, stopped, requests, failed, slow, p50_ms, p95_ms, harm }) => (
+            <tr key={name}>
+              <th scope="row">{name}</th>
+              <td>{stopped ? <Badge tone="warn">stopped</Badge> : share(weight)}</td>
+              <td>{count(requests)}</td>
+              <td>{part(failed, requests)}</td>
+              <td>{part(slow, requests)}</td>
+              {[p50_ms, p95_ms].map((millis) => (
+                <td>{millis == null ? "–" : latency(millis)}</td>
+              ))}
+              {harm ? (
+                <td class="wide">
+                  <Badge tone="bad">harmful</Badge> {harm}
+                </td>
+              ) : (
+                <td class="muted">{requests > 0 ? "none" : "–"}</td>
+              )}
+            </tr>
+          ))}
+        </Table>
+      </div>
+    </Card>
+  );
+}
