@@ -9,7 +9,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-const PEOPLE = { alice: "admin", bob: "operator", vera: "viewer" };
+const PEOPLE = { alice: "admin", bob: "operator", vera: "viewer", eve: "evaluator" };
 export type Person = keyof typeof PEOPLE;
 /** The demo itself uses alice's token, see tests/src/access.rs. */
 export const tokenOf = (name: Person) => `ombre_${name === "alice" ? "7e57".repeat(16) : name}`;

@@ -5,9 +5,17 @@ import axe from "axe-core";
 import { writeFileSync } from "node:fs";
 import { type Person, tokenOf } from "./demo";
 
+/** The looks of which the documentation has pictures, where these are not light and dark. */
+const PICTURES: Record<string, string[]> = {
+  fleet: ["light", "dark", "phone"],
+  release: ["light", "dark", "phone"],
+  experiment: ["light"],
+};
+
 export const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
 export const region = (page: Page, name: string) => page.getByRole("region", { name, exact: true });
-export const status = (page: Page, name: "Phase" | "Connection" | "Outcome") => page.getByRole("status", { name });
+export const status = (page: Page, name: "Phase" | "State" | "Connection" | "Outcome") =>
+  page.getByRole("status", { name });
 export const open = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).first().click();
 
 export async function signIn(page: Page, url: string, name: Person) {
@@ -51,7 +59,7 @@ export async function inspect(page: Page, name: string) {
     expect
       .soft(await page.evaluate(() => document.documentElement.scrollWidth - innerWidth), `${name} is too wide`)
       .toBeLessThanOrEqual(0);
-    if (process.env.OMBRE_BLESS && (look !== "phone" || ["fleet", "release"].includes(name)))
+    if (process.env.OMBRE_BLESS && (PICTURES[name] ?? ["light", "dark"]).includes(look))
       await picture(page, `${name}-${look}`);
   }
   await page.setViewportSize(usual);
@@ -62,7 +70,7 @@ async function picture(page: Page, name: string) {
   const whole = await page.evaluate(() => document.body.scrollHeight);
   await page.setViewportSize({
     width,
-    height: Math.max(600, Math.min(whole, name.startsWith("release") ? 1150 : height)),
+    height: Math.max(600, Math.min(whole, /^(release|experiment)/.test(name) ? 1150 : height)),
   });
   const browser = await page.context().newCDPSession(page);
   const { data } = await browser.send("Page.captureScreenshot", { format: "webp", quality: 70 });

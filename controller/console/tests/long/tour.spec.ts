@@ -120,6 +120,13 @@ test("a ramp, a fault, the fail-back, the recovery, and every screen", async ({ 
     await expect(region(page, "Decision")).toContainText(/traced.*dave/);
   });
 
+  await test.step("experiment", async () => {
+    await open(page, "Fleet");
+    await open(page, "button");
+    await expect(page.getByRole("img", { name: "Lift in revenue" })).toBeVisible();
+    await inspect(page, "experiment");
+  });
+
   await test.step("Envoys and audit", async () => {
     await open(page, "Envoys");
     await expect(page.getByRole("row", { name: "serving" })).toContainText("what was decided last");
