@@ -125,7 +125,7 @@ fn events(
             .interventions
             .end
             .as_ref()
-            .is_some_and(|end| end.by.at.unix_millis() < at_ms);
+            .is_some_and(|end| end.since.unix_millis() < at_ms);
         let (Some(goal), Some(measured), false) = (goals.peek(), &spec.measured, has_ended) else {
             continue;
         };

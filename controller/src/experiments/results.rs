@@ -42,7 +42,7 @@ impl<'a> Reading<'a> {
             .interventions
             .end
             .as_ref()
-            .map_or(now, |end| end.by.at)
+            .map_or(now, |end| end.since)
             .unix_millis();
         let since = run
             .strata

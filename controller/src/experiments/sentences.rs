@@ -75,11 +75,11 @@ pub(super) fn harmful(spec: &ExperimentSpec, at: usize, harm: &str) -> String {
     let (experiment, group) = (&spec.name, name(spec, at));
     let fix = match at {
         0 => format!(
-            "{} gives its units another group",
+            "{} moves its units to another group",
             command(spec, "ship", " GROUP")
         ),
         _ => format!(
-            "{} gives its units {}",
+            "{} moves its units to {}",
             command(spec, "stop", &format!(" {group}")),
             name(spec, 0)
         ),
@@ -143,10 +143,11 @@ pub(super) fn verdict(spec: &ExperimentSpec, analysis: &Analysis) -> ExperimentV
                 more_ms.map(|it| format!(", or {} at the recent rate", span(Millis::new(it))));
             let text = match more_units {
                 Some(units) => format!(
-                    "keep running: {goal} needs roughly {units} more units{}",
+                    "keep running: {goal} needs roughly {} more units{}",
+                    rough(units),
                     time.unwrap_or_default()
                 ),
-                None => format!("keep running: {goal} gives no estimate of how long yet"),
+                None => format!("keep running: too little data on {goal} to estimate for how long"),
             };
             let more_seconds = more_ms.map(|it| it.div_ceil(1000));
             ExperimentVerdict {
@@ -163,6 +164,12 @@ pub(super) fn verdict(spec: &ExperimentSpec, analysis: &Analysis) -> ExperimentV
             of(VerdictKind::NotTrustworthy, text)
         }
     }
+}
+
+/// Rounded up to two digits, and to at least a hundred.
+fn rough(units: u64) -> u64 {
+    let step = 10_u64.pow(units.max(100).ilog10() - 1);
+    units.max(100).div_ceil(step).saturating_mul(step)
 }
 
 fn reason(doubt: Doubt) -> String {
@@ -191,7 +198,11 @@ fn winner(spec: &ExperimentSpec, analysis: &Analysis, group: usize) -> String {
             ombre_language::raw::Better::Lower => lift.low > 0.0,
         };
         if let Some(lift) = lift.filter(is_worse) {
-            text = format!("{text}, but {} {}", goal.name, interval(lift));
+            text = format!(
+                "{text}, but it is worse in {}: {}",
+                goal.name,
+                interval(lift)
+            );
         }
     }
     format!("{} wins: {text}", name(spec, group))
@@ -221,7 +232,7 @@ pub(super) fn notes(results: &ExperimentResults) -> Vec<String> {
     );
     let has_none = results.since.is_none() && results.experiment.groups.len() > 1;
     let notes = [
-        has_none.then(|| "nothing was reported yet: check that requests carry the `unit`, and that the filter is of this release".to_owned()),
+        has_none.then(|| "nothing was reported yet: check that requests carry the `unit`, and that the filter is up to date".to_owned()),
         (several > 0).then(|| format!("{several} units saw more than one group, and count for their first")),
         (lost > 0).then(|| format!("{lost} exposures and goals were lost while the controller could not store them")),
         (sample > 1).then(|| format!("units are a sample of 1 in {sample}, in every group")),

@@ -23,7 +23,9 @@ pub struct Interventions {
 pub struct End {
     /// The group that all units get. `None`: the first.
     pub shipped: Option<String>,
-    /// Who ended it.
+    /// Since when nothing is measured. A later decision for another group keeps it.
+    pub since: Moment,
+    /// Who decided last.
     pub by: Signature,
 }
 
@@ -141,12 +143,8 @@ impl Interventions {
     }
 
     fn finish(&mut self, shipped: Option<String>, by: Signature) {
-        // Measuring stopped at the first end.
-        let at = self.end.as_ref().map_or(by.at, |end| end.by.at);
-        self.end = Some(End {
-            shipped,
-            by: Signature { at, ..by },
-        });
+        let since = self.end.as_ref().map_or(by.at, |end| end.since);
+        self.end = Some(End { shipped, since, by });
     }
 
     fn stop_group(

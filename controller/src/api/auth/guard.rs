@@ -15,7 +15,7 @@ use tower_http::validate_request::ValidateRequest;
 
 use super::proof::{self, Lookup};
 use super::{browser, host};
-use crate::access::{Access, Permission, Principal};
+use crate::access::{Access, AccessError, Permission, Principal};
 use crate::api::errors::ApiError;
 use crate::api::routes::{Needs, Permissions, Scope};
 use crate::audit::{Audit, AuditEntry, AuditOutcome};
@@ -92,11 +92,15 @@ impl Guard {
         needs: Needs,
         service: Option<&str>,
     ) -> Result<Option<Arc<Principal>>, Refusal> {
-        // A page that sends a token acts with its own rights, not with its visitor's.
-        let may_be_foreign = needs.permission == Permission::Evaluate
-            && request.headers().contains_key(header::AUTHORIZATION);
-        if !request.method().is_safe() && !may_be_foreign {
-            browser::check(request.headers(), self.console_origin.as_deref())?;
+        if !request.method().is_safe() {
+            match browser::check(request.headers(), self.console_origin.as_deref()) {
+                // A page that sends a token acts with its own rights, not with its visitor's.
+                Err(error) if needs.permission == Permission::Evaluate && error.status() == 403 => {
+                    let token = request.headers().get(header::AUTHORIZATION);
+                    token.ok_or_else(|| ApiError::from(AccessError::NoProof))?;
+                }
+                checked => checked?,
+            }
         }
         if self.access.is_open_for(needs.permission) {
             return Ok(None);

@@ -340,7 +340,7 @@ async fn page_of_any_origin_evaluates_its_own_service_in_bulk() {
     );
     assert_eq!(
         ask("POST", FLAGS, 0, &[]).await.status(),
-        StatusCode::FORBIDDEN
+        StatusCode::UNAUTHORIZED
     );
     let elsewhere = ask("POST", EVENTS, 0, &[("authorization", "Bearer ombre_web")]).await;
     assert_eq!(elsewhere.status(), StatusCode::FORBIDDEN);
