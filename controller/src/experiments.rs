@@ -15,6 +15,7 @@ mod summary;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use ombre_api::experiments::{Experiment, ExperimentResults};
 use ombre_language::experiments::ExperimentSpec;
@@ -29,6 +30,9 @@ pub(crate) use commands::intervene;
 pub(crate) use intake::Intake;
 use storage::Storage;
 use summary::Findings;
+
+/// An analysis is repeated in the background after this multiple of the time that it took.
+const REST: u32 = 30;
 
 /// How much is kept of experiments.
 #[derive(Clone, Copy, Debug)]
@@ -113,14 +117,27 @@ impl Experiments {
             .map_err(|error| StoreUnavailable(error.to_string()))?
     }
 
+    /// Whether the verdict of an experiment needs another analysis.
+    fn is_due(&self, spec: &ExperimentSpec) -> bool {
+        let run = run_of(spec).filter(|_| !spec.evaluation.goals.is_empty());
+        run.is_some_and(|run| {
+            let fresh_until = self.findings.read().get(&run).and_then(|it| it.fresh_until);
+            fresh_until.is_none_or(|until| until <= Instant::now())
+        })
+    }
+
     fn analyze(&self, spec: &ExperimentSpec) -> Result<ExperimentResults, StoreUnavailable> {
-        let (run, now) = (run_of(spec), wall());
+        let (run, now, begun) = (run_of(spec), wall(), Instant::now());
         let stored = run.map(|run| self.storage.with(|store| store.run(run)));
         let stored = stored.transpose()?.unwrap_or_default();
         let mut reading = results::Reading::new(spec, &stored, now);
         if let Some(run) = run.filter(|_| !spec.evaluation.goals.is_empty()) {
             self.storage
                 .with(|store| store.scan(run, stored.halvings, |facts| reading.add(facts)))?;
+            if reading.strays > self.settings.units {
+                self.storage
+                    .with(|store| store.delete_strays(run, reading.strays_expired()))?;
+            }
             let halvings = reading.excess_halvings(self.settings.units);
             if halvings > 0 {
                 self.storage
@@ -128,7 +145,8 @@ impl Experiments {
                 return self.analyze(spec);
             }
         }
-        let (findings, results) = reading.finish();
+        let (mut findings, results) = reading.finish();
+        findings.fresh_until = Some(Instant::now() + begun.elapsed() * REST);
         if let Some(run) = run {
             self.findings.write().insert(run, findings);
         }

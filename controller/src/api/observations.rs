@@ -122,7 +122,11 @@ pub(super) async fn report(
     }
     if !report.observed.iter().all(known(&app)?) {
         // The Envoy may have a policy that this controller has not read yet.
-        app.store.is_up_to_date().await;
+        if !app.store.catches_up().await {
+            return Err(ApiError::unavailable(
+                "this controller may not know the newest policy; try again",
+            ));
+        }
         let is_known = known(&app)?;
         report.observed.retain(|it| is_known(it));
     }

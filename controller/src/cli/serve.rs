@@ -10,6 +10,7 @@ mod store_args;
 
 use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ombre_listen::BoundListener;
 use ombre_xds::resources::FilterCode;
@@ -44,7 +45,8 @@ pub(super) fn run_beside<F: Future<Output = &'static str>>(
     start: impl FnOnce() -> anyhow::Result<F>,
 ) -> anyhow::Result<()> {
     logging::start(args.log_format);
-    tokio::runtime::Runtime::new()?.block_on(async {
+    let runtime = tokio::runtime::Runtime::new()?;
+    let served = runtime.block_on(async {
         process::raise_file_limit();
         process::survive_file_size_limit()?;
         // From here on a signal ends the controller in order, also while it starts.
@@ -57,7 +59,10 @@ pub(super) fn run_beside<F: Future<Output = &'static str>>(
             }
         };
         server.run(end).await
-    })
+    });
+    // Releases have stored everything by now. The analysis of a large experiment is not worth waiting for.
+    runtime.shutdown_timeout(Duration::from_secs(2));
+    served
 }
 
 /// Binds all addresses and reads all secrets before it opens the store: a wrong option is an error at once.

@@ -72,12 +72,15 @@ impl Membership<'_> {
     /// The exposure of the unit to this group, if it counts.
     pub(crate) fn exposure(&self, unit: &str, at_ms: u64) -> Option<Observations> {
         let measured = self.experiment.measured.as_ref();
-        let measured = measured.filter(|it| it.goals.is_some() && self.is_split())?;
+        let measured = measured.filter(|it| it.goals.is_some() && self.cohort.slot.is_some())?;
         let mut observed = Observations::new(Arc::clone(&measured.stratum), at_ms);
         observed.sightings.push(Sighting {
             unit: measured.key.hash(unit.as_bytes()),
             at_ms,
-            what: Sighted::Exposure(self.cohort.group().try_into().ok()?),
+            what: match self.is_split() {
+                true => Sighted::Exposure(self.cohort.group().try_into().ok()?),
+                false => Sighted::Withheld,
+            },
         });
         Some(observed)
     }

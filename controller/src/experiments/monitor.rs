@@ -24,8 +24,6 @@ use crate::policies::publish::Publisher;
 use crate::store::{EntryKind, NewEntry};
 
 const TICK: Duration = Duration::from_secs(1);
-/// Analyses in the background pause for this multiple of the time that they took.
-const REST: u32 = 30;
 const CLEAN_UP: Duration = Duration::from_secs(3600);
 /// A group is stopped or reported once it has been harmful for this long. An outage of all groups can look like one
 /// group's for a moment.
@@ -181,24 +179,19 @@ impl Monitor {
     }
 
     async fn refresh_verdicts(&self) {
-        let (mut due, mut cleaned) = (BTreeMap::<u64, Instant>::new(), None::<Instant>);
+        let mut cleaned = None::<Instant>;
         loop {
             sleep(TICK).await;
             let Some(policy) = self.policy() else {
                 continue;
             };
-            due.retain(|_, at| *at > Instant::now());
-            let with_goals = policy
+            for spec in policy
                 .experiments
                 .iter()
-                .filter(|it| !it.evaluation.goals.is_empty());
-            for (spec, run) in with_goals.filter_map(|spec| Some((spec, run_of(spec)?))) {
-                if let std::collections::btree_map::Entry::Vacant(next) = due.entry(run) {
-                    let begun = Instant::now();
-                    // `Experiments::problem` has the error.
-                    let _ = self.experiments.results(spec).await;
-                    next.insert(Instant::now() + begun.elapsed() * REST);
-                }
+                .filter(|it| self.experiments.is_due(it))
+            {
+                // `Experiments::problem` has the error.
+                let _ = self.experiments.results(spec).await;
             }
             if cleaned.is_none_or(|at| at.elapsed() >= CLEAN_UP) && policy.slots.secret.is_some() {
                 cleaned = Some(Instant::now());

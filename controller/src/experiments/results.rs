@@ -15,6 +15,8 @@ use crate::store::{Fact, FactKind, Run};
 
 /// The facts that a run may have for each unit that it may have.
 const FACTS_PER_UNIT: u64 = 10;
+/// How long the goals of a unit wait for its exposure at least.
+const STRAY_MS: u64 = 3_600_000;
 
 /// An analysis under way.
 pub(super) struct Reading<'a> {
@@ -26,8 +28,11 @@ pub(super) struct Reading<'a> {
     sources: Vec<u32>,
     tally: Tally,
     actions: Vec<Action>,
+    /// The units that were seen, and their facts.
     units: u64,
     facts: u64,
+    /// The expired goals of all other units.
+    pub(super) strays: u64,
 }
 
 impl<'a> Reading<'a> {
@@ -58,12 +63,12 @@ impl<'a> Reading<'a> {
             actions: Vec::new(),
             units: 0,
             facts: 0,
+            strays: 0,
         }
     }
 
     /// Adds the facts of one unit. Only what it did from its first exposure on counts.
     pub(super) fn add(&mut self, facts: &[Fact]) {
-        self.facts += facts.len() as u64;
         let exposures = facts.iter().filter_map(|fact| match fact.kind {
             FactKind::Exposure(id, group) => {
                 let stratum = self.run.strata.iter().position(|it| it.id == id)?;
@@ -73,12 +78,27 @@ impl<'a> Reading<'a> {
                     *self.positions.get(stratum)?.get(group)?,
                 ))
             }
-            FactKind::Goal(..) => None,
+            FactKind::Withheld | FactKind::Goal(..) => None,
         });
+        if facts.iter().all(|it| matches!(it.kind, FactKind::Goal(..))) {
+            let expired = facts
+                .iter()
+                .filter(|it| it.at_ms < self.strays_expired().unix_millis());
+            self.strays += expired.count() as u64;
+            return;
+        }
+        self.units += 1;
+        self.facts += facts.len() as u64;
         let Some((exposed_ms, stratum, first)) = exposures.clone().min() else {
             return;
         };
-        self.units += 1;
+        // No other group has such units among those that it got after the resume.
+        if facts
+            .iter()
+            .any(|it| it.kind == FactKind::Withheld && it.at_ms < exposed_ms)
+        {
+            return;
+        }
         let saw_several = exposures.clone().any(|(.., group)| group != first);
         self.actions.clear();
         for fact in facts.iter().filter(|it| it.at_ms >= exposed_ms) {
@@ -104,6 +124,11 @@ impl<'a> Reading<'a> {
         }
     }
 
+    /// The time before which the goals of units that were never seen may be deleted.
+    pub(super) const fn strays_expired(&self) -> Moment {
+        Moment::from_unix_millis(self.now.unix_millis().saturating_sub(STRAY_MS))
+    }
+
     /// How often the sample must be halved to have at most so many units.
     pub(super) fn excess_halvings(&self, most: u64) -> u32 {
         let size = self.units.max(self.facts / FACTS_PER_UNIT);
@@ -113,11 +138,12 @@ impl<'a> Reading<'a> {
     pub(super) fn finish(self) -> (Findings, ExperimentResults) {
         let Self { spec, run, .. } = self;
         let sampled_one_in = 2_u64.saturating_pow(run.halvings);
-        let all = run.lost as f64 + self.facts as f64 * sampled_one_in as f64;
+        let all = run.lost as f64 + run.received as f64;
         let analysis = self.tally.analyze(run.lost as f64 / all.max(1.0));
         let has_goals = !spec.evaluation.goals.is_empty();
         let findings = Findings {
             health: health::of(spec, run, self.now),
+            fresh_until: None,
             analyzed: has_goals
                 .then(|| (analysis.units.clone(), sentences::verdict(spec, &analysis))),
         };
@@ -181,7 +207,7 @@ fn design(spec: &ExperimentSpec, run: &Run) -> Design {
 /// What a fact adds to the goal at this position.
 fn action(fact: &Fact, position: usize, goal: &Goal, source: u32) -> Option<Action> {
     let value = match (fact.kind, &goal.trigger, goal.value) {
-        (FactKind::Exposure(..), ..) => return None,
+        (FactKind::Exposure(..) | FactKind::Withheld, ..) => return None,
         (FactKind::Goal(other, _), ..) if other != source => return None,
         (_, GoalTrigger::Event(_), GoalValue::Conversion | GoalValue::Count) => 1.0,
         (FactKind::Goal(_, value), ..) => value,

@@ -1,5 +1,7 @@
 //! An experiment at a glance: what the policy says and what was decided, with the last findings.
 
+use std::time::Instant;
+
 use ombre_api::experiments::{Experiment, ExperimentGroup, ExperimentState, ExperimentVerdict};
 use ombre_language::experiments::ExperimentSpec;
 
@@ -13,11 +15,14 @@ pub(super) struct Findings {
     pub(super) health: Vec<Health>,
     /// The units of each group, and the verdict.
     pub(super) analyzed: Option<(Vec<u64>, ExperimentVerdict)>,
+    /// Until when no analysis is needed in the background.
+    pub(super) fresh_until: Option<Instant>,
 }
 
 pub(super) fn of(spec: &ExperimentSpec, findings: &Findings) -> Experiment {
     let (names, decided) = (spec.group_names(), &spec.interventions);
-    let (units, verdict) = findings.analyzed.clone().unzip();
+    let has_goals = !spec.evaluation.goals.is_empty();
+    let (units, verdict) = findings.analyzed.clone().filter(|_| has_goals).unzip();
     let unknown = Health::default();
     let groups = spec.groups.iter().enumerate().map(|(at, group)| {
         let health = findings.health.get(at).unwrap_or(&unknown);

@@ -161,12 +161,13 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
         self.publish(rest).await
     }
 
-    /// Whether the Envoys are ready for the policy, and the releases under way fit to it.
+    /// Whether the Envoys are ready for the policy, and the releases and experiments under way fit to it.
     async fn check(&self, policy: &Policy) -> Result<(), Problems> {
         let active = self.publisher.status().active;
         let mut problems = active.map_or_else(Vec::new, |active| {
             policy.check_successors(&active.compiled.policy, &active.deciders.releases)
         });
+        problems.extend(policy.check_interventions(&self.publisher.slots()));
         if let Err(found) = self.check.check(policy).await {
             problems.extend(found.iter().cloned());
         }

@@ -161,9 +161,12 @@ impl StoreAccess {
 
     /// Returns when this controller knows what was decided before this call, or after a while.
     pub async fn is_up_to_date(&self) {
-        if !self.leads() {
-            happens_again(&self.followed).await;
-        }
+        self.catches_up().await;
+    }
+
+    /// The same, and whether it does know.
+    pub(crate) async fn catches_up(&self) -> bool {
+        self.leads() || happens_again(&self.followed).await
     }
 
     /// Notes that the database has all Envoys that this controller served at this time.

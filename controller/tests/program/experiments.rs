@@ -13,7 +13,7 @@ const EXPERIMENT: &str = "    experiment:
       goals: [{ name: revenue, event: order, value: sum }]
 ";
 
-fn folder() -> tempfile::TempDir {
+pub(super) fn folder() -> tempfile::TempDir {
     dir_with(&[("policy.yaml", &format!("{POLICY}{RELEASED}{EXPERIMENT}"))])
 }
 

@@ -357,3 +357,18 @@ fn repeated_rollback_has_a_code_and_fails_no_pattern() {
     assert_eq!(text(&output.stdout).trim(), format!("shop: {refusal}"));
     assert!(output.status.success());
 }
+
+#[test]
+fn full_disk_is_left_to_releases_by_experiments() {
+    let dir = super::experiments::folder();
+    let disk = SmallDisk::for_state_of(dir.path());
+    let stored = disk.start();
+    stored.begun();
+    let events = json!({ "events": [{ "id": 1, "event": "order", "unit": 1, "value": 1 }] });
+    let (status, answer) = stored.ask("POST", "/v1/services/shop/events", &events.to_string());
+    assert!(
+        status == 503 && answer.contains("kept for releases"),
+        "{answer}"
+    );
+    stored.ready(200);
+}

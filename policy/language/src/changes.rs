@@ -103,7 +103,7 @@ impl Side<'_> {
         self.policy.services.iter().find(|it| it.name == name)
     }
 
-    /// Whether filters or the release loop treat a service otherwise.
+    /// Whether filters or the controller treat a service otherwise.
     fn differs(&self, other: &Self, name: &str) -> bool {
         let alone = |side: &Self| {
             let policy = Policy {
@@ -116,6 +116,12 @@ impl Side<'_> {
             (
                 plan,
                 policy.releases(),
+                Vec::from_iter(
+                    policy
+                        .experiments(side.slots)
+                        .into_iter()
+                        .map(|it| it.evaluation),
+                ),
                 degrade.map(|it| it.settings.clone()),
                 Vec::from_iter(policy.lanes().map(|it| it.version.to_owned())),
             )

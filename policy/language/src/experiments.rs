@@ -10,7 +10,9 @@ use ombre_release::duration::Millis;
 use crate::interventions::Interventions;
 use crate::policy::experiment::Experiment;
 use crate::policy::{Evaluation, GoalTrigger, Policy, Service, SlotTables};
+use crate::problem::Problem;
 use crate::raw::{Feature, GoalValue};
+use crate::report::Place;
 
 /// The latency from which a request is slow in a service without `degrade`.
 const SLOW: Millis = Millis::new(800);
@@ -73,6 +75,29 @@ impl Policy {
             }
         }
         all
+    }
+
+    /// A problem for each experiment whose groups no longer fit what was decided about it under `previous`.
+    pub fn check_interventions(&self, previous: &SlotTables) -> Vec<Problem> {
+        let all = self.services.iter().flat_map(|service| {
+            let experiments = service.layers.iter().flat_map(|layer| &layer.experiments);
+            experiments.map(move |experiment| (&service.name, experiment))
+        });
+        let problems = all.filter_map(|(service, experiment)| {
+            let decided = previous.interventions.get(&experiment.table_key(service))?;
+            let (cause, Place { file, path, .. }) = (
+                decided.undone_by(&experiment.group_names())?,
+                &experiment.place,
+            );
+            let resume = format!("ombre experiment resume {service} {}", experiment.name);
+            let message =
+                format!("{cause}: run `{resume}` first, or start afresh with another `salt`");
+            Some(Problem {
+                path: path.clone(),
+                ..Problem::of_file(&**file, message)
+            })
+        });
+        problems.collect()
     }
 }
 

@@ -130,6 +130,20 @@ impl Interventions {
         Some(shipped.unwrap_or(0))
     }
 
+    /// Why these groups would give units another group than was decided, if they would.
+    pub(crate) fn undone_by(&self, groups: &[&str]) -> Option<String> {
+        match self.end.as_ref().and_then(|end| end.shipped.as_deref()) {
+            Some(shipped) => (!groups.contains(&shipped))
+                .then(|| format!("lacks `{shipped}`, which was shipped")),
+            None => {
+                let first = groups
+                    .first()
+                    .filter(|it| self.stopped_groups.contains_key(**it))?;
+                Some(format!("begins with `{first}`, which was stopped"))
+            }
+        }
+    }
+
     /// Without the decisions about groups that the experiment no longer has, or that have become its first.
     pub(crate) fn under(&self, groups: &[&str]) -> Self {
         let mut kept = self.clone();

@@ -166,7 +166,8 @@ impl Policy {
 
     /// The slot tables for this policy, planned from the ones before it.
     pub fn slots(&self, previous: &SlotTables) -> SlotTables {
-        let (mut tables, mut interventions) = (BTreeMap::new(), BTreeMap::new());
+        // Decisions outlast the removal of an experiment as its data does: a revert must not bring a harmful group back.
+        let (mut tables, mut interventions) = (BTreeMap::new(), previous.interventions.clone());
         let mut plan = |key: String, wanted: Vec<(String, u32)>| {
             // Validation has refused sums above the number of slots.
             if let Ok(table) = SlotTable::plan(previous.tables.get(&key), &wanted) {

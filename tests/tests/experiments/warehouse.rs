@@ -5,13 +5,14 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::binaries;
+use ombre_tests::client::Ask;
 use ombre_tests::envoy::Example;
 use ombre_tests::feed::Feed;
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::stack::Setup;
 use rusqlite::Connection;
 
-use super::{page, policy, visit};
+use super::{as_user, page, policy, visit};
 
 const PLACE: &str = "                stat_prefix: traffic\n";
 
@@ -25,10 +26,10 @@ fn block<'p>(section: &'p str, language: &str) -> Result<&'p str> {
 /// Whether the first group of each unit in the log is green.
 fn first_groups(log: &str, query: &str) -> Result<BTreeMap<String, bool>> {
     let db = Connection::open_in_memory()?;
-    db.execute("CREATE TABLE exposures (time, unit, groups)", [])?;
+    db.execute("CREATE TABLE exposures (time, method, unit, groups)", [])?;
     for line in log.lines() {
         db.execute(
-            "INSERT INTO exposures VALUES (?1 ->> 'time', ?1 ->> 'unit', ?1 ->> 'groups')",
+            "INSERT INTO exposures VALUES (?1 ->> 'time', ?1 ->> 'method', ?1 ->> 'unit', ?1 ->> 'groups')",
             [line],
         )?;
     }
@@ -66,6 +67,9 @@ async fn access_log_gives_first_exposures() -> Result<()> {
             stack
                 .ask(&page(1000).header("x-stage", "button=green"))
                 .await?;
+            stack
+                .ask(&as_user(Ask::new("OPTIONS", "/checkout"), 1001))
+                .await?;
             let first = visit(stack, 0..200).await?;
             let moved = policy("").replacen("weight: 50", "weight: 90", 1).replacen(
                 "weight: 50",
@@ -77,7 +81,7 @@ async fn access_log_gives_first_exposures() -> Result<()> {
             let expected = BTreeMap::from_iter((0..).map(|user| format!("user-{user}")).zip(first));
             eventually(SOON, "Envoy has flushed its log", async || {
                 let log = fs::read_to_string(&log)?;
-                ensure!(log.lines().count() == 400, "{} lines", log.lines().count());
+                ensure!(log.lines().count() == 401, "{} lines", log.lines().count());
                 ensure!(first_groups(&log, block(section, "sql")?)? == expected);
                 Ok(())
             })

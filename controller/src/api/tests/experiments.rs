@@ -221,6 +221,112 @@ async fn past_the_limit_every_group_is_sampled_alike() {
 }
 
 #[tokio::test]
+async fn events_of_other_users_do_not_shrink_the_sample() {
+    let mut fixture = fixture();
+    let settings = ExperimentSettings {
+        units: 100,
+        ..ExperimentSettings::default()
+    };
+    fixture.app.experiments = Experiments::new(&fixture.app.store, settings);
+    expose(&fixture, (0..50).map(|user| (user, 0)), 1).await;
+    let at = wall().unix_millis() - 7_200_000;
+    let orders = (0..3000)
+        .map(|user| json!({ "id": user, "event": "order", "unit": user, "value": 1, "at": at }));
+    let events = json!({ "events": Vec::from_iter(orders) }).to_string();
+    for accepted in [3000, 2950] {
+        assert_eq!(
+            fixture.send("POST", EVENTS, events.clone()).await.1["accepted"],
+            accepted
+        );
+        let results = results(&fixture).await;
+        assert_eq!(
+            (
+                &results["sampled_one_in"],
+                &results["goals"][0]["groups"][0]["total"]
+            ),
+            (&json!(1), &json!(50.0))
+        );
+    }
+}
+
+#[tokio::test]
+async fn units_that_came_during_a_stop_are_no_newcomers() {
+    let fixture = Fixture::new(SOON);
+    let third = "weight: 25 }\n        - { name: green, weight: 25,";
+    publish(
+        &fixture.app.publisher,
+        &POLICY.replace("green, weight: 50,", &format!("blue, {third}")),
+    );
+    let command = async |command: Value| {
+        let (status, answer) = fixture
+            .send("POST", &format!("{RESULTS}/commands"), command.to_string())
+            .await;
+        assert_eq!(status, StatusCode::OK, "{answer}");
+    };
+    let evaluate = async |users: std::ops::Range<u32>| {
+        let mut greens = 0;
+        for user in users {
+            let context = json!({ "context": { "targetingKey": user } }).to_string();
+            greens += u64::from(
+                fixture
+                    .send("POST", &format!("{FLAGS}/big"), context)
+                    .await
+                    .1["variant"]
+                    == "green",
+            );
+        }
+        tokio::task::yield_now().await;
+        // It is stored behind the exposures.
+        expose(&fixture, std::iter::empty(), 1).await;
+        greens
+    };
+    command(json!({ "command": "stop", "group": "green", "reason": "broken" })).await;
+    assert_eq!(evaluate(0..100).await, 0);
+    command(json!({ "command": "resume", "reason": "fixed" })).await;
+    assert!(evaluate(0..100).await > 0);
+    let newcomers = evaluate(100..200).await;
+    assert_eq!(
+        results(&fixture).await["experiment"]["groups"][2]["units"],
+        newcomers
+    );
+}
+
+#[tokio::test]
+async fn edit_undoes_no_decision() {
+    let fixture = fixture();
+    let (publisher, commands) = (&fixture.app.publisher, format!("{RESULTS}/commands"));
+    let preview = async |text: String| {
+        let files = json!({ "files": [{ "name": "policy.yaml", "text": text }] });
+        fixture
+            .send("POST", "/v1/policy/preview", files.to_string())
+            .await
+            .1
+            .to_string()
+    };
+    let reversed = POLICY.replace("value: sum", "value: sum, better: lower");
+    assert!(preview(reversed).await.contains(r#""changes":true"#));
+    let swapped = POLICY
+        .replace("name: green", "name: other")
+        .replace("name: control", "name: green");
+    for (command, edited, problem) in [
+        ("stop", swapped, "begins with `green`, which was stopped"),
+        (
+            "ship",
+            POLICY.replace("name: green", "name: emerald"),
+            "lacks `green`, which was shipped",
+        ),
+    ] {
+        let command = json!({ "command": command, "group": "green", "reason": "so" });
+        fixture.send("POST", &commands, command.to_string()).await;
+        let answer = preview(edited).await;
+        assert!(answer.contains(problem), "{answer}");
+    }
+    publish(publisher, &POLICY.replace("button", "other"));
+    publish(publisher, POLICY);
+    assert_eq!(results(&fixture).await["experiment"]["serves"], "green");
+}
+
+#[tokio::test]
 async fn uneven_split_is_not_trustworthy() {
     let fixture = fixture();
     expose(

@@ -57,14 +57,22 @@ impl ExperimentStore {
 /// Senders are left out: they belong to the filters that run now.
 fn copy(from: &Db<'_>, to: &Transaction<'_>) -> SqlResult<()> {
     let runs = from.query(
-        "SELECT run, halvings, lost, used FROM experiment_runs",
+        "SELECT run, halvings, received, lost, used FROM experiment_runs",
         &[],
-        |row| Ok([row.get::<i64>(0)?, row.get(1)?, row.get(2)?, row.get(3)?]),
+        |row| {
+            Ok([
+                row.get::<i64>(0)?,
+                row.get(1)?,
+                row.get(2)?,
+                row.get(3)?,
+                row.get(4)?,
+            ])
+        },
     )?;
-    for [run, halvings, lost, used] in runs {
+    for [run, halvings, received, lost, used] in runs {
         to.execute(
-            "INSERT INTO experiment_runs VALUES (?1, ?2, ?3, ?4)",
-            &[&run, &halvings, &lost, &used],
+            "INSERT INTO experiment_runs VALUES (?1, ?2, ?3, ?4, ?5)",
+            &[&run, &halvings, &received, &lost, &used],
         )?;
         for stratum in StoredStratum::read(from, run, None)? {
             stratum.store(to, run)?;

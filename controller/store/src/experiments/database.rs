@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 use rusqlite::{Connection, TransactionBehavior};
+use rustix::fs::statvfs;
 
 use super::schema;
 use crate::postgres::readers::Readers;
@@ -16,6 +17,8 @@ use crate::{PostgresServer, StoreError, directory};
 pub(super) const FILE: &str = "experiments.db";
 /// In KiB. Units arrive in random order, so every write needs pages from all over the file.
 const CACHE: i64 = 16 << 10;
+/// The bytes that experiments leave free. On a full disk they would take what the reserve frees for a fail-back.
+const LEFT_FREE: u64 = 32 << 20;
 /// Writers of all controllers take turns, so that none deadlocks another or overwrites its counts. One that stops
 /// within a change loses its turn.
 const BEGIN: &str = "BEGIN;
@@ -74,6 +77,26 @@ impl Database {
         let (session, missing) = missing_steps(server)?;
         let migrated = missing.map_or(Ok(()), |sql| session.migrate(&sql));
         migrated.map_err(|error| failure(server, error))
+    }
+
+    /// Refuses to grow on a disk that is nearly full.
+    pub(super) fn require_space(&self) -> Result<(), StoreError> {
+        let Self::Sqlite(file) = self else {
+            return Ok(());
+        };
+        match statvfs(&file.path) {
+            // Some file systems report no size at all.
+            Ok(disk)
+                if disk.f_blocks > 0 && disk.f_bavail.saturating_mul(disk.f_frsize) < LEFT_FREE =>
+            {
+                let full = StoreError::of_file(
+                    &file.path,
+                    "free space there: the last 32 MiB are kept for releases",
+                );
+                Err(full(std::io::ErrorKind::StorageFull.into()))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Stores all of `work` or nothing. When it returns, the change is durable.

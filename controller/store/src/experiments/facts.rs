@@ -4,6 +4,7 @@
 //! | fact | `source` | `id` |
 //! | --- | --- | --- |
 //! | exposure | 0 | stratum × 32 + group |
+//! | request while the unit's group is stopped | 0 | 0 |
 //! | first request to a goal's route | the goal's | 0 |
 //! | requests to a goal's route | the goal's | their day |
 //! | event | the goal's | a negative hash of its name and id |
@@ -11,6 +12,7 @@
 use std::collections::BTreeMap;
 
 use ombre_plan::experiments::{MAX_GROUPS, Sighted, Sighting};
+use ombre_release::duration::Moment;
 
 use super::ExperimentStore;
 use crate::StoreError;
@@ -36,6 +38,8 @@ pub struct Fact {
 pub enum FactKind {
     /// It got the group at this position in this stratum.
     Exposure(i64, usize),
+    /// It came while its group was stopped.
+    Withheld,
     /// It reached the goals with this source: by so many requests, or by an event with this value.
     Goal(u32, f64),
 }
@@ -82,6 +86,7 @@ impl Sightings {
         let at = signed(sighting.at_ms);
         let (merge, source, id) = match sighting.what {
             Sighted::Exposure(group) => (Merge::Earliest, 0, stratum * GROUPS + i64::from(group)),
+            Sighted::Withheld => (Merge::Earliest, 0, 0),
             Sighted::Conversion(source) => (Merge::Earliest, source, 0),
             Sighted::Hit(source) => (Merge::Sum, source, at / DAY_MS + 1),
         };
@@ -220,13 +225,31 @@ impl ExperimentStore {
         }
     }
 
-    /// Deletes the facts of all units after this one, a part at a time, so that writers wait only briefly.
-    pub(super) fn delete_after(&self, run: i64, unit: i64) -> Result<(), StoreError> {
-        let sql = "DELETE FROM experiment_facts WHERE run = ?1 AND unit > ?2 AND unit <= ?3";
+    /// Deletes the goals before this time of units that no filter has seen, such as users outside the audience.
+    pub fn delete_strays(&self, run: u64, before: Moment) -> Result<(), StoreError> {
+        let condition = format!(
+            "at < {} AND NOT EXISTS (SELECT 1 FROM experiment_facts AS seen
+                WHERE seen.run = ?1 AND seen.unit = experiment_facts.unit AND seen.source = 0)",
+            signed(before.unix_millis())
+        );
+        self.delete_after(signed(run), -1, &condition)
+    }
+
+    /// Deletes the facts of all units after this one that meet a condition, a part at a time, so that writers wait only
+    /// briefly.
+    pub(super) fn delete_after(
+        &self,
+        run: i64,
+        unit: i64,
+        condition: &str,
+    ) -> Result<(), StoreError> {
+        let sql = format!(
+            "DELETE FROM experiment_facts WHERE run = ?1 AND unit > ?2 AND unit <= ?3 AND {condition}"
+        );
         let mut after = [run, unit, i64::MAX, i64::MAX];
         while let Some(&([_, last, ..], ..)) = self.database.read(|db| page(db, after))?.last() {
             self.database
-                .write(|change| change.execute(sql, &[&run, &after[1], &last]))?;
+                .write(|change| change.execute(&sql, &[&run, &after[1], &last]))?;
             after[1] = last;
         }
         Ok(())
@@ -235,6 +258,7 @@ impl ExperimentStore {
 
 fn fact([_, _, source, id]: Key, at: i64, value: f64) -> Fact {
     let kind = match source as u32 {
+        0 if id == 0 => FactKind::Withheld,
         0 => FactKind::Exposure(id / GROUPS, (id % GROUPS) as usize),
         source => FactKind::Goal(source, value),
     };

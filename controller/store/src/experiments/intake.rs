@@ -31,6 +31,8 @@ struct Intake<'c> {
     now: Moment,
     /// The largest unit in the sample of each run.
     samples: BTreeMap<u64, i64>,
+    /// The received and the lost sightings of each run.
+    totals: BTreeMap<u64, [u64; 2]>,
     strata: BTreeMap<[i64; 2], StoredStratum>,
     sightings: Sightings,
 }
@@ -54,16 +56,21 @@ impl ExperimentStore {
         deliveries: &[Delivery],
         now: Moment,
     ) -> Result<Vec<Vec<usize>>, StoreError> {
+        self.database.require_space()?;
         self.database.write(|change| {
             let mut intake = Intake {
                 change,
                 now,
                 samples: BTreeMap::new(),
+                totals: BTreeMap::new(),
                 strata: BTreeMap::new(),
                 sightings: Sightings::default(),
             };
             let known = deliveries.iter().map(|delivery| intake.add(delivery));
             let known = known.collect::<SqlResult<_>>()?;
+            for (run, sightings) in &intake.totals {
+                runs::touch(change, signed(*run), *sightings, now)?;
+            }
             for ([run, _], stratum) in &intake.strata {
                 stratum.store(change, *run)?;
             }
@@ -100,9 +107,9 @@ impl Intake<'_> {
             observed.stratum.run,
             StoredStratum::id_of(&observed.stratum),
         );
-        if observed.lost > 0 {
-            runs::touch(self.change, signed(run), observed.lost.into(), self.now)?;
-        }
+        let [received, lost] = self.totals.entry(run).or_default();
+        *received += observed.sightings.len() as u64;
+        *lost += u64::from(observed.lost);
         let last = self.last_unit(run)?;
         for sighting in observed
             .sightings
@@ -146,7 +153,7 @@ impl Intake<'_> {
             Entry::Vacant(place) => *place.insert(last_unit(runs::touch(
                 self.change,
                 signed(run),
-                0,
+                [0, 0],
                 self.now,
             )?)),
         })

@@ -18,7 +18,9 @@ const SENDER_MS: i64 = 86_400_000;
 pub struct Run {
     /// Of its units, one in 2^`halvings` is kept.
     pub halvings: u32,
-    /// The sightings that filters and controllers had no room for.
+    /// The sightings that arrived, with their repetitions.
+    pub received: u64,
+    /// Those that filters and controllers had no room for.
     pub lost: u64,
     /// Oldest first.
     pub strata: Vec<StoredStratum>,
@@ -38,13 +40,13 @@ pub struct StoredStratum {
 }
 
 impl StoredStratum {
-    /// 40 bits that identify a stratum within its run.
+    /// 40 bits that identify a stratum within its run; never zero.
     pub fn id_of(stratum: &Stratum) -> i64 {
         let mut hash = Xxh64::new(stratum.resumed_ms);
         for (name, slots) in &stratum.groups {
             hash.update(format!("{name} {slots} ").as_bytes());
         }
-        signed(hash.digest() >> 24)
+        signed(hash.digest() >> 24).max(1)
     }
 
     pub(super) fn new(stratum: &Stratum, since_ms: u64) -> Self {
@@ -83,13 +85,20 @@ impl StoredStratum {
     }
 }
 
-/// Adds a run or its losses, and returns its halvings.
-pub(super) fn touch(change: &Transaction<'_>, run: i64, lost: u64, now: Moment) -> SqlResult<u32> {
-    let sql = "INSERT INTO experiment_runs AS known VALUES (?1, 0, ?2, ?3)
-        ON CONFLICT (run) DO UPDATE SET lost = known.lost + excluded.lost, used = excluded.used RETURNING halvings";
-    let now = signed(now.unix_millis());
-    let halvings =
-        change.query_first(sql, &[&run, &signed(lost), &now], |row| row.get::<i64>(0))?;
+/// Adds a run, or to its received and lost sightings. Returns its halvings.
+pub(super) fn touch(
+    change: &Transaction<'_>,
+    run: i64,
+    sightings: [u64; 2],
+    now: Moment,
+) -> SqlResult<u32> {
+    let sql = "INSERT INTO experiment_runs AS known VALUES (?1, 0, ?2, ?3, ?4) ON CONFLICT (run) DO UPDATE
+        SET received = known.received + excluded.received, lost = known.lost + excluded.lost, used = excluded.used
+        RETURNING halvings";
+    let ([received, lost], now) = (sightings.map(signed), signed(now.unix_millis()));
+    let halvings = change.query_first(sql, &[&run, &received, &lost, &now], |row| {
+        row.get::<i64>(0)
+    })?;
     Ok(halvings.unwrap_or(0) as u32)
 }
 
@@ -97,15 +106,17 @@ impl ExperimentStore {
     /// A run; an empty one if nothing of it is stored.
     pub fn run(&self, run: u64) -> Result<Run, StoreError> {
         let (sql, run) = (
-            "SELECT halvings, lost FROM experiment_runs WHERE run = ?1",
+            "SELECT halvings, received, lost FROM experiment_runs WHERE run = ?1",
             signed(run),
         );
         self.database.read(|db| {
-            let found =
-                db.query_first(sql, &[&run], |row| Ok((row.get::<i64>(0)?, row.get(1)?)))?;
-            let (halvings, lost) = found.unwrap_or_default();
+            let found = db.query_first(sql, &[&run], |row| {
+                Ok((row.get::<i64>(0)?, row.get(1)?, row.get(2)?))
+            })?;
+            let (halvings, received, lost) = found.unwrap_or_default();
             Ok(Run {
                 halvings: halvings as u32,
+                received: unsigned(received),
                 lost: unsigned(lost),
                 strata: StoredStratum::read(db, run, None)?,
             })
@@ -118,7 +129,7 @@ impl ExperimentStore {
         let run = signed(run);
         self.database
             .write(|change| change.execute(sql, &[&run, &i64::from(halvings)]))?;
-        self.delete_after(run, last_unit(halvings))
+        self.delete_after(run, last_unit(halvings), "TRUE")
     }
 
     /// Notes that the policy has these runs, and deletes those that no policy has had since `expired`.
@@ -142,7 +153,7 @@ impl ExperimentStore {
             )
         })?;
         for run in old {
-            self.delete_after(run, -1)?;
+            self.delete_after(run, -1, "TRUE")?;
             self.database.write(|change| {
                 change.execute("DELETE FROM experiment_strata WHERE run = ?1", &[&run])?;
                 change.execute("DELETE FROM experiment_runs WHERE run = ?1", &[&run])

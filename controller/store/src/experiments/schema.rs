@@ -14,6 +14,7 @@ const STEPS: &[&str] = &["
     CREATE TABLE experiment_runs (
         run BIGINT PRIMARY KEY,
         halvings BIGINT NOT NULL,
+        received BIGINT NOT NULL,
         lost BIGINT NOT NULL,
         used BIGINT NOT NULL
     );

@@ -10,7 +10,7 @@ use super::goal::Evaluation;
 use super::names::{Unique, check_name, lenient_header_name};
 use super::version::find_version;
 use crate::raw::{Feature, RawExperiment, RawGroup, RawService};
-use crate::report::Field;
+use crate::report::{Field, Place};
 
 const MAX_SALT: usize = 256;
 /// The most features that all layers of a service may send together. Many upstreams accept only 8 KB of headers.
@@ -33,6 +33,8 @@ pub(crate) struct Experiment {
     pub(crate) share: Share,
     pub(crate) groups: Vec<Group>,
     pub(crate) evaluation: Evaluation,
+    /// Where its groups are written.
+    pub(crate) place: Place,
 }
 
 /// A group. The weights of an experiment's groups sum to 100 %.
@@ -172,6 +174,7 @@ fn experiment(at: &Field<'_>, service: &RawService, raw: &RawExperiment) -> Opti
         name: name.clone(),
         salt,
         evaluation: Evaluation::validate(at, raw, service),
+        place: groups_at.place.clone(),
         share: share?,
         groups,
     })

@@ -45,6 +45,8 @@ pub enum Sighted {
     Conversion(u32),
     /// It reached the goal with this source once more.
     Hit(u32),
+    /// Its group is stopped. After a resume it would look like a new unit, unlike the regular users of other groups.
+    Withheld,
 }
 
 /// The requests of one group.

@@ -29,11 +29,12 @@ impl Observer {
 
     /// A request begins, and exposes its unit to its groups.
     pub fn on_request(&mut self, parts: &[Participation], at_ms: u64) {
-        for part in parts {
-            if part.experiment.goals.is_some() && part.group < part.experiment.stratum.groups.len()
-            {
-                self.sight(part, Sighted::Exposure(part.group as u8), at_ms);
-            }
+        for part in parts.iter().filter(|it| it.experiment.goals.is_some()) {
+            let what = match part.group < part.experiment.stratum.groups.len() {
+                true => Sighted::Exposure(part.group as u8),
+                false => Sighted::Withheld,
+            };
+            self.sight(part, what, at_ms);
         }
     }
 
@@ -106,6 +107,7 @@ impl Observer {
         let kind = match what {
             Sighted::Exposure(group) => u64::from(group) + 1,
             Sighted::Conversion(source) => u64::from(source) << 8,
+            Sighted::Withheld => 0,
             Sighted::Hit(_) => return false,
         };
         let key = unit ^ kind.wrapping_mul(GOLDEN);

@@ -76,5 +76,6 @@ fn is_valid(observed: &Observations) -> bool {
             _ if it.unit >> 63 != 0 => false,
             Sighted::Exposure(group) => usize::from(group) < groups.len(),
             Sighted::Conversion(source) | Sighted::Hit(source) => source != 0,
+            Sighted::Withheld => true,
         })
 }

@@ -52,7 +52,7 @@ fn report(observed: Vec<Observations>) -> ObservationReport {
 
 #[test]
 fn unit_is_reported_once_and_hits_each_time() {
-    use Sighted::{Conversion, Exposure, Hit};
+    use Sighted::{Conversion, Exposure, Hit, Withheld};
     let (experiment, mut observer) = (experiment(), Observer::default());
     for (name, group, route, status, at_ms, expected) in [
         ("first request", 1, "home", 200, 0, &[Exposure(1)][..]),
@@ -61,7 +61,7 @@ fn unit_is_reported_once_and_hits_each_time() {
         ("goal", 1, "checkout", 201, 0, &[Conversion(1), Hit(2)]),
         ("goal again", 1, "checkout", 200, 0, &[Hit(2)]),
         ("other group", 0, "home", 200, 0, &[Exposure(0)]),
-        ("stopped group", 2, "checkout", 200, 0, &[Hit(2)]),
+        ("stopped group", 2, "checkout", 200, 0, &[Withheld, Hit(2)]),
         ("much later", 1, "home", 200, 600_000, &[Exposure(1)]),
     ] {
         let request = request(&experiment, 1, group);
