@@ -119,8 +119,14 @@ impl App {
 
 /// The whole API.
 pub fn router(app: App) -> Router {
-    let lookup = (Arc::clone(&app.sign_in), Arc::clone(&app.access));
-    with_layers(routes::all(), app).layer((
+    let routes = routes::all();
+    let permissions = Arc::new(routes.permissions.clone());
+    let lookup = (
+        Arc::clone(&app.sign_in),
+        Arc::clone(&app.access),
+        permissions,
+    );
+    with_layers(routes, app).layer((
         middleware::map_response(console::forbid_caching),
         middleware::from_fn(ofrep::allow_any_origin),
         middleware::map_request_with_state(lookup, proof::add_lookup),

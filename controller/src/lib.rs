@@ -4,7 +4,7 @@
 //! Folders import in one direction:
 //!
 //! ```text
-//! cli -> server -> api -> ha -> releases -> experiments -> evidence, notify -> envoys -> access, policies -> audit, files -> store
+//! cli -> server -> api -> ha, kubernetes -> releases -> experiments -> evidence, notify -> envoys -> access, policies -> audit, files -> store
 //! ```
 //!
 //! The files beside them (`clock`, `http_clients`, `logging`, `metrics`, `terminal`, `timestamp`) may be imported by all
@@ -21,6 +21,7 @@ pub mod experiments;
 pub mod files;
 pub mod ha;
 pub mod http_clients;
+mod kubernetes;
 pub mod logging;
 pub mod metrics;
 pub mod notify;

@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ombre_kubernetes::client::Client;
+use ombre_kubernetes::settings::Settings;
 use reqwest::Url;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -29,12 +31,15 @@ use crate::experiments::{ExperimentSettings, Experiments};
 use crate::ha::Elector;
 use crate::ha::reports::Reports;
 use crate::http_clients::Clients;
+use crate::kubernetes::reporter::Reporter;
+use crate::kubernetes::source::ReleaseSource;
 use crate::metrics::Metrics;
 use crate::notify::audit_export::AuditExport;
 use crate::notify::webhooks::Webhook;
 use crate::policies::load::Loader;
 use crate::policies::publish::Publisher;
 use crate::policies::selection::PolicySet;
+use crate::policies::source::FileSource;
 use crate::releases::gates::GateClient;
 use crate::releases::{EngineParts, Handle};
 use crate::store::Stored;
@@ -59,6 +64,7 @@ pub(crate) struct Server {
     pub(crate) sign_in: SignIn,
     pub(crate) access_file: Option<PathBuf>,
     pub(crate) policies: Vec<PathBuf>,
+    pub(crate) kubernetes: Option<(Client, Settings)>,
     pub(crate) policy_set: PolicySet,
     pub(crate) envoy_admins: Vec<Url>,
     pub(crate) collector: NewCollector,
@@ -114,8 +120,21 @@ impl Server {
             and: ClusterCheck::new(&self.clients, self.envoy_admins)?,
         };
         let (publisher, metrics) = (Arc::clone(&app.publisher), Arc::clone(&app.metrics));
-        let loader = Loader::new(self.policies, self.policy_set, publisher, metrics, check);
-        writers.spawn(loader.run(stop.clone()));
+        let (files, set) = (
+            FileSource::new(self.policies, Arc::clone(&publisher)),
+            self.policy_set,
+        );
+        match self.kubernetes {
+            None => writers.spawn(
+                Loader::with_source(files, set, publisher, metrics, check).run(stop.clone()),
+            ),
+            Some(kubernetes) => {
+                let source = start_kubernetes(&app, files, kubernetes);
+                writers.spawn(
+                    Loader::with_source(source, set, publisher, metrics, check).run(stop.clone()),
+                )
+            }
+        };
         writers.spawn(audit.run(Arc::clone(&store), stop.clone()));
         info!(address = %self.http.api.address()?, version = env!("CARGO_PKG_VERSION"), "listening");
         let servers = start_servers(&app, self.http, self.xds, &pushed, &clock);
@@ -161,6 +180,23 @@ fn start_notifiers(app: &App, webhooks: Vec<Webhook>, exports: Vec<AuditExport>)
         tokio::spawn(export.run(Arc::clone(&app.store), app.stop.clone()));
     }
     tokio::spawn(Arc::clone(&app.releases.series).write(Arc::clone(&app.store)));
+}
+
+fn start_kubernetes(
+    app: &App,
+    files: FileSource,
+    (client, settings): (Client, Settings),
+) -> ReleaseSource {
+    let source = ReleaseSource::new(files, client.clone(), settings, Arc::clone(&app.publisher));
+    let reporter = Reporter {
+        client,
+        reconciled: source.subscribe(),
+        publisher: Arc::clone(&app.publisher),
+        releases: app.releases.clone(),
+        envoys: Arc::clone(&app.envoys),
+    };
+    tokio::spawn(reporter.run());
+    source
 }
 
 fn start_monitor(app: &App) {

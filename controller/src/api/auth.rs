@@ -8,3 +8,4 @@ pub(super) mod scoped;
 pub(super) mod session;
 mod session_secret;
 pub(super) mod session_start;
+pub(super) mod verbs;

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep_until};
 use utoipa::IntoParams;
 
 use super::auth::proof::{self, Lookup, SignIn};
+use super::auth::verbs;
 use super::errors::{ApiError, Invalid};
 use super::{App, deprecated};
 use crate::access::rules::AccessRules;
@@ -142,7 +143,8 @@ impl Subscription {
 
     /// Whether the same proof still gives the same principal.
     async fn has_access(&mut self) -> bool {
-        let lookup = Box::pin(self.sign_in.look_up(&self.access, &self.headers)).await;
+        let wanted = async { Some(verbs::to_read(None)) };
+        let lookup = Box::pin(self.sign_in.look_up(&self.access, &self.headers, wanted)).await;
         self.recheck = lookup.as_ref().map(|_| Instant::now() + RECHECK);
         let found = proof::identify(&self.access, &self.peer, &self.headers, lookup.as_ref());
         found.is_ok_and(|found| found == self.principal)

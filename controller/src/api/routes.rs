@@ -18,7 +18,7 @@ use crate::access::Permission::{
     self, Administer, Deliver, Evaluate, Metrics, Open, Operate, Read, ReadSyncLog, Readiness,
     Track, WriteSyncLog,
 };
-pub(super) use permissions::{Needs, Permissions};
+pub(super) use permissions::{Needs, Permissions, service_in};
 
 /// For which services a principal needs the permission of a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

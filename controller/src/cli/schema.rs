@@ -10,10 +10,20 @@ pub struct SchemaArgs {
     /// Print the schema of experiment files instead.
     #[arg(long)]
     pub experiment: bool,
+    /// Print the CustomResourceDefinition of Kubernetes' `Release` instead, as YAML.
+    #[arg(long, conflicts_with = "experiment")]
+    pub crd: bool,
 }
 
 /// Prints the schema, which is JSON in both formats.
 pub fn run(args: &SchemaArgs, output: OutputFormat) -> anyhow::Result<()> {
+    if args.crd {
+        let definition = ombre_kubernetes::crd::definition();
+        return output.print(
+            &definition,
+            serde_saphyr::to_string(&definition)?.trim_end(),
+        );
+    }
     let schema = match args.experiment {
         true => schema::experiment(),
         false => schema::policy(),

@@ -12,21 +12,28 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::ensure;
+use ombre_kubernetes::client::Client;
+use ombre_kubernetes::settings::Settings;
+use ombre_language::load::Files;
 use ombre_listen::BoundListener;
 use ombre_xds::resources::FilterCode;
 use tokio::sync::watch;
 
 use super::embedded;
-use crate::api::deprecated;
+use crate::api::{SignIn, deprecated};
 use crate::envoys::xds::Xds;
 use crate::evidence::collector::Collector;
 use crate::evidence::pushed::PushedStatistics;
+use crate::files::Reader;
 use crate::http_clients::Clients;
+use crate::kubernetes::rbac::Rbac;
 use crate::logging;
 use crate::metrics::Metrics;
 use crate::notify::audit_export::AuditExport;
 use crate::notify::webhooks::{slack_webhooks, webhooks};
 use crate::policies::publish::Publisher;
+use crate::policies::selection::PolicySet;
 use crate::releases::gates::GateClient;
 use crate::server::http_servers::{HttpServers, admin_socket};
 use crate::server::{NewCollector, Server};
@@ -51,7 +58,8 @@ pub(super) fn run_beside<F: Future<Output = &'static str>>(
         process::survive_file_size_limit()?;
         // From here on a signal ends the controller in order, also while it starts.
         let signals = StopSignals::listen()?;
-        let (server, other) = (open(args)?, start()?);
+        let kubernetes = kubernetes(&args).await?;
+        let (server, other) = (open(args, kubernetes)?, start()?);
         let end = async {
             tokio::select! {
                 signal = signals.received() => signal,
@@ -65,8 +73,22 @@ pub(super) fn run_beside<F: Future<Output = &'static str>>(
     served
 }
 
+/// Reads the settings and the credentials. The API server need not answer yet.
+async fn kubernetes(args: &ServeArgs) -> anyhow::Result<Option<(Client, Settings)>> {
+    let Some(path) = &args.kubernetes else {
+        return Ok(None);
+    };
+    ensure!(
+        args.policy_set == PolicySet::Independent,
+        "with `--policy-set atomic` one namespace could hold back all others: remove it, or `--kubernetes`"
+    );
+    let file = Reader::default().read("", &path.to_string_lossy());
+    let settings = Settings::load(file.map_err(anyhow::Error::msg)?)?;
+    Ok(Some((Client::new().await?, settings)))
+}
+
 /// Binds all addresses and reads all secrets before it opens the store: a wrong option is an error at once.
-fn open(args: ServeArgs) -> anyhow::Result<Server> {
+fn open(args: ServeArgs, kubernetes: Option<(Client, Settings)>) -> anyhow::Result<Server> {
     let metrics = Arc::new(Metrics::default());
     let clients = Clients::new(args.trust.ca_file.as_deref())?;
     let (dir, database) = (&args.state.state_dir, args.server.server(&clients)?);
@@ -102,6 +124,7 @@ fn open(args: ServeArgs) -> anyhow::Result<Server> {
     if let Some((xds, listener)) = xds.as_mut().zip(xds_listener) {
         xds.add_local(listener);
     }
+    let rbac = kubernetes.clone();
     Ok(Server {
         http: HttpServers {
             api,
@@ -112,7 +135,11 @@ fn open(args: ServeArgs) -> anyhow::Result<Server> {
         collector: collector(&args),
         experiments: args.store.experiments(),
         guardrails: args.guardrails.store(&clients)?,
-        sign_in: args.console.sign_in(publisher.store(), &clients)?,
+        sign_in: SignIn {
+            kubernetes: rbac.map(|(client, _)| Rbac::new(client, Arc::clone(&publisher))),
+            ..args.console.sign_in(publisher.store(), &clients)?
+        },
+        kubernetes,
         webhooks: events.chain(slack).collect(),
         policies: args.policies,
         policy_set: args.policy_set,

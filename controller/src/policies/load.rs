@@ -179,6 +179,7 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
             set: self.set,
             status: self.publisher.status(),
             refused,
+            beside: None,
         };
         self.source.select(selector).await
     }

@@ -154,6 +154,10 @@ impl Choice<'_> {
             let Some(held) = self.rejected.remove(&path) else {
                 continue;
             };
+            // Loading again for each of a thousand unchanged documents would take minutes.
+            if loaded.is_some() && self.is_unchanged(&path) {
+                continue;
+            }
             match self.load() {
                 Ok(with) if self.moved_away(&with).is_empty() => loaded = Some(with),
                 Ok(_) => drop(self.rejected.insert(path, held)),
@@ -236,6 +240,15 @@ impl Choice<'_> {
         self.from.last_good.iter().find(|file| file.path == path)
     }
 
+    fn newest(&self, path: &str) -> Option<&NewestFile> {
+        self.from.newest.iter().find(|file| file.path == path)
+    }
+
+    fn is_unchanged(&self, path: &str) -> bool {
+        let both = self.newest(path).zip(self.last_good(path));
+        both.is_some_and(|(new, old)| old.included.is_empty() && new.text.as_ref() == Ok(&old.text))
+    }
+
     fn hold_back(&mut self, path: &str, problem: Problem) {
         self.rejected.insert(path.to_owned(), problem.into());
     }
@@ -281,7 +294,11 @@ impl Choice<'_> {
         };
         let services: BTreeSet<&str> = loaded.policy.services().map(|(name, _)| name).collect();
         for (name, file) in before.policy.files_of_services() {
-            if !services.contains(name) && !self.rejected.contains_key(file) {
+            // A file that is gone cannot be held back.
+            if !services.contains(name)
+                && !self.rejected.contains_key(file)
+                && self.newest(file).is_some()
+            {
                 let message = format!(
                     "held back: service `{name}` is not in it any more, and may have moved to `{broken}`, which is refused"
                 );

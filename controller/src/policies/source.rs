@@ -4,6 +4,9 @@
 mod files;
 mod own_files;
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use ombre_language::load::Files;
 use ombre_language::problem::Problems;
 use tokio::task::JoinError;
@@ -42,16 +45,47 @@ pub struct Selector {
     pub(super) status: PublisherStatus,
     /// Problems that were found beside validation.
     pub(super) refused: Option<Problems>,
+    /// The prefix of the documents of another source, and all of them.
+    pub(super) beside: Option<(&'static str, Arc<[NewestFile]>)>,
 }
 
 impl Selector {
+    /// What is active.
+    pub(crate) const fn status(&self) -> &PublisherStatus {
+        &self.status
+    }
+
+    /// Adds the documents of another source, whose names begin with `prefix`.
+    pub(crate) fn beside(self, prefix: &'static str, documents: Arc<[NewestFile]>) -> Self {
+        let beside = Some((prefix, documents));
+        Self { beside, ..self }
+    }
+
+    /// Forgets the refusals of these documents, because other versions take their place.
+    pub(crate) fn without(self, replaced: &BTreeMap<String, Problems>) -> Self {
+        let refused = self.refused.iter().flat_map(Problems::iter);
+        let kept = refused.filter(|it| !replaced.contains_key(&it.file));
+        let refused = Problems::none_of(kept.cloned().collect()).err();
+        Self { refused, ..self }
+    }
+
+    /// Whether a document belongs to the other source.
+    fn is_foreign(&self, name: &str) -> bool {
+        self.beside
+            .iter()
+            .any(|(prefix, _)| name.starts_with(prefix))
+    }
+
     /// Parses and validates. `files` resolves what the documents include. Blocks.
     pub fn select(self, newest: &[NewestFile], files: &dyn Files) -> Selection {
-        let active = self.status.active.as_ref();
+        let beside = self
+            .beside
+            .iter()
+            .flat_map(|(_, documents)| documents.iter());
         let candidates = Candidates {
-            newest,
+            newest: &Vec::from_iter(newest.iter().chain(beside).cloned()),
             files,
-            last_good: active.map_or(&self.status.unreadable, |active| &active.files),
+            last_good: self.status.last_good(),
             refused: self.refused,
             now: wall(),
         };

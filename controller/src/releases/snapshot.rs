@@ -1,7 +1,7 @@
 //! All releases and breakers at one moment, for the API and the metrics: replaced whole after every change, read
 //! at any time.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 pub use ombre_api::messages::Running;
 use ombre_plan::document::Revision;
@@ -23,6 +23,7 @@ use super::sentences::surroundings::Surroundings;
 use super::sentences::{self, GuardrailView, HoldView, TriggerView};
 use crate::evidence::collector::SourceStatus;
 use crate::policies::automation::by_itself_now;
+use crate::policies::compiled::Compiled;
 use crate::schemas;
 
 /// All releases.
@@ -38,6 +39,9 @@ pub struct ReleaseSnapshot {
     pub sources: Vec<SourceStatus>,
     /// The Envoys that serve and whose counters are not read: while there are any, no release takes a step by itself.
     pub unseen: Vec<String>,
+    /// The policy that the releases follow.
+    #[serde(skip)]
+    pub policy: Weak<Compiled>,
 }
 
 /// One release.
@@ -173,6 +177,10 @@ impl Engine {
             clusters: self.breaker_views().collect(),
             sources: self.sources.clone(),
             unseen: self.unseen.clone(),
+            policy: self
+                .followed
+                .as_ref()
+                .map_or_else(Weak::new, |it| Arc::downgrade(&it.compiled)),
         }));
     }
 

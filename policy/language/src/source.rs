@@ -1,7 +1,7 @@
 //! The files of a policy, as the caller reads them.
 
 /// A file that was read.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceFile {
     /// Its name in problems.
     pub name: String,

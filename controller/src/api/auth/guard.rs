@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{ConnectInfo, MatchedPath};
-use axum::http::{Request, StatusCode, header};
+use axum::http::{Request, header};
 use axum::response::{IntoResponse, Response};
-use ombre_language::policy::is_name;
 use ombre_listen::Peer;
 use serde_json::json;
 use tower_http::validate_request::ValidateRequest;
@@ -17,7 +16,7 @@ use super::proof::{self, Lookup};
 use super::{browser, host};
 use crate::access::{Access, AccessError, Permission, Principal};
 use crate::api::errors::ApiError;
-use crate::api::routes::{Needs, Permissions, Scope};
+use crate::api::routes::{Needs, Permissions, Scope, service_in};
 use crate::audit::{Audit, AuditEntry, AuditOutcome};
 
 /// Refuses requests that are not allowed. The others get their [`Principal`] as an extension, in an `Arc`; only routes
@@ -146,15 +145,4 @@ fn no_role(principal: &Principal, needs: Needs) -> ApiError {
     ApiError::forbidden(format!(
         "`{name}` has the role `{role}`: this needs the role {roles}"
     ))
-}
-
-/// The part of a request's path that is `{service}` in the path of its route. What cannot be a name goes no further: the
-/// history has commands for unknown services too.
-fn service_in<'p>(route: &str, path: &'p str) -> Result<&'p str, ApiError> {
-    let mut parts = route.split('/').zip(path.split('/'));
-    let service = parts.find(|(name, _)| *name == "{service}");
-    let service = service.map(|(_, service)| service);
-    service
-        .filter(|service| is_name(service))
-        .ok_or_else(|| ApiError::new(StatusCode::NOT_FOUND, "this is not the name of a service"))
 }

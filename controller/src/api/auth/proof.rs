@@ -1,5 +1,5 @@
-//! Proofs that take a lookup: a session in the store, a JWT at its provider. They are looked up before the guard, which
-//! cannot wait.
+//! Proofs that take a lookup: a session in the store, a JWT at its provider, a token at Kubernetes. They are looked up
+//! before the guard, which cannot wait.
 
 use std::sync::Arc;
 
@@ -11,11 +11,14 @@ use reqwest::Url;
 use tracing::debug;
 
 use super::session_secret::SessionSecret;
-use crate::access::identity::Proven;
+use super::verbs;
+use crate::access::identity::Identity;
 use crate::access::oidc::OidcClient;
 use crate::access::sessions::Sessions;
 use crate::access::{Access, Principal, bearer};
 use crate::api::errors::ApiError;
+use crate::api::routes::Permissions;
+use crate::kubernetes::rbac::{Rbac, Wanted};
 use crate::store::access::StoreUnavailable;
 
 /// What people sign in with.
@@ -28,10 +31,21 @@ pub struct SignIn {
     pub lifetime: Millis,
     /// The address of the console behind a proxy.
     pub console_url: Option<Url>,
+    /// Checks Kubernetes tokens.
+    pub kubernetes: Option<Rbac>,
 }
 
-/// What the session or the JWT of a request proves.
-pub(in crate::api) type Lookup = Result<Proven, ApiError>;
+/// What the session or the token of a request proves.
+pub(in crate::api) type Lookup = Result<Proof, ApiError>;
+
+/// Who asks.
+#[derive(Clone, Debug)]
+pub enum Proof {
+    /// The access file gives it a role.
+    Identity(Identity),
+    /// Kubernetes has given it one for this request.
+    Principal(Arc<Principal>),
+}
 
 impl SignIn {
     /// Sessions of an hour in this store.
@@ -45,15 +59,47 @@ impl SignIn {
             oidc: OidcClient::new(&CLIENTS).unwrap(),
             lifetime: Millis::from_secs(3600),
             console_url: None,
+            kubernetes: None,
         }
     }
 
-    /// `None` for a request with neither. A session counts first: a proxy may add an `Authorization` of its own.
+    /// `None` for a request that needs no lookup. Kubernetes sees only the tokens that nothing else knows.
     pub(in crate::api) async fn look_up(
         &self,
         access: &Access,
         headers: &HeaderMap,
+        wanted: impl Future<Output = Option<Wanted>>,
     ) -> Option<Lookup> {
+        let own = self.identity(access, headers).await;
+        let own = own.map(|found| found.map(Proof::Identity));
+        if matches!(own, Some(Ok(_))) || SessionSecret::of(headers).is_some() {
+            return own;
+        }
+        let reviewed = async {
+            let (rbac, authorization) = self
+                .kubernetes
+                .as_ref()
+                .zip(headers.get(header::AUTHORIZATION))?;
+            access
+                .identify(&Peer::ANONYMOUS, Some(authorization.as_bytes()))
+                .err()?;
+            let token = str::from_utf8(bearer(authorization.as_bytes())?).ok()?;
+            let principal = rbac.principal(token, &wanted.await?).await.transpose()?;
+            Some(
+                principal
+                    .map(|it| Proof::Principal(it.into()))
+                    .map_err(Into::into),
+            )
+        };
+        reviewed.await.or(own)
+    }
+
+    /// A session counts first: a proxy may add an `Authorization` of its own.
+    async fn identity(
+        &self,
+        access: &Access,
+        headers: &HeaderMap,
+    ) -> Option<Result<Identity, ApiError>> {
         if let Some(secret) = SessionSecret::of(headers) {
             let found = self.sessions.find(secret.hash()).await.map_err(no_store);
             let ended = || {
@@ -62,25 +108,27 @@ impl SignIn {
                     "the session has ended: sign in again",
                 )
             };
-            return Some(found.and_then(|found| found.ok_or_else(ended)));
+            return Some(found.and_then(|found| Ok(found.ok_or_else(ended)?.identity)));
         }
         let token = bearer(headers.get(header::AUTHORIZATION)?.as_bytes())?;
         let jwt = str::from_utf8(token)
             .ok()
             .filter(|it| it.split('.').count() == 3)?;
         let settings = access.oidc()?;
-        Some(self.oidc.verify(&settings, jwt).await.map_err(Into::into))
+        let proven = self.oidc.verify(&settings, jwt).await;
+        Some(proven.map(|it| it.identity).map_err(Into::into))
     }
 }
 
 /// Adds the [`Lookup`] to a request that has one.
 pub(in crate::api) async fn add_lookup(
-    State((sign_in, access)): State<(Arc<SignIn>, Arc<Access>)>,
+    State((sign_in, access, permissions)): State<(Arc<SignIn>, Arc<Access>, Arc<Permissions>)>,
     mut request: Request,
 ) -> Request {
+    let headers = request.headers().clone();
+    let wanted = verbs::wanted(&permissions, &mut request);
     // Boxed, so that a pending poll does not keep room for it.
-    let lookup = Box::pin(sign_in.look_up(&access, request.headers())).await;
-    if let Some(lookup) = lookup {
+    if let Some(lookup) = Box::pin(sign_in.look_up(&access, &headers, wanted)).await {
         request.extensions_mut().insert(lookup);
     }
     request
@@ -95,7 +143,8 @@ pub(in crate::api) fn identify(
 ) -> Result<Arc<Principal>, ApiError> {
     let authorization = headers.get(header::AUTHORIZATION);
     Ok(match lookup {
-        Some(Ok(proven)) => access.principal_of(&proven.identity)?,
+        Some(Ok(Proof::Identity(identity))) => access.principal_of(identity)?,
+        Some(Ok(Proof::Principal(principal))) => Arc::clone(principal),
         Some(Err(error)) => return Err(error.clone()),
         None => access.identify(peer, authorization.map(|value| value.as_bytes()))?,
     })

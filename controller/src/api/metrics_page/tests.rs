@@ -103,6 +103,7 @@ fn page_has_every_metric_with_all_labels() {
         longest: Duration::from_millis(1500),
     };
     let releases = ReleaseSnapshot {
+        policy: std::sync::Weak::new(),
         has_begun: true,
         unseen: Vec::new(),
         services: vec![

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::http::{Method, StatusCode};
+use ombre_language::policy::is_name;
 use utoipa::IntoResponses;
 use utoipa::openapi::path::{Operation, PathItem};
 use utoipa::openapi::security::SecurityRequirement;
@@ -22,7 +23,7 @@ pub(in crate::api) struct Needs {
 }
 
 /// What all routes need, by path and method.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::api) struct Permissions(BTreeMap<String, Vec<(Method, Needs)>>);
 
 impl Permissions {
@@ -89,4 +90,15 @@ fn document(operation: &mut Operation, method: &Method, permission: Permission) 
     let proofs = [TOKEN, CERTIFICATE];
     let proofs = proofs.map(|proof| SecurityRequirement::new(proof, [""; 0]));
     operation.security = Some(proofs.to_vec());
+}
+
+/// The part of a request's path that is `{service}` in the path of its route. What cannot be a name goes no further: the
+/// history has commands for unknown services too.
+pub(in crate::api) fn service_in<'p>(route: &str, path: &'p str) -> Result<&'p str, ApiError> {
+    let mut parts = route.split('/').zip(path.split('/'));
+    let service = parts.find(|(name, _)| *name == "{service}");
+    let service = service.map(|(_, service)| service);
+    service
+        .filter(|service| is_name(service))
+        .ok_or_else(|| ApiError::new(StatusCode::NOT_FOUND, "this is not the name of a service"))
 }

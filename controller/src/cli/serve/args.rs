@@ -24,11 +24,15 @@ pub struct ServeArgs {
     #[arg(
         long = "policy",
         value_name = "FILE",
-        required = true,
+        required_unless_present = "kubernetes",
         env = "OMBRE_POLICY",
         value_delimiter = ','
     )]
     pub policies: Vec<PathBuf>,
+    /// Also take the policy from the Releases in Kubernetes, under the settings in this file, and accept Kubernetes tokens.
+    /// The API server is that of `KUBECONFIG`, or else that of the pod.
+    #[arg(long, value_name = "FILE", env = "OMBRE_KUBERNETES")]
+    pub kubernetes: Option<PathBuf>,
     /// What happens to the other policy files while one of them is not valid.
     #[arg(
         long,

@@ -35,6 +35,7 @@ impl ConsoleArgs {
             sessions: Sessions::new(Arc::clone(store)),
             oidc: OidcClient::new(clients)?,
             lifetime: self.session_lifetime,
+            kubernetes: None,
             console_url: self.console_url,
         })
     }

@@ -64,6 +64,12 @@ pub struct PublisherStatus {
 }
 
 impl PublisherStatus {
+    /// The last good version of each file.
+    pub(crate) fn last_good(&self) -> &Arc<Vec<PolicyFile>> {
+        let active = self.active.as_ref();
+        active.map_or(&self.unreadable, |active| &active.files)
+    }
+
     /// From now on this policy is active.
     pub(super) fn activate(&mut self, active: ActivePolicy) {
         let revision = active.decisions_revision;

@@ -69,7 +69,7 @@ impl PolicySource for FileSource {
                 return Ok(None);
             }
             self.inventory = inventory;
-            self.outdated = self.outdated(&selection).await?;
+            self.outdated = self.outdated(&selection, &selector).await?;
             if self.outdated.is_empty() {
                 return Ok(Some(selection));
             }
@@ -136,7 +136,11 @@ impl FileSource {
             let reader = Reader::default();
             let mut newest = reader.newest(&paths);
             if let Some(active) = selector.status.active.as_ref().filter(|_| is_shared) {
-                add_missing(&mut newest, &active.files);
+                let own = active
+                    .files
+                    .iter()
+                    .filter(|it| !selector.is_foreign(&it.path));
+                add_missing(&mut newest, own);
             }
             (selector.select(&newest, &reader), reader.inventory())
         })
@@ -144,7 +148,11 @@ impl FileSource {
     }
 
     /// The files that have missed an edit by another controller.
-    async fn outdated(&mut self, selection: &Selection) -> Result<Vec<Problem>, JoinError> {
+    async fn outdated(
+        &mut self,
+        selection: &Selection,
+        selector: &Selector,
+    ) -> Result<Vec<Problem>, JoinError> {
         let publisher = Arc::clone(&self.publisher);
         if !publisher.is_shared() {
             return Ok(Vec::new());
@@ -153,10 +161,12 @@ impl FileSource {
         // In place of a file that cannot be used stands its last good version.
         let files = selection.files.iter();
         let files = files.filter(|file| !selection.rejected.contains_key(&file.path));
+        let files = files.filter(|file| !selector.is_foreign(&file.path));
         let files: Vec<PolicyFile> = files.cloned().collect();
+        // Those that the selection was made from: it repeats the other source's documents among them.
+        let active = selector.status.active.as_ref();
+        let in_force = active.map(|it| Arc::clone(&it.files)).unwrap_or_default();
         let compared = spawn_blocking(move || {
-            let active = publisher.status().active;
-            let in_force = active.map(|active| active.files).unwrap_or_default();
             let found = own.outdated(&files, &in_force, |path, hash| {
                 publisher.policy_version(path, hash)
             });
@@ -181,7 +191,7 @@ impl FileSource {
 
 /// Adds the files in force that this controller does not have: another one may know more of them. Their services must not
 /// disappear.
-fn add_missing(newest: &mut Vec<NewestFile>, in_force: &[PolicyFile]) {
+fn add_missing<'f>(newest: &mut Vec<NewestFile>, in_force: impl Iterator<Item = &'f PolicyFile>) {
     for file in in_force {
         if newest.iter().all(|own| own.path != file.path) {
             let text = "is not among the policy files of this controller: its version in force stays; start all controllers with the same files, and empty one to take it away";

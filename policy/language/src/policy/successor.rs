@@ -28,18 +28,22 @@ impl Policy {
             before.rollout.as_ref()?;
             // Everybody outside its audience is still on the default version.
             (!before.is_limited()).then_some(())?;
-            it.check_successor(running)
+            it.check_successor(before, running)
         });
         problems.collect()
     }
 }
 
 impl Service {
-    fn check_successor(&self, running: &CandidateDecision) -> Option<Problem> {
+    fn check_successor(&self, before: &Self, running: &CandidateDecision) -> Option<Problem> {
         let default = self.versions.get(usize::from(self.default))?;
         let last = &running.attempt.candidate;
         let has_all = running.decision.share == Share::FULL && !running.decision.degraded;
-        if !has_all || default.name == *last || !self.has_version(last) {
+        let version = self.versions.iter().find(|it| it.name == *last)?;
+        // To give the candidate the cluster of the default version moves its users on purpose.
+        let is_merged =
+            version.cluster == default.cluster && before.candidate()?.cluster != version.cluster;
+        if !has_all || default.name == *last || is_merged {
             return None;
         }
         let next = self.attempt().zip(self.rollout.as_ref());

@@ -1,0 +1,204 @@
+//! The API server: watches, writes of statuses and Events, and reviews of tokens and permissions.
+
+mod object;
+mod watch;
+
+use std::time::Duration;
+
+use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec, UserInfo};
+use k8s_openapi::api::authorization::v1::{
+    ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec,
+};
+use k8s_openapi::api::core::v1::ObjectReference;
+use kube::api::{Api, ApiResource, GroupVersionKind, Patch, PatchParams, PostParams};
+use kube::runtime::events::{self, EventType, Recorder};
+use serde_json::json;
+use tokio::time::timeout;
+
+use crate::names::{API_VERSION, GROUP, Key, Proxy};
+use crate::objects::{Objects, Release};
+use crate::status::{Event, Status};
+use object::Object;
+
+/// The audience of tokens that are meant for ombre alone.
+const AUDIENCE: &str = "ombre";
+const TIME_LIMIT: Duration = Duration::from_secs(5);
+
+/// A connection to the API server.
+#[derive(Clone)]
+pub struct Client(kube::Client);
+
+/// The holder of a token.
+#[derive(Clone, Debug)]
+pub struct User(UserInfo);
+
+/// Why a request has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// There is neither a kubeconfig nor a service account.
+    #[error("no Kubernetes API server is configured: run in a pod, or set KUBECONFIG")]
+    Config(#[from] kube::config::InferConfigError),
+    /// The API server has refused, or cannot be reached.
+    #[error("the Kubernetes API server: {0}")]
+    Request(Box<kube::Error>),
+    /// It is too slow.
+    #[error("the Kubernetes API server has not answered in {}s", TIME_LIMIT.as_secs())]
+    Timeout,
+}
+
+impl From<kube::Error> for Error {
+    fn from(error: kube::Error) -> Self {
+        Self::Request(Box::new(error))
+    }
+}
+
+impl User {
+    /// Its user name.
+    pub fn name(&self) -> &str {
+        self.0.username.as_deref().unwrap_or_default()
+    }
+}
+
+fn releases() -> ApiResource {
+    ApiResource::from_gvk(&GroupVersionKind::gvk(GROUP, "v1", "Release"))
+}
+
+async fn in_time<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
+    Ok(timeout(TIME_LIMIT, request)
+        .await
+        .or(Err(Error::Timeout))??)
+}
+
+impl Client {
+    /// By `KUBECONFIG`, or else as the pod's service account. Sends no request.
+    ///
+    /// # Errors
+    /// When neither can be used.
+    pub async fn new() -> Result<Self, Error> {
+        let mut config = kube::Config::infer().await?;
+        config.connect_timeout = Some(TIME_LIMIT);
+        config.read_timeout = Some(watch::SILENCE);
+        Ok(Self(config.try_into()?))
+    }
+
+    /// Keeps `objects` up to date, and never returns. It notifies only of changes that may change a document.
+    pub async fn watch(self, proxy: Proxy, objects: tokio::sync::watch::Sender<Objects>) {
+        watch::all(self.0, releases(), proxy, &objects).await;
+    }
+
+    /// Replaces the status, and returns whether it did: a Release that has changed meanwhile is left alone.
+    ///
+    /// # Errors
+    /// When the request fails for another reason.
+    pub async fn write_status(
+        &self,
+        key: &Key,
+        release: &Release,
+        status: &Status,
+    ) -> Result<bool, Error> {
+        let api = Api::<Object>::namespaced_with(self.0.clone(), &key.namespace, &releases());
+        let patch = json!({ "metadata": { "resourceVersion": release.resource_version }, "status": status });
+        let options = PatchParams {
+            field_manager: Some("ombre".to_owned()),
+            ..PatchParams::default()
+        };
+        match in_time(api.patch_status(&key.name, &options, &Patch::Merge(patch))).await {
+            Err(Error::Request(error)) if matches!(&*error, kube::Error::Api(it) if matches!(it.code, 404 | 409)) => {
+                Ok(false)
+            }
+            written => written.map(|_| true),
+        }
+    }
+
+    /// Creates an Event about a Release.
+    ///
+    /// # Errors
+    /// When the request fails.
+    pub async fn record(&self, key: &Key, release: &Release, event: Event) -> Result<(), Error> {
+        let regarding = ObjectReference {
+            api_version: Some(API_VERSION.to_owned()),
+            kind: Some("Release".to_owned()),
+            namespace: Some(key.namespace.clone()),
+            name: Some(key.name.clone()),
+            uid: Some(release.edition.uid.clone()),
+            ..ObjectReference::default()
+        };
+        let event = events::Event {
+            type_: if event.is_warning {
+                EventType::Warning
+            } else {
+                EventType::Normal
+            },
+            reason: event.reason,
+            note: Some(event.note),
+            action: "Release".to_owned(),
+            secondary: None,
+        };
+        // A recorder that lived longer would fold the steps of a ramp into the first one.
+        in_time(Recorder::new(self.0.clone(), "ombre".into()).publish(&event, &regarding)).await
+    }
+
+    /// The holder of a token for the audience `ombre`, or for the API server.
+    ///
+    /// # Errors
+    /// When the request fails.
+    pub async fn authenticate(&self, token: &str) -> Result<Option<User>, Error> {
+        for audiences in [Some(vec![AUDIENCE.to_owned()]), None] {
+            let spec = TokenReviewSpec {
+                audiences,
+                token: Some(token.to_owned()),
+            };
+            let review = TokenReview {
+                spec,
+                ..TokenReview::default()
+            };
+            let answer =
+                in_time(Api::all(self.0.clone()).create(&PostParams::default(), &review)).await?;
+            if let Some(status) = answer.status.filter(|it| it.authenticated == Some(true)) {
+                return Ok(status.user.map(User));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether a user has a verb for Releases: for all, for those of a namespace, or for one.
+    ///
+    /// # Errors
+    /// When the request fails.
+    pub async fn allows(
+        &self,
+        user: &User,
+        verb: &str,
+        namespace: Option<&str>,
+        name: Option<&str>,
+    ) -> Result<bool, Error> {
+        let UserInfo {
+            extra,
+            groups,
+            uid,
+            username,
+        } = user.0.clone();
+        let spec = SubjectAccessReviewSpec {
+            user: username,
+            uid,
+            groups,
+            extra,
+            non_resource_attributes: None,
+            resource_attributes: Some(ResourceAttributes {
+                group: Some(GROUP.to_owned()),
+                resource: Some("releases".to_owned()),
+                verb: Some(verb.to_owned()),
+                namespace: namespace.map(str::to_owned),
+                name: name.map(str::to_owned),
+                ..ResourceAttributes::default()
+            }),
+        };
+        let review = SubjectAccessReview {
+            spec,
+            ..SubjectAccessReview::default()
+        };
+        let answer =
+            in_time(Api::all(self.0.clone()).create(&PostParams::default(), &review)).await?;
+        Ok(answer.status.is_some_and(|it| it.allowed))
+    }
+}

@@ -1,0 +1,54 @@
+//! The client of a build without the feature `client`. It cannot be created.
+#![expect(missing_docs, reason = "client.rs documents the same items")]
+
+use crate::names::{Key, Proxy};
+use crate::objects::{Objects, Release};
+use crate::status::{Event, Status};
+
+#[derive(Clone)]
+pub enum Client {}
+
+#[derive(Clone, Debug)]
+pub enum User {}
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "this build has no Kubernetes client: use `make install`, or build with the default features"
+)]
+pub struct Error;
+
+impl User {
+    pub fn name(&self) -> &str {
+        match *self {}
+    }
+}
+
+impl Client {
+    pub async fn new() -> Result<Self, Error> {
+        Err(Error)
+    }
+
+    pub async fn watch(self, _: Proxy, _: tokio::sync::watch::Sender<Objects>) {}
+
+    pub async fn write_status(&self, _: &Key, _: &Release, _: &Status) -> Result<bool, Error> {
+        Err(Error)
+    }
+
+    pub async fn record(&self, _: &Key, _: &Release, _: Event) -> Result<(), Error> {
+        Err(Error)
+    }
+
+    pub async fn authenticate(&self, _: &str) -> Result<Option<User>, Error> {
+        Err(Error)
+    }
+
+    pub async fn allows(
+        &self,
+        _: &User,
+        _: &str,
+        _: Option<&str>,
+        _: Option<&str>,
+    ) -> Result<bool, Error> {
+        Err(Error)
+    }
+}

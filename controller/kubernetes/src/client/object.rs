@@ -1,0 +1,91 @@
+//! An object whose `spec` and `status` stay text. One object that a parser refuses, such as a deeply nested Release, would
+//! otherwise fail the list of all.
+
+use std::borrow::Cow;
+
+use kube::Resource;
+use kube::api::{ApiResource, DynamicObject, ObjectMeta};
+use kube::core::DynamicResourceScope;
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+
+use crate::names::Key;
+
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Object {
+    #[serde(deserialize_with = "without_managed_fields")]
+    pub(super) metadata: ObjectMeta,
+    spec: Option<Box<RawValue>>,
+    status: Option<Box<RawValue>>,
+}
+
+/// `managedFields` is nested as deeply as the spec.
+fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Metadata {
+        namespace: Option<String>,
+        name: Option<String>,
+        uid: Option<String>,
+        generation: Option<i64>,
+        resource_version: Option<String>,
+    }
+    let it = Metadata::deserialize(from)?;
+    Ok(ObjectMeta {
+        namespace: it.namespace,
+        name: it.name,
+        uid: it.uid,
+        generation: it.generation,
+        resource_version: it.resource_version,
+        ..ObjectMeta::default()
+    })
+}
+
+impl Object {
+    pub(super) fn key(&self) -> Key {
+        let ObjectMeta {
+            namespace, name, ..
+        } = &self.metadata;
+        Key::new(
+            namespace.as_deref().unwrap_or_default(),
+            name.as_deref().unwrap_or_default(),
+        )
+    }
+
+    pub(super) fn spec(&self) -> &str {
+        self.spec.as_deref().map_or("{}", RawValue::get)
+    }
+
+    pub(super) fn status(&self) -> &str {
+        self.status.as_deref().map_or("{}", RawValue::get)
+    }
+}
+
+impl Resource for Object {
+    type DynamicType = ApiResource;
+    type Scope = DynamicResourceScope;
+
+    fn kind(resource: &ApiResource) -> Cow<'_, str> {
+        DynamicObject::kind(resource)
+    }
+
+    fn group(resource: &ApiResource) -> Cow<'_, str> {
+        DynamicObject::group(resource)
+    }
+
+    fn version(resource: &ApiResource) -> Cow<'_, str> {
+        DynamicObject::version(resource)
+    }
+
+    fn plural(resource: &ApiResource) -> Cow<'_, str> {
+        DynamicObject::plural(resource)
+    }
+
+    fn meta(&self) -> &ObjectMeta {
+        &self.metadata
+    }
+
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        &mut self.metadata
+    }
+}

@@ -1,0 +1,19 @@
+//! Releases in Kubernetes. [`objects`] holds what the API server has, [`reconcile`] turns it into policy documents, and
+//! [`status`] describes the result. Only [`client`] does I/O.
+
+#[cfg_attr(not(feature = "client"), path = "client/absent.rs")]
+pub mod client;
+pub mod crd;
+pub mod deployment;
+mod document;
+pub mod names;
+pub mod objects;
+pub mod reconcile;
+pub mod service;
+pub mod settings;
+mod spec;
+pub mod status;
+mod tenancy;
+#[cfg(test)]
+mod testing;
+pub mod track;

@@ -1,0 +1,218 @@
+//! Turns the objects of the API server, and the documents in force, into the next documents.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ombre_language::load::SourceFile;
+use ombre_language::problem::{Problem, Problems};
+use serde_json::{Value, json};
+
+use crate::document::{self, Origin};
+use crate::names::{DOCUMENTS, Key, Proxy, ServiceRef};
+use crate::objects::{Edition, Objects, Release};
+use crate::service::Unusable;
+use crate::settings::Settings;
+use crate::spec::Spec;
+use crate::track::{Pair, Track};
+
+/// Remembers the checks of specs, so that an edit checks only one.
+#[derive(Debug)]
+pub struct Reconciler {
+    settings: Settings,
+    checked: BTreeMap<Key, (Edition, Checked)>,
+}
+
+type Checked = Result<Arc<(Spec, Vec<Problem>)>, Problems>;
+
+/// Problems by the name of their document.
+pub type Rejections = BTreeMap<String, Problems>;
+
+/// What the policy should have.
+#[derive(Debug, Default)]
+pub struct Desired {
+    /// The shared document, then one for each Release that has, or had, a good spec. `None` until all objects are listed.
+    pub documents: Option<Vec<SourceFile>>,
+    /// The specs that are refused, and under the shared document's name a failure of the API server.
+    pub rejected: Rejections,
+    /// What became of each Release.
+    pub standings: BTreeMap<Key, Standing>,
+}
+
+/// What became of one generation of a Release.
+#[derive(Debug)]
+pub struct Standing {
+    pub(crate) edition: Edition,
+    /// Its warnings, or why it is refused.
+    pub(crate) verdict: Result<Vec<Problem>, Problems>,
+    /// What its document is made from.
+    pub(crate) origin: Option<Origin>,
+    /// Whether that document is in force.
+    pub(crate) is_in_force: bool,
+}
+
+impl Desired {
+    /// Whether both have the same documents and rejections.
+    pub fn asks_the_same(&self, other: &Self) -> bool {
+        self.documents == other.documents && self.rejected == other.rejected
+    }
+
+    /// Whether the documents with these names are in force as they are.
+    pub fn is_in_force_for(&self, names: &Rejections) -> bool {
+        let keys = names.keys().filter_map(|name| Key::of_document(name));
+        let mut standings = keys.filter_map(|key| self.standings.get(&key));
+        standings.all(|it| it.is_in_force)
+    }
+}
+
+impl Reconciler {
+    /// A reconciler that has checked nothing.
+    pub const fn new(settings: Settings) -> Self {
+        Self {
+            settings,
+            checked: BTreeMap::new(),
+        }
+    }
+
+    /// `in_force` has the text of each published document, and `refused` the problems
+    /// that a spec has together with other documents. A refused spec is replaced by the one in force, whose Deployments and
+    /// Services are still followed.
+    pub fn desired(
+        &mut self,
+        objects: &Objects,
+        in_force: &BTreeMap<&str, &str>,
+        refused: &Rejections,
+    ) -> Desired {
+        let failure = objects.failure().map(|it| Problem::of_file(DOCUMENTS, it));
+        let mut desired = Desired::default();
+        desired
+            .rejected
+            .extend(failure.map(|it| (DOCUMENTS.to_owned(), it.into())));
+        let Some(releases) = objects.complete() else {
+            return desired;
+        };
+        self.checked.retain(|key, _| releases.contains_key(key));
+        let (mut documents, mut backends) = (Vec::new(), BTreeSet::new());
+        for (key, release) in releases {
+            let name = key.document();
+            let text = in_force.get(name.as_str()).copied();
+            let before = text.and_then(Origin::of);
+            let newest = self.check(key, release).and_then(|checked| {
+                self.check_services(key, &checked.0, objects)?;
+                refused.get(&name).cloned().map_or(Ok(checked), Err)
+            });
+            let [newest_spec, last_good] = [
+                newest.as_ref().ok().map(|it| &it.0),
+                before.as_ref().map(|it| &it.spec),
+            ];
+            // The last good spec returns if the newest one contradicts another document.
+            let used = newest_spec
+                .into_iter()
+                .chain(last_good)
+                .flat_map(|it| &it.backends);
+            backends.extend(used.map(|it| (&key.namespace, it.clone())));
+            let track = before
+                .as_ref()
+                .and_then(|it| it.track.clone())
+                .unwrap_or_default();
+            let origin = newest_spec.or(last_good).map(|spec| Origin {
+                track: pair(key, spec, objects).map(|pair| Track::next(&track, pair)),
+                spec: spec.clone(),
+            });
+            let document = origin.as_ref().map(|it| it.document(key, &self.settings));
+            let standing = Standing {
+                edition: release.edition.clone(),
+                verdict: newest.map(|it| it.1.clone()),
+                is_in_force: document.as_ref().map(|it| it.text.as_str()) == text,
+                origin,
+            };
+            documents.extend(document);
+            desired
+                .rejected
+                .extend(standing.verdict.as_ref().err().map(|it| (name, it.clone())));
+            desired.standings.insert(key.clone(), standing);
+        }
+        documents.insert(0, self.shared(&backends, objects));
+        desired.documents = Some(documents);
+        desired
+    }
+
+    fn check(&mut self, key: &Key, release: &Release) -> Checked {
+        if let Some((_, checked)) = self.checked.get(key).filter(|it| it.0 == release.edition) {
+            return checked.clone();
+        }
+        let checked = document::check(key, &release.spec, &self.settings).map(Arc::new);
+        self.checked
+            .insert(key.clone(), (release.edition.clone(), checked.clone()));
+        checked
+    }
+
+    fn check_services(&self, key: &Key, spec: &Spec, objects: &Objects) -> Result<(), Problems> {
+        let backends = spec.backends.iter().enumerate();
+        let problems = backends
+            .filter(|_| self.has_clusters())
+            .filter_map(|(index, backend)| {
+                let error = self.cluster(&key.namespace, backend, objects).err()?;
+                let message = format!("the Service `{}` {error}", backend.name);
+                Some(document::problem(
+                    key,
+                    (format!(".versions[{index}].service"), message),
+                ))
+            });
+        Problems::none_of(problems.collect())
+    }
+
+    fn has_clusters(&self) -> bool {
+        self.settings.proxy() == Proxy::Gateway
+    }
+
+    fn cluster(
+        &self,
+        namespace: &str,
+        backend: &ServiceRef,
+        objects: &Objects,
+    ) -> Result<Value, Unusable> {
+        let service = objects.services.get(&Key::new(namespace, &backend.name));
+        let host = format!(
+            "{}.{namespace}.svc.{}",
+            backend.name, self.settings.cluster_domain
+        );
+        service
+            .ok_or(Unusable::Missing)?
+            .cluster(&host, backend.port)
+    }
+
+    /// The document with the clusters, which several Releases may use. It also keeps the policy from having no document.
+    fn shared(&self, backends: &BTreeSet<(&String, ServiceRef)>, objects: &Objects) -> SourceFile {
+        let backends = backends.iter().filter(|_| self.has_clusters());
+        let clusters = backends.map(|(namespace, backend)| {
+            // Without hosts: the address of a deleted Service may go to another namespace.
+            let nowhere =
+                |_| json!({ "dns": format!("{}.invalid:{}", backend.name, backend.port) });
+            let mut cluster = self
+                .cluster(namespace, backend, objects)
+                .unwrap_or_else(nowhere);
+            let name = Proxy::Gateway.cluster(backend, namespace, &self.settings.cluster_domain);
+            cluster
+                .as_object_mut()
+                .map(|it| it.insert("name".to_owned(), name.into()));
+            cluster
+        });
+        let policy = json!({ "apiVersion": "ombre/v1", "services": [], "clusters": Vec::from_iter(clusters) });
+        SourceFile {
+            name: DOCUMENTS.to_owned(),
+            text: format!("{policy}\n"),
+        }
+    }
+}
+
+/// The Deployments that a spec names.
+pub(crate) fn pair<'o>(key: &Key, spec: &Spec, objects: &'o Objects) -> Option<Pair<'o>> {
+    let names = spec.deployments.as_ref()?;
+    Some(Pair {
+        stable: objects.deployments.get(&key.sibling(&names.stable)),
+        candidate: objects.deployments.get(&key.sibling(&names.candidate)),
+    })
+}
+
+#[cfg(test)]
+mod tests;

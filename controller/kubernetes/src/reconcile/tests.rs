@@ -1,0 +1,237 @@
+use ombre_language::policy::Hosts;
+use proptest::prelude::*;
+
+use super::*;
+use crate::document::in_release;
+use crate::testing::{DEPLOYMENTS, World, key};
+
+fn problems(world: &mut World) -> String {
+    let desired = world.settle();
+    let problems = desired.rejected.values();
+    Vec::from_iter(problems.flat_map(Problems::iter).map(in_release)).join("\n")
+}
+
+fn clusters(world: &World) -> Vec<String> {
+    Vec::from_iter(world.policy().serving().map(|(_, _, it)| it.to_owned()))
+}
+
+#[test]
+fn names_begin_with_the_namespace() {
+    let mut world = World::new("istio");
+    world.apply(
+        "versions: [{ name: stable, service: { name: a, port: 80 } }, { name: candidate, service: { name: a, port: 80, subset: v2 } }],
+        rollout: { candidate: candidate, weight: 1, gates: [{ name: qa, url: 'http://checks.test/shop/qa', before: step }] },
+        experiment: { experiment: e, groups: [{ name: a, weight: 50 }, { name: b, weight: 50 }], goals: [{ name: g, route: all }] }",
+    );
+    assert_eq!(problems(&mut world), "");
+    let routes = [("shop.checkout.all", "shop.checkout")];
+    assert_eq!(Vec::from_iter(world.policy().routes()), routes);
+    let expected = ["", "v2"].map(|it| format!("outbound|80|{it}|a.shop.svc.cluster.local"));
+    assert_eq!(clusters(&world), expected);
+    assert!(world.in_force[1].text.contains(r#""namespace":"shop""#));
+}
+
+#[test]
+fn bad_spec_is_named_and_the_last_good_one_stays() {
+    let route = |fields: &str| format!("routes: [{{ name: all, path: /, {fields} }}]");
+    let version = |fields: &str| format!("rollout: null, versions: [{{ name: stable, {fields} }}]");
+    let gate = |fields: &str| {
+        format!(
+            "rollout: {{ candidate: candidate, weight: 1, gates: [{{ name: a, before: step, {fields} }}] }}"
+        )
+    };
+    let own = "hosts: [shop.example.com]";
+    for (fields, expected) in [
+        (
+            "default: v9".to_owned(),
+            "spec.default: `v9` is not a version",
+        ),
+        ("degrde: {}".to_owned(), "degrade"),
+        (
+            "name: other".to_owned(),
+            "spec.name: is the name of the Release",
+        ),
+        (route(""), "spec.routes[0].hosts: is missing"),
+        (
+            route("hosts: [Bank.example.com.]"),
+            "spec.routes[0].hosts[0]: `Bank.example.com.` does not belong",
+        ),
+        (route("hosts: [a.bank.svc]"), "spec.routes[0].hosts[0]"),
+        (
+            route(&format!("{own}, methods: [BREW]")),
+            "spec.routes[0].methods[0]",
+        ),
+        (
+            route(&format!("{own}, writes: [BREW]")),
+            "spec.routes[0].writes[0]",
+        ),
+        (
+            route(own).replace("all", &"a".repeat(51)),
+            "spec.routes[0].name: has more than 64",
+        ),
+        (
+            version("cluster: bank"),
+            "spec.versions[0].service: takes the place",
+        ),
+        (version(""), "spec.versions[0].service: is missing"),
+        (
+            version("service: { name: a.bank, port: 80 }"),
+            "has no valid `name`",
+        ),
+        (
+            version("service: { name: a, port: 80, namespace: bank }"),
+            "unknown field `namespace`",
+        ),
+        (
+            version("service: { name: a, port: 80, subset: 'x|a.bank.svc' }"),
+            "has no valid `subset`",
+        ),
+        (
+            gate("url: 'http://checks.test/bank/'"),
+            "spec.rollout.gates[0].url: is not an address that",
+        ),
+        (
+            gate("url: 'http://checks.test/shop/', namespace: bank"),
+            "spec.rollout.gates[0].namespace",
+        ),
+        (
+            "degrade: { sync_log: { apply_url: 'http://other.test/' } }".to_owned(),
+            "spec.degrade.sync_log.apply_url",
+        ),
+        (
+            "degrade: { guardrails: [{ name: a, promql: up, max: 1 }] }".to_owned(),
+            "`namespaces.shop.guardrails`",
+        ),
+        (
+            "verification: { token: abcdefghij, header: authorization }".to_owned(),
+            "spec.verification.header",
+        ),
+        (
+            "verification: { token_file: token }".to_owned(),
+            "names a file",
+        ),
+        ("experiment: other.yaml".to_owned(), "names a file"),
+        (
+            "audiences: { a: { header: x-id, in_file: ids.txt } }".to_owned(),
+            "names a file",
+        ),
+        (
+            "deployments: { stable: a, candidate: a }".to_owned(),
+            "spec.deployments: names one Deployment twice",
+        ),
+        (
+            format!("{DEPLOYMENTS}, rollout: null"),
+            "spec.deployments: needs a `rollout`",
+        ),
+        (
+            format!("{DEPLOYMENTS}, degrade: {{ sync_log: {{}} }}"),
+            "spec.deployments: returns users",
+        ),
+        (
+            format!("allow: [{}]", "a".repeat(300_000)),
+            "spec: has more than 256 KiB",
+        ),
+    ] {
+        let mut world = World::new("istio");
+        world.apply("");
+        let before = world.settle().documents.unwrap();
+        world.apply(&fields);
+        let found = problems(&mut world);
+        assert!(found.contains(expected), "{expected}: {found}");
+        assert_eq!(world.in_force[1].text, before[1].text, "{expected}");
+    }
+}
+
+#[test]
+fn candidate_gets_nothing_until_its_rollout_is_complete() {
+    let mut world = World::new("envoy-gateway");
+    world.apply(&format!("{DEPLOYMENTS}, colors: {{ beta: candidate }}"));
+    for (stable, candidate, is_released) in [
+        ("a", "a", false),
+        ("a", "b~", false),
+        ("a", "b", true),
+        ("b", "b", false),
+    ] {
+        world.deploy(stable, candidate);
+        world.settle();
+        let second = if is_released {
+            "checkout-next"
+        } else {
+            "checkout"
+        };
+        assert_eq!(
+            clusters(&world),
+            ["checkout", second].map(|it| format!("{it}.shop.svc:80"))
+        );
+        assert_eq!(
+            world.policy().releases().len(),
+            usize::from(is_released),
+            "{candidate}"
+        );
+    }
+}
+
+#[test]
+fn deployments_are_followed_under_a_bad_spec() {
+    let mut world = World::new("istio");
+    world.apply(DEPLOYMENTS);
+    world.deploy("a", "b");
+    world.settle();
+    world.apply("default: v9");
+    world.settle();
+    assert_eq!(world.policy().releases().len(), 1);
+    world.deploy("a", "c~");
+    world.settle();
+    assert_eq!(world.policy().releases().len(), 0);
+}
+
+#[test]
+fn deleted_service_loses_its_address() {
+    let mut world = World::new("gateway");
+    world.apply("");
+    assert!(
+        problems(&mut world)
+            .contains("versions[1].service: the Service `checkout-next` does not exist")
+    );
+    assert_eq!(world.policy().size().0, 0);
+    let service = json!({ "clusterIP": "10.0.0.1", "ports": [{ "port": 80 }] });
+    let service = Arc::new(serde_json::from_value(service).unwrap());
+    for (names, expected) in [(&["checkout", "checkout-next"][..], 2), (&["checkout"], 1)] {
+        let services = names
+            .iter()
+            .map(|name| (key().sibling(name), Arc::clone(&service)));
+        world.objects.services.items = Some(services.collect());
+        assert_eq!(problems(&mut world).is_empty(), expected == 2);
+        let policy = world.policy();
+        let addressed = policy
+            .clusters()
+            .iter()
+            .filter(|it| matches!(it.hosts, Hosts::Endpoints(_)));
+        assert_eq!((policy.size().0, addressed.count()), (1, expected));
+    }
+}
+
+#[test]
+fn nothing_is_desired_until_every_kind_is_listed() {
+    let mut world = World::new("istio");
+    world.apply("");
+    world.objects.deployments.items = None;
+    assert!(world.desired().documents.is_none());
+}
+
+proptest! {
+    #[test]
+    fn text_of_a_spec_stays_text(text in "(?s).{0,8}[\u{85}\u{2028}\u{feff}\n\r\"#]?(listeners: x)?") {
+        let mut world = World::new("istio");
+        world.apply("rollout: { candidate: candidate, weight: 1, gates: [{ name: a, before: step, url: 'http://checks.test/shop', metadata: { a: TEXT } }] }");
+        let spec = world.objects.releases.get(&key()).unwrap().spec.clone();
+        world.apply_json(spec.replace("\"TEXT\"", &json!(text).to_string()));
+        let desired = world.settle();
+        let standing = &desired.standings[&key()];
+        prop_assert!(standing.is_in_force);
+        if desired.rejected.is_empty() {
+            let releases = world.policy().releases();
+            prop_assert_eq!(&releases["shop.checkout"].rules.gates[0].call.metadata["a"], &text);
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! The administrator's settings: the kind of proxy, and what each namespace may use.
+
+use std::collections::BTreeMap;
+
+use ombre_language::Field;
+use ombre_language::load::{SourceFile, load_other};
+use ombre_language::problem::Problems;
+use serde::Deserialize;
+use url::Url;
+
+use crate::names::{CLUSTER_DOMAIN, Proxy, is_label};
+
+/// The file of `ombre serve --kubernetes`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Settings {
+    proxy: Proxy,
+    #[serde(default = "cluster_domain")]
+    pub(crate) cluster_domain: String,
+    #[serde(default)]
+    pub(crate) namespaces: BTreeMap<String, Grant>,
+}
+
+/// What the Releases of a namespace may use beyond its own Services.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Grant {
+    /// Names, `*.` before a domain, or `*`.
+    pub(crate) hosts: Vec<String>,
+    /// Prefixes of the addresses that the controller may call for them.
+    pub(crate) urls: Vec<String>,
+    /// Whether they may query the store of guardrails, which has the metrics of all namespaces.
+    pub(crate) guardrails: bool,
+}
+
+fn cluster_domain() -> String {
+    CLUSTER_DOMAIN.to_owned()
+}
+
+impl Settings {
+    /// Reads the file.
+    ///
+    /// # Errors
+    /// Every problem in it.
+    pub fn load(file: SourceFile) -> Result<Self, Problems> {
+        load_other(file, |at, settings: Self| {
+            if !is_domain(&settings.cluster_domain) {
+                at.key("cluster_domain")
+                    .error("is not a DNS domain: write it like `cluster.local`");
+            }
+            for (namespace, grant) in &settings.namespaces {
+                let at = at.key("namespaces").key(namespace);
+                if !is_label(namespace) {
+                    at.error("is not a namespace: use lower-case letters, digits and `-`");
+                }
+                grant.check(&at);
+            }
+            settings
+        })
+    }
+
+    /// What configures the Envoys.
+    pub const fn proxy(&self) -> Proxy {
+        self.proxy
+    }
+}
+
+impl Grant {
+    fn check(&self, at: &Field<'_>) {
+        for (at, host) in at.key("hosts").items(&self.hosts) {
+            if host != "*" && !is_domain(host.strip_prefix("*.").unwrap_or(host)) {
+                at.error(format!("`{host}` is not a host: write `shop.example.com`, `*.example.com` or `*`, in lower case and without a port"));
+            }
+        }
+        for (at, url) in at.key("urls").items(&self.urls) {
+            let is_http = |url: Url| matches!(url.scheme(), "http" | "https");
+            if !Url::parse(url).is_ok_and(is_http) {
+                at.error("is not an address: write it like `https://checks.example.com/shop/`");
+            }
+        }
+    }
+}
+
+fn is_domain(name: &str) -> bool {
+    name.split('.').all(is_label)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mistakes_are_named_with_their_place() {
+        let grant = |text: &str| format!("proxy: istio\nnamespaces: {{ shop: {{ {text} }} }}");
+        for (text, expected) in [
+            ("{}".to_owned(), "proxy"),
+            ("proxy: linkerd".to_owned(), "envoy-gateway"),
+            (grant("host: [a]"), "hosts"),
+            (grant("hosts: [a:80]"), "namespaces.shop.hosts[0]"),
+            (grant("hosts: ['a.*']"), "namespaces.shop.hosts[0]"),
+            (grant("urls: [a.test]"), "namespaces.shop.urls[0]"),
+            (grant("").replace("shop", "'*'"), "is not a namespace"),
+        ] {
+            let name = "kubernetes.yaml".to_owned();
+            let problems = Settings::load(SourceFile { name, text }).unwrap_err();
+            assert!(problems.to_string().contains(expected), "{problems}");
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! The status of a Release. Its conditions follow the convention that `kubectl wait`, `helm --wait` and Flux read:
+//! exactly one of Ready, Reconciling and Stalled is true.
+
+mod situation;
+
+use ombre_language::problem::Problem;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::document::in_release;
+use crate::names::Key;
+use crate::objects::{Objects, Release};
+use crate::reconcile::Standing;
+use situation::{Outlook, Situation};
+pub use situation::{Phase, Progress, Revision};
+
+/// The limit of an Event's note, in bytes.
+const LONGEST_MESSAGE: usize = 1024;
+
+/// What ombre does with the Release.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Status {
+    /// The generation of the spec that this status describes.
+    pub observed_generation: i64,
+    /// Where it stands.
+    pub phase: Option<Phase>,
+    /// The candidate's share of the users, in percent.
+    pub share: f64,
+    /// The default version.
+    pub stable: Option<Revision>,
+    /// The version that is being released.
+    pub candidate: Option<Revision>,
+    /// The candidate while it is promoted, otherwise the default version. Pipelines wait for this.
+    pub promoted: Option<Revision>,
+    /// Accepted, Ready, Reconciling and Stalled.
+    pub conditions: Vec<Condition>,
+}
+
+/// One aspect of the status.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Condition {
+    /// Its name.
+    pub r#type: String,
+    /// `True` or `False`.
+    pub status: String,
+    /// Why, in one word.
+    pub reason: String,
+    /// Why, and what to do.
+    pub message: String,
+    /// The generation of the spec that it describes.
+    pub observed_generation: i64,
+    /// When `status` changed last.
+    pub last_transition_time: String,
+}
+
+/// An event about a Release.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// Whether it is of type Warning.
+    pub is_warning: bool,
+    /// One word in CamelCase.
+    pub reason: String,
+    /// A sentence.
+    pub note: String,
+}
+
+/// How a status differs from the one before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// Not at all.
+    None,
+    /// Only in its messages, whose numbers may change with every tick.
+    Wording,
+    /// In a value that programs read.
+    Values,
+}
+
+impl Status {
+    /// The status that a Release has now. One that cannot be read is replaced.
+    pub fn of(release: &Release) -> Self {
+        serde_json::from_str(&release.status).unwrap_or_default()
+    }
+
+    /// The status that follows `self`. `None` while the policy or the release loop has not caught up with the objects.
+    /// `now` is in the format of RFC 3339.
+    pub fn next(
+        &self,
+        key: &Key,
+        standing: &Standing,
+        objects: &Objects,
+        progress: Option<&Progress>,
+        now: &str,
+    ) -> Option<Self> {
+        let is_current = objects.releases.get(key)?.edition == standing.edition;
+        if !is_current || !standing.is_in_force && standing.verdict.is_ok() {
+            return None;
+        }
+        let mut situation = Situation::of(key, standing.origin.as_ref(), objects, progress);
+        let accepted = match &standing.verdict {
+            Ok(warnings) => ("Valid", sentences(warnings.iter())),
+            Err(problems) => {
+                let kept = standing
+                    .origin
+                    .iter()
+                    .map(|_| "the last good spec stays in force; ");
+                let message = String::from_iter(kept) + &sentences(problems.iter());
+                situation.outlook = Outlook::Stalled;
+                (situation.reason, situation.message) = ("Refused", message.clone());
+                ("Refused", message)
+            }
+        };
+        let generation = standing.edition.generation;
+        let condition = |name: &str, holds: bool, (reason, message): (&str, String)| {
+            let status = if holds { "True" } else { "False" };
+            let before = self.condition(name).filter(|it| it.status == status);
+            Condition {
+                r#type: name.to_owned(),
+                status: status.to_owned(),
+                reason: reason.to_owned(),
+                message: shortened(message),
+                observed_generation: generation,
+                last_transition_time: before.map_or(now, |it| &it.last_transition_time).to_owned(),
+            }
+        };
+        let outlooks = [Outlook::Ready, Outlook::Reconciling, Outlook::Stalled].map(|outlook| {
+            let holds = situation.outlook == outlook;
+            let is_told = holds || outlook == Outlook::Ready;
+            let message = is_told
+                .then(|| situation.message.clone())
+                .unwrap_or_default();
+            condition(outlook.into(), holds, (situation.reason, message))
+        });
+        let accepted = condition("Accepted", standing.verdict.is_ok(), accepted);
+        let is_promoted = matches!(situation.phase, Phase::Promoted | Phase::Finishing);
+        Some(Self {
+            observed_generation: generation,
+            phase: Some(situation.phase),
+            share: situation.share.as_percent(),
+            promoted: if is_promoted {
+                &situation.candidate
+            } else {
+                &situation.stable
+            }
+            .clone(),
+            stable: situation.stable,
+            candidate: situation.candidate,
+            conditions: [accepted].into_iter().chain(outlooks).collect(),
+        })
+    }
+
+    /// How it differs from the status before.
+    pub fn change(&self, before: &Self) -> Change {
+        let values = |status: &Self| {
+            let mut status = status.clone();
+            status
+                .conditions
+                .iter_mut()
+                .for_each(|it| it.message.clear());
+            status
+        };
+        match () {
+            () if self == before => Change::None,
+            () if values(self) == values(before) => Change::Wording,
+            () => Change::Values,
+        }
+    }
+
+    /// The Event for the change to this status, if it is worth one.
+    pub fn event(&self, before: &Self) -> Option<Event> {
+        let ready = self.condition("Ready")?;
+        let is_same = before
+            .condition("Ready")
+            .is_some_and(|it| it.reason == ready.reason)
+            && (self.share, &self.candidate) == (before.share, &before.candidate)
+            && (ready.reason != "Refused"
+                || self.observed_generation == before.observed_generation);
+        let is_stalled = self.condition("Stalled")?.status == "True";
+        (!is_same).then(|| Event {
+            is_warning: is_stalled || ready.reason == situation::NEEDS_ATTENTION,
+            reason: ready.reason.clone(),
+            note: ready.message.clone(),
+        })
+    }
+
+    /// The condition of this type.
+    pub fn condition(&self, name: &str) -> Option<&Condition> {
+        self.conditions.iter().find(|it| it.r#type == name)
+    }
+}
+
+fn sentences<'p>(problems: impl Iterator<Item = &'p Problem>) -> String {
+    Vec::from_iter(problems.map(in_release)).join("; ")
+}
+
+/// Messages quote the spec, and `kubectl` prints them.
+fn shortened(mut message: String) -> String {
+    message = message.replace(char::is_control, " ");
+    message.truncate(message.floor_char_boundary(LONGEST_MESSAGE));
+    message
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,276 @@
+//! Where a Release stands, by its document, its Deployments and the release loop.
+
+use ombre_plan::share::Share;
+use ombre_release::machine::PhaseName;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::deployment::{Deployment, Rollout};
+use crate::document::Origin;
+use crate::names::Key;
+use crate::objects::Objects;
+use crate::reconcile::pair;
+use crate::spec::{Deployments, Spec};
+use crate::track::{Pair, Track};
+
+pub(super) const NEEDS_ATTENTION: &str = "NeedsAttention";
+
+/// Where a Release stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum Phase {
+    /// It has never had a valid spec, and routes nothing.
+    Refused,
+    /// No candidate is being released.
+    Stable,
+    /// The candidate Deployment is rolling out a new build, which has no users yet.
+    Waiting,
+    /// The candidate is on its way to all users.
+    Progressing,
+    /// The candidate has all users.
+    Promoted,
+    /// The stable Deployment is rolling out the promoted build.
+    Finishing,
+    /// The candidate is losing its users.
+    FailingBack,
+    /// The stable version has taken over.
+    FailedBack,
+}
+
+/// A version and what it runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Revision {
+    /// The name of the version.
+    pub version: String,
+    /// The hash of its pod template, or else its `build_id`.
+    pub revision: Option<String>,
+    /// The images of its pod template, separated by commas.
+    pub image: Option<String>,
+}
+
+/// What the release loop says of a candidate.
+#[derive(Clone, Debug)]
+pub struct Progress {
+    /// Its phase.
+    pub phase: PhaseName,
+    /// Its share.
+    pub share: Share,
+    /// Its build.
+    pub build_id: Option<String>,
+    /// Whether it is about to begin, and waits for a host, a gate or a window.
+    pub waits: bool,
+    /// Whether it has failed too often, or cannot fail back.
+    pub is_blocked: bool,
+    /// What moved it last.
+    pub why: String,
+    /// What happens next.
+    pub next: String,
+    /// What a person should do.
+    pub needs_person: Vec<String>,
+}
+
+/// The conditions of which one is true.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+pub(super) enum Outlook {
+    /// Nothing more happens by itself.
+    Ready,
+    Reconciling,
+    /// It cannot reach its goal as it is.
+    Stalled,
+}
+
+pub(super) struct Situation {
+    pub(super) phase: Phase,
+    pub(super) share: Share,
+    pub(super) stable: Option<Revision>,
+    pub(super) candidate: Option<Revision>,
+    pub(super) outlook: Outlook,
+    pub(super) reason: &'static str,
+    pub(super) message: String,
+}
+
+impl Situation {
+    pub(super) fn of(
+        key: &Key,
+        origin: Option<&Origin>,
+        objects: &Objects,
+        progress: Option<&Progress>,
+    ) -> Self {
+        let mut situation = Self {
+            phase: Phase::Refused,
+            share: Share::ZERO,
+            stable: None,
+            candidate: None,
+            outlook: Outlook::Ready,
+            reason: "Stable",
+            message: "the stable version serves all users".to_owned(),
+        };
+        let Some(Origin { spec, track }) = origin else {
+            return situation;
+        };
+        situation.phase = Phase::Stable;
+        [situation.stable, situation.candidate] =
+            [spec.stable(), spec.candidate()].map(|version| {
+                Some(Revision {
+                    version: version?.to_owned(),
+                    revision: spec.build_id(version).map(str::to_owned),
+                    image: None,
+                })
+            });
+        let build_id = match track {
+            Some(Track::Releasing(build)) => Some(build.id()),
+            _ => spec.build_id(spec.candidate()).map(str::to_owned),
+        };
+        // The loop ends the fail-back of one build before it follows the next.
+        match progress.filter(|it| it.build_id == build_id) {
+            Some(progress) => situation.follow_loop(spec, progress),
+            None if situation.candidate.is_some()
+                && matches!(track, None | Some(Track::Releasing(_))) =>
+            {
+                situation.phase = Phase::Progressing;
+                situation.say(
+                    Outlook::Reconciling,
+                    "Progressing",
+                    "the release begins".to_owned(),
+                );
+            }
+            None => {}
+        }
+        if let (Some(names), Some(pair), Some(track)) =
+            (&spec.deployments, pair(key, spec, objects), track)
+        {
+            situation.follow_track(names, pair, track);
+            situation.check_deployments(names, pair, track);
+        }
+        situation
+    }
+
+    fn say(&mut self, outlook: Outlook, reason: &'static str, message: String) {
+        (self.outlook, self.reason, self.message) = (outlook, reason, message);
+    }
+
+    fn follow_loop(&mut self, spec: &Spec, progress: &Progress) {
+        use Outlook::{Ready, Reconciling, Stalled};
+        let Progress {
+            share, why, next, ..
+        } = progress;
+        let ahead = format!("the candidate has {share} and {next}");
+        let (phase, outlook, reason, message) = match progress.phase {
+            PhaseName::Stable if *share == Share::FULL && !spec.is_limited() => (
+                Phase::Promoted,
+                Ready,
+                "Promoted",
+                "the candidate has all users".to_owned(),
+            ),
+            PhaseName::Stable if !progress.waits => (Phase::Progressing, Ready, "AtShare", ahead),
+            PhaseName::Stable | PhaseName::Ramping | PhaseName::Verifying => {
+                (Phase::Progressing, Reconciling, "Progressing", ahead)
+            }
+            PhaseName::Suspect => (Phase::Progressing, Reconciling, "Suspect", why.clone()),
+            // Each may end with the candidate's share restored.
+            PhaseName::Probing
+            | PhaseName::Lowering
+            | PhaseName::Freezing
+            | PhaseName::Draining
+            | PhaseName::Preparing => (Phase::FailingBack, Reconciling, "FailingBack", why.clone()),
+            PhaseName::FailedBack | PhaseName::Returning => {
+                (Phase::FailedBack, Stalled, "FailedBack", why.clone())
+            }
+            PhaseName::Aborted => (Phase::Progressing, Stalled, "Aborted", why.clone()),
+        };
+        (self.phase, self.share) = (phase, *share);
+        let needs = progress.needs_person.join("; ");
+        match outlook {
+            Stalled if !progress.is_blocked => self.say(outlook, reason, message),
+            _ if progress.is_blocked => self.say(Stalled, "Blocked", needs),
+            Reconciling if !needs.is_empty() => self.say(outlook, NEEDS_ATTENTION, needs),
+            _ => self.say(outlook, reason, message),
+        }
+    }
+
+    fn follow_track(&mut self, names: &Deployments, pair: Pair<'_>, track: &Track) {
+        let Deployments { stable, candidate } = names;
+        if let Some((revision, deployment)) = self.stable.as_mut().zip(pair.stable) {
+            revision.runs(&deployment.revision, &deployment.image);
+        }
+        let (Track::Waiting(build) | Track::Releasing(build)) = track else {
+            self.candidate = None;
+            return;
+        };
+        self.candidate
+            .iter_mut()
+            .for_each(|it| it.runs(&build.revision, &build.image));
+        if matches!(track, Track::Waiting(_)) {
+            self.phase = Phase::Waiting;
+            let message = match pair.candidate.map(|it| it.rollout) {
+                Some(Rollout::ScaledToZero) => {
+                    format!("the Deployment `{candidate}` has no replicas: scale it up to begin")
+                }
+                _ => format!(
+                    "the candidate gets users when the rollout of the Deployment `{candidate}` is complete"
+                ),
+            };
+            self.say(Outlook::Reconciling, "Waiting", message);
+        } else if self.phase == Phase::Promoted {
+            match pair
+                .stable
+                .zip(pair.candidate)
+                .and_then(|(one, other)| one.difference(other))
+            {
+                Some(field) => {
+                    self.message += &format!(
+                        ": to finish, give the Deployment `{stable}` its pod template, which differs in `{field}`"
+                    )
+                }
+                None => {
+                    self.phase = Phase::Finishing;
+                    let message = format!(
+                        "users return to the Deployment `{stable}` when its rollout is complete"
+                    );
+                    self.say(Outlook::Reconciling, "Finishing", message);
+                }
+            }
+        }
+    }
+
+    /// What keeps the track from going on.
+    fn check_deployments(&mut self, names: &Deployments, pair: Pair<'_>, track: &Track) {
+        let Deployments { stable, candidate } = names;
+        let is_stuck = |it: &Deployment| it.rollout == Rollout::Stuck;
+        let missing = |name| {
+            format!(
+                "the Deployment `{name}` does not exist: create it, or correct `spec.deployments`"
+            )
+        };
+        let stuck = |name| {
+            format!("the Deployment `{name}` has exceeded its progress deadline: look at its pods")
+        };
+        let (reason, message) = match (pair.stable, pair.candidate) {
+            (None, _) => ("DeploymentNotFound", missing(stable)),
+            (_, None) => ("DeploymentNotFound", missing(candidate)),
+            _ if matches!(track, Track::Releasing(_))
+                && pair.is_stranded()
+                && self.phase != Phase::Finishing =>
+            {
+                let message = format!(
+                    "the Deployment `{stable}` has no available pod, so the candidate keeps its users whatever it runs: scale `{stable}` up"
+                );
+                ("StableUnavailable", message)
+            }
+            (_, Some(it)) if self.phase == Phase::Waiting && is_stuck(it) => {
+                ("ProgressDeadlineExceeded", stuck(candidate))
+            }
+            (Some(it), _) if self.phase == Phase::Finishing && is_stuck(it) => {
+                ("ProgressDeadlineExceeded", stuck(stable))
+            }
+            _ => return,
+        };
+        self.say(Outlook::Stalled, reason, message);
+    }
+}
+
+impl Revision {
+    fn runs(&mut self, revision: &str, image: &str) {
+        (self.revision, self.image) = (Some(revision.to_owned()), Some(image.to_owned()));
+    }
+}

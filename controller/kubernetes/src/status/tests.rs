@@ -1,0 +1,215 @@
+use ombre_plan::share::Share;
+use ombre_release::machine::PhaseName;
+
+use super::*;
+use crate::testing::{DEPLOYMENTS, World, key};
+
+fn progress(phase: PhaseName, share: u8) -> Progress {
+    Progress {
+        phase,
+        share: Share::whole_percent(share),
+        build_id: None,
+        waits: false,
+        is_blocked: false,
+        why: "it moved".to_owned(),
+        next: "goes on".to_owned(),
+        needs_person: Vec::new(),
+    }
+}
+
+fn status(world: &mut World, before: &Status, progress: Option<&Progress>, now: &str) -> Status {
+    let desired = world.settle();
+    let next = before.next(
+        &key(),
+        &desired.standings[&key()],
+        &world.objects,
+        progress,
+        now,
+    );
+    next.unwrap()
+}
+
+/// The phase, the true conditions, the reason, and the promoted image.
+fn summary(status: &Status) -> String {
+    let holding = status.conditions.iter().filter(|it| it.status == "True");
+    let holding = Vec::from_iter(holding.map(|it| it.r#type.as_str())).join("+");
+    let image = status.promoted.as_ref().and_then(|it| it.image.as_deref());
+    let reason = &status.condition("Ready").unwrap().reason;
+    format!(
+        "{:?} {holding} {reason} {}",
+        status.phase.unwrap(),
+        image.unwrap_or("-")
+    )
+}
+
+#[test]
+fn conditions_follow_a_release() {
+    use PhaseName::{FailedBack, Lowering, Ramping, Stable};
+    let mut world = World::new("istio");
+    world.apply(DEPLOYMENTS);
+    for (stable, candidate, release, expected) in [
+        (
+            "a",
+            "",
+            None,
+            "Stable Accepted+Stalled DeploymentNotFound a",
+        ),
+        ("a", "a", None, "Stable Accepted+Ready Stable a"),
+        ("a", "b~", None, "Waiting Accepted+Reconciling Waiting a"),
+        (
+            "a",
+            "b?",
+            None,
+            "Waiting Accepted+Stalled ProgressDeadlineExceeded a",
+        ),
+        (
+            "a",
+            "b",
+            None,
+            "Progressing Accepted+Reconciling Progressing a",
+        ),
+        (
+            "a",
+            "b",
+            Some((Ramping, 100)),
+            "Progressing Accepted+Reconciling Progressing a",
+        ),
+        (
+            "a",
+            "b",
+            Some((Stable, 25)),
+            "Progressing Accepted+Ready AtShare a",
+        ),
+        (
+            "a",
+            "b",
+            Some((Lowering, 5)),
+            "FailingBack Accepted+Reconciling FailingBack a",
+        ),
+        (
+            "a",
+            "b",
+            Some((FailedBack, 0)),
+            "FailedBack Accepted+Stalled FailedBack a",
+        ),
+        (
+            "a",
+            "b",
+            Some((Stable, 100)),
+            "Promoted Accepted+Ready Promoted b",
+        ),
+        (
+            "a0",
+            "b",
+            Some((Stable, 100)),
+            "Promoted Accepted+Stalled StableUnavailable b",
+        ),
+        (
+            "b~",
+            "b",
+            Some((Stable, 100)),
+            "Finishing Accepted+Reconciling Finishing b",
+        ),
+        (
+            "b?",
+            "b",
+            Some((Stable, 100)),
+            "Finishing Accepted+Stalled ProgressDeadlineExceeded b",
+        ),
+        ("b", "b", None, "Stable Accepted+Ready Stable b"),
+    ] {
+        world.deploy(stable, candidate);
+        world.settle();
+        let build_id = world
+            .policy()
+            .releases()
+            .into_values()
+            .find_map(|it| it.attempt.build_id);
+        let progress = release.map(|(phase, share)| Progress {
+            build_id,
+            ..progress(phase, share)
+        });
+        let found = status(&mut world, &Status::default(), progress.as_ref(), "");
+        assert_eq!(summary(&found), expected);
+    }
+}
+
+#[test]
+fn whole_audience_is_no_promotion() {
+    let mut world = World::new("istio");
+    world.apply(
+        "rollout: { candidate: candidate, weight: 100, audience: { header: x-staff, is: a } }",
+    );
+    let found = status(
+        &mut world,
+        &Status::default(),
+        Some(&progress(PhaseName::Stable, 100)),
+        "",
+    );
+    assert_eq!(summary(&found), "Progressing Accepted+Ready AtShare -");
+}
+
+#[test]
+fn generation_is_observed_only_when_it_is_in_force() {
+    let mut world = World::new("istio");
+    world.apply("default: v9");
+    let refused = status(&mut world, &Status::default(), None, "");
+    assert_eq!(summary(&refused), "Refused Stalled Refused -");
+    let outdated = world.desired();
+    world.apply("rollout: null");
+    for desired in [outdated, world.desired()] {
+        assert_eq!(
+            refused.next(&key(), &desired.standings[&key()], &world.objects, None, ""),
+            None
+        );
+    }
+    assert_eq!(
+        status(&mut world, &refused, None, "").observed_generation,
+        2
+    );
+    world.apply("default: v9");
+    assert_eq!(
+        summary(&status(&mut world, &refused, None, "")),
+        "Stable Stalled Refused -"
+    );
+}
+
+#[test]
+fn only_new_values_are_urgent_and_give_events() {
+    let mut world = World::new("istio");
+    world.apply("");
+    let ramping = progress(PhaseName::Ramping, 10);
+    let before = status(&mut world, &Status::default(), Some(&ramping), "early");
+    let later = Progress {
+        next: "goes on soon".to_owned(),
+        ..ramping.clone()
+    };
+    let misrouted = Progress {
+        needs_person: vec!["add the twin".to_owned()],
+        ..ramping.clone()
+    };
+    for (progress, change, event) in [
+        (ramping, Change::None, None),
+        (later, Change::Wording, None),
+        (
+            progress(PhaseName::Ramping, 25),
+            Change::Values,
+            Some((false, "the candidate has 25% and goes on")),
+        ),
+        (misrouted, Change::Values, Some((true, "add the twin"))),
+    ] {
+        let after = status(&mut world, &before, Some(&progress), "late");
+        assert_eq!(after.change(&before), change);
+        let found = after.event(&before);
+        assert_eq!(
+            found.as_ref().map(|it| (it.is_warning, it.note.as_str())),
+            event
+        );
+        assert!(
+            after
+                .conditions
+                .iter()
+                .all(|it| it.last_transition_time == "early")
+        );
+    }
+}

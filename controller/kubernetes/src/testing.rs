@@ -1,0 +1,124 @@
+//! A cluster in memory, and the documents in force.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ombre_language::load::{SourceFile, load_text};
+use ombre_language::policy::Policy;
+use serde_json::{Value, json};
+
+use crate::deployment::Deployment;
+use crate::names::Key;
+use crate::objects::{Edition, Objects, Release};
+use crate::reconcile::{Desired, Reconciler};
+use crate::settings::Settings;
+
+pub(crate) const SPEC: &str = "
+routes: [{ name: all, hosts: [shop.example.com], path: '/{*rest}' }]
+versions:
+  - { name: stable, service: { name: checkout, port: 80 } }
+  - { name: candidate, service: { name: checkout-next, port: 80 } }
+default: stable
+rollout: { candidate: candidate, weight: 10 }
+degrade: {}
+";
+pub(crate) const DEPLOYMENTS: &str = "deployments: { stable: checkout, candidate: checkout-next }";
+
+pub(crate) fn key() -> Key {
+    Key::new("shop", "checkout")
+}
+
+pub(crate) fn settings(text: &str) -> Settings {
+    let (name, text) = ("kubernetes.yaml".to_owned(), text.to_owned());
+    Settings::load(SourceFile { name, text }).unwrap()
+}
+
+/// An image of one letter. `~` is rolling out, `!` has no available pod, `?` is stuck, `0` has no replicas.
+pub(crate) fn deployment(text: &str, generation: i64) -> Option<Deployment> {
+    let (image, state) = text.split_at_checked(1)?;
+    let spec = json!({ "replicas": u8::from(state != "0"), "template": { "spec": { "containers": [{ "image": image }] } } });
+    let status = json!({
+        "observedGeneration": generation,
+        "replicas": 1,
+        "updatedReplicas": u8::from(!matches!(state, "~" | "?")),
+        "availableReplicas": u8::from(!matches!(state, "!" | "0")),
+        "conditions": [{ "reason": if state == "?" { "ProgressDeadlineExceeded" } else { "" } }],
+    });
+    Some(Deployment::new(generation, &spec, &status))
+}
+
+pub(crate) struct World {
+    pub(crate) objects: Objects,
+    pub(crate) reconciler: Reconciler,
+    pub(crate) in_force: Vec<SourceFile>,
+    generation: i64,
+}
+
+impl World {
+    pub(crate) fn new(proxy: &str) -> Self {
+        let grants = "namespaces: { shop: { hosts: [shop.example.com], urls: ['http://checks.test/shop/'] } }";
+        let mut objects = Objects::default();
+        objects.releases.items = Some(BTreeMap::new());
+        objects.deployments.items = Some(BTreeMap::new());
+        objects.services.items = Some(BTreeMap::new());
+        Self {
+            objects,
+            reconciler: Reconciler::new(settings(&format!("proxy: {proxy}\n{grants}"))),
+            in_force: Vec::new(),
+            generation: 0,
+        }
+    }
+
+    /// Applies [`SPEC`] with these fields replaced.
+    pub(crate) fn apply(&mut self, fields: &str) {
+        let mut spec: serde_json::Map<String, Value> = serde_saphyr::from_str(SPEC).unwrap();
+        spec.extend(
+            serde_saphyr::from_str::<serde_json::Map<_, _>>(&format!("{{ {fields} }}")).unwrap(),
+        );
+        spec.retain(|_, value| !value.is_null());
+        self.apply_json(Value::from(spec).to_string());
+    }
+
+    pub(crate) fn apply_json(&mut self, spec: String) {
+        self.generation += 1;
+        let edition = Edition {
+            uid: "1".to_owned(),
+            generation: self.generation,
+        };
+        let release = Release {
+            edition,
+            spec,
+            ..Release::default()
+        };
+        self.objects.releases.items = Some([(key(), Arc::new(release))].into());
+    }
+
+    pub(crate) fn deploy(&mut self, stable: &str, candidate: &str) {
+        let all = [("checkout", stable), ("checkout-next", candidate)].into_iter();
+        let all =
+            all.filter_map(|(name, it)| Some((key().sibling(name), Arc::new(deployment(it, 1)?))));
+        self.objects.deployments.items = Some(all.collect());
+    }
+
+    pub(crate) fn desired(&mut self) -> Desired {
+        let in_force = self
+            .in_force
+            .iter()
+            .map(|it| (it.name.as_str(), it.text.as_str()));
+        self.reconciler
+            .desired(&self.objects, &in_force.collect(), &BTreeMap::new())
+    }
+
+    /// Publishes until nothing changes.
+    pub(crate) fn settle(&mut self) -> Desired {
+        for _ in 0..3 {
+            self.in_force = self.desired().documents.unwrap();
+        }
+        self.desired()
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        let texts = Vec::from_iter(self.in_force.iter().map(|it| it.text.as_str()));
+        load_text(&texts.join("---\n")).unwrap().policy
+    }
+}

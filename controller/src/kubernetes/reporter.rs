@@ -1,0 +1,194 @@
+//! Writes the status and the Events of each Release.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use futures_util::{StreamExt, stream};
+use ombre_kubernetes::client::{Client, Error};
+use ombre_kubernetes::names::Key;
+use ombre_kubernetes::objects::Release;
+use ombre_kubernetes::status::{Change, Progress, Status};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use super::source::Reconciled;
+use crate::envoys::{Envoys, Presence};
+use crate::logging::LogLimit;
+use crate::policies::publish::Publisher;
+use crate::releases::{Handle, ReleaseSnapshot, ServiceView};
+use crate::timestamp::short_time;
+
+const INTERVAL: Duration = Duration::from_millis(500);
+/// The time that the release loop and the Envoys usually take to follow a change.
+const PAUSE: Duration = Duration::from_millis(25);
+/// How long a status waits for the Envoys to run what it says. A pipeline may remove pods as soon as it reads it.
+const PROPAGATION: Duration = Duration::from_secs(2);
+/// The least time between two writes that change only a message.
+const REWORDING: Duration = Duration::from_secs(30);
+/// The time before a failed write is tried again.
+const RETRY: Duration = Duration::from_secs(2);
+/// The writes of one round, so that a fail-back does not wait behind the first statuses of a large fleet.
+const MOST_WRITES: usize = 128;
+const AT_ONCE: usize = 8;
+
+static UNWRITTEN: LogLimit = LogLimit::new();
+
+/// Keeps the statuses up to date while this controller leads.
+pub(crate) struct Reporter {
+    pub(crate) client: Client,
+    pub(crate) reconciled: watch::Receiver<Option<Arc<Reconciled>>>,
+    pub(crate) publisher: Arc<Publisher>,
+    pub(crate) releases: Handle,
+    pub(crate) envoys: Arc<Envoys>,
+}
+
+/// The last attempt to write each status.
+type Attempts = HashMap<Key, Attempt>;
+
+struct Attempt {
+    at: Instant,
+    /// The version that it has replaced. Until the watch brings the next one, the known status is outdated.
+    replaced: Option<String>,
+}
+
+struct Update {
+    key: Key,
+    release: Arc<Release>,
+    before: Status,
+    status: Status,
+}
+
+impl Reporter {
+    pub(crate) async fn run(mut self) {
+        let (mut attempts, mut has_more) = (Attempts::new(), false);
+        loop {
+            if !std::mem::take(&mut has_more)
+                && let Ok(Err(_)) = timeout(INTERVAL, self.reconciled.changed()).await
+            {
+                return;
+            }
+            sleep(PAUSE).await;
+            let Some(reconciled) = self.reconciled.borrow_and_update().clone() else {
+                continue;
+            };
+            attempts.retain(|_, it| it.at.elapsed() < REWORDING);
+            let updates = updates(&reconciled, &self.releases.snapshot(), &attempts);
+            if updates.is_empty() || !self.publisher.leads() {
+                continue;
+            }
+            has_more = updates.len() == MOST_WRITES;
+            let _ = timeout(PROPAGATION, self.propagation()).await;
+            let writes = stream::iter(updates).map(|update| self.write(update));
+            attempts.extend(writes.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await);
+        }
+    }
+
+    async fn propagation(&self) {
+        let Some(active) = self.publisher.status().active else {
+            return;
+        };
+        while self.envoys.live().iter().any(|envoy| {
+            let is_behind = envoy.applied.policy < Some(active.revision)
+                || envoy.applied.decisions < Some(active.decisions_revision);
+            envoy.presence == Presence::Serving && is_behind
+        }) {
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn write(&self, update: Update) -> (Key, Attempt) {
+        let Update {
+            key,
+            release,
+            before,
+            status,
+        } = update;
+        let complain = |error: &Error| {
+            if UNWRITTEN.pass("status") {
+                warn!(release = %key, %error, "the status or an Event of a Release cannot be written");
+            }
+        };
+        let written = self.client.write_status(&key, &release, &status).await;
+        if let Some(event) = status
+            .event(&before)
+            .filter(|_| matches!(written, Ok(true)))
+        {
+            let _ = self
+                .client
+                .record(&key, &release, event)
+                .await
+                .inspect_err(complain);
+        }
+        let replaced = written
+            .inspect_err(complain)
+            .ok()
+            .map(|_| release.resource_version.clone());
+        let at = Instant::now();
+        (key, Attempt { at, replaced })
+    }
+}
+
+/// The statuses to write now, those that replace another one first.
+fn updates(
+    reconciled: &Reconciled,
+    snapshot: &ReleaseSnapshot,
+    attempts: &Attempts,
+) -> Vec<Update> {
+    if !snapshot.policy.ptr_eq(&reconciled.policy) {
+        return Vec::new();
+    }
+    let views: HashMap<_, _> = snapshot
+        .services
+        .iter()
+        .map(|it| (it.service.as_str(), it))
+        .collect();
+    let (objects, now) = (
+        reconciled.objects.borrow().clone(),
+        short_time(SystemTime::now()),
+    );
+    let updates = reconciled
+        .desired
+        .standings
+        .iter()
+        .filter_map(|(key, standing)| {
+            let release = objects.releases.items.as_ref()?.get(key)?;
+            let progress = views.get(key.service().as_str()).map(|it| progress(it));
+            let before = Status::of(release);
+            let status = before.next(key, standing, &objects, progress.as_ref(), &now)?;
+            let is_due = match (status.change(&before), attempts.get(key)) {
+                (Change::None, _) => false,
+                (_, None) => true,
+                (Change::Wording, Some(_)) => false,
+                (Change::Values, Some(Attempt { at, replaced })) => match replaced {
+                    Some(replaced) => *replaced != release.resource_version,
+                    None => at.elapsed() > RETRY,
+                },
+            };
+            let (key, release) = (key.clone(), Arc::clone(release));
+            is_due.then_some(Update {
+                key,
+                release,
+                before,
+                status,
+            })
+        });
+    let mut updates = Vec::from_iter(updates);
+    updates.sort_by_key(|it| it.before.phase.is_none());
+    updates.truncate(MOST_WRITES);
+    updates
+}
+
+fn progress(view: &ServiceView) -> Progress {
+    Progress {
+        phase: view.phase,
+        share: view.share,
+        build_id: view.build_id.clone(),
+        waits: view.state.waits,
+        is_blocked: view.state.locked.is_some() || view.state.stable_failed.is_some(),
+        why: view.why.clone(),
+        next: view.next.clone(),
+        needs_person: view.needs_person.clone(),
+    }
+}

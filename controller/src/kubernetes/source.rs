@@ -1,0 +1,237 @@
+//! Releases as policy documents, beside the policy files. Only the leader watches them, from a fresh list in each term: what
+//! it knew before may be older than what another leader has published.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use ombre_kubernetes::client::Client;
+use ombre_kubernetes::names::DOCUMENTS;
+use ombre_kubernetes::objects::Objects;
+use ombre_kubernetes::reconcile::{Desired, Reconciler, Rejections};
+use ombre_kubernetes::settings::Settings;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::task::{JoinError, spawn_blocking};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::files::NewestFile;
+use crate::policies::compiled::Compiled;
+use crate::policies::publish::{Publisher, PublisherStatus};
+use crate::policies::selection::Selection;
+use crate::policies::source::{FileSource, PolicySource, Selector};
+
+/// The Releases and the files.
+pub(crate) struct ReleaseSource {
+    files: FileSource,
+    client: Client,
+    settings: Settings,
+    publisher: Arc<Publisher>,
+    changes: watch::Receiver<()>,
+    term: Option<Term>,
+    reconciled: watch::Sender<Option<Arc<Reconciled>>>,
+}
+
+/// One term as leader.
+struct Term {
+    reloads: u32,
+    objects: watch::Receiver<Objects>,
+    _watches: AbortOnDropHandle<()>,
+    reconciler: Arc<Mutex<Reconciler>>,
+    /// Whether the objects have changed, or a selection was made, since the last look.
+    is_dirty: bool,
+    /// The active policy at that look.
+    policy: Weak<Compiled>,
+    /// What that look has found, until it is selected.
+    found: Option<Desired>,
+    /// What the last selection began with.
+    tried: Desired,
+    /// The documents that it has rejected although they are valid by themselves.
+    contradicted: Rejections,
+}
+
+/// What has become of each Release under a policy.
+pub(crate) struct Reconciled {
+    pub(super) desired: Desired,
+    pub(super) policy: Weak<Compiled>,
+    pub(super) objects: watch::Receiver<Objects>,
+}
+
+impl PolicySource for ReleaseSource {
+    fn notified(&mut self) -> impl Future<Output = ()> {
+        let (files, changes, term) = (self.files.notified(), &mut self.changes, &mut self.term);
+        async {
+            tokio::select! {
+                () = files => {}
+                Ok(()) = changes.changed() => {}
+                Some(()) = async { term.as_mut()?.becomes_dirty().await } => {}
+            }
+        }
+    }
+
+    async fn has_changed(&mut self) -> Result<bool, JoinError> {
+        let status = self.publisher.status();
+        self.follow_role(&status);
+        if self.files.has_changed().await? {
+            return Ok(true);
+        }
+        let Some(term) = &mut self.term else {
+            return Ok(false);
+        };
+        let active = status.active.as_ref();
+        let policy = active.map_or_else(Weak::new, |it| Arc::downgrade(&it.compiled));
+        if !std::mem::take(&mut term.is_dirty) && policy.ptr_eq(&term.policy) {
+            return Ok(false);
+        }
+        term.policy = policy.clone();
+        let mut desired = term.desired(&status, Rejections::new()).await?;
+        if !desired.asks_the_same(&term.tried) {
+            term.found = Some(desired);
+            return Ok(true);
+        }
+        if !term.contradicted.is_empty() {
+            desired = term.desired(&status, term.contradicted.clone()).await?;
+        }
+        let objects = term.objects.clone();
+        let reconciled = Reconciled {
+            desired,
+            policy,
+            objects,
+        };
+        self.reconciled.send_replace(Some(Arc::new(reconciled)));
+        Ok(false)
+    }
+
+    async fn select(&mut self, selector: Selector) -> Result<Option<Selection>, JoinError> {
+        let status = selector.status().clone();
+        self.follow_role(&status);
+        let Some(term) = &mut self.term else {
+            return select(&mut self.files, selector, &Desired::default()).await;
+        };
+        term.tried = match term.found.take() {
+            Some(found) => found,
+            None => term.desired(&status, Rejections::new()).await?,
+        };
+        term.is_dirty = true;
+        let Some(mut selection) = select(&mut self.files, selector.clone(), &term.tried).await?
+        else {
+            return Ok(None);
+        };
+        term.contradicted = selection.rejected.clone();
+        term.contradicted
+            .retain(|name, _| name.starts_with(DOCUMENTS));
+        if !term.contradicted.is_empty() {
+            // The selector has kept their documents as they were, but their Deployments may have moved on.
+            let held = term.desired(&status, term.contradicted.clone()).await?;
+            if !held.is_in_force_for(&term.contradicted) {
+                let again =
+                    select(&mut self.files, selector.without(&term.contradicted), &held).await?;
+                selection = again.unwrap_or(selection);
+            }
+        }
+        selection.rejected.extend(term.contradicted.clone());
+        selection.rejected.extend(term.tried.rejected.clone());
+        Ok(Some(selection))
+    }
+
+    async fn forward(&mut self, selection: &mut Selection) -> bool {
+        self.files.forward(selection).await
+    }
+}
+
+impl ReleaseSource {
+    /// A source that watches nothing yet.
+    pub(crate) fn new(
+        files: FileSource,
+        client: Client,
+        settings: Settings,
+        publisher: Arc<Publisher>,
+    ) -> Self {
+        Self {
+            files,
+            client,
+            settings,
+            changes: publisher.changes(),
+            publisher,
+            term: None,
+            reconciled: watch::Sender::default(),
+        }
+    }
+
+    /// What has become of each Release, while this controller leads.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Option<Arc<Reconciled>>> {
+        self.reconciled.subscribe()
+    }
+
+    fn follow_role(&mut self, status: &PublisherStatus) {
+        let wanted = self.publisher.leads().then_some(status.reloads);
+        if wanted == self.term.as_ref().map(|term| term.reloads) {
+            return;
+        }
+        self.reconciled.send_replace(None);
+        self.term = wanted.map(|reloads| {
+            let (sender, objects) = watch::channel(Objects::default());
+            let watches = self.client.clone().watch(self.settings.proxy(), sender);
+            Term {
+                reloads,
+                objects,
+                _watches: AbortOnDropHandle::new(tokio::spawn(watches)),
+                reconciler: Arc::new(Mutex::new(Reconciler::new(self.settings.clone()))),
+                is_dirty: false,
+                policy: Weak::new(),
+                found: None,
+                tried: Desired::default(),
+                contradicted: Rejections::new(),
+            }
+        });
+    }
+}
+
+impl Term {
+    async fn becomes_dirty(&mut self) -> Option<()> {
+        if !self.is_dirty {
+            self.objects.changed().await.ok()?;
+            self.is_dirty = true;
+        }
+        Some(())
+    }
+
+    async fn desired(
+        &self,
+        status: &PublisherStatus,
+        refused: Rejections,
+    ) -> Result<Desired, JoinError> {
+        let (reconciler, objects) = (Arc::clone(&self.reconciler), self.objects.borrow().clone());
+        let files = Arc::clone(status.last_good());
+        spawn_blocking(move || {
+            let in_force = files.iter().map(|it| (it.path.as_str(), it.text.as_str()));
+            reconciler
+                .lock()
+                .desired(&objects, &BTreeMap::from_iter(in_force), &refused)
+        })
+        .await
+    }
+}
+
+/// Selects among the files and these documents. While the Releases are not known, the documents in force stay.
+async fn select(
+    files: &mut FileSource,
+    selector: Selector,
+    desired: &Desired,
+) -> Result<Option<Selection>, JoinError> {
+    let newest = |path: &String, text: &String| NewestFile {
+        path: path.clone(),
+        text: Ok(text.clone()),
+    };
+    let in_force = selector.status().last_good().iter();
+    let in_force = in_force.filter(|it| it.path.starts_with(DOCUMENTS));
+    let documents = match &desired.documents {
+        Some(documents) => documents
+            .iter()
+            .map(|it| newest(&it.name, &it.text))
+            .collect(),
+        // With a new store, a policy of the files alone would take the Releases from Envoys that still have them.
+        None if selector.status().last_good().is_empty() => return Ok(None),
+        None => in_force.map(|it| newest(&it.path, &it.text)).collect(),
+    };
+    files.select(selector.beside(DOCUMENTS, documents)).await
+}
