@@ -125,6 +125,15 @@ pub fn tomcat() -> Result<PathBuf> {
     found_by("tests/find-tomcat", "TOMCAT_PATH")
 }
 
+/// The folder with Kubernetes' programs, etcd and Helm: what `tests/find-kubernetes` prints, which checks
+/// `KUBERNETES_PATH`.
+///
+/// # Errors
+/// When there is none.
+pub fn kubernetes() -> Result<PathBuf> {
+    found_by("tests/find-kubernetes", "KUBERNETES_PATH")
+}
+
 fn found_by(script: &str, variable: &str) -> Result<PathBuf> {
     let finder = workspace().join(script);
     let output = Command::new(&finder)
@@ -137,7 +146,7 @@ fn found_by(script: &str, variable: &str) -> Result<PathBuf> {
             )
         })?;
     let path = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
-    if !output.status.success() || !path.is_file() {
+    if !output.status.success() || !path.exists() {
         bail!(
             "`{}` found nothing: run `make test`, or set {variable}",
             finder.display()

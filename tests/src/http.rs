@@ -1,4 +1,4 @@
-//! The HTTP client of the tests. It supports only `http` and no certificate authorities, so that it does not
+//! The HTTP client of the tests. It trusts only the certificate authority that it is given, so that it does not
 //! load those of the system.
 
 use std::path::Path;
@@ -8,6 +8,8 @@ use anyhow::Result;
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder};
 use rustls::crypto::ring::default_provider;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 
 /// A client. (`Client::new()` panics in a build where no TLS provider is installed.)
@@ -15,7 +17,7 @@ use rustls::{ClientConfig, RootCertStore};
 /// # Errors
 /// When it cannot be built.
 pub fn client() -> Result<Client> {
-    Ok(builder()?.build()?)
+    Ok(builder(RootCertStore::empty())?.build()?)
 }
 
 /// A client whose requests all go to this Unix socket.
@@ -23,13 +25,25 @@ pub fn client() -> Result<Client> {
 /// # Errors
 /// When it cannot be built.
 pub fn local_client(socket: &Path) -> Result<Client> {
-    Ok(builder()?.unix_socket(socket).build()?)
+    Ok(builder(RootCertStore::empty())?
+        .unix_socket(socket)
+        .build()?)
 }
 
-fn builder() -> Result<ClientBuilder> {
+/// A client for servers with a certificate of this authority, given as PEM.
+///
+/// # Errors
+/// When it cannot be built.
+pub fn trusting(authority: &str) -> Result<Client> {
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_slice(authority.as_bytes())?)?;
+    Ok(builder(roots)?.build()?)
+}
+
+fn builder(roots: RootCertStore) -> Result<ClientBuilder> {
     let tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()?
-        .with_root_certificates(RootCertStore::empty())
+        .with_root_certificates(roots)
         .with_no_client_auth();
     #[expect(clippy::disallowed_methods, reason = "it follows no redirect")]
     let client = Client::builder().redirect(Policy::none());

@@ -14,6 +14,7 @@ pub mod file_server;
 pub mod fleet;
 pub mod forwarder;
 pub mod http;
+pub mod kubernetes;
 pub mod link;
 pub mod load;
 pub mod misbehaving;

@@ -1,0 +1,21 @@
+//! A real Kubernetes control plane on the loopback, and the Helm chart installed in it. There is no node: the chart's
+//! pods run as local processes, and a test says when other pods are ready.
+
+mod api;
+mod chart;
+mod cluster;
+mod controller_pod;
+mod pod;
+mod relay;
+mod rollout;
+mod servers;
+mod tools;
+mod volumes;
+
+pub use api::{Api, Kind};
+pub use chart::{Installation, NAMESPACE, RELEASE, chart};
+pub use cluster::{Cluster, Options};
+pub use controller_pod::ControllerPod;
+pub use pod::{Pod, Probe};
+pub use rollout::{finish_rollout, mark_pods_ready};
+pub use tools::{Tools, run};

@@ -1,0 +1,78 @@
+//! A pod's volumes as local directories, written as a kubelet writes them.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+
+use super::api::{Api, Kind, items, text};
+
+/// Texts by key or file name.
+pub(super) type Files = BTreeMap<String, String>;
+
+/// Where a volume is. A claim outlives the pod, whose directory is `pod`.
+pub(super) fn directory(volume: &Value, pod: &Path) -> Result<PathBuf> {
+    Ok(
+        match text(volume, "/persistentVolumeClaim/claimName").ok() {
+            Some(claim) => pod.with_file_name(format!("claim-{claim}")),
+            None => pod.join(text(volume, "/name")?),
+        },
+    )
+}
+
+/// The files of a ConfigMap or Secret volume. Other volumes have none.
+pub(super) async fn files(api: &Api, namespace: &str, volume: &Value) -> Result<Option<Files>> {
+    let (mut files, source) = if let Some(source) = volume.get("configMap") {
+        let name = text(source, "/name")?;
+        let object = api.get(Kind::CONFIG_MAP, namespace, name).await?;
+        (data(&object)?, source)
+    } else if let Some(source) = volume.get("secret") {
+        let name = text(source, "/secretName")?;
+        (secret(api, namespace, name).await?, source)
+    } else if volume.get("emptyDir").is_some() || volume.get("persistentVolumeClaim").is_some() {
+        return Ok(None);
+    } else {
+        bail!("the harness cannot mount {volume}");
+    };
+    if source.get("items").is_none() {
+        return Ok(Some(files));
+    }
+    let chosen = items(source, "/items").iter().map(|item| {
+        let content = files.remove(text(item, "/key")?);
+        let content = content.with_context(|| format!("{item} is not in {source}"))?;
+        Ok((text(item, "/path")?.to_owned(), content))
+    });
+    chosen.collect::<Result<_>>().map(Some)
+}
+
+/// The decoded content of a Secret.
+pub(super) async fn secret(api: &Api, namespace: &str, name: &str) -> Result<Files> {
+    let encoded = data(&api.get(Kind::SECRET, namespace, name).await?)?;
+    let decode = |(key, value)| Ok((key, String::from_utf8(STANDARD.decode(value)?)?));
+    encoded.into_iter().map(decode).collect()
+}
+
+/// Replaces all files at once: each is a link through `..data`, which is renamed.
+pub(super) fn project(dir: &Path, files: &Files) -> Result<()> {
+    let version = tempfile::Builder::new().prefix("..").tempdir_in(dir)?;
+    let version = version.keep();
+    for (name, content) in files {
+        fs::write(version.join(name), content)?;
+    }
+    symlink(version.strip_prefix(dir)?, dir.join("..data_tmp"))?;
+    fs::rename(dir.join("..data_tmp"), dir.join("..data"))?;
+    for name in files.keys().filter(|name| !dir.join(name).is_symlink()) {
+        symlink(Path::new("..data").join(name), dir.join(name))?;
+    }
+    Ok(())
+}
+
+fn data(object: &Value) -> Result<Files> {
+    let data = object.get("data").cloned().map(serde_json::from_value);
+    Ok(data.transpose()?.unwrap_or_default())
+}
