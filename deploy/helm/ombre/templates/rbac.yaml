@@ -1,0 +1,49 @@
+{{- $name := include "ombre.name" . }}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- include "ombre.metadata" (list . "controller" "") | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}-controller
+  labels: {{- include "ombre.labels" (list . "controller") | nindent 4 }}
+rules:
+  - { apiGroups: [ombre.dev], resources: [releases], verbs: [list, watch] }
+  - { apiGroups: [ombre.dev], resources: [releases/status], verbs: [patch] }
+  - { apiGroups: [apps], resources: [deployments], verbs: [list, watch] }
+  {{- if eq .Values.proxy "gateway" }}
+  - { apiGroups: [""], resources: [services], verbs: [list, watch] }
+  {{- end }}
+  - { apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch] }
+  - { apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create] }
+  - { apiGroups: [authorization.k8s.io], resources: [subjectaccessreviews], verbs: [create] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}-controller
+  labels: {{- include "ombre.labels" (list . "controller") | nindent 4 }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}-controller }
+subjects:
+  - { kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }} }
+---
+# For people and pipelines. The chart binds neither this role nor the next.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}-viewer
+  labels: {{- include "ombre.labels" (list . "controller") | nindent 4 }}
+rules:
+  - { apiGroups: [ombre.dev], resources: [releases], verbs: [get, list, watch] }
+---
+# Gives commands, and edits no Release.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}-operator
+  labels: {{- include "ombre.labels" (list . "controller") | nindent 4 }}
+rules:
+  - apiGroups: [ombre.dev]
+    resources: [releases]
+    verbs: [get, list, watch, promote, approve, pause, unguard, resume, rollback, set-weight, follow-policy, unlock, override, experiment]

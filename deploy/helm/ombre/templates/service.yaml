@@ -1,0 +1,33 @@
+apiVersion: v1
+kind: Service
+metadata: {{- include "ombre.metadata" (list . "controller" "") | nindent 2 }}
+spec:
+  selector: {{- include "ombre.selector" (list . "controller") | nindent 4 }}
+  # Istio takes the protocol from the name. It would not detect HTTP in the filter's calls by itself.
+  ports:
+    {{- range include "ombre.ports" . | fromYamlArray }}
+    - { name: {{ .protocol }}-{{ .name }}, port: {{ .number }}, targetPort: {{ .name }} }
+    {{- end }}
+{{- if .Values.serviceMonitor.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "ombre.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- merge (include "ombre.labels" (list . "controller") | fromYaml) .Values.serviceMonitor.labels | toYaml | nindent 4 }}
+spec:
+  selector:
+    matchLabels: {{- include "ombre.selector" (list . "controller") | nindent 6 }}
+  endpoints:
+    {{- if .Values.tls.insecure }}
+    - { port: http-api, path: /metrics }
+    {{- else }}
+    - port: https-api
+      path: /metrics
+      scheme: https
+      tlsConfig:
+        serverName: {{ include "ombre.host" . }}
+        ca: { secret: { name: {{ quote .Values.tls.existingSecret }}, key: ca.crt } }
+    {{- end }}
+{{- end }}
