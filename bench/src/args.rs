@@ -80,6 +80,8 @@ pub(crate) enum Part {
     Evidence,
     /// Time until an event counts, time and memory of results, and fail-backs beside events.
     Experiments,
+    /// Time from an applied Release to Envoy among a thousand, and the statuses that an idle fleet writes.
+    Kubernetes,
     /// Time to load, apply and look up policies, by number of routes.
     Plans,
     /// Instructions per decision, counted by valgrind.

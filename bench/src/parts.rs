@@ -13,7 +13,8 @@ use crate::requests::{self, Effort};
 use crate::table::Table;
 use crate::xds::pushes::What as Pushed;
 use crate::{
-    changes, counts, evidence, experiments, failback, fanout, plans, report, takeover, xds,
+    changes, counts, evidence, experiments, failback, fanout, kubernetes, plans, report, takeover,
+    xds,
 };
 
 /// Numbers of clients, and of routes in their policy.
@@ -37,7 +38,7 @@ pub(crate) async fn all(effort: Effort) -> Result<()> {
 
 impl Part {
     /// All benchmarks with their names.
-    fn all() -> [(&'static str, Self); 13] {
+    fn all() -> [(&'static str, Self); 14] {
         let (build, only) = (Vec::new(), Vec::new());
         let (clients, routes) = (None, None);
         [
@@ -53,6 +54,7 @@ impl Part {
             ("failback", Self::Failback),
             ("evidence", Self::Evidence),
             ("experiments", Self::Experiments),
+            ("kubernetes", Self::Kubernetes),
             ("plans", Self::Plans),
         ]
     }
@@ -83,6 +85,7 @@ impl Part {
                 evidence::measure(Duration::from_secs(effort.of(30, 10) as u64)).await
             }
             Self::Experiments => experiments::measure(effort).await,
+            Self::Kubernetes => kubernetes::measure(effort.of(60, 15)).await,
             Self::Plans => plans(effort),
             Self::Counts => counts::measure(),
         }

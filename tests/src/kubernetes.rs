@@ -9,6 +9,7 @@ mod pod;
 mod relay;
 mod rollout;
 mod servers;
+mod service;
 mod tools;
 mod volumes;
 
@@ -18,4 +19,5 @@ pub use cluster::{Cluster, Options};
 pub use controller_pod::ControllerPod;
 pub use pod::{Pod, Probe};
 pub use rollout::{finish_rollout, mark_pods_ready};
+pub use service::serve;
 pub use tools::{Tools, run};

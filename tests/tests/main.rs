@@ -33,6 +33,7 @@ mod hostile;
 mod identity;
 mod inputs;
 mod installed;
+mod kubernetes;
 mod last_good;
 mod leader;
 mod life;

@@ -87,6 +87,11 @@ impl Installation {
         Ok(())
     }
 
+    /// The authority of `ombre-tls`, as PEM.
+    pub fn authority(&self) -> &str {
+        &self.authority
+    }
+
     /// The token that the chart made for Envoys.
     ///
     /// # Errors

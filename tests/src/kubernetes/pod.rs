@@ -86,6 +86,11 @@ impl Pod {
         &mut self.process
     }
 
+    /// The id of the process.
+    pub fn id(&self) -> u32 {
+        self.process.id()
+    }
+
     /// Kills the container if it runs, starts it again with the same volumes, and waits until it is ready.
     ///
     /// # Errors

@@ -1,0 +1,6 @@
+//! ombre with a real Kubernetes API server and Helm.
+
+mod lifecycle;
+mod outages;
+mod shop;
+mod tenants;
