@@ -1,9 +1,12 @@
 //! The policy document of a Release. Its first line is a comment with what it was made from, so the last good spec and the
 //! track are stored, published and restored together with the policy.
 
-use ombre_language::load::{Files, SourceFile, load, load_other};
+use ombre_language::compile::compile;
+use ombre_language::load::{Files, Loaded, SourceFile, load, load_other};
+use ombre_language::policy::SlotTables;
 use ombre_language::problem::{Problem, Problems};
 use ombre_language::raw::RawPolicy;
+use ombre_plan::decisions::DecisionTable;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -72,12 +75,12 @@ pub(crate) fn check(
     text: &str,
     settings: &Settings,
 ) -> Result<(Spec, Vec<Problem>), Problems> {
-    let spec = Spec::parse(key, text, settings.proxy()).map_err(|it| problem(key, it))?;
+    let mut spec = Spec::parse(key, text, settings.proxy()).map_err(|it| problem(key, it))?;
     let file = SourceFile {
         name: key.document(),
         text: policy(spec.service(key, settings, None)).to_string(),
     };
-    let warnings = load(std::slice::from_ref(&file), &NoFiles)?.warnings;
+    let Loaded { policy, warnings } = load(std::slice::from_ref(&file), &NoFiles)?;
     let namespace = &key.namespace;
     // On the types that the policy is loaded from, so that no spelling gets past it.
     load_other(file, |at, raw: RawPolicy| {
@@ -89,6 +92,8 @@ pub(crate) fn check(
             .check(&at, service);
         }
     })?;
+    let plan = compile(&policy, &policy.slots(&SlotTables::default()));
+    spec.plan_bytes = plan.encode(&DecisionTable::default()).len();
     Ok((spec, warnings))
 }
 

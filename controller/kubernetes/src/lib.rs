@@ -8,6 +8,7 @@ pub mod deployment;
 mod document;
 pub mod names;
 pub mod objects;
+mod quota;
 pub mod reconcile;
 pub mod service;
 pub mod settings;

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::document::{self, Origin};
 use crate::names::{DOCUMENTS, Key, Proxy, ServiceRef};
 use crate::objects::{Edition, Objects, Release};
+use crate::quota::Quota;
 use crate::service::Unusable;
 use crate::settings::Settings;
 use crate::spec::Spec;
@@ -92,13 +93,21 @@ impl Reconciler {
         };
         self.checked.retain(|key, _| releases.contains_key(key));
         let (mut documents, mut backends) = (Vec::new(), BTreeSet::new());
-        for (key, release) in releases {
-            let name = key.document();
-            let text = in_force.get(name.as_str()).copied();
+        let mut quota = Quota::default();
+        let published = Vec::from_iter(releases.keys().map(|key| {
+            let text = in_force.get(key.document().as_str()).copied();
             let before = text.and_then(Origin::of);
+            quota.add(key, before.as_ref().map(|it| &it.spec));
+            (text, before)
+        }));
+        for ((key, release), (text, before)) in releases.iter().zip(published) {
+            let name = key.document();
             let newest = self.check(key, release).and_then(|checked| {
                 self.check_services(key, &checked.0, objects)?;
-                refused.get(&name).cloned().map_or(Ok(checked), Err)
+                refused.get(&name).cloned().map_or(Ok(()), Err)?;
+                let replaced = quota.replace(key, before.as_ref().map(|it| &it.spec), &checked.0);
+                replaced.map_err(|it| document::problem(key, it))?;
+                Ok(checked)
             });
             let [newest_spec, last_good] = [
                 newest.as_ref().ok().map(|it| &it.0),
@@ -115,7 +124,8 @@ impl Reconciler {
                 .and_then(|it| it.track.clone())
                 .unwrap_or_default();
             let origin = newest_spec.or(last_good).map(|spec| Origin {
-                track: pair(key, spec, objects).map(|pair| Track::next(&track, pair)),
+                track: pair(key, spec, objects)
+                    .map(|pair| Track::next(&track, pair, &release.edition.uid)),
                 spec: spec.clone(),
             });
             let document = origin.as_ref().map(|it| it.document(key, &self.settings));

@@ -22,6 +22,9 @@ pub(crate) struct Spec {
     /// The Service of each version.
     pub(crate) backends: Vec<ServiceRef>,
     pub(crate) deployments: Option<Deployments>,
+    /// The size of its plan, with its compiled regexes and lists.
+    #[serde(default)]
+    pub(crate) plan_bytes: usize,
 }
 
 /// Starts a release whenever the pod template of the candidate changes.
@@ -61,6 +64,7 @@ impl Spec {
             service,
             backends,
             deployments,
+            plan_bytes: 0,
         };
         spec.check_deployments()?;
         Ok(spec)
@@ -82,6 +86,10 @@ impl Spec {
             }
             Some(Track::Settled(_) | Track::Waiting(_)) => {
                 service.remove("rollout");
+                let allowed = service.entry("allow").or_insert(json!([])).as_array_mut();
+                allowed
+                    .into_iter()
+                    .for_each(|it| it.push(json!("unreachable_version")));
                 let stable = stable.and_then(|at| self.backends.get(at));
                 if let Some((own, stable)) =
                     candidate.and_then(|at| backends.get_mut(at)).zip(stable)

@@ -23,8 +23,8 @@ pub enum Track {
 pub struct Build {
     pub(crate) revision: String,
     pub(crate) image: String,
-    /// The candidate's generation when the template appeared.
-    generation: i64,
+    /// The start of the Release's uid, and the candidate's generation when the template appeared.
+    attempt: String,
 }
 
 /// The Deployments of a Release, if they exist.
@@ -35,17 +35,17 @@ pub(crate) struct Pair<'d> {
 }
 
 impl Build {
-    fn of(candidate: &Deployment) -> Self {
+    fn of(candidate: &Deployment, uid: &str) -> Self {
         Self {
             revision: candidate.revision.clone(),
             image: candidate.image.clone(),
-            generation: candidate.generation,
+            attempt: format!("{uid:.4}{}", candidate.generation),
         }
     }
 
     /// Its `build_id`. A template that comes back is another build, or it would resume with the share that it once had.
     pub(crate) fn id(&self) -> String {
-        format!("{}-{}", self.revision, self.generation)
+        format!("{}-{}", self.revision, self.attempt)
     }
 }
 
@@ -57,7 +57,7 @@ impl Default for Track {
 
 impl Track {
     /// One step. A build never follows another directly: the policy between them returns all users to stable.
-    pub(crate) fn next(&self, pair: Pair<'_>) -> Self {
+    pub(crate) fn next(&self, pair: Pair<'_>, uid: &str) -> Self {
         let Some(candidate) = pair.candidate else {
             return self.withdrawn();
         };
@@ -71,9 +71,9 @@ impl Track {
                 _ => self.clone(),
             },
             _ if equal.is_some() => pair.settled(),
-            _ if !is_known => Self::Waiting(Build::of(candidate)),
+            _ if !is_known => Self::Waiting(Build::of(candidate, uid)),
             Self::Waiting(build)
-                if candidate.rollout == Rollout::Complete && pair.stable.is_some() =>
+                if candidate.rollout == Rollout::Complete && !pair.is_stranded() =>
             {
                 Self::Releasing(build.clone())
             }
@@ -97,10 +97,9 @@ impl Track {
 }
 
 impl Pair<'_> {
-    /// Whether only the candidate can serve, so that its users have nowhere to go.
+    /// Whether the candidate's users have nowhere to go.
     pub(crate) fn is_stranded(self) -> bool {
-        let serves = |it: Option<&Deployment>| it.is_some_and(|it| it.has_available_pods);
-        serves(self.candidate) && !serves(self.stable)
+        !self.stable.is_some_and(|it| it.has_available_pods)
     }
 
     fn settled(self) -> Track {
@@ -121,7 +120,7 @@ mod tests {
         let tracks = (1..).zip(steps).map(|(generation, pair)| {
             let [stable, candidate] = pair.map(|it| deployment(it, generation));
             let (stable, candidate) = (stable.as_ref(), candidate.as_ref());
-            track = track.next(Pair { stable, candidate });
+            track = track.next(Pair { stable, candidate }, "");
             track.clone()
         });
         tracks.collect()
@@ -130,8 +129,8 @@ mod tests {
     fn shown(track: &Track) -> String {
         match track {
             Track::Settled(_) => "-".to_owned(),
-            Track::Waiting(build) => format!("({}{})", build.image, build.generation),
-            Track::Releasing(build) => format!("{}{}", build.image, build.generation),
+            Track::Waiting(build) => format!("({}{})", build.image, build.attempt),
+            Track::Releasing(build) => format!("{}{}", build.image, build.attempt),
         }
     }
 
@@ -155,7 +154,7 @@ mod tests {
             ),
             (
                 "stable cannot take over",
-                "a,b a,b a0,c~ a!,c a~,c",
+                "a,b a,b a0,c! a!,c a~,c",
                 "(b1) b1 b1 b1 (c5)",
             ),
             ("reverted", "a,b a,b a,a~", "(b1) b1 -"),
@@ -166,7 +165,7 @@ mod tests {
             ),
             ("hotfix of stable", "a,a b~,a b,a", "- - -"),
             ("both change", "a,a a,b~ b~,b~ b,b", "- (b2) - -"),
-            ("stable is missing", ",b ,b a,b", "(b1) (b1) b1"),
+            ("stable is not there yet", ",b a!,b a,b", "(b1) (b1) b1"),
         ] {
             let steps = steps
                 .split(' ')

@@ -97,7 +97,7 @@ pub async fn patch(
         blackout,
         if_blackout_since,
     } = body::json(body, "a change of overrides")?;
-    add_routes(&app, &mut services, routes)?;
+    add_routes(&app, &principal, &mut services, routes)?;
     let actor = signature(&principal, actor.as_deref(), &reason)?;
     let key = request_key(&principal, id.as_deref(), &content)?;
     // Before the checks: what the first request has ended is not there any more.
@@ -209,6 +209,7 @@ fn ended(patch: &ServicePatch) -> Vec<&str> {
 /// Adds changes of routes to those of their services.
 fn add_routes(
     app: &App,
+    principal: &Principal,
     services: &mut BTreeMap<String, Option<ServicePatch>>,
     routes: BTreeMap<String, Option<RouteOverride>>,
 ) -> Result<(), ApiError> {
@@ -219,7 +220,10 @@ fn add_routes(
     let known: BTreeMap<&str, &str> = active.compiled.policy.routes().collect();
     for (route, change) in routes {
         let Some(service) = known.get(route.as_str()) else {
-            let names: Vec<&str> = known.keys().copied().collect();
+            let own = known
+                .iter()
+                .filter(|(_, service)| principal.services.contain(service));
+            let names: Vec<&str> = own.map(|(route, _)| *route).collect();
             let hint = similar(&route, &names);
             let hint = hint.map_or_else(String::new, |name| format!("; did you mean `{name}`?"));
             let detail = format!("`{route}` is not a route of the policy{hint}");

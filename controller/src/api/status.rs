@@ -101,6 +101,7 @@ pub async fn status(
         refused_files: status
             .rejected
             .iter()
+            .filter(|file| principal.sees(&file.path))
             .map(|file| RefusedFile::new(file, &principal))
             .collect(),
         store_error: app.store.problem(),
@@ -199,7 +200,7 @@ fn policy_status(
             experiments: experiments.remove(name).unwrap_or_default(),
         }
     });
-    let loaded = active.files.iter();
+    let loaded = active.files.iter().filter(|it| principal.sees(&it.path));
     PolicyStatus {
         files: loaded.map(|file| file.path.clone()).collect(),
         revision: active.revision,

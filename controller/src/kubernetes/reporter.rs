@@ -1,7 +1,7 @@
 //! Writes the status and the Events of each Release.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::{StreamExt, stream};
@@ -53,6 +53,14 @@ struct Attempt {
     replaced: Option<String>,
 }
 
+/// The Releases whose status was right under one reconciliation, with what else it depended on. An idle fleet is not
+/// compared again.
+#[derive(Default)]
+struct Verified {
+    under: Weak<Reconciled>,
+    releases: HashMap<Key, (Arc<Release>, Option<Progress>)>,
+}
+
 struct Update {
     key: Key,
     release: Arc<Release>,
@@ -62,7 +70,8 @@ struct Update {
 
 impl Reporter {
     pub(crate) async fn run(mut self) {
-        let (mut attempts, mut has_more) = (Attempts::new(), false);
+        let (mut attempts, mut verified, mut has_more) =
+            (Attempts::new(), Verified::default(), false);
         loop {
             if !std::mem::take(&mut has_more)
                 && let Ok(Err(_)) = timeout(INTERVAL, self.reconciled.changed()).await
@@ -74,7 +83,19 @@ impl Reporter {
                 continue;
             };
             attempts.retain(|_, it| it.at.elapsed() < REWORDING);
-            let updates = updates(&reconciled, &self.releases.snapshot(), &attempts);
+            let under = Arc::downgrade(&reconciled);
+            if !verified.under.ptr_eq(&under) {
+                verified = Verified {
+                    under,
+                    ..Verified::default()
+                };
+            }
+            let updates = updates(
+                &reconciled,
+                &self.releases.snapshot(),
+                &attempts,
+                &mut verified,
+            );
             if updates.is_empty() || !self.publisher.leads() {
                 continue;
             }
@@ -135,6 +156,7 @@ fn updates(
     reconciled: &Reconciled,
     snapshot: &ReleaseSnapshot,
     attempts: &Attempts,
+    verified: &mut Verified,
 ) -> Vec<Update> {
     if !snapshot.policy.ptr_eq(&reconciled.policy) {
         return Vec::new();
@@ -155,10 +177,19 @@ fn updates(
         .filter_map(|(key, standing)| {
             let release = objects.releases.items.as_ref()?.get(key)?;
             let progress = views.get(key.service().as_str()).map(|it| progress(it));
+            let known = verified.releases.get(key);
+            if known.is_some_and(|known| Arc::ptr_eq(&known.0, release) && known.1 == progress) {
+                return None;
+            }
             let before = Status::of(release);
             let status = before.next(key, standing, &objects, progress.as_ref(), &now)?;
             let is_due = match (status.change(&before), attempts.get(key)) {
-                (Change::None, _) => false,
+                (Change::None, _) => {
+                    verified
+                        .releases
+                        .insert(key.clone(), (Arc::clone(release), progress));
+                    false
+                }
                 (_, None) => true,
                 (Change::Wording, Some(_)) => false,
                 (Change::Values, Some(Attempt { at, replaced })) => match replaced {

@@ -40,7 +40,7 @@ struct Term {
     /// Whether the objects have changed, or a selection was made, since the last look.
     is_dirty: bool,
     /// The active policy at that look.
-    policy: Weak<Compiled>,
+    policy: Option<Weak<Compiled>>,
     /// What that look has found, until it is selected.
     found: Option<Desired>,
     /// What the last selection began with.
@@ -79,10 +79,12 @@ impl PolicySource for ReleaseSource {
         };
         let active = status.active.as_ref();
         let policy = active.map_or_else(Weak::new, |it| Arc::downgrade(&it.compiled));
-        if !std::mem::take(&mut term.is_dirty) && policy.ptr_eq(&term.policy) {
+        if !std::mem::take(&mut term.is_dirty)
+            && term.policy.as_ref().is_some_and(|it| it.ptr_eq(&policy))
+        {
             return Ok(false);
         }
-        term.policy = policy.clone();
+        term.policy = Some(policy.clone());
         let mut desired = term.desired(&status, Rejections::new()).await?;
         if !desired.asks_the_same(&term.tried) {
             term.found = Some(desired);
@@ -111,11 +113,14 @@ impl PolicySource for ReleaseSource {
             Some(found) => found,
             None => term.desired(&status, Rejections::new()).await?,
         };
-        term.is_dirty = true;
+        term.is_dirty = false;
         let Some(mut selection) = select(&mut self.files, selector.clone(), &term.tried).await?
         else {
+            // A file is being written. The next look tries again.
+            (term.tried, term.policy) = (Desired::default(), None);
             return Ok(None);
         };
+        term.is_dirty = selection.loaded.is_some();
         term.contradicted = selection.rejected.clone();
         term.contradicted
             .retain(|name, _| name.starts_with(DOCUMENTS));
@@ -177,7 +182,7 @@ impl ReleaseSource {
                 _watches: AbortOnDropHandle::new(tokio::spawn(watches)),
                 reconciler: Arc::new(Mutex::new(Reconciler::new(self.settings.clone()))),
                 is_dirty: false,
-                policy: Weak::new(),
+                policy: None,
                 found: None,
                 tried: Desired::default(),
                 contradicted: Rejections::new(),
@@ -223,14 +228,23 @@ async fn select(
         text: Ok(text.clone()),
     };
     let in_force = selector.status().last_good().iter();
-    let in_force = in_force.filter(|it| it.path.starts_with(DOCUMENTS));
+    let mut in_force = in_force
+        .filter(|it| it.path.starts_with(DOCUMENTS))
+        .peekable();
     let documents = match &desired.documents {
         Some(documents) => documents
             .iter()
             .map(|it| newest(&it.name, &it.text))
             .collect(),
-        // With a new store, a policy of the files alone would take the Releases from Envoys that still have them.
-        None if selector.status().last_good().is_empty() => return Ok(None),
+        // A policy of the files alone would remove the services that Releases are about to take over.
+        None if in_force.peek().is_none() => {
+            let (files, rejected) = (Vec::new(), Rejections::new());
+            return Ok(Some(Selection {
+                loaded: None,
+                files,
+                rejected,
+            }));
+        }
         None => in_force.map(|it| newest(&it.path, &it.text)).collect(),
     };
     files.select(selector.beside(DOCUMENTS, documents)).await

@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use ombre_kubernetes::names::DOCUMENTS;
 use ombre_language::load::{Files, Loaded, SourceFile, hashed_tokens, load};
 use ombre_language::problem::{Problem, Problems};
 use ombre_release::duration::Moment;
@@ -286,7 +287,8 @@ impl Choice<'_> {
     /// and must not disappear in between.
     fn moved_away(&self, loaded: &Loaded) -> BTreeMap<String, Vec<Problem>> {
         let mut found: BTreeMap<String, Vec<Problem>> = BTreeMap::new();
-        let Some(broken) = self.rejected.keys().next() else {
+        // Anybody's Release may be refused, and must not hold back the files.
+        let Some(broken) = self.rejected.keys().find(|it| !it.starts_with(DOCUMENTS)) else {
             return found;
         };
         let Ok(before) = StoredFiles(self.from.last_good).load() else {

@@ -85,6 +85,25 @@ mod long {
     use super::*;
 
     #[tokio::test]
+    async fn empty_store_waits_for_the_api_server() -> Result<()> {
+        let mut shop = Shop::start(Options::default(), json!({})).await?;
+        shop.apply(&weight(100)).await?;
+        shop.serves_only("candidate").await?;
+        shop.cluster.disconnect_pods();
+        shop.controller.pod.process().kill()?;
+        std::fs::remove_dir_all(shop.cluster.dir().join("pods/claim-ombre"))?;
+        shop.controller = shop.installation.start_controller(&shop.cluster, 0).await?;
+        shop.names_the_outage(true).await?;
+        assert!(shop.controller.json("/v1/status").await?["policy"].is_null());
+        shop.serves_only("candidate").await?;
+        shop.cluster.reconnect_pods();
+        shop.names_the_outage(false).await?;
+        let status = shop.controller.json("/v1/status").await?;
+        assert_eq!(status["policy"]["services"][0]["name"], "shop.checkout");
+        Ok(())
+    }
+
+    #[tokio::test]
     async fn next_leader_takes_over_the_releases() -> Result<()> {
         let database = Postgres::start()?;
         let values = json!({ "replicas": 2, "postgresql": { "url": database.url() } });

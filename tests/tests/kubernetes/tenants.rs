@@ -165,7 +165,11 @@ async fn tokens_have_their_verbs(shop: &Shop) -> Result<()> {
             "route off shop.checkout.pages --for 1h",
             Some("verb `override`"),
         ),
-        (&banker, "route off shop.checkout.pages --for 1h", Some("")),
+        (
+            &banker,
+            "route off shop.checkout.pages --for 1h",
+            Some("only for `bank.checkout`"),
+        ),
         (&pipeline, "route off shop.checkout.pages --for 1h", None),
     ] {
         match (
@@ -188,15 +192,20 @@ async fn tokens_have_their_verbs(shop: &Shop) -> Result<()> {
         "{seen}"
     );
     ensure!(ombre(&pipeline, "audit").await.is_err());
+    let client = http::trusting(shop.installation.authority())?;
+    let status = client.get(format!("{}/v1/status", shop.controller.url()?));
+    let status = status.bearer_auth(&banker).send().await?.text().await?;
+    assert!(
+        status.contains("bank/deep") && !status.contains("shop"),
+        "{status}"
+    );
 
     // Serde also reads a command from an array.
     let url = format!(
         "{}/v1/services/shop.checkout/commands",
         shop.controller.url()?
     );
-    let request = http::trusting(shop.installation.authority())?
-        .post(url)
-        .bearer_auth(&brake);
+    let request = client.post(url).bearer_auth(&brake);
     let answer = request
         .json(&json!(["promote", null, "test", null, null, null, null]))
         .send()

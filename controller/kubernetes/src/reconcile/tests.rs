@@ -212,6 +212,34 @@ fn deleted_service_loses_its_address() {
 }
 
 #[test]
+fn namespace_has_a_quota_that_displaces_nothing() {
+    let mut world = World::new("istio");
+    let ids = Vec::from_iter((0..6000).map(|it| format!("tenant-{it:030}"))).join(",");
+    world.apply(&format!("audiences: {{ a: {{ header: x-id, in: [{ids}] }} }}, rules: [{{ audience: a, version: stable }}]"));
+    assert_eq!(problems(&mut world), "");
+    let releases = world.objects.releases.items.as_mut().unwrap();
+    let large = Arc::clone(&releases[&key()]);
+    releases.extend((0..30).map(|it| (key().sibling(&format!("a{it}")), Arc::clone(&large))));
+    let rejected = world.settle().rejected;
+    assert!(
+        rejected
+            .values()
+            .all(|it| it.to_string().contains("limit is 1024 KiB"))
+    );
+    assert!((1..30).contains(&rejected.len()), "{}", rejected.len());
+    assert!(!rejected.contains_key(&key().document()));
+}
+
+#[test]
+fn idle_candidate_is_no_warning() {
+    let mut world = World::new("istio");
+    world.apply(DEPLOYMENTS);
+    world.settle();
+    let loaded = ombre_language::load::load_text(&world.in_force[1].text).unwrap();
+    assert_eq!(loaded.warnings, []);
+}
+
+#[test]
 fn nothing_is_desired_until_every_kind_is_listed() {
     let mut world = World::new("istio");
     world.apply("");

@@ -49,7 +49,7 @@ pub struct Revision {
 }
 
 /// What the release loop says of a candidate.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// Its phase.
     pub phase: PhaseName,
@@ -206,6 +206,9 @@ impl Situation {
                 Some(Rollout::ScaledToZero) => {
                     format!("the Deployment `{candidate}` has no replicas: scale it up to begin")
                 }
+                Some(Rollout::Complete) => format!(
+                    "the candidate gets users when the Deployment `{stable}` has an available pod"
+                ),
                 _ => format!(
                     "the candidate gets users when the rollout of the Deployment `{candidate}` is complete"
                 ),

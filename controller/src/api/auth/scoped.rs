@@ -1,5 +1,6 @@
 //! What a principal with some services sees of an answer about all of them.
 
+use ombre_kubernetes::names::Key;
 use ombre_language::decisions::Compiled;
 use ombre_language::problem::Problem;
 
@@ -29,13 +30,20 @@ impl Principal {
         )))
     }
 
+    /// Whether it may know of a policy file. The name of a Release's document belongs to its namespace.
+    pub(in crate::api) fn sees(&self, file: &str) -> bool {
+        Key::of_document(file).is_none_or(|key| self.services.contain(&key.service()))
+    }
+
     /// Problems of policy files, which can quote any service. A principal of some services sees only that there are some.
     pub(in crate::api) fn problems<'p>(
         &self,
         problems: impl IntoIterator<Item = &'p Problem>,
     ) -> Vec<Problem> {
         let all = self.services.are_all();
-        let problems = problems.into_iter().map(|problem| match all {
+        let problems = problems.into_iter().filter(|it| self.sees(&it.file));
+        let is_own = |problem: &Problem| Key::of_document(&problem.file).is_some();
+        let problems = problems.map(|problem| match all || is_own(problem) {
             true => problem.clone(),
             false => Problem::of_file(
                 &problem.file,
