@@ -1,0 +1,20 @@
+# The image of the Helm chart. From the root of the repository:
+#   docker build --file deploy/Dockerfile --tag ombre:0.1.0 .
+FROM rust:1.95.0-bookworm AS build
+WORKDIR /src
+COPY rust-toolchain.toml .
+RUN rustup toolchain install && rustup target add wasm32-wasip1
+COPY . .
+RUN cargo build --locked --release -p ombre-controller --bin ombre && strip target/release/ombre
+
+# Not distroless: the gateway's init container redirects the output of `ombre bootstrap` with a shell.
+FROM debian:bookworm-slim
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build /src/target/release/ombre /usr/local/bin/
+COPY LICENSE /usr/share/doc/ombre/
+RUN install --directory --owner 65532 --group 65532 --mode 0700 /var/lib/ombre /run/ombre
+USER 65532:65532
+ENV OMBRE_STATE_DIR=/var/lib/ombre OMBRE_LOCAL_SOCKET=/run/ombre/delivery.sock
+EXPOSE 8600 8601 18000
+ENTRYPOINT ["ombre"]
+CMD ["serve"]
