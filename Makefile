@@ -2,10 +2,10 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help run test test-unit test-all test-envoys soak check bench bench-quick build install release console wasm module envoy clean
+.PHONY: help run test test-unit test-all test-envoys test-kubernetes soak check bench bench-quick build install release console wasm module envoy clean
 
 help: ## list these targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 run: ## build everything and start the demo: two versions, the controller and Envoy (FUNC_E=1: run Envoy with func-e; XDS=1: configure Envoy over xDS; NATIVE=1: the filter as a dynamic module; HA=3: three controllers with a PostgreSQL, and two Envoys)
 	@echo '[1/2] building the controller, the demo and the filter, and finding Envoy'
@@ -29,6 +29,9 @@ test-all: ## run every test: also the long ones, wasm in Node, and routing on ev
 test-envoys: ## run the routing and swap tests on every supported Envoy: 1.37 to 1.40
 	@.ci/test-envoys
 
+test-kubernetes: ## run the tests with a real Kubernetes API server and Helm, also the long ones
+	@.ci/test kubernetes
+
 soak: ## five minutes of changes under load: no request is lost, and memory stays bounded
 	@.ci/soak
 
@@ -49,7 +52,7 @@ install: build ## build the program, which carries the filter, and copy it to ~/
 	@install -D target/release/ombre "$(DESTDIR)$(PREFIX)/bin/ombre"
 	@echo "installed $(DESTDIR)$(PREFIX)/bin/ombre"
 
-release: ## make what people download, in target/dist: archive, program, filter, module, checksums, SBOM
+release: ## make what people download, in target/dist: archive, program, filter, its OCI image, module, checksums, SBOM
 	@.ci/release
 
 console: ## build the console after an edit of it: controller/console/dist, which is committed

@@ -1,0 +1,5 @@
+//! ombre with a real Kubernetes API server and Helm.
+
+mod chart;
+mod control_plane;
+mod templates;
