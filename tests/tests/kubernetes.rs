@@ -2,4 +2,8 @@
 
 mod chart;
 mod control_plane;
+mod lifecycle;
+mod outages;
+mod shop;
 mod templates;
+mod tenants;
