@@ -78,6 +78,7 @@ impl ControllerPod {
 
     fn admin_socket(&self) -> Result<PathBuf> {
         let sandbox = &self.pod.sandbox;
-        Ok(sandbox.localize(sandbox.container()?, ADMIN_SOCKET)?.into())
+        let socket = sandbox.localize(sandbox.container()?, ADMIN_SOCKET)?;
+        Ok(sandbox.dir.join(socket))
     }
 }

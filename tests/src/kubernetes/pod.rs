@@ -156,9 +156,8 @@ impl Sandbox {
         for mount in items(container, "/volumeMounts") {
             let mut volumes = items(&self.spec, "/volumes").iter();
             let volume = volumes.find(|volume| volume.get("name") == mount.get("name"));
-            let dir = volumes::directory(volume.context("a mount has no volume")?, &self.dir)?;
-            let path = text(mount, "/mountPath")?.to_owned();
-            pairs.push((path, dir.display().to_string()));
+            let dir = volumes::directory(volume.context("a mount has no volume")?)?;
+            pairs.push((text(mount, "/mountPath")?.to_owned(), dir));
         }
         // One path may begin with another.
         pairs.sort_by_key(|(from, _)| Reverse(from.len()));
@@ -173,7 +172,7 @@ impl Sandbox {
 
     async fn mount(&self) -> Result<()> {
         for volume in items(&self.spec, "/volumes") {
-            let dir = volumes::directory(volume, &self.dir)?;
+            let dir = self.dir.join(volumes::directory(volume)?);
             fs::create_dir_all(&dir)?;
             if let Some(mut files) = volumes::files(&self.api, self.namespace, volume).await? {
                 for content in files.values_mut() {

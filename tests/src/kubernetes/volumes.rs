@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use base64::Engine;
@@ -15,14 +15,13 @@ use super::api::{Api, Kind, items, text};
 /// Texts by key or file name.
 pub(super) type Files = BTreeMap<String, String>;
 
-/// Where a volume is. A claim outlives the pod, whose directory is `pod`.
-pub(super) fn directory(volume: &Value, pod: &Path) -> Result<PathBuf> {
-    Ok(
-        match text(volume, "/persistentVolumeClaim/claimName").ok() {
-            Some(claim) => pod.with_file_name(format!("claim-{claim}")),
-            None => pod.join(text(volume, "/name")?),
-        },
-    )
+/// Where a volume is, from the pod's directory. A claim outlives the pod. The path is relative because controllers know
+/// a policy file by its path, which must be the same in all pods.
+pub(super) fn directory(volume: &Value) -> Result<String> {
+    Ok(match text(volume, "/persistentVolumeClaim/claimName") {
+        Ok(claim) => format!("../claim-{claim}"),
+        Err(_) => text(volume, "/name")?.to_owned(),
+    })
 }
 
 /// The files of a ConfigMap or Secret volume. Other volumes have none.

@@ -157,10 +157,11 @@ async fn controller_feeds_the_gateway_over_upgrades() -> Result<()> {
     .await?;
 
     // A new pod has the state of the old one, and takes the token that Envoys have.
-    let history = controller.json("/v1/history").await?;
+    run(controller.cli(&["blackout", "--for", "1h", "--reason", "old pod"])?).await?;
     controller.pod.process().terminate(SOON).await?;
     let controller = installation.start_controller(&cluster, 0).await?;
-    assert_eq!(controller.json("/v1/history").await?, history);
+    let audit = controller.json("/v1/audit").await?.to_string();
+    assert!(audit.contains("old pod"), "{audit}");
     assert_eq!(installation.envoy_token(&cluster).await?, token);
     delivers(&controller, &token).await
 }

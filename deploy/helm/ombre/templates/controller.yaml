@@ -41,6 +41,7 @@ spec:
           {{- include "ombre.container" . | nindent 10 }}
           command: [ombre, serve]
           args:
+            - --kubernetes=/etc/ombre/config/kubernetes.yaml
             - --access=/etc/ombre/config/access.yaml
             {{- range $file, $_ := include "ombre.policies" . | fromYaml }}
             - --policy=/etc/ombre/policies/{{ $file }}
@@ -59,7 +60,6 @@ spec:
             - {{ quote . }}
             {{- end }}
           env:
-            - { name: OMBRE_KUBERNETES, value: /etc/ombre/config/kubernetes.yaml }
             - { name: OMBRE_STATE_DIR, value: /var/lib/ombre }
             # SQLite needs room for temporary files, and the root is read-only.
             - { name: TMPDIR, value: /var/lib/ombre }
