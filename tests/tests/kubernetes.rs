@@ -1,6 +1,9 @@
 //! ombre with a real Kubernetes API server and Helm.
 
+mod chart;
+mod control_plane;
 mod lifecycle;
 mod outages;
 mod shop;
+mod templates;
 mod tenants;

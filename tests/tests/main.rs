@@ -40,6 +40,7 @@ mod life;
 mod lifecycle;
 mod metadata;
 mod module;
+mod oci_image;
 mod odd_requests;
 mod older_sources;
 mod ordinary;
