@@ -44,6 +44,9 @@ pub struct EntryConfig {
     pub secret: Option<Token>,
     /// The clusters of the routes that have twins. Without the list, a crashed worker may reach any cluster.
     pub originals: Option<Vec<String>>,
+    /// Whether routes name their cluster in [`BACKEND_HEADER`](ombre_plan::routing::BACKEND_HEADER).
+    #[serde(default)]
+    pub backend_header: bool,
 }
 
 /// The environment variable with the token, which Envoy's `/config_dump` then does not show.
@@ -155,6 +158,14 @@ impl EntryConfig {
         config.secret.iter().try_for_each(Token::check_secret)?;
         config.token = config.token.or_else(Token::of_environment);
         Ok(config)
+    }
+}
+
+/// The `:authority` of calls to the controller. Istio's cluster names are no host names, and a sidecar refuses them.
+pub(crate) fn authority(cluster: &str) -> &str {
+    match cluster.as_bytes().contains(&b'|') {
+        true => "ombre",
+        false => cluster,
     }
 }
 

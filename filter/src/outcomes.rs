@@ -2,6 +2,7 @@
 //! each Envoy sends their sum. In wasm they meet in shared memory ([`SharedOutcomes`]). An [`Uploader`] sends what
 //! recorders observe of experiments.
 
+mod destination;
 mod ending;
 mod recorder;
 mod reporter;
@@ -11,6 +12,7 @@ mod uploader;
 
 use std::time::Duration;
 
+pub use destination::ClusterNaming;
 pub use recorder::Recorder;
 pub use reporter::Reporter;
 pub use shared::SharedOutcomes;

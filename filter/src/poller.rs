@@ -7,7 +7,7 @@ use std::time::Duration;
 use ombre_plan::document::{FORMAT, Kind, Revision, open};
 use ombre_plan::switches::Switches;
 
-use crate::config::{PollerConfig, Token};
+use crate::config::{PollerConfig, Token, authority};
 use crate::documents::LatestRevisions;
 use crate::host::{Counters, Entropy, HttpCalls, Timer};
 use crate::metrics::{FilterEvent, FilterMetrics};
@@ -222,7 +222,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
         let mut headers = vec![
             (":method", "POST"),
             (":path", &path),
-            (":authority", &self.config.cluster),
+            (":authority", authority(&self.config.cluster)),
             ("content-type", "application/json"),
             // Without it Envoy sends the body of a module in chunks.
             ("content-length", &length),

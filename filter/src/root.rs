@@ -94,6 +94,9 @@ impl Role {
             .clone()
             .map_or(Form::ClusterHeader, Form::Match);
         add(form, WorkerConfig::Poller)?;
+        if config.backend_header {
+            with_vm(|vm| vm.use_backend_header(root));
+        }
         let node = match node.is_empty() {
             true => format!("envoy-{:08x}", instance() as u32),
             false => node,

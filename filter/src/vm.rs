@@ -4,11 +4,13 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use ombre_plan::routing::BACKEND_HEADER;
+
 use crate::config::{ConfigError, WorkerConfig, switches};
 use crate::crashes::Heartbeat;
 use crate::entry::{Form, PendingResponses};
 use crate::host::wasm::WasmHost;
-use crate::outcomes::SharedOutcomes;
+use crate::outcomes::{ClusterNaming, SharedOutcomes};
 use crate::stream::{Edited, Flow};
 use crate::worker::Worker;
 
@@ -17,6 +19,7 @@ thread_local! {
         has_poller: false,
         outcomes: SharedOutcomes::new(&WasmHost),
         roots: Vec::new(),
+        backend_roots: Vec::new(),
         worker: None,
         heartbeat: None,
         responses: PendingResponses::default(),
@@ -30,6 +33,8 @@ pub(crate) struct Vm {
     pub(crate) outcomes: SharedOutcomes,
     /// The roots that decide requests, oldest first.
     roots: Vec<(u32, Form)>,
+    /// Those whose routes name their cluster in [`BACKEND_HEADER`].
+    backend_roots: Vec<u32>,
     worker: Option<Worker<WasmHost>>,
     /// While one of the roots is a filter entry.
     heartbeat: Option<Heartbeat>,
@@ -65,10 +70,16 @@ impl Vm {
         Ok(())
     }
 
+    /// The routes of this root name their cluster in [`BACKEND_HEADER`].
+    pub(crate) fn use_backend_header(&mut self, root: u32) {
+        self.backend_roots.push(root);
+    }
+
     /// Returns the root that has to tick in its place.
     pub(crate) fn remove_root(&mut self, root: u32) -> Option<u32> {
         let at = self.roots.iter().position(|(id, _)| *id == root)?;
         let (_, form) = self.roots.remove(at);
+        self.backend_roots.retain(|id| *id != root);
         let worker = self.worker.as_mut()?;
         worker.on_root_end(root);
         self.outcomes.on_configure();
@@ -123,7 +134,12 @@ impl Vm {
         };
         let flow = worker.on_request_headers_in(form);
         if let Some(counted) = worker.take_counted() {
-            self.outcomes.recorder.on_request(&WasmHost, id, counted);
+            let naming = match self.backend_roots.contains(&root) {
+                true => ClusterNaming::BackendHeader,
+                false => ClusterNaming::Envoy,
+            };
+            let recorder = &mut self.outcomes.recorder;
+            recorder.on_request_with(naming, &WasmHost, id, counted);
         }
         if let Some(headers) = worker.take_response() {
             self.responses.keep(id, headers);
@@ -134,6 +150,9 @@ impl Vm {
     pub(crate) fn on_response_headers(&mut self, id: u64) {
         self.outcomes.recorder.on_response_headers(&WasmHost, id);
         self.responses.on_response_headers(&WasmHost, id);
+        if !self.backend_roots.is_empty() {
+            WasmHost.remove_response_header(BACKEND_HEADER);
+        }
     }
 
     pub(crate) fn on_request_end(&mut self, id: u64) {

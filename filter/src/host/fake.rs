@@ -68,6 +68,8 @@ pub(crate) struct FakeHost {
     pub(crate) texts: RefCell<Vec<(ExchangeText, &'static str)>>,
     /// Its response flags.
     pub(crate) flags: Cell<u64>,
+    /// How often the router has tried an upstream, if not once.
+    pub(crate) attempts: Cell<Option<u64>>,
     /// Added to the entropy, so that two hosts differ.
     pub(crate) seed: u8,
 }
@@ -178,7 +180,7 @@ impl Exchange for FakeHost {
     fn number(&self, number: ExchangeNumber) -> u64 {
         match number {
             ExchangeNumber::ResponseFlags => self.flags.get(),
-            ExchangeNumber::Attempts => 1,
+            ExchangeNumber::Attempts => self.attempts.get().unwrap_or(1),
         }
     }
 }

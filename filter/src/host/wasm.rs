@@ -79,6 +79,13 @@ fn write_header(write: WriteHeader, map: MapType, name: &[u8], value: &[u8]) {
     };
 }
 
+impl WasmHost {
+    /// Removes a header of the current response.
+    pub(crate) fn remove_response_header(self, name: &str) {
+        let _ = hostcalls::remove_map_value(MapType::HttpResponseHeaders, name);
+    }
+}
+
 impl SharedMemory for WasmHost {
     fn read(&self, key: &str) -> (Option<Vec<u8>>, Option<u32>) {
         hostcalls::get_shared_data(key).unwrap_or_default()

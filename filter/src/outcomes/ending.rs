@@ -33,7 +33,9 @@ pub(super) enum Destination {
     Chosen,
     /// To the chosen version, more than once.
     Retried,
-    /// To another version of the service.
+    /// To the route of the chosen version, which has no cluster and answers with an error.
+    NoBackend,
+    /// To another version of the service, or by a route that does not name its version.
     OtherVersion,
     /// To no version: another filter answered, or Envoy has a route of its own for it.
     Elsewhere,
@@ -109,6 +111,7 @@ pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -
     let has = |flag: u64| flags & flag != 0;
     match destination {
         _ if has(NO_CLUSTER) => return Some(Ending::Unreachable),
+        Destination::NoBackend => return Some(Ending::Unreachable),
         Destination::Elsewhere => return None,
         Destination::OtherVersion => return Some(Ending::Misrouted),
         Destination::Chosen | Destination::Retried => {}

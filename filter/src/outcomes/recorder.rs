@@ -3,6 +3,7 @@
 use ombre_plan::experiments::Observer;
 use ombre_plan::outcomes::{Batch, CountedRequest, Ending};
 
+use super::destination::ClusterNaming;
 use super::ending::{Body, Destination, Head, ending};
 use crate::host::{Clock, Exchange, ExchangeNumber, ExchangeText};
 use crate::request_table::RequestTable;
@@ -27,6 +28,7 @@ pub struct Recorder {
 #[derive(Debug)]
 struct InFlight {
     request: CountedRequest,
+    naming: ClusterNaming,
     started_us: u64,
     response: Option<Response>,
     /// Whether it was counted while it was still open. If it fails later, that counts as one more request.
@@ -44,8 +46,20 @@ struct Response {
 impl Recorder {
     /// A request begins. `id` names it until it ends.
     pub fn on_request(&mut self, host: &impl Clock, id: u64, request: CountedRequest) {
+        self.on_request_with(ClusterNaming::Envoy, host, id, request);
+    }
+
+    /// The same behind any listener.
+    pub fn on_request_with(
+        &mut self,
+        naming: ClusterNaming,
+        host: &impl Clock,
+        id: u64,
+        request: CountedRequest,
+    ) {
         let begun = InFlight {
             request,
+            naming,
             started_us: host.now_us(),
             response: None,
             is_counted: false,
@@ -66,7 +80,7 @@ impl Recorder {
         let mut head = Head::new(status.unwrap_or_default(), buffer);
         read_grpc_status(host, ExchangeText::Header, buffer, &mut head);
         open.response = Some(Response {
-            destination: destination(host, &open.request, buffer),
+            destination: open.destination(host, Some(head), buffer),
             head,
             stream_us: (head.body != Body::Whole).then(|| host.now_us()),
         });
@@ -88,11 +102,7 @@ impl Recorder {
         let flags = host.number(ExchangeNumber::ResponseFlags);
         let ending = match open.response {
             Some(response) => ending(response.destination, Some(response.head), flags),
-            None => ending(
-                destination(host, &open.request, &mut self.buffer),
-                None,
-                flags,
-            ),
+            None => ending(open.destination(host, None, &mut self.buffer), None, flags),
         };
         let is_news = |it: &Ending| !open.is_counted || it.is_failure() && *it != Ending::Retried;
         if let Some(ending) = ending.filter(is_news) {
@@ -121,6 +131,15 @@ impl Recorder {
 }
 
 impl InFlight {
+    fn destination(
+        &self,
+        host: &impl Exchange,
+        head: Option<Head>,
+        buffer: &mut Vec<u8>,
+    ) -> Destination {
+        self.naming.destination(host, &self.request, head, buffer)
+    }
+
     fn count(&self, batch: &mut Batch, observer: &mut Observer, ending: Ending, now_us: u64) {
         let latency = self.latency(now_us);
         self.request.count(batch, ending, latency);
@@ -148,21 +167,6 @@ impl InFlight {
                 Body::Stream | Body::Grpc | Body::Upgrade => OPEN_STREAM_US,
             };
         ending(destination, Some(head), 0).filter(|_| is_due)
-    }
-}
-
-fn destination(
-    host: &impl Exchange,
-    request: &CountedRequest,
-    buffer: &mut Vec<u8>,
-) -> Destination {
-    host.text(ExchangeText::Cluster, buffer);
-    let attempts = host.number(ExchangeNumber::Attempts);
-    match (request.is_served_by(buffer), attempts) {
-        (None, _) | (_, 0) => Destination::Elsewhere,
-        (Some(false), _) => Destination::OtherVersion,
-        (Some(true), 1) => Destination::Chosen,
-        (Some(true), _) => Destination::Retried,
     }
 }
 

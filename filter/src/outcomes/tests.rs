@@ -1,6 +1,6 @@
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
-use ombre_plan::outcomes::{Batch, Ending, Report};
+use ombre_plan::outcomes::{Batch, CountedRequest, Ending, Report};
 use ombre_plan::switches::Switches;
 
 use super::*;
@@ -24,15 +24,19 @@ services:
 const PERIOD: Option<Duration> = Some(Duration::from_millis(500));
 const CUT_OFF: u64 = 0x80_0000;
 
-/// Lets a request with these headers begin under a policy. Returns whether it is counted.
-fn begin(policy: &str, more: &[(&str, &str)], recorder: &mut Recorder, clock: &FakeHost) -> bool {
+/// A request with these headers under a policy, if it is counted.
+fn counted(policy: &str, more: &[(&str, &str)]) -> Option<CountedRequest> {
     let headers = [&[(":method", "GET"), (":path", "/shop")], more].concat();
     let mut worker = Worker::new(FakeHost::with_request(&headers), Switches::default());
     let active = &mut worker.documents.active;
     active.replace(plan(policy), Revision::new(1), DecisionTable::default());
     worker.on_request_headers();
-    let counted = worker.take_counted();
-    counted
+    worker.take_counted()
+}
+
+/// Lets such a request begin. Returns whether it is counted.
+fn begin(policy: &str, more: &[(&str, &str)], recorder: &mut Recorder, clock: &FakeHost) -> bool {
+    counted(policy, more)
         .map(|it| recorder.on_request(clock, 1, it))
         .is_some()
 }
@@ -83,6 +87,46 @@ fn rollout_decides_requests_that_have_a_unit() {
         let (outcome, _) = tally.outcomes().next().unwrap();
         let found = (version, outcome.decided, outcome.unit.is_some());
         assert_eq!(found, expected, "{name}");
+    }
+}
+
+#[test]
+fn backend_header_stands_for_the_cluster() {
+    use Ending::{Abandoned, Misrouted, Ok, Retried, Unreachable};
+    let (rule, v1, v2) = ("httproute/shop/shop/rule/1", "shop_v1", "shop_v2");
+    let shared = POLICY.replace(v2, v1);
+    // The request asks for v2.
+    for (name, policy, backend, cluster, attempts, status, expected) in [
+        ("twin", POLICY, v2, rule, 1, "200", Some(Ok)),
+        ("retry", POLICY, v2, rule, 2, "200", Some(Retried)),
+        ("original", POLICY, v1, rule, 1, "200", Some(Misrouted)),
+        ("one cluster", &shared, v1, rule, 1, "200", Some(Ok)),
+        ("no header", POLICY, "", rule, 1, "200", Some(Misrouted)),
+        ("other backend", POLICY, "none", rule, 1, "200", None),
+        ("no endpoints", POLICY, v2, "", 0, "503", Some(Unreachable)),
+        ("v1 has none", POLICY, v1, "", 0, "503", None),
+        ("denied", POLICY, v2, rule, 0, "403", None),
+        ("another filter fails", POLICY, v2, rule, 0, "503", None),
+        ("denied without endpoints", POLICY, v2, "", 0, "403", None),
+        ("redirect", POLICY, "", "", 0, "301", None),
+        ("no response", POLICY, "", rule, 1, "", Some(Abandoned)),
+        ("not forwarded yet", POLICY, "", rule, 0, "", None),
+    ] {
+        let (mut recorder, host) = (Recorder::default(), FakeHost::default());
+        let request = counted(policy, &[("x-envoy-traffic-color", "canary")]).expect(name);
+        recorder.on_request_with(ClusterNaming::BackendHeader, &host, 1, request);
+        host.attempts.set(Some(attempts));
+        host.texts.replace(vec![
+            (ExchangeText::Header(":status"), status),
+            (ExchangeText::Header("x-ombre-backend"), backend),
+            (ExchangeText::Cluster, cluster),
+        ]);
+        if !status.is_empty() {
+            recorder.on_response_headers(&host, 1);
+        }
+        recorder.on_end(&host, 1);
+        let found = endings(&recorder.take(0));
+        assert_eq!(found.first().map(|it| it.0), expected, "{name}");
     }
 }
 

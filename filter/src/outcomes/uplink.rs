@@ -5,7 +5,7 @@ use std::time::Duration;
 use ombre_plan::outcomes::{Report, ReportHead};
 use serde::{Deserialize, Serialize};
 
-use crate::config::Token;
+use crate::config::{Token, authority};
 use crate::host::Uploads;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -42,7 +42,7 @@ impl Uplink {
         let mut headers = vec![
             (":method", "POST"),
             (":path", path),
-            (":authority", &self.cluster),
+            (":authority", authority(&self.cluster)),
             ("content-type", Report::MEDIA_TYPE),
             ("content-length", &length),
         ];

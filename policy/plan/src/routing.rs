@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// The header that twin routes match.
 pub const ROUTE_HEADER: &str = "x-ombre-route";
+/// The response header in which a route names its version's cluster, where Envoy's clusters have other names.
+pub const BACKEND_HEADER: &str = "x-ombre-backend";
 /// The fewest characters of a secret.
 pub const SHORTEST_SECRET: usize = 16;
 

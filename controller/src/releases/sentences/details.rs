@@ -201,7 +201,7 @@ fn misrouted(breakdown: &Breakdown, attempt: &Attempt) -> Option<String> {
     let routes = routes.collect::<Vec<_>>().join(", ");
     let candidate = &attempt.candidate;
     (!routes.is_empty())
-        .then(|| format!("requests for {candidate} were misrouted to another cluster: {routes}"))
+        .then(|| format!("requests for {candidate} were misrouted to another cluster: {routes}; where routes have twins, add the twin for {candidate}"))
 }
 
 fn undecided(breakdown: &Breakdown, attempt: &Attempt) -> Option<String> {

@@ -146,7 +146,7 @@ fn routes_are_named_and_stay_text_in_metrics() {
     let story = story(&candidate, &[on("ex\"port", Ending::Ok)]);
     let parts = [
         "needs: on the route ex\"port, 56 of the last 56 requests of v2 got a 4xx or a redirect, of v1 0 of 56",
-        "needs: requests for v2 were misrouted to another cluster: 56 on the route old",
+        "needs: requests for v2 were misrouted to another cluster: 56 on the route old; where routes have twins, add the twin for v2",
     ];
     assert_has(&told(&story), &parts);
     let page = MetricsPage {
