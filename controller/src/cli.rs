@@ -141,6 +141,7 @@ fn problem(text: &str) -> String {
 #[derive(Debug, clap::Subcommand)]
 pub enum Subcommand {
     /// Add ombre to an Envoy's configuration. Writes a new configuration, a policy that moves no request, and the filter.
+    /// With --for it writes the resources for Istio or Envoy Gateway instead.
     Init(init::InitArgs),
     /// Check the controller and its Envoys from end to end, and say what to mend. Exits with 0 when all is well, and with 2
     /// when something is not.

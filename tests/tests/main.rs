@@ -37,6 +37,7 @@ mod last_good;
 mod leader;
 mod life;
 mod lifecycle;
+mod meshes;
 mod metadata;
 mod module;
 mod odd_requests;

@@ -1,26 +1,37 @@
-//! `ombre init`: adds ombre to an Envoy's configuration, with a policy that moves no request.
+//! `ombre init`: adds ombre to an Envoy's configuration or to a mesh's route, with a policy that moves no request.
 
 mod adoption;
 mod coverage;
 mod document;
 mod dump;
+mod files;
+mod http_route;
 mod insertions;
+mod manifest;
+mod mesh;
+mod mesh_adoption;
+mod mesh_args;
+mod mesh_route;
+#[cfg(test)]
+mod mesh_tests;
 mod paths;
+mod plugin;
 mod policy;
+mod releases;
 mod routes;
 mod services;
 mod tables;
 #[cfg(test)]
 mod tests;
 mod twins;
+mod virtual_service;
 
 use std::fmt::Write as _;
-use std::fs::{self, File};
-use std::io::{Read, Write};
+use std::fs;
 use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow};
 use clap::builder::ArgPredicate;
 use reqwest::Url;
 use serde_json::json;
@@ -35,11 +46,12 @@ use crate::http_clients::Clients;
 use crate::http_clients::address::shown;
 use adoption::Adoption;
 use document::Document;
+use files::{read_bytes, secret, write};
+pub use mesh_args::{Mesh, MeshArgs};
 use twins::Installation;
 
 /// How long the Envoy has to answer.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
-const MOST_MIB: u64 = 16;
 const SOCKET: &str = "ombre-run/delivery.sock";
 
 /// `ombre init`.
@@ -57,9 +69,10 @@ pub struct InitArgs {
     )]
     pub envoy_admin: Url,
     /// The directory for `policy.yaml`, `ombre-envoy.yaml` and `ombre.wasm`. Files that are there are not overwritten.
-    /// With --envoy-config the default is the directory of that file.
+    /// With --envoy-config the default is the directory of that file. With --for, name the route's file here.
     #[arg(
         default_value = ".",
+        default_value_if("mesh", ArgPredicate::IsPresent, None),
         default_value_if("envoy_config", ArgPredicate::IsPresent, None)
     )]
     pub directory: Option<PathBuf>,
@@ -69,10 +82,16 @@ pub struct InitArgs {
     /// Trusted certificate authorities.
     #[command(flatten)]
     pub trust: TrustArgs,
+    /// The options for Istio and Envoy Gateway.
+    #[command(flatten)]
+    pub meshes: MeshArgs,
 }
 
 /// Writes the files, and prints what differs from the original.
 pub fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
+    if let Some(mesh) = args.meshes.mesh {
+        return mesh::run(mesh, args.directory.as_deref(), &args.meshes, output);
+    }
     let (source, document) = read(args)?;
     let beside = args.envoy_config.as_deref().and_then(Path::parent);
     let directory = args
@@ -172,15 +191,7 @@ fn read(args: &InitArgs) -> anyhow::Result<(String, Document)> {
 }
 
 fn read_text(path: &Path) -> anyhow::Result<String> {
-    let mut bytes = Vec::new();
-    File::open(path)?
-        .take((MOST_MIB << 20) + 1)
-        .read_to_end(&mut bytes)?;
-    ensure!(
-        bytes.len() as u64 <= MOST_MIB << 20,
-        "it is larger than {MOST_MIB} MiB"
-    );
-    String::from_utf8(bytes)
+    String::from_utf8(read_bytes(path)?)
         .map_err(|_| anyhow!("it is not UTF-8: save it as UTF-8, in YAML or JSON"))
 }
 
@@ -192,27 +203,4 @@ fn socket(args: &InitArgs, directory: &Path) -> anyhow::Result<PathBuf> {
     )?;
     ombre_listen::check_path(&socket).context("name another socket with --local-socket")?;
     Ok(socket)
-}
-
-fn secret() -> anyhow::Result<String> {
-    let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).map_err(|error| anyhow!("no random numbers: {error}"))?;
-    Ok(hex::encode(bytes))
-}
-
-/// Writes nothing if one of the files exists.
-fn write(files: &[(&PathBuf, &[u8])]) -> anyhow::Result<()> {
-    for (path, _) in files {
-        let name = path.display();
-        ensure!(
-            !path.exists(),
-            "`{name}` exists: remove it, or name another directory"
-        );
-    }
-    for (path, bytes) in files {
-        let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
-        let written = folder.and_then(|()| File::create_new(path)?.write_all(bytes));
-        written.with_context(|| format!("cannot write `{}`", path.display()))?;
-    }
-    Ok(())
 }

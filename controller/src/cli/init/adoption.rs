@@ -20,7 +20,7 @@ use super::twins::{self, Installation};
 use crate::policies::compiled::Compiled;
 
 /// The request headers that the filter edits, beside its own.
-const EDITED: [&str; 3] = ["cookie", "baggage", "x-envoy-traffic-color"];
+pub(super) const EDITED: [&str; 3] = ["cookie", "baggage", "x-envoy-traffic-color"];
 
 /// The result.
 pub(super) struct Adoption {

@@ -136,7 +136,7 @@ impl Claims {
     }
 
     /// The positions of the routes with a path that the policy gives to another service or to none, each with one such.
-    fn missed<'v>(
+    pub(super) fn missed<'v>(
         &self,
         table: &Table<'v>,
         services: &Services<'v>,

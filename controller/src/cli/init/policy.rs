@@ -19,14 +19,18 @@ const EXAMPLE: &str = "  # This Envoy has no route that a policy can take over: 
     versions: [{ name: v1, cluster: my_service }]
     default: v1
 ";
-const USERS: &str = "    # Where a request can ask for a version, such as `[header]`.
+pub(super) const USERS: &str = "    # Where a request can ask for a version, such as `[header]`.
     detect: []
     # What identifies a user. A client that sends neither this header nor ombre's cookie may change its version with
     # every request.
     unit: [{ header: x-user-id }, mint]
 ";
-const DEGRADE: &str = "    # With `degrade`, ombre raises the share while the candidate is healthy, and fails back when it is not.
+pub(super) const DEGRADE: &str = "    # With `degrade`, ombre raises the share while the candidate is healthy, and fails back when it is not.
     # degrade: {}
+";
+pub(super) const KEEPS_HEADERS: &str =
+    "    # Envoy reads cookies or colors itself, so requests keep theirs.
+    headers: { send: routing }
 ";
 
 /// What the policy is made from.
@@ -80,10 +84,7 @@ impl fmt::Display for FirstPolicy<'_, '_> {
             }
             write!(f, "    default: v{}\n{USERS}", service.stable.number)?;
             if self.keeps_headers {
-                writeln!(
-                    f,
-                    "    # Envoy reads cookies or colors itself, so requests keep theirs.\n    headers: {{ send: routing }}"
-                )?;
+                f.write_str(KEEPS_HEADERS)?;
             }
             self.write_allowed(at, f)?;
             f.write_str(&release(service))?;
@@ -161,13 +162,13 @@ fn release(service: &Service<'_>) -> String {
     format!("{text}    rollout: {{ candidate: v{number}, weight: {weight} }}\n{DEGRADE}")
 }
 
-fn percent(share: u64) -> String {
+pub(super) fn percent(share: u64) -> String {
     let text = format!("{}.{:03}", share / 1000, share % 1000);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
 /// A name, in quotes if YAML would read it as something else.
-fn plain(name: &str) -> String {
+pub(super) fn plain(name: &str) -> String {
     let is_word = name
         .bytes()
         .all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
