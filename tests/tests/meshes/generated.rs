@@ -98,12 +98,12 @@ impl Generated {
         objects.releases.items = Some([(key.clone(), Arc::new(release))].into());
         objects.deployments.items = Some(BTreeMap::new());
         objects.services.items = Some(BTreeMap::new());
-        let desired =
+        let mut desired =
             Reconciler::new(settings).desired(&objects, &BTreeMap::new(), &BTreeMap::new());
-        let mut desired = desired.context("nothing is desired")?;
-        if let Some(problems) = desired.standings[&key].problems() {
+        if let Some(problems) = desired.rejected.get(&key.document()) {
             bail!("the Release is refused: {problems}");
         }
-        Ok(desired.documents.pop().context("no document")?.text)
+        let document = desired.documents.take().and_then(|mut all| all.pop());
+        Ok(document.context("no document")?.text)
     }
 }
