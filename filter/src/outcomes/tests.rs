@@ -94,8 +94,9 @@ fn rollout_decides_requests_that_have_a_unit() {
 fn backend_header_stands_for_the_cluster() {
     use Ending::{Abandoned, Misrouted, Ok, Retried, Unreachable};
     let (rule, v1, v2) = ("httproute/shop/shop/rule/1", "shop_v1", "shop_v2");
-    let shared = POLICY.replace(v2, v1);
-    // The request asks for v2.
+    let shared = POLICY.replace("canary: v2", "canary: v3");
+    let shared = shared.replace("v2 }]", "v2 }, { name: v3, cluster: shop_v1 }]");
+    // The request asks for v2, or for v3 with the cluster of v1.
     for (name, policy, backend, cluster, attempts, status, expected) in [
         ("twin", POLICY, v2, rule, 1, "200", Some(Ok)),
         ("retry", POLICY, v2, rule, 2, "200", Some(Retried)),

@@ -80,7 +80,10 @@ fn drop_nulls(value: &mut Value) {
 }
 
 pub(super) fn to_yaml(objects: &[Value]) -> anyhow::Result<String> {
-    let texts = objects.iter().map(serde_saphyr::to_string);
+    // A long value stays on one line, where people search for it.
+    let options = || serde_saphyr::ser_options! { folded_wrap_chars: 1 << 20 };
+    let text = |object| serde_saphyr::to_string_with_options(object, options());
+    let texts = objects.iter().map(text);
     Ok(texts.collect::<Result<Vec<_>, _>>()?.join("---\n"))
 }
 

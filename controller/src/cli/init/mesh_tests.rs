@@ -1,6 +1,7 @@
 use clap::Parser;
 use serde_json::{Value, json};
 
+use super::InitArgs;
 use super::manifest::{items, objects, to_yaml};
 use super::mesh_adoption::MeshAdoption;
 use super::mesh_args::MeshArgs;
@@ -14,11 +15,12 @@ const WEB: &str = "backendRefs: [{ name: web, port: 80 }]";
 #[derive(Parser)]
 struct Line {
     #[command(flatten)]
-    args: MeshArgs,
+    init: InitArgs,
 }
 
 fn read(text: &[u8], options: &str) -> anyhow::Result<(MeshRoute, MeshArgs)> {
-    let Line { args } = Line::try_parse_from(format!("init --for {options}").split(' '))?;
+    let Line { init } = Line::try_parse_from(format!("init --for {options}").split(' '))?;
+    let args = init.meshes;
     Ok((
         MeshRoute::find(args.mesh.unwrap(), &objects(text)?, &args)?,
         args,
