@@ -3,6 +3,7 @@
 mod chart;
 mod control_plane;
 mod lifecycle;
+mod meshes;
 mod outages;
 mod shop;
 mod templates;
