@@ -187,7 +187,14 @@ impl Side {
             .header("x-ombre-build-id")
             != Some(&build)
         {
-            ensure!(begun.elapsed() < SOON, "Envoy never got {build}");
+            if begun.elapsed() > SOON {
+                let status = self.controller.json("/v1/status").await?;
+                anyhow::bail!(
+                    "Envoy never got {build}: {:?} {:?}",
+                    status.get("needs_person"),
+                    status.get("envoys")
+                );
+            }
             sleep(Duration::from_millis(2)).await;
         }
         Ok(begun.elapsed())

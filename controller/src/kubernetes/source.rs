@@ -19,6 +19,7 @@ use crate::policies::compiled::Compiled;
 use crate::policies::publish::{Publisher, PublisherStatus};
 use crate::policies::selection::Selection;
 use crate::policies::source::{FileSource, PolicySource, Selector};
+use crate::store::PolicyFile;
 
 /// The Releases and the files.
 pub(crate) struct ReleaseSource {
@@ -227,17 +228,15 @@ async fn select(
         path: path.clone(),
         text: Ok(text.clone()),
     };
-    let in_force = selector.status().last_good().iter();
-    let mut in_force = in_force
-        .filter(|it| it.path.starts_with(DOCUMENTS))
-        .peekable();
+    let in_force = selector.status().last_good();
+    let is_own = |file: &&PolicyFile| file.path.starts_with(DOCUMENTS);
     let documents = match &desired.documents {
         Some(documents) => documents
             .iter()
             .map(|it| newest(&it.name, &it.text))
             .collect(),
         // A policy of the files alone would remove the services that Releases are about to take over.
-        None if in_force.peek().is_none() => {
+        None if !in_force.iter().any(|it| is_own(&it)) => {
             let (files, rejected) = (Vec::new(), Rejections::new());
             return Ok(Some(Selection {
                 loaded: None,
@@ -245,7 +244,11 @@ async fn select(
                 rejected,
             }));
         }
-        None => in_force.map(|it| newest(&it.path, &it.text)).collect(),
+        None => in_force
+            .iter()
+            .filter(is_own)
+            .map(|it| newest(&it.path, &it.text))
+            .collect(),
     };
     files.select(selector.beside(DOCUMENTS, documents)).await
 }
