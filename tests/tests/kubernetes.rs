@@ -1,5 +1,11 @@
 //! ombre with a real Kubernetes API server and Helm.
 
+#![expect(
+    clippy::indexing_slicing,
+    clippy::unwrap_used,
+    reason = "a test that cannot go on must stop"
+)]
+
 mod chart;
 mod control_plane;
 mod lifecycle;
