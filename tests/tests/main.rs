@@ -41,6 +41,7 @@ mod lifecycle;
 mod meshes;
 mod metadata;
 mod module;
+mod oci_image;
 mod odd_requests;
 mod older_sources;
 mod ordinary;
