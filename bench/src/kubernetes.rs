@@ -23,11 +23,18 @@ const SERVICES: usize = 1000;
 /// Longer than a watch lasts, and than a message of a status is held back.
 const IDLE: Duration = Duration::from_secs(70);
 
+#[derive(Clone, Copy)]
+enum Backend {
+    Cluster,
+    Service,
+}
+
 /// A cluster with the chart.
 struct Side {
     gateway: Pod,
     controller: ControllerPod,
-    upstream: Upstream,
+    /// The Services `v1` and `v2`.
+    upstreams: [Upstream; 2],
     cluster: Cluster,
 }
 
@@ -61,7 +68,7 @@ pub(crate) async fn measure(edits: usize) -> Result<()> {
         );
         resources.until_idle().await?;
         files.until_idle().await?;
-        let policy = policy(&files.upstream, edit);
+        let policy = policy(&files.upstreams, edit);
         saved.push(files.time(edit, async { save(&file, &policy) }).await?);
         files.until_idle().await?;
     }
@@ -94,12 +101,17 @@ pub(crate) async fn measure(edits: usize) -> Result<()> {
 }
 
 /// A tenth of the services has a judged candidate at a fixed share. An edit gives the first service another build.
-fn service(number: usize, edit: usize, backend: (&str, Value)) -> Value {
+fn service(number: usize, edit: usize, upstreams: &[Upstream; 2], backend: Backend) -> Value {
     let build = format!("b{}", if number == 0 { edit } else { 0 });
-    let version = |name| json!({ "name": name, "build_id": build, backend.0: backend.1 });
+    let versions = upstreams.each_ref().map(|it| {
+        let (name, port) = (it.version(), it.address().port());
+        match backend {
+            Backend::Cluster => json!({ "name": name, "build_id": build, "cluster": name }),
+            Backend::Service => json!({ "name": name, "build_id": build, "service": { "name": name, "port": port } }),
+        }
+    });
     let route = json!({ "name": format!("r{number}"), "hosts": [format!("s{number}.shop.svc")], "path": "/{*rest}" });
-    let mut service =
-        json!({ "routes": [route], "versions": [version("v1"), version("v2")], "default": "v1" });
+    let mut service = json!({ "routes": [route], "versions": versions, "default": "v1" });
     if let Some(fields) = service.as_object_mut().filter(|_| number % 10 == 9) {
         fields.insert(
             "rollout".to_owned(),
@@ -110,15 +122,19 @@ fn service(number: usize, edit: usize, backend: (&str, Value)) -> Value {
     service
 }
 
-fn policy(upstream: &Upstream, edit: usize) -> String {
+fn policy(upstreams: &[Upstream; 2], edit: usize) -> String {
     let services = (0..SERVICES).map(|number| {
-        let mut service = service(number, edit, ("cluster", json!("web")));
+        let mut service = service(number, edit, upstreams, Backend::Cluster);
         service
             .as_object_mut()
             .map(|it| it.insert("name".to_owned(), json!(format!("s{number}"))));
         service
     });
-    let clusters = json!([{ "name": "web", "endpoints": [upstream.address()] }]);
+    let clusters = json!(
+        upstreams
+            .each_ref()
+            .map(|it| json!({ "name": it.version(), "endpoints": [it.address()] }))
+    );
     let lines = String::from_iter(services.map(|it| format!("  - {it}\n")));
     format!("apiVersion: ombre/v1\nclusters: {clusters}\nservices:\n{lines}")
 }
@@ -135,6 +151,11 @@ async fn versions(api: &Api) -> Result<Vec<Option<Value>>> {
     let is_current =
         |it: &Value| it.pointer("/status/observedGeneration") == it.pointer("/metadata/generation");
     ensure!(releases.iter().all(is_current), "some have none");
+    let is_refused = |it: &Value| {
+        it.pointer("/status/phase")
+            .is_some_and(|it| it == "Refused")
+    };
+    ensure!(!releases.iter().any(is_refused), "some are refused");
     Ok(releases
         .iter()
         .map(|it| it.pointer("/metadata/resourceVersion").cloned())
@@ -148,26 +169,29 @@ impl Side {
             watch_cache: true,
         })
         .await?;
-        let upstream = serve(&cluster.api, "shop", "web").await?;
-        file.map(|file| save(file, &policy(&upstream, 0)))
+        let (v1, v2) = (
+            serve(&cluster.api, "shop", "v1").await?,
+            serve(&cluster.api, "shop", "v2").await?,
+        );
+        let (default, upstreams) = (v1.address(), [v1, v2]);
+        file.map(|file| save(file, &policy(&upstreams, 0)))
             .transpose()?;
         let arguments = Vec::from_iter(file.map(|file| format!("--policy={}", file.display())));
-        let gateway = json!({ "enabled": true, "concurrency": 1, "defaultCluster": { "endpoints": [upstream.address()] } });
+        let gateway = json!({ "enabled": true, "concurrency": 1, "defaultCluster": { "endpoints": [default] } });
         let values =
             json!({ "tls": { "insecure": true }, "gateway": gateway, "extraArgs": arguments });
         let mut installation = Installation::install(&cluster, &values).await?;
         Ok(Self {
             controller: installation.start_controller(&cluster, 0).await?,
             gateway: installation.start_gateway(&cluster).await?,
-            upstream,
+            upstreams,
             cluster,
         })
     }
 
     fn release(&self, number: usize, edit: usize) -> Value {
-        let backend = json!({ "name": "web", "port": self.upstream.address().port() });
         let metadata = json!({ "name": format!("s{number}"), "namespace": "shop" });
-        json!({ "apiVersion": "ombre.dev/v1", "kind": "Release", "metadata": metadata, "spec": service(number, edit, ("service", backend)) })
+        json!({ "apiVersion": "ombre.dev/v1", "kind": "Release", "metadata": metadata, "spec": service(number, edit, &self.upstreams, Backend::Service) })
     }
 
     /// From the start of `change` to the first request with the build of this edit.

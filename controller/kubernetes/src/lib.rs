@@ -1,7 +1,7 @@
 //! Releases in Kubernetes. [`objects`] holds what the API server has, [`reconcile`] turns it into policy documents, and
 //! [`status`] describes the result. Only [`client`] does I/O.
 
-#[cfg_attr(not(feature = "client"), path = "client/absent.rs")]
+#[cfg_attr(not(feature = "client"), path = "no_client.rs")]
 pub mod client;
 pub mod crd;
 pub mod deployment;

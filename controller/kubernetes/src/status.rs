@@ -126,10 +126,10 @@ impl Status {
         };
         let outlooks = [Outlook::Ready, Outlook::Reconciling, Outlook::Stalled].map(|outlook| {
             let holds = situation.outlook == outlook;
-            let is_told = holds || outlook == Outlook::Ready;
-            let message = is_told
-                .then(|| situation.message.clone())
-                .unwrap_or_default();
+            let message = match holds || outlook == Outlook::Ready {
+                true => situation.message.clone(),
+                false => String::new(),
+            };
             condition(outlook.into(), holds, (situation.reason, message))
         });
         let accepted = condition("Accepted", standing.verdict.is_ok(), accepted);

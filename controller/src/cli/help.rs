@@ -32,7 +32,7 @@ const COMMANDS: [(&str, &str); 8] = [
 
 /// Each heading with the beginnings of its options. The first match counts.
 const OPTIONS: [(&str, &str); 7] = [
-    ("Policy", "policy"),
+    ("Policy", "policy kubernetes"),
     ("Evidence", "envoy-admin evidence- promql- guardrail"),
     ("Envoys", "local-socket delivery- xds-"),
     (
