@@ -16,11 +16,12 @@ use crate::settings::Settings;
 use crate::spec::Spec;
 use crate::track::{Pair, Track};
 
-/// Remembers the checks of specs, so that an edit checks only one.
+/// Remembers its results, so that an edit checks and renders only one Release.
 #[derive(Debug)]
 pub struct Reconciler {
     settings: Settings,
     checked: BTreeMap<Key, (Edition, Checked)>,
+    rendered: BTreeMap<Key, (Arc<Origin>, SourceFile)>,
 }
 
 type Checked = Result<Arc<(Spec, Vec<Problem>)>, Problems>;
@@ -46,12 +47,19 @@ pub struct Standing {
     /// Its warnings, or why it is refused.
     pub(crate) verdict: Result<Vec<Problem>, Problems>,
     /// What its document is made from.
-    pub(crate) origin: Option<Origin>,
+    pub(crate) origin: Option<Arc<Origin>>,
     /// Whether that document is in force.
     pub(crate) is_in_force: bool,
 }
 
 impl Desired {
+    fn add(&mut self, key: &Key, standing: Standing) {
+        if let Err(problems) = &standing.verdict {
+            self.rejected.insert(key.document(), problems.clone());
+        }
+        self.standings.insert(key.clone(), standing);
+    }
+
     /// Whether both have the same documents and rejections.
     pub fn asks_the_same(&self, other: &Self) -> bool {
         self.documents == other.documents && self.rejected == other.rejected
@@ -71,12 +79,12 @@ impl Reconciler {
         Self {
             settings,
             checked: BTreeMap::new(),
+            rendered: BTreeMap::new(),
         }
     }
 
-    /// `in_force` has the text of each published document, and `refused` the problems
-    /// that a spec has together with other documents. A refused spec is replaced by the one in force, whose Deployments and
-    /// Services are still followed.
+    /// `in_force` has the text of each published document, and `refused` the problems that a spec has together with
+    /// other documents. A refused spec is replaced by the one in force, whose Deployments and Services are still followed.
     pub fn desired(
         &mut self,
         objects: &Objects,
@@ -92,43 +100,34 @@ impl Reconciler {
             return desired;
         };
         self.checked.retain(|key, _| releases.contains_key(key));
-        let (mut documents, mut backends) = (Vec::new(), BTreeSet::new());
+        self.rendered.retain(|key, _| releases.contains_key(key));
         let mut quota = Quota::default();
         let published = Vec::from_iter(releases.keys().map(|key| {
             let text = in_force.get(key.document().as_str()).copied();
-            let before = text.and_then(Origin::of);
+            let before = text.and_then(|text| self.origin(key, text));
             quota.add(key, before.as_ref().map(|it| &it.spec));
             (text, before)
         }));
+        let (mut documents, mut backends) = (Vec::new(), BTreeSet::new());
         for ((key, release), (text, before)) in releases.iter().zip(published) {
-            let name = key.document();
+            let last_good = before.as_ref().map(|it| &it.spec);
             let newest = self.check(key, release).and_then(|checked| {
                 self.check_services(key, &checked.0, objects)?;
-                refused.get(&name).cloned().map_or(Ok(()), Err)?;
-                let replaced = quota.replace(key, before.as_ref().map(|it| &it.spec), &checked.0);
+                refused.get(&key.document()).cloned().map_or(Ok(()), Err)?;
+                let replaced = quota.replace(key, last_good, &checked.0);
                 replaced.map_err(|it| document::problem(key, it))?;
                 Ok(checked)
             });
-            let [newest_spec, last_good] = [
-                newest.as_ref().ok().map(|it| &it.0),
-                before.as_ref().map(|it| &it.spec),
-            ];
             // The last good spec returns if the newest one contradicts another document.
-            let used = newest_spec
-                .into_iter()
-                .chain(last_good)
-                .flat_map(|it| &it.backends);
+            let specs = || newest.iter().map(|it| &it.0).chain(last_good);
+            let used = specs().flat_map(|it| &it.backends);
             backends.extend(used.map(|it| (&key.namespace, it.clone())));
-            let track = before
-                .as_ref()
-                .and_then(|it| it.track.clone())
-                .unwrap_or_default();
-            let origin = newest_spec.or(last_good).map(|spec| Origin {
-                track: pair(key, spec, objects)
-                    .map(|pair| Track::next(&track, pair, &release.edition.uid)),
-                spec: spec.clone(),
+            let rendered = specs().next().map(|spec| {
+                let track = before.as_ref().and_then(|it| it.track.clone());
+                let next = |pair| track.unwrap_or_default().next(pair, &release.edition.uid);
+                self.render(key, spec, pair(key, spec, objects).map(next))
             });
-            let document = origin.as_ref().map(|it| it.document(key, &self.settings));
+            let (origin, document) = rendered.unzip();
             let standing = Standing {
                 edition: release.edition.clone(),
                 verdict: newest.map(|it| it.1.clone()),
@@ -136,14 +135,37 @@ impl Reconciler {
                 origin,
             };
             documents.extend(document);
-            desired
-                .rejected
-                .extend(standing.verdict.as_ref().err().map(|it| (name, it.clone())));
-            desired.standings.insert(key.clone(), standing);
+            desired.add(key, standing);
         }
         documents.insert(0, self.shared(&backends, objects));
         desired.documents = Some(documents);
         desired
+    }
+
+    fn origin(&self, key: &Key, text: &str) -> Option<Arc<Origin>> {
+        match self.rendered.get(key) {
+            Some((origin, document)) if document.text == text => Some(Arc::clone(origin)),
+            _ => Origin::of(text).map(Arc::new),
+        }
+    }
+
+    fn render(
+        &mut self,
+        key: &Key,
+        spec: &Spec,
+        track: Option<Track>,
+    ) -> (Arc<Origin>, SourceFile) {
+        let known = self.rendered.get(key);
+        if let Some(known) = known.filter(|(it, _)| it.track == track && it.spec == *spec) {
+            return known.clone();
+        }
+        let origin = Arc::new(Origin {
+            spec: spec.clone(),
+            track,
+        });
+        let rendered = (Arc::clone(&origin), origin.document(key, &self.settings));
+        self.rendered.insert(key.clone(), rendered.clone());
+        rendered
     }
 
     fn check(&mut self, key: &Key, release: &Release) -> Checked {

@@ -97,7 +97,7 @@ impl Status {
         if !is_current || !standing.is_in_force && standing.verdict.is_ok() {
             return None;
         }
-        let mut situation = Situation::of(key, standing.origin.as_ref(), objects, progress);
+        let mut situation = Situation::of(key, standing.origin.as_deref(), objects, progress);
         let accepted = match &standing.verdict {
             Ok(warnings) => ("Valid", sentences(warnings.iter())),
             Err(problems) => {

@@ -3,6 +3,7 @@
 mod browser;
 pub(super) mod guard;
 mod host;
+pub(super) mod permissions;
 pub(super) mod proof;
 pub(super) mod scoped;
 pub(super) mod session;

@@ -1,12 +1,11 @@
 //! The routes, each with the permission that it needs. The router, the OpenAPI document and the permissions come from
 //! the same list, so that none has a route that another one lacks.
 
-mod permissions;
-
 use axum::routing::{MethodRouter, get};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
+use super::auth::permissions::{Needs, Permissions, Scope};
 use super::auth::{session, session_start};
 use super::deprecated::answers;
 use super::{
@@ -18,18 +17,6 @@ use crate::access::Permission::{
     self, Administer, Deliver, Evaluate, Metrics, Open, Operate, Read, ReadSyncLog, Readiness,
     Track, WriteSyncLog,
 };
-pub(super) use permissions::{Needs, Permissions, service_in};
-
-/// For which services a principal needs the permission of a route.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scope {
-    /// For the `{service}` in its path.
-    Path,
-    /// For all: what it shows or changes cannot be divided.
-    All,
-    /// For any: its handler leaves out or refuses the others.
-    Any,
-}
 
 /// Routes with their permissions.
 pub(super) struct Routes {

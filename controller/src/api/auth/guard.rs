@@ -12,11 +12,11 @@ use ombre_listen::Peer;
 use serde_json::json;
 use tower_http::validate_request::ValidateRequest;
 
+use super::permissions::{Needs, Permissions, Scope, service_in};
 use super::proof::{self, Lookup};
 use super::{browser, host};
 use crate::access::{Access, AccessError, Permission, Principal};
 use crate::api::errors::ApiError;
-use crate::api::routes::{Needs, Permissions, Scope, service_in};
 use crate::audit::{Audit, AuditEntry, AuditOutcome};
 
 /// Refuses requests that are not allowed. The others get their [`Principal`] as an extension, in an `Arc`; only routes

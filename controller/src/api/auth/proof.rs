@@ -10,6 +10,7 @@ use ombre_release::duration::Millis;
 use reqwest::Url;
 use tracing::debug;
 
+use super::permissions::Permissions;
 use super::session_secret::SessionSecret;
 use super::verbs;
 use crate::access::identity::Identity;
@@ -17,7 +18,6 @@ use crate::access::oidc::OidcClient;
 use crate::access::sessions::Sessions;
 use crate::access::{Access, Principal, bearer};
 use crate::api::errors::ApiError;
-use crate::api::routes::Permissions;
 use crate::kubernetes::rbac::{Rbac, Wanted};
 use crate::store::access::StoreUnavailable;
 

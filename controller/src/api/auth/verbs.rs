@@ -7,10 +7,10 @@ use ombre_release::machine::Command;
 use serde::Deserialize;
 use tracing::warn;
 
+use super::permissions::{Permissions, Scope, service_in};
 use crate::access::{Permission, Role};
 use crate::api::body;
 use crate::api::errors::ApiError;
-use crate::api::routes::{Permissions, Scope, service_in};
 use crate::kubernetes::rbac::{RbacError, Wanted};
 use crate::logging::LogLimit;
 

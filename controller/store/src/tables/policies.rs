@@ -1,5 +1,7 @@
 //! The last good version of each policy file, and the slots that its groups have.
 
+use std::collections::HashMap;
+
 use ombre_language::decisions::PlanNames;
 use ombre_language::policy::SlotTables;
 use ombre_release::duration::Moment;
@@ -98,7 +100,10 @@ pub(crate) fn read(db: &Db<'_>) -> SqlResult<Vec<PolicyFile>> {
 
 /// Replaces the policy files, and records which ones are others than before.
 pub(crate) fn replace(change: &Transaction<'_>, files: &[PolicyFile]) -> SqlResult<()> {
-    let changed = changed(&read(change)?, files);
+    let before = read(change)?;
+    let changed = changed(&before, files);
+    // Each statement is a round trip to PostgreSQL, and one edit leaves a thousand Releases as they are.
+    let edited = Vec::from_iter(files.iter().filter(|it| changed.contains_key(&it.path)));
     if !changed.is_empty() {
         let entry = AuditEntry {
             principal: Some("policy files".to_owned()),
@@ -114,14 +119,22 @@ pub(crate) fn replace(change: &Transaction<'_>, files: &[PolicyFile]) -> SqlResu
         ON CONFLICT (path, hash) DO UPDATE SET since = excluded.since";
     let old = "DELETE FROM policy_versions WHERE path = ?1 AND since < (
         SELECT since FROM policy_versions WHERE path = ?1 ORDER BY since DESC LIMIT 1 OFFSET ?2)";
-    for file in files {
+    for file in edited {
         let now = signed(wall().unix_millis());
         change.execute(versions, &[&file.path, &file.hash(), &now])?;
         change.execute(old, &[&file.path, &MOST_VERSIONS])?;
     }
-    change.execute("DELETE FROM policies", &[])?;
-    let sql = "INSERT INTO policies (position, path, text, included, accepted_at) VALUES (?1, ?2, ?3, ?4, ?5)";
+    let count = i64::try_from(files.len()).unwrap_or(i64::MAX);
+    change.execute("DELETE FROM policies WHERE position > ?1", &[&count])?;
+    let sql = "INSERT INTO policies (position, path, text, included, accepted_at) VALUES (?1, ?2, ?3, ?4, ?5)
+        ON CONFLICT (position) DO UPDATE
+        SET path = excluded.path, text = excluded.text, included = excluded.included, accepted_at = excluded.accepted_at";
+    let mut before = before.iter();
     for (position, file) in (1_i64..).zip(files) {
+        let is_in_place = before.next().is_some_and(|old| old.path == file.path);
+        if is_in_place && !changed.contains_key(&file.path) {
+            continue;
+        }
         let accepted_at = signed(file.accepted_at.unix_millis());
         let included = to_json(&file.included)?;
         change.execute(
@@ -134,10 +147,10 @@ pub(crate) fn replace(change: &Transaction<'_>, files: &[PolicyFile]) -> SqlResu
 
 /// The files that are new, changed or gone, each with the SHA-256 of its text.
 fn changed(before: &[PolicyFile], after: &[PolicyFile]) -> Map<String, Value> {
-    let find =
-        |files: &[PolicyFile], path: &str| files.iter().find(|file| file.path == path).cloned();
+    let [old, kept] = [before, after]
+        .map(|files| HashMap::<_, _>::from_iter(files.iter().map(|it| (&it.path, it))));
     let is_same = |file: &PolicyFile| {
-        let before = find(before, &file.path);
+        let before = old.get(&file.path);
         before
             .is_some_and(|before| (&before.text, &before.included) == (&file.text, &file.included))
     };
@@ -145,9 +158,7 @@ fn changed(before: &[PolicyFile], after: &[PolicyFile]) -> Map<String, Value> {
         let hash = hex::encode(Sha256::digest(&file.text));
         (file.path.clone(), format!("sha256:{hash}").into())
     });
-    let gone = before
-        .iter()
-        .filter(|file| find(after, &file.path).is_none());
+    let gone = before.iter().filter(|file| !kept.contains_key(&file.path));
     new.chain(gone.map(|file| (file.path.clone(), Value::Null)))
         .collect()
 }

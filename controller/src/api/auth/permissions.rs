@@ -8,10 +8,20 @@ use utoipa::IntoResponses;
 use utoipa::openapi::path::{Operation, PathItem};
 use utoipa::openapi::security::SecurityRequirement;
 
-use super::Scope;
 use crate::access::Permission;
 use crate::api::errors::{ApiError, Forbidden, Unauthorized, UnsupportedType};
 use crate::api::openapi::{CERTIFICATE, TOKEN};
+
+/// For which services a principal needs the permission of a route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::api) enum Scope {
+    /// For the `{service}` in its path.
+    Path,
+    /// For all: what it shows or changes cannot be divided.
+    All,
+    /// For any: its handler leaves out or refuses the others.
+    Any,
+}
 
 /// What a route needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +38,7 @@ pub(in crate::api) struct Permissions(BTreeMap<String, Vec<(Method, Needs)>>);
 
 impl Permissions {
     /// Adds the operations of a path, and documents what they need.
-    pub(super) fn add(&mut self, path: &str, item: &mut PathItem, needs: Needs) {
+    pub(in crate::api) fn add(&mut self, path: &str, item: &mut PathItem, needs: Needs) {
         let known = self.0.entry(path.to_owned()).or_default();
         for (method, operation) in operations(item) {
             document(operation, &method, needs.permission);
@@ -94,7 +104,7 @@ fn document(operation: &mut Operation, method: &Method, permission: Permission) 
 
 /// The part of a request's path that is `{service}` in the path of its route. What cannot be a name goes no further: the
 /// history has commands for unknown services too.
-pub(in crate::api) fn service_in<'p>(route: &str, path: &'p str) -> Result<&'p str, ApiError> {
+pub(super) fn service_in<'p>(route: &str, path: &'p str) -> Result<&'p str, ApiError> {
     let mut parts = route.split('/').zip(path.split('/'));
     let service = parts.find(|(name, _)| *name == "{service}");
     let service = service.map(|(_, service)| service);
