@@ -230,7 +230,7 @@ async fn select(
     };
     let in_force = selector.status().last_good();
     let is_own = |file: &&PolicyFile| file.path.starts_with(DOCUMENTS);
-    let documents = match &desired.documents {
+    let mut documents: Vec<_> = match &desired.documents {
         Some(documents) => documents
             .iter()
             .map(|it| newest(&it.name, &it.text))
@@ -250,5 +250,10 @@ async fn select(
             .map(|it| newest(&it.path, &it.text))
             .collect(),
     };
-    files.select(selector.beside(DOCUMENTS, documents)).await
+    // New Releases go last. A collision is blamed on the later document, and the others keep their rows in the store.
+    let places = BTreeMap::from_iter(in_force.iter().map(|it| &it.path).zip(0_usize..));
+    documents.sort_by_cached_key(|it| places.get(&it.path).copied().unwrap_or(usize::MAX));
+    files
+        .select(selector.beside(DOCUMENTS, documents.into()))
+        .await
 }

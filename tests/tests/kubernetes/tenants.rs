@@ -196,7 +196,7 @@ async fn tokens_have_their_verbs(shop: &Shop) -> Result<()> {
     let status = client.get(format!("{}/v1/status", shop.controller.url()?));
     let status = status.bearer_auth(&banker).send().await?.text().await?;
     assert!(
-        status.contains("bank/deep")
+        status.contains("bank/checkout")
             && !status.contains("shop/checkout")
             && !status.contains("shop.checkout"),
         "{status}"
