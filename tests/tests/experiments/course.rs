@@ -8,6 +8,7 @@ use ombre_tests::envoy::Example;
 use ombre_tests::feed::Feed;
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::previous::gunzip;
+use ombre_tests::release::prints;
 use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::with_every_feed;
 use serde_json::json;
@@ -58,6 +59,8 @@ async fn decision_outlasts_restarts_and_edits(feed: Feed) -> Result<()> {
         command(stack, &["ship", "green"]).await?;
         stack.in_force().await?;
         users_get(stack, &[true; 60]).await?;
+        stack.save_policy(&policy(GOAL).replace("name: green", "name: blue"))?;
+        prints(stack, &["status"], "lacks `green`, which was shipped").await?;
         stack.controller.restart()?;
         stack
             .change_policy(&policy(&format!("{GOAL}      min_effect: 10\n")))
