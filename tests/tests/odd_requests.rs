@@ -29,7 +29,7 @@ use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 use serde_json::Value;
 
-use interpreter::{Outcome, decide};
+use interpreter::{Outcome, decide_minting};
 use model::{Decision, Model, Request};
 
 use crate::wire::Wire;
@@ -114,27 +114,23 @@ fn seen(answer: &Answer, request: &Request) -> Result<Outcome> {
     })
 }
 
-/// What has to be seen. A unit that Envoy made is random, so the interpreter gets it as a cookie.
+/// The unit that Envoy made for a new visitor.
+fn minted(answer: &Answer) -> Option<&str> {
+    let cookie = answer.header("set-cookie")?;
+    cookie.strip_prefix("ombre_uid=")?.split(';').next()
+}
+
+/// What has to be seen. A unit that Envoy made is random, so the interpreter takes it from the answer.
 fn expected(model: &Model, request: &Request, answer: &Answer) -> Option<Outcome> {
     // This listener verifies no token, and sees the test on loopback.
     let request = &mut request.clone();
     (request.visitor.address, request.visitor.roles) = Default::default();
-    let mut outcome = decide(model, request);
-    if matches!(
-        outcome,
-        Outcome::Route {
-            minted: Some(_),
-            ..
-        }
-    ) || answer.header("set-cookie").is_some()
+    let mut outcome = decide_minting(model, request, minted(answer).unwrap_or("none"));
+    // Without the cookie, the new unit is unknown.
+    if let Outcome::Route { minted: unit, .. } = &mut outcome
+        && unit.take().is_some()
     {
-        let cookie = answer.header("set-cookie")?;
-        let unit = cookie.strip_prefix("ombre_uid=")?.split(';').next()?;
-        let mut known = request.clone();
-        known
-            .cookies
-            .push(("ombre_uid", Box::leak(unit.to_owned().into_boxed_str())));
-        outcome = decide(model, &known);
+        minted(answer)?;
     }
     if let Outcome::Route { cluster, .. } = &mut outcome {
         let (service, version) = cluster.split_once(':')?;

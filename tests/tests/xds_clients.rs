@@ -19,8 +19,8 @@ use serde_json::json;
 
 const ENVOY: &str = "envoy-1";
 const CLIENTS: usize = 1000;
-/// The memory that the controller may use for them.
-const MEMORY: u64 = 200 << 20;
+/// The memory that the controller may use for them, beyond what it uses without them.
+const MEMORY: u64 = 150 << 20;
 
 fn services(more: &str) -> String {
     format!(r#"{SHOP}{more}"#)
@@ -128,7 +128,7 @@ async fn thousand_clients_reconnect_at_once(feed: Feed) -> Result<()> {
                 let took = begun.elapsed();
                 let memory = stack.controller.process().memory()?;
                 println!("{feed:?}: {CLIENTS} came in {came:.1?}, 10 changes later {took:.1?}, {} MiB over {}", memory >> 20, before >> 20);
-                ensure!(memory < MEMORY, "{memory} bytes");
+                ensure!(memory < before + MEMORY, "{memory} bytes, {before} before");
                 drop(clients);
             }
             eventually(LONG, "only Envoy is left", async || {

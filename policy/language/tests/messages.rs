@@ -140,7 +140,10 @@ fn messages_name_the_value_and_the_right_form() {
                 let path = format!("/{path}");
                 let is_there =
                     !path.is_empty() && (place.starts_with(&path) || path.starts_with(&place));
-                if !(names_value && is_plain && has_fix && is_there) {
+                // `true` is a valid name for a version, so the problem is at a reference to the old name.
+                let is_renamed = place.ends_with("/name")
+                    && message.contains("is not a version of this service");
+                if !(names_value && is_plain && has_fix && (is_there || is_renamed)) {
                     faults.push(format!("{place} = {wrong}: {}: {message}", first.path));
                 }
             }

@@ -37,6 +37,12 @@ pub(crate) const ENTROPY: [u8; 16] = [0xa7; 16];
 const MINTED: &str = "a7a7a7a7a7a7a7a7a7a7a7a7a7a7a7a7";
 
 pub(crate) fn decide(model: &Model, request: &Request) -> Outcome {
+    decide_minting(model, request, MINTED)
+}
+
+/// The same, with the unit that a new visitor gets.
+pub(crate) fn decide_minting(model: &Model, request: &Request, new_unit: &str) -> Outcome {
+    let unit = |sources: &[Unit], minted: &mut bool| unit(sources, request, new_unit, minted);
     let readings = readings(request);
     let path = readings[0].clone();
     let disabled = |why| Outcome::Refuse { status: 404, why };
@@ -76,7 +82,7 @@ pub(crate) fn decide(model: &Model, request: &Request) -> Outcome {
     let mut is_new = false;
     let own_unit = service.unit.iter().find_map(|source| {
         is_new = false;
-        unit(&[*source], request, &mut is_new).filter(|_| !is_new)
+        unit(&[*source], &mut is_new).filter(|_| !is_new)
     });
     let is_in = |audience: &Audience| audience.holds(request, own_unit.as_deref());
     let rules = (1..).zip(&service.rules);
@@ -98,7 +104,7 @@ pub(crate) fn decide(model: &Model, request: &Request) -> Outcome {
                 0 => false,
                 100_000 => true,
                 _ => {
-                    let unit = unit(&service.unit, request, &mut minted);
+                    let unit = unit(&service.unit, &mut minted);
                     let salt = format!("{}/{}", service.name, service.versions[candidate]);
                     unit.is_some_and(|unit| slot("rollout", &salt, &unit) < share)
                 }
@@ -126,7 +132,7 @@ pub(crate) fn decide(model: &Model, request: &Request) -> Outcome {
             };
             let takes_part = |it: &Experiment| it.audience.as_ref().is_none_or(is_in);
             let unit = match layer.iter().any(|it| takes_part(it)) {
-                true => unit(sources, request, &mut minted_by_layer),
+                true => unit(sources, &mut minted_by_layer),
                 false => None,
             };
             let Some((experiment, group)) = group(service, &layer, unit.as_deref()) else {
@@ -210,7 +216,7 @@ pub(crate) fn decide(model: &Model, request: &Request) -> Outcome {
         color,
         groups: groups.join(","),
         features,
-        minted: minted.then(|| MINTED.to_owned()),
+        minted: minted.then(|| new_unit.to_owned()),
     }
 }
 
@@ -676,7 +682,7 @@ fn slot(purpose: &str, salt: &str, unit: &str) -> u32 {
     u32::try_from((upper * 100_000) >> 32).expect("below 100,000")
 }
 
-fn unit(sources: &[Unit], request: &Request, minted: &mut bool) -> Option<String> {
+fn unit(sources: &[Unit], request: &Request, new_unit: &str, minted: &mut bool) -> Option<String> {
     let users: Vec<&str> = request.user.iter().map(String::as_str).collect();
     let is_unit = |value: &&str| (1..=256).contains(&value.len());
     let cookie = |name| all(&request.cookies, name).find(is_unit);
@@ -697,7 +703,7 @@ fn unit(sources: &[Unit], request: &Request, minted: &mut bool) -> Option<String
         Unit::Mint => {
             let known = cookie("ombre_uid");
             *minted |= known.is_none();
-            known.or(Some(MINTED))
+            known.or(Some(new_unit))
         }
     });
     found.map(str::to_owned)
