@@ -74,12 +74,12 @@ pub async fn post(
         gate,
         key,
     };
-    let before = find(&app, &principal, &name).ok();
+    let before = find(&app, &principal, &name).await.ok();
     let given = request.clone();
     let done = app.releases.command(name.clone(), request).await;
     app.metrics.commands(command.into(), result(&done)).inc();
     if let Err(repeated @ CommandError::Repeated(_)) = &done {
-        let (done, release) = (repeated.to_string(), found(&app, &principal, &name)?);
+        let (done, release) = (repeated.to_string(), found(&app, &principal, &name).await?);
         return Ok(Json(CommandResponse {
             done,
             moved: false,
@@ -101,7 +101,7 @@ pub async fn post(
         }
         return Err(error);
     }
-    let release = found(&app, &principal, &name)?;
+    let release = found(&app, &principal, &name).await?;
     let has_moved = before.is_none_or(|before| before.since != release.since);
     let done = match has_moved {
         true => release.why.clone(),

@@ -49,7 +49,7 @@ pub(super) async fn get(
     query: Result<Query<SeriesQuery>, QueryRejection>,
 ) -> Result<Json<Series>, ApiError> {
     let Query(query) = query.map_err(|error| ApiError::bad_request(error.body_text()))?;
-    find(&app, &principal, &name)?;
+    find(&app, &principal, &name).await?;
     let span = query
         .seconds
         .map_or(USUAL_SPAN, |it| Millis::from_secs(it.into()));

@@ -1,12 +1,14 @@
 //! `GET /v1/services`, `GET /v1/services/{service}` and `GET /v1/clusters`: releases and breakers as they are now.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use ombre_language::similar::similar;
 use serde::Serialize;
+use tokio::time::timeout;
 use utoipa::ToSchema;
 
 use super::App;
@@ -18,6 +20,9 @@ use crate::envoys::AppliedDecisions;
 use crate::policies::publish::ActivePolicy;
 use crate::releases::{BreakerView, DetailView, ReleaseSnapshot, Running, ServiceView, details};
 use crate::store::Backlog;
+
+/// How long a request waits for the release loop to begin.
+const START: Duration = Duration::from_secs(3);
 
 /// Why no service is known.
 pub(super) const NO_POLICY: &str =
@@ -86,7 +91,7 @@ pub async fn one(
     Extension(principal): Extension<Arc<Principal>>,
     Path(name): Path<String>,
 ) -> Result<Json<ServiceDetail>, ApiError> {
-    let release = found(&app, &principal, &name)?;
+    let release = found(&app, &principal, &name).await?;
     let active = app.publisher.status().active;
     let policy = active.as_ref().map(|active| &active.compiled.policy);
     let spec = policy.and_then(|policy| policy.release_of(&name));
@@ -109,8 +114,12 @@ pub async fn one(
 }
 
 /// The release of this service, and how many Envoys run it.
-pub(super) fn found(app: &App, principal: &Principal, name: &str) -> Result<ServiceView, ApiError> {
-    let mut view = find(app, principal, name)?;
+pub(super) async fn found(
+    app: &App,
+    principal: &Principal,
+    name: &str,
+) -> Result<ServiceView, ApiError> {
+    let mut view = find(app, principal, name).await?;
     let applied = AppliedDecisions::of(&app.envoys.list());
     view.envoys = running(&applied, &view);
     Ok(view)
@@ -121,14 +130,15 @@ fn running(applied: &AppliedDecisions, view: &ServiceView) -> Running {
     Running { serving, running }
 }
 
-/// The release of this service.
-pub(super) fn find(app: &App, principal: &Principal, name: &str) -> Result<ServiceView, ApiError> {
-    let snapshot = app.releases.snapshot();
-    if !snapshot.has_begun {
-        return Err(ApiError::unavailable(
-            "the controller is starting; try again",
-        ));
-    }
+/// The release of this service. A request that arrives while the controller starts waits for the release loop.
+pub(super) async fn find(
+    app: &App,
+    principal: &Principal,
+    name: &str,
+) -> Result<ServiceView, ApiError> {
+    let snapshot = timeout(app.patience.min(START), app.releases.begun()).await;
+    let snapshot =
+        snapshot.map_err(|_| ApiError::unavailable("the controller is starting; try again"))?;
     let found = snapshot.services.iter().find(|view| view.service == name);
     found
         .cloned()

@@ -48,7 +48,7 @@ pub async fn post(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<BatchResult>, ApiError> {
     let batch: Vec<Change> = body::json(body, "a batch of changes")?;
-    let release = find(&app, &principal, &name)?;
+    let release = find(&app, &principal, &name).await?;
     if batch.is_empty() {
         return Err(ApiError::bad_request("the batch is empty: send a change"));
     }
@@ -102,6 +102,6 @@ pub async fn get(
     Extension(principal): Extension<Arc<Principal>>,
     Path(name): Path<String>,
 ) -> Result<Json<Backlog>, ApiError> {
-    find(&app, &principal, &name)?;
+    find(&app, &principal, &name).await?;
     backlog(&app, name).await.map(Json)
 }

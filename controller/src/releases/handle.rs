@@ -77,9 +77,22 @@ impl Handle {
         }
     }
 
+    /// Shows these releases from now on.
+    #[cfg(test)]
+    pub(crate) fn show(&self, releases: ReleaseSnapshot) {
+        self.snapshot.send_replace(Arc::new(releases));
+    }
+
     /// All releases as they are now.
     pub fn snapshot(&self) -> Arc<ReleaseSnapshot> {
         self.snapshot.borrow().clone()
+    }
+
+    /// The same, as soon as the loop has begun.
+    pub(crate) async fn begun(&self) -> Arc<ReleaseSnapshot> {
+        // Waiting fails only without a sender, and `self` holds one.
+        let _ = self.snapshot.subscribe().wait_for(|it| it.has_begun).await;
+        self.snapshot()
     }
 
     /// The time of the loop.

@@ -324,8 +324,20 @@ async fn full_sync_log_is_no_outage_of_the_store() {
 async fn release_is_not_missing_while_the_loop_begins() {
     let mut fixture = Fixture::with_policy();
     fixture.app.releases = Handle::showing(ReleaseSnapshot::default());
+    fixture.app.patience = Duration::from_millis(1);
     let answer = fixture.get("/v1/services/shop").await;
     assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE);
+
+    fixture.app.patience = SOON;
+    let begin = async {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        fixture.app.releases.show(ReleaseSnapshot {
+            has_begun: true,
+            ..ReleaseSnapshot::default()
+        });
+    };
+    let (answer, ()) = tokio::join!(fixture.get("/v1/services/shop"), begin);
+    assert_eq!(answer.status(), StatusCode::NOT_FOUND);
 }
 
 #[tokio::test]
