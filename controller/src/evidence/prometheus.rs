@@ -13,8 +13,6 @@ use crate::http_clients::body::BodyError;
 
 /// The timeout of a query.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
-/// The characters of an error's body that are shown.
-const EXCERPT: usize = 300;
 
 /// What the store wants to see, each in a file that is read for every question, so that it can be changed.
 #[derive(Clone, Debug, Default)]
@@ -100,15 +98,6 @@ impl Prometheus {
 /// Whether a warning of the store means that values may be missing. Prometheus 2 and Thanos put hints on the query there too.
 pub(super) fn is_about_data(warning: &str) -> bool {
     !warning.trim_start().starts_with("PromQL info:")
-}
-
-/// The beginning of a body that is no answer of the query API, on one line.
-pub(super) fn excerpt(body: &[u8]) -> String {
-    let text = String::from_utf8_lossy(body);
-    let words: Vec<&str> = text.split_whitespace().take(EXCERPT).collect();
-    let line = words.join(" ");
-    let printable = line.chars().filter(|sign| !sign.is_control());
-    printable.take(EXCERPT).collect()
 }
 
 async fn read<E: Into<io::Error>>(

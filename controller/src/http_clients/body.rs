@@ -79,13 +79,13 @@ pub(crate) async fn excerpt(mut response: Response) -> String {
     {
         body.extend_from_slice(&part);
     }
-    let text = String::from_utf8_lossy(&body);
-    let visible = |character| {
-        if is_invisible(character) {
-            ' '
-        } else {
-            character
-        }
-    };
-    text.trim().chars().take(EXCERPT).map(visible).collect()
+    excerpt_of(&body)
+}
+
+/// The same for a body that has been read.
+pub(crate) fn excerpt_of(body: &[u8]) -> String {
+    let text = String::from_utf8_lossy(body);
+    let words = text.split(|it: char| it.is_whitespace() || is_invisible(it));
+    let words: Vec<&str> = words.filter(|it| !it.is_empty()).take(EXCERPT).collect();
+    words.join(" ").chars().take(EXCERPT).collect()
 }

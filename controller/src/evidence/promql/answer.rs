@@ -13,9 +13,10 @@ use serde::Deserialize;
 use super::complete::{self, CompleteScrape};
 use super::series::{BUCKETS, CLASSES, Counted, Counter, Counters, Kind, REQUESTS, Value};
 use crate::evidence::envoy_stats::{ClusterReader, Origin, Statistic};
-use crate::evidence::prometheus::{RequestError, excerpt, is_about_data};
+use crate::evidence::prometheus::{RequestError, is_about_data};
 use crate::evidence::scrape::{ClusterTotals, EnvoyScrape, Scrape, SourceScrapes};
 use crate::http_clients::body::BodyError;
+use crate::http_clients::body::excerpt_of;
 
 /// With a larger difference of the clocks, the age of samples is not known.
 const AHEAD: Millis = Millis::from_secs(5);
@@ -168,7 +169,7 @@ fn refusal(body: impl Read, status: StatusCode) -> AnswerError {
     // What has arrived of a body that breaks off is still worth showing.
     let _ = body.take(LONGEST_ERROR).read_to_end(&mut text);
     let error = serde_json::from_slice::<Body>(&text).ok();
-    let body = excerpt(error.as_ref().map_or(&text, |it| it.error.as_bytes()));
+    let body = excerpt_of(error.as_ref().map_or(&text, |it| it.error.as_bytes()));
     match status {
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => AnswerError::Denied { status, body },
         _ if error.is_some() => AnswerError::Refused {
