@@ -73,7 +73,10 @@ impl Installation {
             }
             ("EDIT", edit) => {
                 let (path, (from, to)) = (self.dir.path().join("policy.yaml"), split(edit, " => "));
-                fs::write(&path, fs::read_to_string(&path)?.replace(from, to))?;
+                // By rename: the controller may see a truncated file, and report it as empty.
+                let draft = path.with_extension("draft");
+                fs::write(&draft, fs::read_to_string(&path)?.replace(from, to))?;
+                fs::rename(draft, path)?;
             }
             ("FILE", name) => match fs::read_to_string(self.dir.path().join(name)) {
                 Ok(content) => *text = content,
