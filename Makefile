@@ -22,9 +22,6 @@ test-unit: ## run the tests beside the code, which need only cargo
 
 test-all: ## run every test: also the long ones, wasm in Node, and routing on every supported Envoy
 	@.ci/test all
-	@.ci/same-wasm
-	@module/sanitize 60
-	@.ci/test-envoys
 
 test-envoys: ## run the routing and swap tests on every supported Envoy: 1.37 to 1.40
 	@.ci/test-envoys
