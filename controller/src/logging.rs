@@ -1,6 +1,6 @@
 //! The log on standard error: text for people or JSON lines, filtered by `RUST_LOG` (default: `info`).
 
-mod fields;
+pub(crate) mod fields;
 
 use std::io::{self, IsTerminal};
 

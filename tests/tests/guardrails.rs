@@ -1,5 +1,5 @@
-//! Guardrails with a real Prometheus: a value beyond its limit fails a candidate back whose requests all succeed, and a
-//! query that cannot work is shown with the words of Prometheus.
+//! Guardrails with a real Prometheus: a value beyond its limit fails a candidate back whose requests all succeed, a
+//! query that cannot work is shown with the words of Prometheus, and an infinite value is not missing.
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::poll::eventually;
@@ -7,6 +7,7 @@ use ombre_tests::ports::Port;
 use ombre_tests::prometheus::Prometheus;
 use ombre_tests::release::{LONG, SHOP, hold, loaded, phase, release, text, transitions};
 use ombre_tests::stack::Setup;
+use serde_json::json;
 
 #[tokio::test]
 async fn value_of_prometheus_fails_a_candidate_back() -> Result<()> {
@@ -23,6 +24,7 @@ async fn value_of_prometheus_fails_a_candidate_back() -> Result<()> {
           for: 1s
           on_breach: fail_back
         - {{ name: broken, promql: 'sum(', max: 1, missing: ignore }}
+        - {{ name: infinite, promql: 'vector(-1) / 0', max: 1 }}
 "#
     );
     let setup = Setup::new(&policy).arguments(&["--guardrail-promql", &url]);
@@ -35,6 +37,8 @@ async fn value_of_prometheus_fails_a_candidate_back() -> Result<()> {
                 let now = release(stack).await?;
                 let problem = text(&now, "/guardrails/1/problem");
                 ensure!(problem.contains("parse error"), "{now:#}");
+                let infinite = now.pointer("/guardrails/2/value");
+                ensure!(infinite == Some(&json!(-1e308)), "{now:#}");
                 Ok(())
             })
             .await?;

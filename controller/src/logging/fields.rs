@@ -7,7 +7,7 @@ use tracing_subscriber::fmt::format::debug_fn;
 use crate::terminal::escaped_lines;
 
 /// `message name=value name=value`. The lines of a long value are indented, so that none looks like one of the log.
-pub(super) fn for_people() -> impl for<'writer> FormatFields<'writer> + Send + Sync + 'static {
+pub(crate) fn for_people() -> impl for<'writer> FormatFields<'writer> + Send + Sync + 'static {
     let fields = debug_fn(|out, field, value| {
         let value = escaped_lines(&format!("{value:?}")).replace('\n', "\n    ");
         match field.name() {
@@ -20,38 +20,14 @@ pub(super) fn for_people() -> impl for<'writer> FormatFields<'writer> + Send + S
 
 #[cfg(test)]
 mod tests {
-    use std::io::{self, Write};
-    use std::sync::{Arc, Mutex};
-
-    use super::*;
-
-    #[derive(Clone, Default)]
-    struct Written(Arc<Mutex<Vec<u8>>>);
-
-    impl Write for Written {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.0.lock().unwrap().write(bytes)
-        }
-
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
+    use crate::testing::log::Log;
 
     #[test]
     fn value_forges_no_line() {
-        let written = Written::default();
-        let log = written.clone();
-        let subscriber = tracing_subscriber::fmt()
-            .fmt_fields(for_people())
-            .with_ansi(false)
-            .with_writer(move || log.clone())
-            .finish();
+        let log = Log::capture();
         let forged = "x\n2026-12-17T00:00:00Z  INFO command carried out\u{1b}[2J";
-        tracing::subscriber::with_default(subscriber, || {
-            tracing::info!(actor = %forged, service = "shop", "command refused");
-        });
-        let text = String::from_utf8(written.0.lock().unwrap().clone()).unwrap();
+        tracing::info!(actor = %forged, service = "shop", "command refused");
+        let text = log.text();
         let lines: Vec<&str> = text.trim_end().lines().collect();
         assert!(lines[0].ends_with("command refused actor=x"), "{text}");
         assert!(lines[1].starts_with("    2026"), "{text}");

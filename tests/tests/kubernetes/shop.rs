@@ -21,8 +21,11 @@ pub(super) struct Shop {
 
 impl Shop {
     /// `values` are added to those of the chart.
-    pub(super) async fn start(options: Options, mut values: Value) -> Result<Self> {
-        let cluster = Cluster::start(options).await?;
+    pub(super) async fn start(options: Options, values: Value) -> Result<Self> {
+        Self::install(Cluster::start(options).await?, values).await
+    }
+
+    pub(super) async fn install(cluster: Cluster, mut values: Value) -> Result<Self> {
         let fallback = Upstream::start("fallback", "127.0.0.1:0".parse()?).await?;
         values["tls"] = json!({ "existingSecret": "ombre-tls" });
         values["namespaces"] = json!({ "shop": { "hosts": ["shop.example.com"] } });

@@ -63,6 +63,8 @@ async fn values_shape_the_objects() -> Result<()> {
         (SEVERAL, "PodDisruptionBudget/ombre", "/spec/maxUnavailable", json!(1)),
         (&istio, "Service/ombre", "/spec/ports", mesh_ports),
         (&monitored, "ServiceMonitor/ombre", "/spec/endpoints/0/port", json!("https-api")),
+        (&monitored, "ServiceMonitor/ombre", "/spec/endpoints/0/honorLabels", json!(true)),
+        ("serviceMonitor.enabled=true", "ServiceMonitor/ombre", "/spec/endpoints/0/honorLabels", json!(true)),
         (&monitored, "ServiceMonitor/ombre", "/spec/endpoints/0/tlsConfig/serverName", json!("ombre.default.svc")),
         (GATEWAY, "Service/ombre-gateway", "/spec/selector/app.kubernetes.io~1component", json!("gateway")),
     ];

@@ -1,9 +1,10 @@
 //! What a namespace can and cannot do: with its Releases, and with its tokens.
 
 use std::fs;
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use ombre_tests::kubernetes::{Kind, Options, run, serve};
+use ombre_tests::kubernetes::{Cluster, Kind, Options, run, serve};
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::{binaries, http};
 use serde_json::{Value, json};
@@ -15,7 +16,10 @@ const CANARY: &str = "rollout: { candidate: candidate, weight: 30 }";
 
 #[tokio::test]
 async fn namespace_stays_within_its_grants_and_verbs() -> Result<()> {
-    let shop = Shop::start(Options::default(), json!({})).await?;
+    let cluster = Cluster::start(Options::default()).await?;
+    let keys = tempfile::NamedTempFile::new()?;
+    let principals = [deployer(&cluster, keys.path()).await?];
+    let shop = Shop::install(cluster, json!({ "access": { "principals": principals } })).await?;
     shop.apply(CANARY).await?;
     shop.shows(CHECKOUT, "Progressing AtShare").await?;
     let versions = shop.versions().await?;
@@ -24,6 +28,15 @@ async fn namespace_stays_within_its_grants_and_verbs() -> Result<()> {
     assert_eq!(shop.versions().await?, versions);
     example_is_accepted(&shop).await?;
     tokens_have_their_verbs(&shop).await
+}
+
+/// A principal of the access file for the service account `shop/deploy`, set up as the manual says.
+async fn deployer(cluster: &Cluster, keys: &Path) -> Result<Value> {
+    let get = async |path| cluster.kubectl(&["get", "--raw", path]).await;
+    fs::write(keys, get("/openid/v1/jwks").await?)?;
+    let discovery: Value = serde_json::from_str(&get("/.well-known/openid-configuration").await?)?;
+    let jwt = json!({ "issuer": discovery["issuer"], "audience": "ombre", "service_account": "shop/deploy", "keys_file": keys });
+    Ok(json!({ "name": "deployer", "role": "operator", "services": ["shop.checkout"], "jwt": jwt }))
 }
 
 async fn bad_specs_say_why(shop: &Shop) -> Result<()> {
@@ -133,14 +146,25 @@ async fn tokens_have_their_verbs(shop: &Shop) -> Result<()> {
     let viewer = api.account("shop", "viewer", "ombre-viewer").await?;
     let banker = api.account("bank", "banker", "ombre-operator").await?;
     let brake = api.account("shop", "brake", "brake").await?;
+    api.account("shop", "deploy", "ombre-viewer").await?;
     api.account("shop", "pipeline", "ombre-operator").await?;
-    let create = ["create", "token", "pipeline", "-n", "shop", "--audience"];
-    let [pipeline, elsewhere] =
-        ["ombre", "other"].map(|audience| [&create[..], &[audience]].concat());
-    let (pipeline, elsewhere) = (
-        shop.cluster.kubectl(&pipeline).await?,
-        shop.cluster.kubectl(&elsewhere).await?,
-    );
+    let token = async |account, audience| {
+        let create = [
+            "create",
+            "token",
+            account,
+            "-n",
+            "shop",
+            "--audience",
+            audience,
+        ];
+        shop.cluster.kubectl(&create).await
+    };
+    // Only `deploy` has a rule in the access file. RBAC decides for the others.
+    let deploy = token("deploy", "ombre").await?;
+    let misdirected = token("deploy", "other").await?;
+    let pipeline = token("pipeline", "ombre").await?;
+    let elsewhere = token("pipeline", "other").await?;
     let ombre = async |token: &str, line: &str| {
         let arguments = Vec::from_iter(line.split(' '));
         run(shop.controller.cli_as(token.trim(), &arguments)?).await
@@ -158,6 +182,12 @@ async fn tokens_have_their_verbs(shop: &Shop) -> Result<()> {
             Some("verb `set-weight`"),
         ),
         (&elsewhere, "promote shop.checkout", Some("not valid")),
+        (
+            &misdirected,
+            "set-weight shop.checkout 35",
+            Some("not valid"),
+        ),
+        (&deploy, "set-weight shop.checkout 35", None),
         (&pipeline, "promote shop.checkout", None),
         (&brake, "rollback shop.checkout", None),
         (
@@ -183,7 +213,8 @@ async fn tokens_have_their_verbs(shop: &Shop) -> Result<()> {
     }
     let history = ombre(&viewer, "history shop.checkout").await?;
     assert!(
-        history.contains("kubernetes:system:serviceaccount:shop:brake"),
+        history.contains("kubernetes:system:serviceaccount:shop:brake")
+            && history.contains("deployer"),
         "{history}"
     );
     let seen = ombre(&banker, "history").await?;

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use crate::api::metrics_page::MetricsPage;
 use crate::notify::signing::{SIGNATURE, TIMESTAMP, signature};
+use crate::testing::log::Log;
 use crate::testing::tls_server::TlsServer;
 
 type Taken = Arc<Mutex<Vec<(HeaderMap, String)>>>;
@@ -226,7 +227,10 @@ async fn slack_is_paced_obeyed_and_given_up_on() {
     }
     drop(events);
     let (_stop, stopped) = watch::channel(false);
+    let log = Log::capture();
     slack.unwrap().remove(0).run(receiver, stopped).await;
+    let (log, expected) = (log.text(), r#"410 Gone answer="channel_is_archived""#);
+    assert!(log.contains(expected), "{log}");
     let arrivals = arrivals.lock().unwrap();
     let [limited, accepted, gone] = arrivals[..] else {
         panic!("{} requests", arrivals.len());

@@ -6,6 +6,7 @@ use axum::{Json, Router};
 
 use super::*;
 use crate::access::{Access, raw};
+use crate::testing::log::Log;
 
 /// An issuer on the loopback.
 struct Issuer {
@@ -192,7 +193,7 @@ async fn token_endpoint_gets_the_secret_as_it_asks_and_is_understood() {
             assert_eq!(headers.contains_key("authorization"), !wants_form);
             (
                 StatusCode::from_u16(status).unwrap(),
-                Json(json!({ "error": error })),
+                Json(json!({ "error": error, "error_description": "see ticket 7" })),
             )
         });
         let more = |url: &str| json!({ "authorization_endpoint": url, "token_endpoint": url, "token_endpoint_auth_methods_supported": methods });
@@ -202,7 +203,10 @@ async fn token_endpoint_gets_the_secret_as_it_asks_and_is_understood() {
             client_secret_file: Some(secret.clone()),
             ..settings()
         };
+        let log = Log::capture();
         let found = client().redeem(&settings, FLOW, "code").await.unwrap_err();
         assert!(found.to_string().contains(expected), "{error}: {found}");
+        let logged = format!(r#"error="{error}" description="see ticket 7""#);
+        assert!(log.text().contains(&logged), "{}", log.text());
     }
 }
