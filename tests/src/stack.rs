@@ -566,7 +566,11 @@ async fn decided_by(probe: &Ask, edit: u64, workers: &mut [Connection]) -> Resul
     Ok(())
 }
 
-fn replace(path: &Path, content: &[u8]) -> Result<()> {
+/// Replaces a file as an editor does, by rename, so that no reader sees it truncated.
+///
+/// # Errors
+/// When it cannot be written.
+pub fn replace(path: &Path, content: &[u8]) -> Result<()> {
     let draft = path.with_extension("draft");
     std::fs::write(&draft, content)
         .and_then(|()| std::fs::rename(&draft, path))

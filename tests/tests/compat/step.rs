@@ -7,6 +7,7 @@ use anyhow::{Context, Result, ensure};
 use futures_util::future::try_join_all;
 use ombre_tests::client::{Ask, Connection, ask};
 use ombre_tests::poll::{SOON, eventually};
+use ombre_tests::stack::replace;
 use serde_json::{Deserializer, Value, json};
 use tokio::time::timeout;
 
@@ -73,10 +74,8 @@ impl Installation {
             }
             ("EDIT", edit) => {
                 let (path, (from, to)) = (self.dir.path().join("policy.yaml"), split(edit, " => "));
-                // By rename: the controller may see a truncated file, and report it as empty.
-                let draft = path.with_extension("draft");
-                fs::write(&draft, fs::read_to_string(&path)?.replace(from, to))?;
-                fs::rename(draft, path)?;
+                let edited = fs::read_to_string(&path)?.replace(from, to);
+                replace(&path, edited.as_bytes())?;
             }
             ("FILE", name) => match fs::read_to_string(self.dir.path().join(name)) {
                 Ok(content) => *text = content,
