@@ -1,9 +1,9 @@
 //! A real PostgreSQL in a folder of its own, reached over a socket there.
 
 use std::fs::{self, Permissions};
-use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -47,7 +47,7 @@ impl Postgres {
     /// As [`Postgres::start`].
     pub fn listening(hosts: &[&str]) -> Result<Self> {
         let dir = folder()?;
-        init(dir.path(), &["--auth", "trust"])?;
+        copy(&empty_cluster()?, dir.path())?;
         Self::run(
             dir,
             vec![format!("listen_addresses={}", hosts.join(","))],
@@ -243,6 +243,35 @@ fn give_away(path: &Path) -> Result<()> {
     if geteuid().is_root() {
         chown(path, Some(NOBODY), Some(NOBODY))?;
     }
+    Ok(())
+}
+
+/// A folder with the data of an empty cluster, created once for each user and build of PostgreSQL. `initdb` takes longer
+/// than most tests.
+fn empty_cluster() -> Result<PathBuf> {
+    let built = fs::metadata(binaries::postgres()?)?.mtime();
+    let clusters = binaries::workspace().join("target/postgres");
+    let cluster = clusters.join(format!("{}-{built}", geteuid().as_raw()));
+    if !cluster.exists() {
+        // `nobody` may have no access to the workspace.
+        let created = folder()?;
+        init(created.path(), &["--auth", "trust"])?;
+        fs::create_dir_all(&clusters)?;
+        let draft = tempfile::tempdir_in(&clusters)?;
+        copy(created.path(), draft.path())?;
+        // It fails if another test was first.
+        let renamed = fs::rename(draft.path(), &cluster);
+        ensure!(cluster.exists(), "{}: {renamed:?}", cluster.display());
+    }
+    Ok(cluster)
+}
+
+/// Copies the data from one folder to another, with its owner and modes.
+fn copy(from: &Path, to: &Path) -> Result<()> {
+    let mut command = Command::new("cp");
+    let output = command.arg("-a").arg(from.join("data")).arg(to).output()?;
+    let errors = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "`cp` failed: {errors}");
     Ok(())
 }
 
