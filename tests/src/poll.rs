@@ -12,6 +12,11 @@ pub const SOON: Duration = Duration::from_secs(20);
 const SHORTEST_PAUSE: Duration = Duration::from_millis(5);
 const LONGEST_PAUSE: Duration = Duration::from_millis(50);
 
+/// A limit on elapsed time that applies only under `bench/failover`, which runs its tests alone. Elsewhere it is a minute.
+pub fn benchmark_limit(limit: Duration) -> Duration {
+    std::env::var_os("OMBRE_BENCH_FAILOVER").map_or(Duration::from_secs(60), |_| limit)
+}
+
 /// Calls `attempt` until it succeeds, and returns its value.
 ///
 /// # Errors

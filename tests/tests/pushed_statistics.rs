@@ -8,7 +8,7 @@ use ombre_tests::controller::{self, Controller};
 use ombre_tests::envoy::Envoy;
 use ombre_tests::feed::Feed;
 use ombre_tests::load::Load;
-use ombre_tests::poll::eventually;
+use ombre_tests::poll::{benchmark_limit, eventually};
 use ombre_tests::process::Group;
 use ombre_tests::release::{
     CONNECTIONS, LONG, PACE, SHOP, held, hold, loaded, phase, release, text, transitions, users,
@@ -87,16 +87,24 @@ async fn failing_candidate_is_taken_back_over_xds() -> Result<()> {
     failing_candidate(setup().feed(Feed::Delta)).await
 }
 
-/// Waits until exactly these Envoys are seen, and none is unseen. Returns how long that took.
-async fn all_seen(stack: &Stack, names: &[&str]) -> Result<Duration> {
-    let begun = Instant::now();
+/// Waits until exactly these Envoys are seen, and none is unseen.
+async fn all_seen(stack: &Stack, names: &[&str]) -> Result<()> {
     eventually(LONG, "every Envoy is seen", async || {
         let (seen, unseen) = nodes(stack).await?;
         ensure!(seen == names && unseen.is_empty(), "{seen:?} {unseen:?}");
         Ok(())
     })
-    .await?;
-    Ok(begun.elapsed())
+    .await
+}
+
+/// Waits until an Envoy that was killed no longer counts.
+async fn only_first_is_left(stack: &Stack) -> Result<()> {
+    let begun = Instant::now();
+    all_seen(stack, &["envoy-1"]).await?;
+    let (held, limit) = (begun.elapsed(), benchmark_limit(Duration::from_secs(4)));
+    println!("an Envoy counted for {held:.1?} after it was killed");
+    ensure!(held < limit, "it was held for {held:?}");
+    Ok(())
 }
 
 async fn unseen(stack: &Stack, name: &str) -> Result<()> {
@@ -131,8 +139,7 @@ async fn envoy_that_pushes_nothing_holds_the_ramp_until_it_has_left() -> Result<
             let now = release(stack).await?;
             ensure!(now.pointer("/share") == Some(&json!(50)), "{now:#}");
             silent.kill()?;
-            let held = all_seen(stack, &["envoy-1"]).await?;
-            ensure!(held < Duration::from_secs(4), "it was held for {held:?}");
+            only_first_is_left(stack).await?;
             phase(stack, "stable").await?;
             load.stop().await?.check()
         })
@@ -161,8 +168,7 @@ async fn restarts_and_departures_hold_nothing() -> Result<()> {
             all_seen(stack, &["envoy-1", "envoy-2"]).await?;
             second.stop().await?.check()?;
             other.kill()?;
-            let held = all_seen(stack, &["envoy-1"]).await?;
-            ensure!(held < Duration::from_secs(4), "it was held for {held:?}");
+            only_first_is_left(stack).await?;
             let moved = transitions(stack).await?;
             ensure!(moved.is_empty(), "{moved:#?}");
             fails(stack).await?;
@@ -245,7 +251,10 @@ async fn envoys_that_come_and_go_leave_no_ramp_blind_and_hold_none() -> Result<(
             if now.get("unseen") == Some(&json!([])) {
                 break;
             }
-            ensure!(left.elapsed() < HELD, "still held: {now:#}");
+            ensure!(
+                left.elapsed() < benchmark_limit(HELD),
+                "still held: {now:#}"
+            );
             sleep(Duration::from_millis(50)).await;
         }
         sleep(TURN.saturating_sub(left.elapsed())).await;

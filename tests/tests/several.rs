@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use ombre_tests::client::{Ask, ask};
 use ombre_tests::load::Load;
 use ombre_tests::network;
-use ombre_tests::poll::eventually;
+use ombre_tests::poll::{benchmark_limit, eventually};
 use ombre_tests::release::{CONNECTIONS, LONG, PACE, SHOP, users};
 use ombre_tests::upstream::Faults;
 use ombre_tests::writes::Writer;
@@ -99,21 +99,16 @@ async fn leader_may_end_at_any_moment_of_a_fail_back() -> Result<()> {
 mod long {
     use super::*;
 
-    /// Only `bench/failover` holds these tests to their times: it runs them alone.
-    fn limit(seconds: u64) -> Duration {
-        std::env::var_os("OMBRE_BENCH_FAILOVER").map_or(LONG, |_| Duration::from_secs(seconds))
-    }
-
     #[tokio::test(flavor = "multi_thread")]
     async fn leader_may_end_a_hundred_times() -> Result<()> {
-        rounds(100, limit(5)).await
+        rounds(100, benchmark_limit(Duration::from_secs(5))).await
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn outage_is_taken_out_in_time_after_every_fault() -> Result<()> {
         if network::is_own()? {
             for fault in FAULTS {
-                outage(fault, limit(8)).await?;
+                outage(fault, benchmark_limit(Duration::from_secs(8))).await?;
             }
         }
         Ok(())
