@@ -57,6 +57,10 @@ impl Release {
     /// Sets stored times that are later than `now` to `now`.
     fn not_after(&mut self, now: Moment) {
         let past = |at: &mut Moment| *at = (*at).min(now);
+        // An acquittal of an earlier fail-back must not end up at the same time as the current one.
+        let is_acquitted = self.is_acquitted();
+        self.acquitted.take_if(|at| *at >= now && !is_acquitted);
+        self.acquitted.iter_mut().for_each(past);
         match &mut self.phase {
             Phase::Stable { .. } => {}
             Phase::Suspect { since, quiet, .. } => {

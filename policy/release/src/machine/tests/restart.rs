@@ -78,6 +78,18 @@ fn stored_times_in_the_future_count_as_now() {
 }
 
 #[test]
+fn acquittal_from_the_future_covers_only_its_own_fail_back() {
+    for (acquitted, expected) in [(THEN + 10, true), (THEN - 10, false)] {
+        let mut walk = Walk::new(false, 50);
+        walk.judged(THEN, FIRED);
+        walk.release.acquitted = Some(at(acquitted));
+        walk.event(100, Event::Restarted);
+        assert_eq!(walk.release.is_acquitted(), expected, "{acquitted}");
+        assert!(walk.release.acquitted <= Some(at(100)), "{acquitted}");
+    }
+}
+
+#[test]
 fn restart_without_a_clock_change_keeps_all_times() {
     let mut walk = Walk::new(false, 50);
     walk.judged(10, FIRED);
