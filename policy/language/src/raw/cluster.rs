@@ -143,7 +143,7 @@ pub enum RawHealthCheck {
 pub struct RawProbe {
     /// The path of a GET request, such as `/healthz`, that a host answers with 200 to 399 when it can serve.
     pub path: Option<String>,
-    /// The `Host` of that request. Default: the name in `dns`, or `tls.sni`, or `localhost`.
+    /// The `Host` of that request. Default: `tls.sni`, or the name in `dns`, or `localhost`.
     pub host: Option<String>,
     /// How often each Envoy probes each host. Default: 5s.
     pub interval: Option<Millis>,

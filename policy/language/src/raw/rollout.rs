@@ -60,7 +60,7 @@ pub struct RawWaitingStep {
     pub weight: Option<Percent>,
     /// Instead of `weight`: the candidate gets copies of the requests of these users, in percent, and nobody sees its answers.
     pub shadow: Option<Percent>,
-    /// The shortest time in the shadow. Default: 5m.
+    /// The shortest time in the shadow. Default: the rollout's `hold`.
     pub r#for: Option<Millis>,
     /// What the next step waits for. Default: nothing but good evidence.
     pub wait: Option<StepWait>,
