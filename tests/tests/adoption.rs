@@ -283,12 +283,12 @@ async fn adopt_all(seeds: Range<u64>) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn init_moves_no_request() -> Result<()> {
-    adopt_all(0..3).await
+    adopt_all(0..1).await
 }
 
 mod long {
     #[tokio::test(flavor = "multi_thread")]
     async fn init_moves_no_request_of_many_tables() -> anyhow::Result<()> {
-        super::adopt_all(3..40).await
+        super::adopt_all(1..40).await
     }
 }

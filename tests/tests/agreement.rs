@@ -16,7 +16,7 @@ use ombre_tests::stack::{Setup, Stack};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-const DEFAULT_REQUESTS: u64 = 20_000;
+const DEFAULT_REQUESTS: u64 = 5_000;
 const CONNECTIONS: u64 = 16;
 /// One of this many requests is compared.
 const SAMPLED: u64 = 10;

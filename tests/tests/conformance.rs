@@ -285,7 +285,7 @@ async fn environment_sets_the_default_and_disables_paths() -> Result<()> {
 #[tokio::test]
 async fn score_follows_its_formula() -> Result<()> {
     let policy = POLICY.replace("weight: 0", "weight: 100")
-        + "    degrade: { evidence: { interval: 250ms, judge: 500ms } }\n";
+        + "    degrade: { evidence: { interval: 250ms, judge: 500ms }, guards: { warmup: 0s } }\n";
     for (qps, delay_ms, fail, expected, degrades) in [
         (1200.0, 600, 0.02, 0.72, false),
         (800.0, 950, 0.04, 0.88, true),

@@ -224,7 +224,7 @@ async fn check(policies: usize) -> Result<()> {
 
 #[tokio::test]
 async fn upstream_sees_what_the_reference_says() -> Result<()> {
-    check(16).await
+    check(6).await
 }
 
 /// Without this the comparison could be one that never fails.

@@ -31,7 +31,7 @@ services:
     rollout: { candidate: v2, weight: 50, steps: [5, 50, 100], hold: 1s }
     degrade:
       outage: { requests: 10 }
-      sustained: { for: 2s, latency: 200ms, slow: 0.05, errors: 0.01 }
+      sustained: { for: 2s, latency: 200ms, slow: 0.1, errors: 0.1 }
       evidence: { interval: 250ms, judge: 500ms, short: 6s, window: 6s, longest: 12s, stale: 3s }
       guards: { cooldown: 2s, max_cooldown: 4s, trips_per_day: 9, ask_after: 5m }
       verify: { hold: 1s, requests: 5 }

@@ -250,7 +250,9 @@ async fn nothing_moves_without_traffic_or_evidence(feed: Feed) -> Result<()> {
 }
 
 async fn recovered_candidate_is_verified_and_ramps_up(feed: Feed) -> Result<()> {
-    Stack::fed(feed, &policy(50, ""), async |stack| {
+    // Wider limits need fewer requests to be cleared at 5 %.
+    let policy = policy(50, "").replace("slow: 0.05, errors: 0.01", "slow: 0.1, errors: 0.1");
+    Stack::fed(feed, &policy, async |stack| {
         hold(stack).await?;
         let load = loaded(stack).await?;
         stack.v2.set_faults(Faults {

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 
 use super::{ask_all, page, policy, results_with};
 
-const UNITS: usize = 10_000;
 const LAYERS: &str = r#"    experiments:
       - experiment: button
         groups:
@@ -25,8 +24,7 @@ const LAYERS: &str = r#"    experiments:
           - { name: absent, weight: 25 }
 "#;
 
-#[tokio::test]
-async fn provider_agrees_with_envoy() -> Result<()> {
+async fn agree_on(count: usize) -> Result<()> {
     let script = std::env::var("OPENFEATURE_PATH")
         .context("set OPENFEATURE_PATH=$(tests/find-openfeature)")?;
     let service = policy("");
@@ -45,7 +43,7 @@ async fn provider_agrees_with_envoy() -> Result<()> {
             script,
             format!("http://{}", stack.controller.address()),
             stack.controller.token(),
-            UNITS.to_string(),
+            count.to_string(),
         ]);
         let output = tokio::task::spawn_blocking(move || node.output()).await??;
         ensure!(
@@ -57,12 +55,12 @@ async fn provider_agrees_with_envoy() -> Result<()> {
         let evaluated = evaluated.collect::<Result<Vec<_>, _>>()?;
         let green = evaluated.iter().filter(|it| it["new_cart"] == true).count();
         let units = [
-            ("/experiment/groups/0/units", json!(UNITS - green)),
+            ("/experiment/groups/0/units", json!(count - green)),
             ("/experiment/groups/1/units", json!(green)),
         ];
         results_with(stack, &units).await?;
 
-        let requests = (0..UNITS)
+        let requests = (0..count)
             .map(|user| page(user).header("x-ring", if user % 2 == 1 { "beta" } else { "stable" }));
         let answers = ask_all(stack.envoy.address(), requests.collect()).await?;
         ensure!(answers.len() == evaluated.len());
@@ -82,4 +80,16 @@ async fn provider_agrees_with_envoy() -> Result<()> {
         results_with(stack, &units).await.map(drop)
     })
     .await
+}
+
+#[tokio::test]
+async fn provider_agrees_with_envoy() -> Result<()> {
+    agree_on(500).await
+}
+
+mod long {
+    #[tokio::test]
+    async fn provider_agrees_with_envoy_on_10_000_units() -> anyhow::Result<()> {
+        super::agree_on(10_000).await
+    }
 }
