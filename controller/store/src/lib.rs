@@ -21,12 +21,10 @@ mod sqlite;
 mod tables;
 mod take_over;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use ombre_plan::document::Revision;
-use ombre_release::duration::Moment;
 use parking_lot::Mutex;
 
 use postgres::Postgres;
@@ -121,28 +119,6 @@ impl Store {
     pub fn migrate(server: &PostgresServer) -> Result<(i64, i64), StoreError> {
         let schemas = postgres::migrate(server)?;
         ExperimentStore::migrate(server).map(|()| schemas)
-    }
-
-    /// The roles other than the owner that may use the tables of a PostgreSQL database.
-    pub fn other_roles(server: &PostgresServer) -> Result<Vec<String>, StoreError> {
-        postgres::other_roles(server)
-    }
-
-    /// The releases of a PostgreSQL database that went back in time; `None` if it did not.
-    pub fn behind(
-        server: &PostgresServer,
-    ) -> Result<Option<BTreeMap<String, StoredRelease>>, StoreError> {
-        postgres::behind::find(server)
-    }
-
-    /// Lets controllers go on from a database that went back in time. Releases without an owner go on as it has them.
-    pub fn accept(
-        server: &PostgresServer,
-        owners: &BTreeMap<String, Owner>,
-        by: (&str, &str),
-        now: Moment,
-    ) -> Result<(), StoreError> {
-        postgres::behind::accept(server, owners, by, now)
     }
 
     /// Notes a revision that Envoys may have. No controller leads with a database that does not know it.

@@ -24,7 +24,7 @@ use crate::freshness::Lease;
 use crate::sql::{Db, SqlError, SqlResult, Transaction};
 use crate::sqlite::schema;
 use crate::tables::published;
-use crate::{StoreError, Stored};
+use crate::{Store, StoreError, Stored};
 pub use address::PostgresAddressError;
 use leader::Rival;
 use readers::Readers;
@@ -278,15 +278,17 @@ pub(crate) fn migrate(server: &PostgresServer) -> Result<(i64, i64), StoreError>
     Ok((found, schema::known()))
 }
 
-/// The roles other than the owner that have privileges on the tables that decide access and traffic.
-pub(crate) fn other_roles(server: &PostgresServer) -> Result<Vec<String>, StoreError> {
-    let sql = "SELECT DISTINCT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE CAST(pg_get_userbyid(grantee) AS TEXT) END
-        FROM pg_class, aclexplode(relacl)
-        WHERE grantee <> relowner AND oid IN (to_regclass('access_files'), to_regclass('sessions'), to_regclass('releases'))
-        ORDER BY 1";
-    with_tables(server, BEGIN_READING, |db| {
-        db.query(sql, &[], |row| row.get(0))
-    })
+impl Store {
+    /// The roles other than the owner that have privileges on the tables of PostgreSQL that decide access and traffic.
+    pub fn other_roles(server: &PostgresServer) -> Result<Vec<String>, StoreError> {
+        let sql = "SELECT DISTINCT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE CAST(pg_get_userbyid(grantee) AS TEXT) END
+            FROM pg_class, aclexplode(relacl)
+            WHERE grantee <> relowner AND oid IN (to_regclass('access_files'), to_regclass('sessions'), to_regclass('releases'))
+            ORDER BY 1";
+        with_tables(server, BEGIN_READING, |db| {
+            db.query(sql, &[], |row| row.get(0))
+        })
+    }
 }
 
 /// Everything that a start needs, without opening the store. `None` if rows are damaged.

@@ -12,7 +12,7 @@ use super::{BEGIN_READING, Postgres, PostgresServer, with_tables};
 use crate::sql::{Db, SqlResult};
 use crate::tables::history::{self, EntryKind, NewEntry};
 use crate::tables::{releases, revisions};
-use crate::{StoreError, StoredRelease};
+use crate::{Store, StoreError, StoredRelease};
 
 /// Which version takes the writes of a release from now on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,45 +32,47 @@ impl Postgres {
     }
 }
 
-/// The releases of a database that is behind; `None` if it is not.
-pub(crate) fn find(
-    server: &PostgresServer,
-) -> Result<Option<BTreeMap<String, StoredRelease>>, StoreError> {
-    with_tables(server, BEGIN_READING, |db| {
-        let is_behind = newest(db, "")? > revisions::read(db)?.last;
-        is_behind.then(|| releases::read(db)).transpose()
-    })
-}
+impl Store {
+    /// The releases of a PostgreSQL database that went back in time; `None` if it did not.
+    pub fn behind(
+        server: &PostgresServer,
+    ) -> Result<Option<BTreeMap<String, StoredRelease>>, StoreError> {
+        with_tables(server, BEGIN_READING, |db| {
+            let is_behind = newest(db, "")? > revisions::read(db)?.last;
+            is_behind.then(|| releases::read(db)).transpose()
+        })
+    }
 
-/// Lets controllers lead again. Each release goes on with its new owner.
-pub(crate) fn accept(
-    server: &PostgresServer,
-    owners: &BTreeMap<String, Owner>,
-    by: (&str, &str),
-    now: Moment,
-) -> Result<(), StoreError> {
-    with_tables(server, "BEGIN", |change| {
-        let newest = newest(change, "FOR UPDATE")?;
-        for mut record in releases::read(change)?.into_values() {
-            let owner = owners.get(&record.service).copied();
-            if owner == Some(Owner::Stable) {
-                let (actor, reason) = (by.0.to_owned(), by.1.to_owned());
-                let since = now;
-                record.release.keep_failed_back(Pause {
-                    actor,
-                    reason,
-                    since,
-                });
+    /// Lets controllers go on from a database that went back in time. Releases without an owner go on as it has them.
+    pub fn accept(
+        server: &PostgresServer,
+        owners: &BTreeMap<String, Owner>,
+        by: (&str, &str),
+        now: Moment,
+    ) -> Result<(), StoreError> {
+        with_tables(server, "BEGIN", |change| {
+            let newest = newest(change, "FOR UPDATE")?;
+            for mut record in releases::read(change)?.into_values() {
+                let owner = owners.get(&record.service).copied();
+                if owner == Some(Owner::Stable) {
+                    let (actor, reason) = (by.0.to_owned(), by.1.to_owned());
+                    let since = now;
+                    record.release.keep_failed_back(Pause {
+                        actor,
+                        reason,
+                        since,
+                    });
+                }
+                if owner.is_some() {
+                    releases::write(change, &record)?;
+                    history::add(change, &record.service, &[entry(&record.release, by, now)])?;
+                }
             }
-            if owner.is_some() {
-                releases::write(change, &record)?;
-                history::add(change, &record.service, &[entry(&record.release, by, now)])?;
-            }
-        }
-        revisions::publish_above(change, newest)?;
-        let free = "UPDATE leader SET epoch = epoch + 1, heartbeat = 0, newest = 0";
-        change.execute(free, &[]).map(drop)
-    })
+            revisions::publish_above(change, newest)?;
+            let free = "UPDATE leader SET epoch = epoch + 1, heartbeat = 0, newest = 0";
+            change.execute(free, &[]).map(drop)
+        })
+    }
 }
 
 /// The newest revision that a controller has published and the database does not know.

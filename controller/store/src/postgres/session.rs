@@ -2,7 +2,6 @@
 //! cannot be used, and not one for which everything waits.
 
 use std::cell::Cell;
-use std::fmt;
 use std::io;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -34,6 +33,7 @@ static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
 });
 
 /// A connection.
+#[derive(Debug)]
 pub(crate) struct Session {
     client: Client,
     /// Set after a timeout, because the late answer would be taken for the next one, and when the server has become
@@ -105,12 +105,6 @@ impl Session {
             _ => {}
         }
         answer
-    }
-}
-
-impl fmt::Debug for Session {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Session").finish_non_exhaustive()
     }
 }
 
