@@ -232,10 +232,7 @@ fn replace(db: &mut Connection, backup: &Path, record: &RestoreRecord) -> SqlRes
     let before = revisions::read(&shared)?;
     let tables =
         "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'";
-    let tables = change
-        .prepare(tables)?
-        .query_map([], |row| row.get(0))?
-        .collect::<rusqlite::Result<Vec<String>>>()?;
+    let tables: Vec<String> = shared.query(tables, &[], |row| row.get(0))?;
     // Triggers count the rows of a sync log, and keep the audit log. A session that has ended must not come back.
     let is_copied = |table: &&String| {
         !table.starts_with("audit")

@@ -8,7 +8,7 @@ pub(crate) mod schema;
 use std::path::{Path, PathBuf};
 
 use parking_lot::{Mutex, MutexGuard};
-use rusqlite::{Connection, TransactionBehavior};
+use rusqlite::Connection;
 
 use crate::directory::{self, Lock};
 use crate::sql::{Db, SqlError, SqlResult, Transaction};
@@ -160,15 +160,7 @@ impl Sqlite {
         &self,
         work: impl FnOnce(&Transaction<'_>) -> SqlResult<T>,
     ) -> Result<T, StoreError> {
-        let mut db = self.db();
-        let write = || {
-            // Another process may write between a first read and a first write, so that the lock comes first.
-            let change = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            let done = work(&Transaction::new(Db::Sqlite(&change)))?;
-            change.commit()?;
-            Ok(done)
-        };
-        write().map_err(|error: SqlError| self.failed(error))
+        connection::transaction(&mut self.db(), work).map_err(|error| self.failed(error))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
-use rusqlite::{Connection, TransactionBehavior};
+use rusqlite::Connection;
 use rustix::fs::statvfs;
 
 use super::schema;
@@ -105,13 +105,7 @@ impl Database {
         work: impl FnOnce(&Transaction<'_>) -> SqlResult<T>,
     ) -> Result<T, StoreError> {
         let written = || match self {
-            Self::Sqlite(file) => {
-                let mut writer = file.writer.lock();
-                let change = writer.transaction_with_behavior(TransactionBehavior::Immediate)?;
-                let done = work(&Transaction::new(Db::Sqlite(&change)))?;
-                change.commit()?;
-                Ok(done)
-            }
+            Self::Sqlite(file) => connection::transaction(&mut file.writer.lock(), work),
             Self::Postgres(database) => {
                 let mut writer = database.writer.lock();
                 let session = writer.take().filter(|session| !session.is_broken());

@@ -1,7 +1,7 @@
 //! Moves everything between a file of SQLite and a PostgreSQL database. Both have the same tables, and so rows are copied as
 //! they are.
 
-use rusqlite::{Connection, params_from_iter};
+use rusqlite::Connection;
 use tokio_postgres::types::Type;
 
 use crate::sql::{Db, Parameter, SqlResult, Transaction};
@@ -29,13 +29,12 @@ impl Table {
     fn all(sqlite: &Connection) -> SqlResult<Vec<Self>> {
         let tables = "SELECT name FROM sqlite_schema
             WHERE type = 'table' AND name NOT LIKE 'sqlite_%' AND name NOT LIKE 'experiment_%' ORDER BY name";
-        let mut tables = sqlite.prepare(tables)?;
-        let names = tables.query_map([], |row| row.get::<_, String>(0))?;
-        let names = names.collect::<rusqlite::Result<Vec<_>>>()?;
+        let db = Db::Sqlite(sqlite);
+        let names: Vec<String> = db.query(tables, &[], |row| row.get(0))?;
         let copied = names.into_iter().filter(|it| !LEFT_OUT.contains(&&**it));
         let tables = copied.map(|name| {
-            let mut columns = sqlite.prepare("SELECT name, type FROM pragma_table_info(?1)")?;
-            let columns = columns.query_map([&name], |row| {
+            let columns = "SELECT name, type FROM pragma_table_info(?1)";
+            let columns = db.query(columns, &[&name], |row| {
                 let kind: String = row.get(1)?;
                 let kind = match kind.as_str() {
                     "INTEGER" => Type::INT8,
@@ -44,7 +43,6 @@ impl Table {
                 };
                 Ok((row.get(0)?, kind))
             })?;
-            let columns = columns.collect::<rusqlite::Result<_>>()?;
             Ok(Self { name, columns })
         });
         tables.collect()
@@ -55,10 +53,20 @@ impl Table {
         names.collect::<Vec<_>>().join(", ")
     }
 
-    /// `?1, ?2` and so on.
-    fn places(&self) -> String {
+    /// Adds the rows that the table has in one database to the other one.
+    fn copy(&self, from: &Db<'_>, to: &Transaction<'_>) -> SqlResult<()> {
         let places = (1..=self.columns.len()).map(|number| format!("?{number}"));
-        places.collect::<Vec<_>>().join(", ")
+        let (columns, places) = (self.column_names(), Vec::from_iter(places).join(", "));
+        let into = format!("INTO {} ({columns}) VALUES ({places})", self.name);
+        let sql = match **to {
+            Db::Sqlite(_) => format!("INSERT OR REPLACE {into}"),
+            Db::Postgres(_) => format!("INSERT {into} ON CONFLICT DO NOTHING"),
+        };
+        for row in self.rows(from)? {
+            let values: Vec<&dyn Parameter> = row.iter().map(|value| &**value).collect();
+            to.execute(&sql, &values)?;
+        }
+        Ok(())
     }
 
     fn rows(&self, db: &Db<'_>) -> SqlResult<Vec<Vec<Box<dyn Parameter>>>> {
@@ -79,33 +87,20 @@ impl Table {
 
 /// Copies everything into an empty database of SQLite with the tables of this release.
 pub(crate) fn to_sqlite(db: &Db<'_>, sqlite: &Connection) -> SqlResult<()> {
-    for table in Table::all(sqlite)? {
-        let (name, columns, places) = (&table.name, table.column_names(), table.places());
-        let sql = format!("INSERT OR REPLACE INTO {name} ({columns}) VALUES ({places})");
-        for row in table.rows(db)? {
-            let values = row.iter().map(|value| &**value as &dyn rusqlite::ToSql);
-            sqlite
-                .prepare_cached(&sql)?
-                .execute(params_from_iter(values))?;
-        }
-    }
-    Ok(())
+    let to = Transaction::new(Db::Sqlite(sqlite));
+    Table::all(sqlite)?
+        .iter()
+        .try_for_each(|it| it.copy(db, &to))
 }
 
 /// Replaces everything by what a database of SQLite has. The audit log keeps what it has, and gets back what it lacks.
 pub(crate) fn from_sqlite(change: &Transaction<'_>, sqlite: &Connection) -> SqlResult<()> {
     let before = revisions::read(change)?;
     for table in Table::all(sqlite)? {
-        let (name, columns, places) = (&table.name, table.column_names(), table.places());
-        if name != "audit" {
-            change.execute(&format!("DELETE FROM {name}"), &[])?;
+        if table.name != "audit" {
+            change.execute(&format!("DELETE FROM {}", table.name), &[])?;
         }
-        let sql =
-            format!("INSERT INTO {name} ({columns}) VALUES ({places}) ON CONFLICT DO NOTHING");
-        for row in table.rows(&Db::Sqlite(sqlite))? {
-            let values: Vec<&dyn Parameter> = row.iter().map(|value| &**value).collect();
-            change.execute(&sql, &values)?;
-        }
+        table.copy(&Db::Sqlite(sqlite), change)?;
     }
     let next = "SELECT setval(pg_get_serial_sequence('history', 'id'),
         (SELECT COALESCE(MAX(id), 0) + 1 FROM history), FALSE)";

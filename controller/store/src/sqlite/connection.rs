@@ -4,11 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use rusqlite::{Connection, OpenFlags};
+use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 
 use crate::StoreError;
 use crate::directory::{beside, make_private};
-use crate::sql::{Db, SqlResult};
+use crate::sql::{Db, SqlResult, Transaction};
 
 /// How long a write waits for another process, such as `ombre restore`, before it fails.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -46,6 +46,18 @@ pub(crate) fn open_read_only(path: &Path, fix: &'static str) -> Result<Connectio
         Ok(db)
     };
     configure().map_err(|error| StoreError::of_database(path, error))
+}
+
+/// Commits all of `work` or nothing.
+pub(crate) fn transaction<T>(
+    db: &mut Connection,
+    work: impl FnOnce(&Transaction<'_>) -> SqlResult<T>,
+) -> SqlResult<T> {
+    // Another process may write between a first read and a first write, so that the lock comes first.
+    let change = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    let done = work(&Transaction::new(Db::Sqlite(&change)))?;
+    change.commit()?;
+    Ok(done)
 }
 
 /// A number that changes when another connection has committed something.
