@@ -25,35 +25,22 @@ pub(super) fn message(
     critical: &[RouteStatistic],
     has_shadows: bool,
 ) -> RouteConfiguration {
-    let is_decided = HeaderMatcher {
-        name: CLUSTER_HEADER.to_owned(),
-        header_match_specifier: Some(HeaderMatchSpecifier::PresentMatch(true)),
-        ..HeaderMatcher::default()
+    let is_decided = header(CLUSTER_HEADER, HeaderMatchSpecifier::PresentMatch(true));
+    let decided = |name: &str, headers| {
+        let by_header = ClusterSpecifier::ClusterHeader(CLUSTER_HEADER.to_owned());
+        route(name, headers, by_header, listener.timeout)
     };
-    let by_header = ClusterSpecifier::ClusterHeader(CLUSTER_HEADER.to_owned());
     let default = ClusterSpecifier::Cluster(listener.default_cluster.clone());
-    let counted = critical.iter().map(|critical| Route {
-        stat_prefix: critical.name.clone(),
-        ..route(
-            &critical.name,
-            vec![
-                begins("x-ombre-decision", &critical.decision),
-                no_preflight(),
-            ],
-            by_header.clone(),
-            listener.timeout,
-        )
+    let counted = critical.iter().map(|critical| {
+        let decision = begins("x-ombre-decision", &critical.decision);
+        Route {
+            stat_prefix: critical.name.clone(),
+            ..decided(&critical.name, vec![decision, no_preflight()])
+        }
     });
     let mut routes: Vec<Route> = counted.collect();
-    routes.extend([
-        route(
-            "decided",
-            vec![is_decided],
-            by_header.clone(),
-            listener.timeout,
-        ),
-        route("default", Vec::new(), default, listener.timeout),
-    ]);
+    routes.push(decided("decided", vec![is_decided]));
+    routes.push(route("default", Vec::new(), default, listener.timeout));
     if has_shadows {
         routes.iter_mut().for_each(copy_to_shadow);
     }
@@ -110,18 +97,24 @@ fn copy_to_shadow(route: &mut Route) {
 /// better than it is.
 fn no_preflight() -> HeaderMatcher {
     HeaderMatcher {
-        name: ":method".to_owned(),
-        header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(exactly("OPTIONS"))),
         invert_match: true,
-        ..HeaderMatcher::default()
+        ..equals(":method", "OPTIONS")
     }
+}
+
+fn equals(name: &str, text: &str) -> HeaderMatcher {
+    header(name, HeaderMatchSpecifier::StringMatch(exactly(text)))
 }
 
 fn begins(name: &str, text: &str) -> HeaderMatcher {
     let text = matcher(MatchPattern::Prefix(text.to_owned()));
+    header(name, HeaderMatchSpecifier::StringMatch(text))
+}
+
+fn header(name: &str, test: HeaderMatchSpecifier) -> HeaderMatcher {
     HeaderMatcher {
         name: name.to_owned(),
-        header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(text)),
+        header_match_specifier: Some(test),
         ..HeaderMatcher::default()
     }
 }
@@ -155,12 +148,6 @@ fn response_headers() -> Vec<HeaderValueOption> {
 fn virtual_cluster(cohort: &CohortLabel) -> VirtualCluster {
     VirtualCluster {
         name: cohort.name.clone(),
-        headers: vec![HeaderMatcher {
-            name: "x-ombre-group".to_owned(),
-            header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(exactly(
-                &cohort.header,
-            ))),
-            ..HeaderMatcher::default()
-        }],
+        headers: vec![equals("x-ombre-group", &cohort.header)],
     }
 }

@@ -7,7 +7,7 @@ use std::mem;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use futures_util::stream::{Stream, unfold};
+use futures_util::stream::{Stream, poll_fn};
 use ombre_listen::{LogLimit, Peer};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
@@ -88,7 +88,7 @@ pub(super) fn open<W: Encoding>(
     let authorization = authorization.map(|value| value.as_encoded_bytes().to_vec());
     let authorizer = &shared.server.authorizer;
     let authorized = authorizer.authorize(&client.peer, authorization.as_deref());
-    let (outbound, receiver) = mpsc::channel(1);
+    let (outbound, mut receiver) = mpsc::channel(1);
     let shared = Arc::clone(shared);
     let inbound = request.into_inner();
     tokio::spawn(async move {
@@ -107,10 +107,7 @@ pub(super) fn open<W: Encoding>(
         }
         drop(place);
     });
-    let responses = unfold(receiver, async |mut receiver| {
-        let response = receiver.recv().await?;
-        Some((response, receiver))
-    });
+    let responses = poll_fn(move |cx| receiver.poll_recv(cx));
     Ok(Response::new(Box::pin(responses)))
 }
 
