@@ -193,17 +193,17 @@ impl Client {
 impl Accepted {
     /// Agrees on TLS, where the listener has TLS. `None` when that fails, takes too long or the server stops.
     pub async fn secure(mut self) -> Option<Connection> {
+        let (listener, address) = (self.kind, self.client.address);
+        let ready = move |stream, peer| Connection {
+            stream,
+            peer,
+            address,
+            hangup: Hangup::default(),
+            _place: self.place,
+        };
         let (tcp, tls) = match (self.socket, self.tls) {
             (Either::Left(tcp), Some(tls)) => (tcp, tls),
-            (socket, _) => {
-                return Some(Connection {
-                    stream: Either::Left(socket),
-                    peer: self.client.peer,
-                    address: self.client.address,
-                    hangup: Hangup::default(),
-                    _place: self.place,
-                });
-            }
+            (socket, _) => return Some(ready(Either::Left(socket), self.client.peer)),
         };
         // Boxed, so that a task that goes on to serve the connection does not keep the size of a handshake.
         let handshake = Box::pin(tls.accept(tcp));
@@ -211,19 +211,11 @@ impl Accepted {
             agreed = timeout(self.handshake_limit, handshake) => agreed,
             _ = self.stop.wait_for(|stop| *stop) => return None,
         };
-        let (listener, address) = (self.kind, self.client.address);
         let client = address.map(display);
         match agreed {
             Ok(Ok((stream, names))) => {
-                return Some(Connection {
-                    stream: Either::Right(stream),
-                    peer: Peer::Network {
-                        certificate: names.map(Arc::new),
-                    },
-                    address,
-                    hangup: Hangup::default(),
-                    _place: self.place,
-                });
+                let certificate = names.map(Arc::new);
+                return Some(ready(Either::Right(stream), Peer::Network { certificate }));
             }
             Ok(Err(error)) if error.kind() == ErrorKind::InvalidData => {
                 if HANDSHAKES.pass(&error.to_string()) {

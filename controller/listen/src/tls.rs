@@ -241,9 +241,7 @@ impl FileContents {
         let config = Arc::new(config);
         Ok(Loaded { config, end })
     }
-}
 
-impl FileContents {
     /// Verifies the certificates of clients.
     fn verifier(
         &self,
