@@ -8,7 +8,7 @@ use crate::names::Key;
 use crate::service::Service;
 
 /// All objects of one kind.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Listing<T> {
     /// `None` until a list has been read to its end. A later list replaces it only then.
     pub items: Option<BTreeMap<Key, Arc<T>>>,
@@ -61,15 +61,6 @@ impl<T> Default for Listing<T> {
         Self {
             items: None,
             failure: None,
-        }
-    }
-}
-
-impl<T> Clone for Listing<T> {
-    fn clone(&self) -> Self {
-        Self {
-            items: self.items.clone(),
-            failure: self.failure.clone(),
         }
     }
 }

@@ -3,9 +3,9 @@
 
 use std::borrow::Cow;
 
-use kube::Resource;
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use kube::core::DynamicResourceScope;
+use kube::{Resource, ResourceExt};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
@@ -43,13 +43,7 @@ fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMe
 
 impl Object {
     pub(super) fn key(&self) -> Key {
-        let ObjectMeta {
-            namespace, name, ..
-        } = &self.metadata;
-        Key::new(
-            namespace.as_deref().unwrap_or_default(),
-            name.as_deref().unwrap_or_default(),
-        )
+        Key::new(&self.namespace().unwrap_or_default(), &self.name_any())
     }
 
     pub(super) fn spec(&self) -> &str {

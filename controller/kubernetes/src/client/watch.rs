@@ -28,11 +28,13 @@ const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 
 /// A kind of object.
-trait Kind: Sized {
+trait Kind: PartialEq + Sized {
     fn read(object: &Object) -> Self;
     fn listing(objects: &mut Objects) -> &mut Listing<Self>;
     /// Whether both give the same documents.
-    fn is_equivalent(&self, other: &Self) -> bool;
+    fn is_equivalent(&self, other: &Self) -> bool {
+        self == other
+    }
 }
 
 pub(super) async fn all(
@@ -193,10 +195,6 @@ impl Kind for Deployment {
     fn listing(objects: &mut Objects) -> &mut Listing<Self> {
         &mut objects.deployments
     }
-
-    fn is_equivalent(&self, other: &Self) -> bool {
-        self == other
-    }
 }
 
 impl Kind for Service {
@@ -206,10 +204,6 @@ impl Kind for Service {
 
     fn listing(objects: &mut Objects) -> &mut Listing<Self> {
         &mut objects.services
-    }
-
-    fn is_equivalent(&self, other: &Self) -> bool {
-        self == other
     }
 }
 
