@@ -12,6 +12,7 @@ mod goal;
 mod guardrail;
 mod listener;
 mod mint;
+mod number;
 mod percent;
 mod rollout;
 mod scalar_or_map;

@@ -1,11 +1,11 @@
 //! Fractions, as people write them.
 
 use std::borrow::Cow;
-use std::fmt;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
+
+use super::number::NumberOrText;
 
 /// A fraction: `0.01` or `1%`.
 pub(super) struct Fraction(pub(super) f64);
@@ -17,38 +17,17 @@ pub(super) fn fraction<'de, D: Deserializer<'de>>(field: D) -> Result<Option<f64
 
 impl<'de> Deserialize<'de> for Fraction {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(FractionVisitor).map(Self)
+        let expected = "a fraction, like `0.01` or `1%`";
+        let number = deserializer.deserialize_any(NumberOrText { expected, parse });
+        number.map(Self)
     }
 }
 
-struct FractionVisitor;
-
-impl Visitor<'_> for FractionVisitor {
-    type Value = f64;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a fraction, like `0.01` or `1%`")
-    }
-
-    fn visit_f64<E: Error>(self, fraction: f64) -> Result<f64, E> {
-        Ok(fraction)
-    }
-
-    fn visit_u64<E: Error>(self, fraction: u64) -> Result<f64, E> {
-        Ok(fraction as f64)
-    }
-
-    fn visit_i64<E: Error>(self, fraction: i64) -> Result<f64, E> {
-        Ok(fraction as f64)
-    }
-
-    fn visit_str<E: Error>(self, text: &str) -> Result<f64, E> {
-        let fraction = match text.trim().strip_suffix('%') {
-            // A division by 100 would round, and `0.7%` would differ from `0.007`.
-            Some(percent) => format!("{}e-2", percent.trim_end()).parse(),
-            None => text.trim().parse(),
-        };
-        fraction.map_err(|_| E::invalid_value(Unexpected::Str(text), &self))
+fn parse(text: &str) -> Option<f64> {
+    match text.trim().strip_suffix('%') {
+        // A division by 100 would round, and `0.7%` would differ from `0.007`.
+        Some(percent) => format!("{}e-2", percent.trim_end()).parse().ok(),
+        None => text.trim().parse().ok(),
     }
 }
 

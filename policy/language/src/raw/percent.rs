@@ -1,10 +1,10 @@
 //! Percentages, as people write them.
 
-use std::fmt;
-
 use schemars::JsonSchema;
-use serde::de::{Error, Unexpected, Visitor};
+use serde::de::Unexpected;
 use serde::{Deserialize, Deserializer};
+
+use super::number::NumberOrText;
 
 /// A percentage: `12.5`, `12.5%` or `"12.5%"`.
 #[derive(Clone, Copy, Debug, PartialEq, JsonSchema)]
@@ -12,7 +12,9 @@ pub struct Percent(#[schemars(range(min = 0, max = 100))] pub f64);
 
 impl<'de> Deserialize<'de> for Percent {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(PercentVisitor)
+        let expected = "a percentage, like `25` or `0.5`";
+        let number = deserializer.deserialize_any(NumberOrText { expected, parse });
+        number.map(Self)
     }
 }
 
@@ -23,38 +25,13 @@ impl Percent {
             Unexpected::Float(percent) => Some(Self(percent)),
             Unexpected::Unsigned(percent) => Some(Self(percent as f64)),
             Unexpected::Signed(percent) => Some(Self(percent as f64)),
-            Unexpected::Str(text) => {
-                let number = text.strip_suffix('%').unwrap_or(text).trim_end().parse();
-                number.ok().map(Self)
-            }
+            Unexpected::Str(text) => parse(text).map(Self),
             _ => None,
         }
     }
 }
 
-struct PercentVisitor;
-
-impl Visitor<'_> for PercentVisitor {
-    type Value = Percent;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a percentage, like `25` or `0.5`")
-    }
-
-    fn visit_f64<E: Error>(self, percent: f64) -> Result<Percent, E> {
-        Ok(Percent(percent))
-    }
-
-    fn visit_u64<E: Error>(self, percent: u64) -> Result<Percent, E> {
-        Ok(Percent(percent as f64))
-    }
-
-    fn visit_i64<E: Error>(self, percent: i64) -> Result<Percent, E> {
-        Ok(Percent(percent as f64))
-    }
-
-    fn visit_str<E: Error>(self, text: &str) -> Result<Percent, E> {
-        let found = Unexpected::Str(text);
-        Percent::of(found).ok_or_else(|| E::invalid_value(found, &self))
-    }
+fn parse(text: &str) -> Option<f64> {
+    let number = text.strip_suffix('%').unwrap_or(text);
+    number.trim_end().parse().ok()
 }
