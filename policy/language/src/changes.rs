@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::compile::compile;
 pub use crate::load::{FieldChange, Fields};
-use crate::policy::{Policy, Service, SlotTables};
+use crate::policy::{Policy, SlotTables};
 pub use users::{Shares, UserChanges};
 
 /// A policy with everything that decides about users beside it.
@@ -66,7 +66,7 @@ pub fn changed_services(
     let names: BTreeSet<&String> = names.into_iter().flatten().collect();
     let mut changed = Vec::new();
     for name in names {
-        let change = match [before, after].map(|side| side.service(name)) {
+        let change = match [before, after].map(|side| side.policy.service(name)) {
             [None, _] => ChangeKind::Added,
             [_, None] => ChangeKind::Removed,
             [Some(_), Some(_)] if released.contains(name) || before.differs(after, name) => {
@@ -82,7 +82,7 @@ pub fn changed_services(
         change,
         fields: before.fields.changes_of(after.fields, name),
         users: users::compare(before, after, name, sample),
-        audiences: audiences::compare(before.service(name), after.service(name)),
+        audiences: audiences::compare(before.policy.service(name), after.policy.service(name)),
     });
     changed.collect()
 }
@@ -99,20 +99,16 @@ pub fn other_changes(before: &Side<'_>, after: &Side<'_>) -> Vec<FieldChange> {
 }
 
 impl Side<'_> {
-    fn service(&self, name: &str) -> Option<&Service> {
-        self.policy.services.iter().find(|it| it.name == name)
-    }
-
     /// Whether filters or the controller treat a service otherwise.
     fn differs(&self, other: &Self, name: &str) -> bool {
         let alone = |side: &Self| {
             let policy = Policy {
-                services: side.service(name).cloned().into_iter().collect(),
+                services: side.policy.service(name).cloned().into_iter().collect(),
                 methods: side.policy.methods.clone(),
                 ..Policy::default()
             };
             let plan = compile(&policy, side.slots).encode(&DecisionTable::default());
-            let degrade = side.service(name).and_then(|it| it.degrade.as_ref());
+            let degrade = side.policy.service(name).and_then(|it| it.degrade.as_ref());
             (
                 plan,
                 policy.releases(),

@@ -202,7 +202,7 @@ pub fn compile_without_hosts(
     let report = Report::default();
     let root = report.file("overrides").key("services");
     for name in overrides.services.keys() {
-        if !policy.services.iter().any(|service| service.name == *name) {
+        if policy.service(name).is_none() {
             let at = root.key(name);
             at.warning("is not a service of the policy");
         }

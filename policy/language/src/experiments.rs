@@ -80,7 +80,7 @@ impl Policy {
     /// A problem for each experiment whose groups no longer fit what was decided about it under `previous`.
     pub fn check_interventions(&self, previous: &SlotTables) -> Vec<Problem> {
         let all = self.services.iter().flat_map(|service| {
-            let experiments = service.layers.iter().flat_map(|layer| &layer.experiments);
+            let experiments = service.experiments();
             experiments.map(move |experiment| (&service.name, experiment))
         });
         let problems = all.filter_map(|(service, experiment)| {
@@ -92,10 +92,7 @@ impl Policy {
             let resume = format!("ombre experiment resume {service} {}", experiment.name);
             let message =
                 format!("{cause}: run `{resume}` first, or start afresh with another `salt`");
-            Some(Problem {
-                path: path.clone(),
-                ..Problem::of_file(&**file, message)
-            })
+            Some(Problem::of_field(file, path.clone(), message))
         });
         problems.collect()
     }

@@ -80,14 +80,8 @@ pub struct ExplanationStep {
 /// Explains what happens to a request. A minted unit is all zeros here.
 pub fn explain(active: &mut ActivePlan, question: &Question) -> Explanation {
     let (plan, headers) = (active.snapshot(), question.encoded());
-    let mut scratch = Scratch::default();
-    let verdict = decide(
-        plan,
-        &headers,
-        KnownClient::ANONYMOUS,
-        &mut scratch,
-        [0; 16],
-    );
+    let (client, mut scratch) = (KnownClient::ANONYMOUS, Scratch::default());
+    let verdict = decide(plan, &headers, client, &mut scratch, [0; 16]);
     Explanation::of(&Trace::of(verdict))
 }
 
@@ -123,7 +117,7 @@ pub fn explain_client(
     explanation.headers = Vec::new();
     explanation.steps.retain(|step| OF_ALL.contains(&step.name));
     let drawn = "Envoy generates one for each new visitor, who keeps it in a cookie";
-    explanation.steps.push(step("unit", drawn.to_owned()));
+    explanation.add_step("unit", drawn.to_owned());
     if counts.len() < 2 {
         return explanation;
     }

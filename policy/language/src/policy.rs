@@ -101,6 +101,11 @@ impl Policy {
         &self.notes
     }
 
+    /// The service with this name.
+    pub(crate) fn service(&self, name: &str) -> Option<&Service> {
+        self.services.iter().find(|service| service.name == name)
+    }
+
     /// The numbers of services, versions and routes.
     pub fn size(&self) -> (usize, usize, usize) {
         let versions = self.services.iter().map(|service| service.versions.len());
@@ -127,10 +132,7 @@ impl Policy {
     /// The names of the services, each with the file that defines it.
     pub fn files_of_services(&self) -> impl Iterator<Item = (&str, &str)> {
         let services = self.services.iter();
-        services.filter_map(|service| {
-            let route = service.routes.first()?;
-            Some((service.name.as_str(), &*route.place.file))
-        })
+        services.map(|service| (service.name.as_str(), &*service.place.file))
     }
 
     /// All versions, each as service, version and Envoy cluster.

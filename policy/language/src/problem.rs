@@ -35,6 +35,14 @@ impl Problem {
             message: message.into(),
         }
     }
+
+    /// A problem of the field at `path`, whose line is not known.
+    pub(crate) fn of_field(file: &str, path: String, message: impl Into<String>) -> Self {
+        Self {
+            path,
+            ..Self::of_file(file, message)
+        }
+    }
 }
 
 impl Problems {

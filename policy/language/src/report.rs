@@ -51,12 +51,9 @@ impl Report {
 
 impl Place {
     fn problem(&self, message: impl Into<String>) -> Problem {
-        let problem = Problem::of_file(&*self.file, message);
-        let (path, line) = (self.path.clone(), self.document);
         Problem {
-            path,
-            line,
-            ..problem
+            line: self.document,
+            ..Problem::of_field(&self.file, self.path.clone(), message)
         }
     }
 }

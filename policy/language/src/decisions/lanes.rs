@@ -34,7 +34,7 @@ impl Policy {
     /// The versions that fall back to the default version while they have no host.
     pub fn lanes(&self) -> impl Iterator<Item = Lane<'_>> {
         self.services.iter().flat_map(|service| {
-            let default = service.versions.get(usize::from(service.default));
+            let default = service.version(service.default);
             let lanes = service
                 .versions
                 .iter()
@@ -60,7 +60,7 @@ impl Compiled {
         for (service, (own, published)) in policy.services.iter().zip(tables) {
             let is_own = |version| own.degraded.iter().any(|(of, _)| *of == version);
             let fallen = published.degraded.iter().filter(|(of, _)| !is_own(*of));
-            let fallen = fallen.filter_map(|(of, _)| service.versions.get(usize::from(*of)));
+            let fallen = fallen.filter_map(|(of, _)| service.version(*of));
             let lanes = fallen.filter(|version| version.on_no_hosts == OnNoHosts::Default);
             hostless.extend(lanes.map(|version| version.cluster.clone()));
         }

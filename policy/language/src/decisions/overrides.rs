@@ -229,7 +229,7 @@ impl Overrides {
         let root = file.key("services");
         for (name, overrides) in &self.services {
             let at = root.key(name);
-            match policy.services.iter().find(|service| service.name == *name) {
+            match policy.service(name) {
                 Some(service) => {
                     let all = all.services.get(name).unwrap_or(overrides);
                     overrides.check(&at, all, service, now);

@@ -58,7 +58,7 @@ impl PlanNames {
                 first_route,
             };
             first_route += names.routes.len();
-            let service = policy.services.iter().find(|it| it.name == names.name);
+            let service = policy.service(&names.name);
             match (service, decided.services.get(&names.name)) {
                 (Some(service), Some(holds)) => {
                     compile_service(&names.translate(service, holds), &numbering)
@@ -79,7 +79,7 @@ impl ServiceNames {
     /// What these decisions mean for filters that do not know the versions and the candidate of `service`.
     fn translate(&self, service: &Service, holds: &ServiceDecisions) -> ServiceDecisions {
         let mut holds = holds.clone();
-        let default = service.versions.get(usize::from(service.default));
+        let default = service.version(service.default);
         let default = default.map_or("", |version| &version.name);
         let candidate = service.attempt().map(|attempt| attempt.candidate);
         if self.candidate.is_none() {

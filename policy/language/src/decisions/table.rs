@@ -63,10 +63,7 @@ pub(super) fn compile_service(holds: &ServiceDecisions, names: &Numbering<'_>) -
     let degraded = holds.degraded.iter();
     let frozen = holds.frozen.iter().flat_map(|(name, Freezes(freezes))| {
         let version = version(name);
-        let freezes = freezes
-            .iter()
-            .map(|(end, retry_after)| (*end, *retry_after));
-        freezes.filter_map(move |(end, retry_after)| {
+        freezes.iter().filter_map(move |&(end, retry_after)| {
             Some(Freeze {
                 version: version?,
                 retry_after,

@@ -49,7 +49,7 @@ fn of_service(service: &Service, decisions: &ServiceDecisions) -> Vec<VersionTra
         }
     }
     let candidate = service.candidate().map(|version| &version.name);
-    let default = service.versions.get(usize::from(service.default));
+    let default = service.version(service.default);
     let default = default.map(|it| decisions.degraded.get(&it.name).unwrap_or(&it.name));
     let versions = service.versions.iter().filter_map(|version| {
         let name = &version.name;
@@ -77,10 +77,7 @@ fn of_service(service: &Service, decisions: &ServiceDecisions) -> Vec<VersionTra
 
 /// Groups with a version of their own come first, then the rollout, then the default version.
 fn parts<'s>(service: &'s Service, decisions: &ServiceDecisions) -> Vec<Part<'s>> {
-    let name = |number: u8| {
-        let version = service.versions.get(usize::from(number));
-        version.map_or("", |version| version.name.as_str())
-    };
+    let name = |number| service.version(number).map_or("", |it| it.name.as_str());
     let mut parts = Vec::new();
     let mut left = 1.0;
     for layer in &service.layers {

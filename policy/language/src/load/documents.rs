@@ -96,11 +96,10 @@ impl<'t> Builder<'t> {
                     (ScalarStyle::Plain, None) => (text, Style::Plain),
                     _ => (text, Style::Explicit),
                 };
-                let (events, bytes, depth) = (1, text.len(), 0);
                 let size = Size {
-                    events,
-                    bytes,
-                    depth,
+                    events: 1,
+                    bytes: text.len(),
+                    depth: 0,
                 };
                 self.count(size)?;
                 let (value, alias) = (YamlValue::Leaf(text, style), None);
@@ -108,11 +107,10 @@ impl<'t> Builder<'t> {
             }
             Event::Alias(anchor) => self.alias(anchor, at)?,
             Event::MappingStart(_, anchor, _) | Event::SequenceStart(_, anchor, _) => {
-                let (events, bytes, depth) = (2, 0, 1);
                 let size = Size {
-                    events,
-                    bytes,
-                    depth,
+                    events: 2,
+                    bytes: 0,
+                    depth: 1,
                 };
                 self.count(size)?;
                 self.open.push(Open {

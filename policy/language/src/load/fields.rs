@@ -44,6 +44,8 @@ impl Fields {
     pub fn read(policies: &[SourceFile], files: &dyn Files) -> Self {
         let mut fields = Self::default();
         for file in policies {
+            let found = &mut fields.0;
+            let mut reader = FieldReader { file, files, found };
             for document in documents(&file.text).unwrap_or_default() {
                 let YamlValue::Map(root) = &document.root.value else {
                     continue;
@@ -52,8 +54,7 @@ impl Fields {
                     .iter()
                     .filter(|(key, _)| key != "apiVersion" && !is_extension(key));
                 for (key, node) in own {
-                    let reader = FieldReader { file, files };
-                    reader.read(node, key, SECRETS.contains(&key.as_ref()), &mut fields.0);
+                    reader.read(node, key, SECRETS.contains(&key.as_ref()));
                 }
             }
         }
@@ -119,16 +120,11 @@ fn service(field: &str) -> Option<(&str, &str)> {
 struct FieldReader<'r> {
     file: &'r SourceFile,
     files: &'r dyn Files,
+    found: &'r mut BTreeMap<String, Written>,
 }
 
 impl FieldReader<'_> {
-    fn read(
-        &self,
-        node: &YamlNode<'_>,
-        at: &str,
-        is_secret: bool,
-        found: &mut BTreeMap<String, Written>,
-    ) {
+    fn read(&mut self, node: &YamlNode<'_>, at: &str, is_secret: bool) {
         match &node.value {
             YamlValue::Map(entries) if !entries.is_empty() => {
                 for (key, inner) in entries.iter() {
@@ -139,9 +135,9 @@ impl FieldReader<'_> {
                         Some(_)
                             if is_experiment && service(at).is_some_and(|it| it.1.is_empty()) =>
                         {
-                            self.read_experiments(inner, &format!("{at}.experiments"), found);
+                            self.read_experiments(inner, &format!("{at}.experiments"));
                         }
-                        _ => self.read(inner, &format!("{at}.{key}"), is_secret, found),
+                        _ => self.read(inner, &format!("{at}.{key}"), is_secret),
                     }
                 }
             }
@@ -150,7 +146,7 @@ impl FieldReader<'_> {
             {
                 for item in items.iter() {
                     let name = name(item).unwrap_or_default();
-                    self.read(item, &format!("{at}[{name}]"), is_secret, found);
+                    self.read(item, &format!("{at}[{name}]"), is_secret);
                 }
             }
             YamlValue::Map(_) | YamlValue::List(_) | YamlValue::Leaf(..) => {
@@ -160,21 +156,17 @@ impl FieldReader<'_> {
                     word if is_quoted && is_keyword(&word) => format!("\"{word}\""),
                     text => text,
                 };
-                found.insert(at.to_owned(), Written { text, is_secret });
+                self.found
+                    .insert(at.to_owned(), Written { text, is_secret });
             }
         }
     }
 
-    fn read_experiments(
-        &self,
-        node: &YamlNode<'_>,
-        at: &str,
-        found: &mut BTreeMap<String, Written>,
-    ) {
+    fn read_experiments(&mut self, node: &YamlNode<'_>, at: &str) {
         match &node.value {
             YamlValue::List(items) => {
                 for item in items.iter() {
-                    self.read_experiments(item, at, found);
+                    self.read_experiments(item, at);
                 }
             }
             YamlValue::Leaf(..) if node.is_null() => {}
@@ -183,24 +175,19 @@ impl FieldReader<'_> {
                     return;
                 };
                 for document in documents(&file.text).unwrap_or_default() {
-                    self.read_experiment(&document.root, at, found);
+                    self.read_experiment(&document.root, at);
                 }
             }
-            YamlValue::Map(_) => self.read_experiment(node, at, found),
+            YamlValue::Map(_) => self.read_experiment(node, at),
         }
     }
 
-    fn read_experiment(
-        &self,
-        node: &YamlNode<'_>,
-        at: &str,
-        found: &mut BTreeMap<String, Written>,
-    ) {
+    fn read_experiment(&mut self, node: &YamlNode<'_>, at: &str) {
         let (YamlValue::Map(entries), Some(name)) = (&node.value, name(node)) else {
             return;
         };
         for (key, inner) in entries.iter().filter(|(key, _)| !is_extension(key)) {
-            self.read(inner, &format!("{at}[{name}].{key}"), false, found);
+            self.read(inner, &format!("{at}[{name}].{key}"), false);
         }
     }
 }

@@ -24,8 +24,7 @@ pub(super) fn check(at: &Field<'_>, root: &YamlNode<'_>) {
         .map(|(position, (path, message))| Problem {
             line: Some(position.line.into()),
             column: Some(position.column.into()),
-            path,
-            ..Problem::of_file(&*at.place.file, message)
+            ..Problem::of_field(&at.place.file, path, message)
         });
     at.report.notes.borrow_mut().extend(notes);
 }

@@ -72,8 +72,7 @@ impl Mistake {
         Problem {
             line: self.at.map(|at| at.line.into()),
             column: self.at.map(|at| at.column.into()),
-            path: self.path,
-            ..Problem::of_file(file, self.message)
+            ..Problem::of_field(file, self.path, self.message)
         }
     }
 }

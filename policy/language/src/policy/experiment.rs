@@ -7,7 +7,7 @@ use ombre_plan::vocabulary::UnitSource;
 
 use super::features;
 use super::goal::Evaluation;
-use super::names::{Unique, check_name, lenient_header_name};
+use super::names::{Unique, check_name, checked_name, lenient_header_name};
 use super::version::find_version;
 use crate::raw::{Feature, RawExperiment, RawGroup, RawService};
 use crate::report::{Field, Place};
@@ -119,14 +119,8 @@ pub(crate) fn units(at: &Field<'_>, raw: &[UnitSource]) -> Vec<UnitSource> {
         UnitSource::Header(name) => {
             UnitSource::Header(lenient_header_name(&at.key("header"), name))
         }
-        UnitSource::Cookie(name) => {
-            check_name(&at.key("cookie"), name);
-            UnitSource::Cookie(name.clone())
-        }
-        UnitSource::Query(name) => {
-            check_name(&at.key("query"), name);
-            source.clone()
-        }
+        UnitSource::Cookie(name) => UnitSource::Cookie(checked_name(&at.key("cookie"), name)),
+        UnitSource::Query(name) => UnitSource::Query(checked_name(&at.key("query"), name)),
         UnitSource::Mint | UnitSource::Host => source.clone(),
     });
     sources.collect()

@@ -4,12 +4,11 @@ use ombre_release::duration::Millis;
 use ombre_release::guardrail::{Guardrail, GuardrailLimits};
 
 use super::Version;
-use super::names::Unique;
+use super::names::{DAY, Unique};
 use crate::raw::RawGuardrail;
 use crate::report::Field;
 
 const LASTING: Millis = Millis::from_secs(60);
-const DAY: Millis = Millis::from_secs(86_400);
 /// What a query may name.
 const NAMES: [&str; 5] = ["service", "version", "cluster", "stable", "stable_cluster"];
 

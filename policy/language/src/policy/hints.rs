@@ -19,35 +19,29 @@ pub(super) fn check(at: &Field<'_>, raw: &RawService, service: &Service) {
 
 /// Envoy drops headers with a `_` in their name by default, because some servers take them for one with a `-`.
 fn underscores(at: &Field<'_>, raw: &RawService, service: &Service) {
-    let units = at.key("unit");
-    let units = (0..)
-        .zip(&service.units)
-        .filter_map(|(index, unit)| match unit {
-            UnitSource::Header(name) => Some((units.item(index).key("header"), name)),
-            _ => None,
-        });
-    let versions = at.key("detect");
-    let versions = (0..)
-        .zip(&service.detect)
-        .filter_map(|(index, source)| match source {
-            VersionSource::Header(name) => Some((versions.item(index).key("header"), name)),
-            _ => None,
-        });
-    let colors = (0..).zip(&service.color_sources);
-    let colors_at = at.key("color_sources");
-    let colors = colors.filter_map(|(index, source)| match source {
-        ColorSource::Header(name) => Some((colors_at.item(index).key("header"), name)),
-        _ => None,
-    });
-    let token = match &service.verification {
-        VerificationPlan::Token(token) => Some(token.header()),
-        VerificationPlan::Off | VerificationPlan::Open => None,
+    let check = |at: Field<'_>, name: &str| {
+        if name.contains('_') {
+            at.key("header")
+                .hint(&raw.allow, Hint::Underscore, dropped(name));
+        }
     };
-    let token = token.map(|name| (at.key("verification.header"), name));
-    let all = units.chain(versions).chain(colors);
-    let all = all.map(|(at, name)| (at, name.as_str())).chain(token);
-    for (at, name) in all.filter(|(_, name)| name.contains('_')) {
-        at.hint(&raw.allow, Hint::Underscore, dropped(name));
+    for (at, unit) in at.key("unit").items(&service.units) {
+        if let UnitSource::Header(name) = unit {
+            check(at, name);
+        }
+    }
+    for (at, source) in at.key("detect").items(&service.detect) {
+        if let VersionSource::Header(name) = source {
+            check(at, name);
+        }
+    }
+    for (at, source) in at.key("color_sources").items(&service.color_sources) {
+        if let ColorSource::Header(name) = source {
+            check(at, name);
+        }
+    }
+    if let VerificationPlan::Token(token) = &service.verification {
+        check(at.key("verification"), token.header());
     }
 }
 
@@ -136,8 +130,7 @@ fn unreachable_versions(at: &Field<'_>, raw: &RawService, service: &Service) {
         _ => true,
     });
     let is_staged = service.verification != VerificationPlan::Off;
-    let groups = service.layers.iter().flat_map(|layer| &layer.experiments);
-    let groups = groups.flat_map(|experiment| &experiment.groups);
+    let groups = service.experiments().flat_map(|it| &it.groups);
     let mut reached: Vec<u8> = groups.filter_map(|group| group.version).collect();
     reached.extend(service.colors.iter().map(|(_, version)| *version));
     let uses = service.audiences.targeting.uses.iter();

@@ -11,7 +11,7 @@ use crate::report::{Field, Place};
 const MAX_NAME: usize = 64;
 const MAX_CLUSTER: usize = 256;
 const MAX_TEXT: usize = 1024;
-const DAY: Millis = Millis::from_secs(24 * 60 * 60);
+pub(crate) const DAY: Millis = Millis::from_secs(24 * 60 * 60);
 
 /// Headers that Envoy reads, writes or removes for each connection. `host` is `:authority` there.
 const OF_CONNECTIONS: [&str; 9] = [
@@ -31,6 +31,11 @@ pub(crate) const fn is_name_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.')
 }
 
+/// Whether a byte may be in the name of a header or of a method.
+pub(crate) fn is_token_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte)
+}
+
 /// Whether this can be the name of a service, route, version, audience, experiment, group or feature.
 pub fn is_name(name: &str) -> bool {
     (1..=MAX_NAME).contains(&name.len()) && name.bytes().all(is_name_byte)
@@ -43,6 +48,12 @@ pub(crate) fn check_name(at: &Field<'_>, name: &str) {
             "`{name}` is not a name: use 1 to {MAX_NAME} letters, digits, `-`, `_` and `.`"
         ));
     }
+}
+
+/// The same, and returns the name.
+pub(crate) fn checked_name(at: &Field<'_>, name: &str) -> String {
+    check_name(at, name);
+    name.to_owned()
 }
 
 /// Checks the name of an Envoy cluster, which allows more characters than other names.
@@ -75,8 +86,7 @@ pub(crate) fn lenient_header_name(at: &Field<'_>, name: &str) -> String {
 
 fn check_header(at: &Field<'_>, name: &str, unreliable: impl Fn(&str)) -> String {
     let lower = name.to_ascii_lowercase();
-    let token = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
-    if lower.is_empty() || lower.len() > MAX_NAME || !lower.bytes().all(token) {
+    if lower.is_empty() || lower.len() > MAX_NAME || !lower.bytes().all(is_token_byte) {
         at.error(format!(
             "`{name}` is not a header name: use letters, digits and `-`"
         ));

@@ -42,13 +42,8 @@ impl Policy {
             "the filter of the Envoy {envoy} is too old for audiences, units in the URL and versions that share an `api`: upgrade it first"
         );
         let targeted = self.services.iter().filter(|service| service.is_targeted());
-        let problems = targeted.filter_map(|service| {
-            let place = &service.versions.first()?.cluster_place;
-            Some(Problem {
-                path: place.path.split_once(".versions")?.0.to_owned(),
-                ..Problem::of_file(&*place.file, message.clone())
-            })
-        });
+        let places = targeted.map(|service| &service.place);
+        let problems = places.map(|it| Problem::of_field(&it.file, it.path.clone(), &message));
         problems.collect()
     }
 
@@ -64,10 +59,9 @@ impl Policy {
             let versions = service.versions.iter().filter(|it| it.rewrite.is_some());
             let versions = versions.map(|it| &it.cluster_place);
             let versions = versions.map(|it| (&it.file, it.path.trim_end_matches(".cluster")));
-            found.extend(routes.chain(versions).map(|(file, path)| Problem {
-                path: format!("{path}.rewrite"),
-                ..Problem::of_file(&**file, message.clone())
-            }));
+            for (file, path) in routes.chain(versions) {
+                found.push(Problem::of_field(file, format!("{path}.rewrite"), &message));
+            }
         }
         found
     }

@@ -21,8 +21,7 @@ impl Policy {
     /// What one service releases. `None` if it has no rollout.
     #[must_use]
     pub fn release_of(&self, service: &str) -> Option<ReleaseSpec> {
-        let found = self.services.iter().find(|it| it.name == service);
-        found?.release()
+        self.service(service)?.release()
     }
 }
 
@@ -48,8 +47,7 @@ impl Service {
     }
 
     pub(crate) fn candidate(&self) -> Option<&Version> {
-        let candidate = self.rollout.as_ref()?.candidate;
-        self.versions.get(usize::from(candidate))
+        self.version(self.rollout.as_ref()?.candidate)
     }
 
     fn release(&self) -> Option<ReleaseSpec> {

@@ -3,7 +3,7 @@
 use ombre_plan::vocabulary::{Caching, Methods, Writes};
 
 use super::critical;
-use super::names::{KnownNames, is_name_byte};
+use super::names::{KnownNames, is_name_byte, is_token_byte};
 use super::rewrite::{PathPart, rewrite};
 use crate::pattern;
 use crate::raw::{Hint, RawRoute, RawService, RawWrites, WritesWord};
@@ -134,10 +134,8 @@ fn hosts(at: &Field<'_>, raw: &[String]) -> Vec<Host> {
 fn methods(at: &Field<'_>, raw: &[String], known: &mut KnownNames) -> Methods {
     let mut methods = Methods::NONE;
     for (at, name) in at.items(raw) {
-        let is_sign = |byte: u8| b"!#$%&'*+-.^_`|~".contains(&byte);
-        let is_method = |byte: u8| byte.is_ascii_alphanumeric() || is_sign(byte);
         let upper = name.to_ascii_uppercase();
-        if name.is_empty() || name.len() > MAX_METHOD || !name.bytes().all(is_method) {
+        if name.is_empty() || name.len() > MAX_METHOD || !name.bytes().all(is_token_byte) {
             at.error(format!(
                 "`{name}` is not a method: write it like `GET` or `PROPFIND`"
             ));

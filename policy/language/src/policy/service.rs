@@ -8,7 +8,7 @@ use ombre_plan::vocabulary::{
 
 use super::audience::{Audiences, KnownMatchers};
 use super::degrade::Degrade;
-use super::experiment::{Layer, check_features_size, layers, units};
+use super::experiment::{Experiment, Layer, check_features_size, layers, units};
 use super::hints;
 use super::mint::Mint;
 use super::names::KnownNames;
@@ -18,7 +18,7 @@ use super::sources::{Headers, color_sources, shared_color, version_sources};
 use super::token::verification;
 use super::version::{Version, check_lanes, find_version, versions};
 use crate::raw::{Hint, Metadata, Minors, RampMode, RawExperiment, RawService};
-use crate::report::Field;
+use crate::report::{Field, Place};
 use crate::source::Files;
 
 /// Each layer costs two hashes for every request.
@@ -28,6 +28,7 @@ pub(crate) const MAX_LAYERS: usize = 16;
 #[derive(Clone, Debug)]
 pub(crate) struct Service {
     pub(crate) name: String,
+    pub(crate) place: Place,
     pub(crate) routes: Vec<Route>,
     pub(crate) versions: Vec<Version>,
     pub(crate) default: u8,
@@ -71,11 +72,20 @@ impl Service {
         self.routes.iter().any(|route| route.name == name)
     }
 
+    /// The version with this number.
+    pub(crate) fn version(&self, number: u8) -> Option<&Version> {
+        self.versions.get(usize::from(number))
+    }
+
+    /// The experiments of all layers.
+    pub(crate) fn experiments(&self) -> impl Iterator<Item = &Experiment> {
+        self.layers.iter().flat_map(|layer| &layer.experiments)
+    }
+
     /// The version that takes over when the candidate fails.
     pub(crate) fn stable(&self) -> Option<&Version> {
         let fallback = self.degrade.as_ref().and_then(|degrade| degrade.fallback);
-        let stable = fallback.unwrap_or(self.default);
-        self.versions.get(usize::from(stable))
+        self.version(fallback.unwrap_or(self.default))
     }
 
     pub(crate) fn validate<'r>(
@@ -139,6 +149,7 @@ impl Service {
         let color_sources = color_sources(&at.key("color_sources"), raw, &headers.color);
         let mut service = Self {
             name: raw.name.clone(),
+            place: at.place.clone(),
             routes,
             versions,
             default: default?,

@@ -3,7 +3,7 @@
 use ombre_plan::plan::SharedColorSource;
 use ombre_plan::vocabulary::{ColorSource, MediaTypes, SentHeaders, VersionSource};
 
-use super::names::{check_name, header_name};
+use super::names::{check_name, checked_name, header_name};
 use crate::raw::{
     Metadata, NamedColorSource, NamedVersionSource, RawColorSource, RawMediaTypes, RawService,
     RawVersionSource,
@@ -120,8 +120,7 @@ pub(crate) fn version_sources(at: &Field<'_>, service: &RawService) -> Vec<Versi
                 VersionSource::Header(header_name(&at.key("header"), name))
             }
             NamedVersionSource::Query(name) => {
-                check_name(&at.key("query"), name);
-                VersionSource::Query(name.clone())
+                VersionSource::Query(checked_name(&at.key("query"), name))
             }
         },
     });
@@ -141,10 +140,6 @@ pub(crate) fn color_sources(
         RawColorSource::Query,
     ];
     let raw = service.color_sources.as_deref().unwrap_or(&default);
-    let checked = |at: Field<'_>, name: &String| {
-        check_name(&at, name);
-        name.clone()
-    };
     let sources = at.items(raw).map(|(at, source)| match source {
         RawColorSource::Header => ColorSource::Header(header.to_owned()),
         RawColorSource::Baggage => ColorSource::Baggage,
@@ -155,8 +150,12 @@ pub(crate) fn color_sources(
             NamedColorSource::Header(name) => {
                 ColorSource::Header(header_name(&at.key("header"), name))
             }
-            NamedColorSource::Cookie(name) => ColorSource::Cookie(checked(at.key("cookie"), name)),
-            NamedColorSource::Query(name) => ColorSource::Query(checked(at.key("query"), name)),
+            NamedColorSource::Cookie(name) => {
+                ColorSource::Cookie(checked_name(&at.key("cookie"), name))
+            }
+            NamedColorSource::Query(name) => {
+                ColorSource::Query(checked_name(&at.key("query"), name))
+            }
         },
     });
     once_each(at, sources.collect())

@@ -22,8 +22,7 @@ impl Policy {
         let services = self.services.iter();
         let problems = services.filter_map(|it| {
             let running = releases.get(&it.name)?;
-            let mut before = active.services.iter();
-            let before = before.find(|before| before.name == it.name)?;
+            let before = active.service(&it.name)?;
             // The release of a service without a rollout has ended.
             before.rollout.as_ref()?;
             // Everybody outside its audience is still on the default version.
@@ -36,7 +35,7 @@ impl Policy {
 
 impl Service {
     fn check_successor(&self, before: &Self, running: &CandidateDecision) -> Option<Problem> {
-        let default = self.versions.get(usize::from(self.default))?;
+        let default = self.version(self.default)?;
         let last = &running.attempt.candidate;
         let has_all = running.decision.share == Share::FULL && !running.decision.degraded;
         let version = self.versions.iter().find(|it| it.name == *last)?;
@@ -59,12 +58,8 @@ impl Service {
         if keeps {
             return None;
         }
-        let place = &self.versions.first()?.cluster_place;
-        let (service, _) = place.path.split_once(".versions")?;
-        let (is_build, default) = (
-            next.is_some_and(|(it, _)| it.candidate == *last),
-            &default.name,
-        );
+        let is_build = next.is_some_and(|(it, _)| it.candidate == *last);
+        let default = &default.name;
         let what = match is_build {
             true => format!(
                 "`{last}` has all of the traffic, and its next build would send it to `{default}`: write `default: {last}` and give the next build a version of its own"
@@ -77,10 +72,8 @@ impl Service {
             "{what}, or first fail it back with `ombre rollback {}`",
             self.name
         );
-        Some(Problem {
-            path: format!("{service}.default"),
-            ..Problem::of_file(&*place.file, message)
-        })
+        let path = format!("{}.default", self.place.path);
+        Some(Problem::of_field(&self.place.file, path, message))
     }
 }
 

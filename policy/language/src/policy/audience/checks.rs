@@ -4,7 +4,7 @@ use ombre_plan::targeting::{AppVersion, Check, Input, Test};
 
 use super::matchers::{Matchers, ValueKind};
 use crate::policy::hints::dropped;
-use crate::policy::names::{check_name, header_name};
+use crate::policy::names::{checked_name, header_name};
 use crate::raw::{Hint, RawCondition, RawValues};
 use crate::report::Field;
 
@@ -52,17 +52,10 @@ impl Checks<'_> {
 
     /// The checks of a condition on an input, and whether it holds when its one check does not.
     pub(super) fn of(&mut self, at: &Field<'_>, raw: &RawCondition) -> Option<(Vec<Check>, bool)> {
-        let (key, values, input) = match raw {
-            RawCondition {
-                host: Some(values), ..
-            } => ("host", values, Input::Host),
-            RawCondition {
-                unit: Some(values), ..
-            } => ("unit", values, Input::Unit),
-            RawCondition {
-                address: Some(values),
-                ..
-            } => ("address", values, Input::Address),
+        let (key, values, input) = match (&raw.host, &raw.unit, &raw.address) {
+            (Some(values), ..) => ("host", values, Input::Host),
+            (_, Some(values), _) => ("unit", values, Input::Unit),
+            (.., Some(values)) => ("address", values, Input::Address),
             _ => return self.tested(at, &self.named_subject(at, raw)?, raw),
         };
         let at = at.key(key);
@@ -95,20 +88,11 @@ impl Checks<'_> {
     }
 
     fn named_subject(&self, at: &Field<'_>, raw: &RawCondition) -> Option<Subject> {
-        let checked = |key, name: &String| {
-            check_name(&at.key(key), name);
-            name.clone()
-        };
-        let (key, name, input) = match raw {
-            RawCondition {
-                header: Some(name), ..
-            } => ("header", name, self.header(&at.key("header"), name)),
-            RawCondition {
-                cookie: Some(name), ..
-            } => ("cookie", name, Input::Cookie(checked("cookie", name))),
-            RawCondition {
-                query: Some(name), ..
-            } => (
+        let checked = |key, name| checked_name(&at.key(key), name);
+        let (key, name, input) = match (&raw.header, &raw.cookie, &raw.query) {
+            (Some(name), ..) => ("header", name, self.header(&at.key("header"), name)),
+            (_, Some(name), _) => ("cookie", name, Input::Cookie(checked("cookie", name))),
+            (.., Some(name)) => (
                 "query parameter",
                 name,
                 Input::Query(checked("query", name)),

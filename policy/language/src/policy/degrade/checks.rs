@@ -3,10 +3,9 @@
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
 
+use crate::policy::names::DAY;
 use crate::raw::Percent;
 use crate::report::Field;
-
-const DAY: Millis = Millis::from_secs(86_400);
 
 impl Field<'_> {
     /// A span above zero and at most a day.
