@@ -52,8 +52,8 @@ pub enum Circuit {
     Open,
 }
 
-/// The breaker of one cluster.
-#[derive(Debug, Clone, PartialEq)]
+/// The breaker of one cluster. A new one is closed.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Breaker {
     failure_rate: Ppm,
     phase: BreakerPhase,
@@ -61,22 +61,17 @@ pub struct Breaker {
     opened: usize,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 enum BreakerPhase {
+    #[default]
     Closed,
-    Open { until: Moment },
-    HalfOpen { until: Moment, succeeded: u64 },
-}
-
-impl Default for Breaker {
-    /// A closed breaker.
-    fn default() -> Self {
-        Self {
-            failure_rate: Ppm::new(0),
-            phase: BreakerPhase::Closed,
-            opened: 0,
-        }
-    }
+    Open {
+        until: Moment,
+    },
+    HalfOpen {
+        until: Moment,
+        succeeded: u64,
+    },
 }
 
 impl Breaker {
@@ -93,12 +88,7 @@ impl Breaker {
     /// any request succeeded, and opens again if there was none.
     pub fn tick(&mut self, now: Moment, jitter: Jitter) {
         match self.phase {
-            BreakerPhase::Open { until } if now >= until => {
-                self.phase = BreakerPhase::HalfOpen {
-                    until: now.after(LONGEST_HALF_OPEN),
-                    succeeded: 0,
-                };
-            }
+            BreakerPhase::Open { until } if now >= until => self.half_open(now),
             BreakerPhase::HalfOpen { until, succeeded } if now >= until => {
                 if succeeded > 0 {
                     self.close();
@@ -117,11 +107,7 @@ impl Breaker {
         let answers =
             tick.requests >= MIN_REQUESTS && tick.errors.saturating_mul(FEW) <= tick.requests;
         if answers && matches!(self.phase, BreakerPhase::Open { .. }) {
-            self.phase = BreakerPhase::HalfOpen {
-                until: now.after(LONGEST_HALF_OPEN),
-                succeeded: 0,
-            };
-            return;
+            return self.half_open(now);
         }
         let BreakerPhase::HalfOpen { succeeded, .. } = &mut self.phase else {
             return;
@@ -169,6 +155,13 @@ impl Breaker {
         let backoff = backoff.get() as f64 * (1.0 - jitter.get() / 2.0);
         self.phase = BreakerPhase::Open {
             until: now.after(Millis::new(backoff as u64).max(FIRST_OPEN)),
+        };
+    }
+
+    fn half_open(&mut self, now: Moment) {
+        self.phase = BreakerPhase::HalfOpen {
+            until: now.after(LONGEST_HALF_OPEN),
+            succeeded: 0,
         };
     }
 

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::duration::{Millis, Moment};
+use crate::evidence::Sides;
 use crate::unbounded;
 
 /// An answer that is older counts as missing.
@@ -122,13 +123,6 @@ pub enum GuardrailHold {
     Lasting,
 }
 
-/// Which versions have users. Without them there is nothing that a guardrail could measure, and its value means nothing.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct GuardrailUsers {
-    pub(crate) candidate: bool,
-    pub(crate) stable: bool,
-}
-
 /// The guardrails of one release, in the order of the policy.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Guardrails {
@@ -139,11 +133,14 @@ pub(crate) struct Guardrails {
 impl Guardrails {
     /// Takes over new answers, and finds out where each value stands. An answer without a value does not end a breach: the
     /// last value counts until it is too old.
+    ///
+    /// `users` says which versions have some. Without them there is nothing that a guardrail could measure, and its value
+    /// means nothing.
     pub(crate) fn observe(
         &mut self,
         rules: &[Guardrail],
         new: Option<&BTreeMap<String, Reading>>,
-        users: GuardrailUsers,
+        users: Sides<bool>,
         now: Moment,
     ) {
         for (name, reading) in new.into_iter().flatten() {

@@ -144,23 +144,19 @@ impl Judge {
     pub(crate) fn observe_users(
         &mut self,
         at: Moment,
-        samples: Sides<Sample>,
+        mut samples: Sides<Sample>,
         trial: TrialSpan,
         repeats: &dyn Fn(Moment) -> Repeats,
     ) -> Option<Judgement> {
-        let Sides {
-            mut candidate,
-            stable,
-        } = samples;
         if trial.is_warmup {
-            forget_latency(&mut candidate);
+            forget_latency(&mut samples.candidate);
         }
+        let Sides { candidate, stable } = samples;
         let gap = match (&candidate, &stable) {
             (Sample::Unknown(gap), _) | (_, Sample::Unknown(gap)) => Some(*gap),
             _ => None,
         };
-        let mut tick = Sum::default();
-        tick.add(&candidate, self.settings.evidence.interval);
+        let tick = Sum::of(&candidate, self.settings.evidence.interval);
         if !self.candidate.push(at, candidate) {
             return None;
         }
@@ -354,10 +350,8 @@ impl Judge {
 /// Whether a limit is breached, and not by the stable version even more.
 fn is_worse_than_allowed(breach: &Breach, judgement: &Judgement) -> bool {
     let (candidate, stable) = (&judgement.candidate, &judgement.stable);
-    let errors = |sum: &Sum| (sum.errors, sum.requests);
-    let slow = |sum: &Sum| (sum.slow, sum.timed);
-    breach.errors.breached && !is_lower(errors(candidate), errors(stable))
-        || breach.slow.breached && !is_lower(slow(candidate), slow(stable))
+    breach.errors.breached && !is_lower(candidate.error_counts(), stable.error_counts())
+        || breach.slow.breached && !is_lower(candidate.slow_counts(), stable.slow_counts())
 }
 
 /// A candidate that has just got more traffic may be slow: its caches are cold.

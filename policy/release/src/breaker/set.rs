@@ -170,9 +170,7 @@ impl Watched {
         let was_closed = self.breaker.circuit() == Circuit::Closed;
         self.breaker.tick(now, jitter);
         if !matches!(sample, Sample::Unknown(_)) {
-            let mut tick = Sum::default();
-            tick.add(sample, interval);
-            self.breaker.probe(&tick, now, jitter);
+            self.breaker.probe(&Sum::of(sample, interval), now, jitter);
         }
         if !was_closed && self.breaker.circuit() == Circuit::Closed {
             // The failures that opened it are over, and must not open it again.

@@ -8,7 +8,7 @@ use super::critical::CriticalRoutes;
 use super::{Member, Proposal, ReleaseSamples, RouteSamples, Samples};
 use crate::duration::Moment;
 use crate::evidence::{Sides, Symptom, TickRows};
-use crate::judge::{Assessment, Confidence, Judgement};
+use crate::judge::{Assessment, Confidence, Judge, Judgement};
 use crate::machine::{Action, Alert, Phase};
 use crate::samples::{Row, Sample};
 use crate::triggers::Trigger;
@@ -47,15 +47,11 @@ impl Member {
         now: Moment,
     ) -> Option<Judgement> {
         let elapsed = now.since(self.ticked);
-        let Sides { candidate, stable } = self.stage.compared(None, totals, rows);
-        let found = self
-            .judge
-            .check_outage_early(now, &candidate, &stable, elapsed);
-        found.or_else(|| {
-            let Sides { candidate, stable } = self.stage.whole(totals, rows);
-            let found = self
-                .whole
-                .check_outage_early(now, &candidate, &stable, elapsed);
+        let check = |judge: &Judge, Sides { candidate, stable }| {
+            judge.check_outage_early(now, &candidate, &stable, elapsed)
+        };
+        check(&self.judge, self.stage.compared(None, totals, rows)).or_else(|| {
+            let found = check(&self.whole, self.stage.whole(totals, rows));
             found.filter(|_| self.stage.fails_undecided())
         })
     }

@@ -11,7 +11,7 @@ use super::{Attempt, ReleaseSpec};
 use crate::breaker::Watched;
 use crate::duration::Moment;
 use crate::evidence::{Concern, EvidenceStage, Sides};
-use crate::guardrail::{GuardrailStatus, GuardrailUsers, Guardrails, Reading};
+use crate::guardrail::{GuardrailStatus, Guardrails, Reading};
 use crate::judge::{Assessment, Judge, Judgement};
 use crate::machine::{
     GateRule, OLDEST_EVIDENCE, Outside, Permit, PhaseName, Ramp, Release, StepHold,
@@ -152,7 +152,7 @@ impl Member {
 
     /// Takes over what other systems measured.
     pub(super) fn observe(&mut self, new: Option<&BTreeMap<String, Reading>>, now: Moment) {
-        let users = GuardrailUsers {
+        let users = Sides {
             candidate: self.release.phase.share() > Share::ZERO,
             stable: self.stable_serves,
         };

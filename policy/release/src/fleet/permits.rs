@@ -81,11 +81,7 @@ impl Member {
 /// many there are.
 #[must_use]
 pub fn admit(services: &[MoveRequest], now: Moment) -> Vec<Permit> {
-    let (certain, others): (Vec<_>, Vec<_>) = services.iter().partition(|it| it.is_certain);
-    if certain.is_empty() {
-        return admit_uncertain(services, now);
-    }
-    let others: Vec<MoveRequest> = others.into_iter().copied().collect();
+    let others = Vec::from_iter(services.iter().filter(|it| !it.is_certain).copied());
     let mut permits = admit_uncertain(&others, now).into_iter();
     let permit = |service: &MoveRequest| match service.is_certain {
         true => Permit::Granted,

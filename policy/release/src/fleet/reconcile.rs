@@ -56,10 +56,7 @@ impl Fleet {
         self.retire(specs, &mut reconciled);
         let mut resumed = Vec::new();
         for (service, spec) in specs {
-            let is_same = |member: &Member| {
-                member.attempt.is_same_candidate(&spec.attempt)
-                    && !is_repaired(&member.attempt, &member.release, spec)
-            };
+            let is_same = |member: &Member| continues(&member.attempt, &member.release, spec);
             match self.members.get_mut(service) {
                 Some(member) if member.release.is_failing_back() => {
                     if !is_same(member) || member.spec != *spec {
@@ -111,9 +108,7 @@ impl Fleet {
         let member = self.members.remove(service);
         let member = member.map(|member| (member.attempt, member.release));
         let before = self.dormant.remove(service).or(member);
-        let is_same = |(attempt, release): &(Attempt, Release)| {
-            attempt.is_same_candidate(&spec.attempt) && !is_repaired(attempt, release, spec)
-        };
+        let is_same = |(attempt, release): &(Attempt, Release)| continues(attempt, release, spec);
         let is_new = !before.as_ref().is_some_and(is_same);
         let mut release = match before {
             Some((_, release)) if !is_new => release,
@@ -153,13 +148,15 @@ impl Fleet {
     }
 }
 
-/// Whether the policy names a build for a candidate that had none and failed: what failed was another one.
-fn is_repaired(attempt: &Attempt, release: &Release, spec: &ReleaseSpec) -> bool {
+/// Whether the policy still means this release. It does not if it names a build for a candidate that had none and failed:
+/// what failed was another one.
+fn continues(attempt: &Attempt, release: &Release, spec: &ReleaseSpec) -> bool {
     let has_failed = matches!(
         release.phase.name(),
         PhaseName::FailedBack | PhaseName::Returning | PhaseName::Verifying
     );
-    has_failed && attempt.build_id.is_none() && spec.attempt.build_id.is_some()
+    let is_repaired = has_failed && attempt.build_id.is_none() && spec.attempt.build_id.is_some();
+    attempt.is_same_candidate(&spec.attempt) && !is_repaired
 }
 
 /// The release of a candidate that nobody knows. It waits while nothing may go forward, and for gates.

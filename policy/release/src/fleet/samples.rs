@@ -33,7 +33,7 @@ pub struct Samples {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub confirmed: BTreeMap<String, Share>,
     /// How many Envoys serve whose counters are not read.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub unseen: usize,
     /// What guardrails measured since the last tick, by service and name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -78,16 +78,8 @@ impl Samples {
     }
 }
 
-fn is_default(outside: &Outside) -> bool {
-    *outside == Outside::default()
-}
-
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde passes a reference"
-)]
-const fn is_zero(count: &usize) -> bool {
-    *count == 0
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 const fn second() -> Millis {

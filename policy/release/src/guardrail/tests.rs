@@ -10,7 +10,7 @@ fn at(secs: u64) -> Moment {
     Moment::from_unix_millis(1_000_000 + secs * 1000)
 }
 
-const BOTH: GuardrailUsers = GuardrailUsers {
+const BOTH: Sides<bool> = Sides {
     candidate: true,
     stable: true,
 };
@@ -163,7 +163,7 @@ fn value_means_nothing_without_users() {
         times_stable: Some(1.5),
         ..GuardrailLimits::default()
     });
-    let users = |candidate, stable| GuardrailUsers { candidate, stable };
+    let users = |candidate, stable| Sides { candidate, stable };
     for (name, rule, reading, before, after, expected) in [
         (
             "breach from before the candidate had users",

@@ -1,9 +1,9 @@
 //! Finds an outage between two ticks, before the last tick that the trigger needs has ended.
 
-use super::fired::SumPair;
 use super::{Assessment, Judge, Judgement};
 use crate::duration::{Millis, Moment};
-use crate::samples::Sample;
+use crate::evidence::Sides;
+use crate::samples::{Sample, Sum};
 use crate::triggers::outage::{self, OutageCheck};
 use crate::wilson;
 
@@ -79,9 +79,10 @@ impl Judge {
             return None;
         }
         let settings = self.settings.outage.as_ref()?;
-        let mut since = SumPair::default();
-        since.candidate.add(candidate, elapsed);
-        since.stable.add(stable, elapsed);
+        let since = Sides {
+            candidate: Sum::of(candidate, elapsed),
+            stable: Sum::of(stable, elapsed),
+        };
         // A fault of both versions may have reached the stable one a moment later: a whole tick shows it.
         let mut newest = since.stable;
         if let Some((_, last)) = self.stable.newest() {

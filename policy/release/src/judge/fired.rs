@@ -2,7 +2,8 @@
 
 use super::{Assessment, Judge, Judgement};
 use crate::duration::{Millis, Moment};
-use crate::samples::Sum;
+use crate::evidence::Sides;
+use crate::samples::{Sum, Window};
 use crate::settings::IdleStable;
 use crate::triggers::Trigger;
 use crate::triggers::relative;
@@ -18,13 +19,6 @@ const BOTH: ComparedRatios = ComparedRatios {
     errors: true,
     slow: true,
 };
-
-/// The counts of both versions over the same time.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct SumPair {
-    pub(super) candidate: Sum,
-    pub(super) stable: Sum,
-}
 
 impl Judge {
     /// The trigger that fired. Of several, the one whose comparison is the strongest reason to move.
@@ -73,7 +67,7 @@ impl Judge {
     }
 
     fn compare(&self, at: Moment, span: Millis, compared: ComparedRatios) -> Comparison {
-        self.compare_with(at, span, compared, &SumPair::default())
+        self.compare_with(at, span, compared, &Sides::default())
     }
 
     /// Compares both versions over a span plus what was counted since.
@@ -82,23 +76,21 @@ impl Judge {
         at: Moment,
         span: Millis,
         compared: ComparedRatios,
-        since: &SumPair,
+        since: &Sides<Sum>,
     ) -> Comparison {
-        let mut candidate = VersionSums {
-            same: self.candidate.sum(at, span),
-            long: self.candidate.sum(at, self.settings.evidence.longest),
+        let sums = |window: &Window, since: &Sum| {
+            let mut sums = VersionSums {
+                same: window.sum(at, span),
+                long: window.sum(at, self.settings.evidence.longest),
+            };
+            sums.same.merge(since);
+            sums.long.merge(since);
+            sums
         };
-        let mut stable = VersionSums {
-            same: self.stable.sum(at, span),
-            long: self.stable.sum(at, self.settings.evidence.longest),
-        };
-        candidate.same.merge(&since.candidate);
-        candidate.long.merge(&since.candidate);
-        stable.same.merge(&since.stable);
-        stable.long.merge(&since.stable);
+        let candidate = sums(&self.candidate, &since.candidate);
         let by = (&self.settings.guards, &self.settings.limits);
         let compare = |stable| relative::compare(compared, by, &candidate, &stable);
-        let mut comparison = compare(stable);
+        let mut comparison = compare(sums(&self.stable, &since.stable));
         // One without traffic is taken for what it was, not for faultless.
         if comparison == Comparison::Thin
             && let Some(before) = self.stable_before
@@ -124,7 +116,7 @@ impl Judge {
     }
 
     /// Compares both versions over all ticks of an outage but the last, plus what was counted since.
-    pub(super) fn outage_since(&self, since: &SumPair) -> Option<(Trigger, Comparison)> {
+    pub(super) fn outage_since(&self, since: &Sides<Sum>) -> Option<(Trigger, Comparison)> {
         let settings = self.settings.outage.as_ref()?;
         let (newest, _) = self.candidate.newest()?;
         let ticks = u64::from(settings.ticks.saturating_sub(1));

@@ -101,8 +101,7 @@ impl Judgement {
     /// Lets a guardrail ask for a fail-back, unless the requests themselves say more: that the candidate fails, or that the
     /// stable version does, with more errors than the limit allows.
     pub(crate) fn broken_by(self, guardrail: &GuardrailStatus, limit: f64) -> Self {
-        let errors = |sum: &Sum| (sum.errors, sum.requests);
-        let (candidate, stable) = (errors(&self.candidate), errors(&self.stable));
+        let (candidate, stable) = (self.candidate.error_counts(), self.stable.error_counts());
         let stable_fails = stable.0 as f64 > limit * stable.1 as f64;
         let says_less = matches!(
             self.assessment,

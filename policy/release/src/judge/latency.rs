@@ -97,11 +97,8 @@ impl Judge {
     /// take a step. Both follow a stable version that is above the limit itself.
     pub(super) fn slow_limits(&self, judgement: &Judgement) -> (f64, f64) {
         let (limit, relative) = (self.settings.limits.slow, self.settings.guards.relative);
-        let slow = |sum: &Sum| (sum.slow, sum.timed);
-        let (now, usually) = (
-            slow(&judgement.stable),
-            slow(&self.stable_usually(judgement.at)),
-        );
+        let now = judgement.stable.slow_counts();
+        let usually = self.stable_usually(judgement.at).slow_counts();
         // It may have been slow only for a while.
         let usually = if is_lower(now, usually) { now } else { usually };
         let ratio = |(hits, trials)| wilson::ratio(hits, trials).unwrap_or(0.0);

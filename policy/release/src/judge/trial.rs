@@ -69,7 +69,7 @@ pub(super) struct Allowed {
 }
 
 /// The candidate's counts since its step began: per judgement, newest last, and those of long ago as one sum.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Trial {
     keep: Millis,
     open: Sum,
@@ -83,10 +83,7 @@ impl Trial {
     pub(super) fn new(keep: Millis) -> Self {
         Self {
             keep,
-            open: Sum::default(),
-            closed: VecDeque::new(),
-            older: Sum::default(),
-            since: Moment::default(),
+            ..Self::default()
         }
     }
 

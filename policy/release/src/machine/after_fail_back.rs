@@ -77,7 +77,7 @@ impl Step<'_> {
                 self.alert(Alert::StableFailed(trigger));
             }
             // Nobody gave it more than it had.
-            let most = origin.first.unwrap_or(origin.share);
+            let most = origin.first_share();
             let part = part_of(Share::FULL, probed_part(&self.context.recent.stable));
             self.release.phase = Phase::Returning {
                 share: part.min(most),
@@ -138,11 +138,9 @@ impl Step<'_> {
             newest_stable,
             ..
         } = &self.context.recent;
-        let fails = |sum: &Sum| {
-            sum.requests >= ANSWERS && wilson::lower(sum.errors, sum.requests) > FAILING
-        };
         // At first they hold the last requests of the time before.
-        fails(stable) || lasted > LAST_REQUESTS && fails(newest_stable)
+        surely_fails(stable, ANSWERS)
+            || lasted > LAST_REQUESTS && surely_fails(newest_stable, ANSWERS)
     }
 
     /// Whether the stable version fails after a fail-back, so that the candidate is tried.
@@ -176,11 +174,8 @@ impl Step<'_> {
 
     /// Whether the stable version fails, and more than the candidate does.
     pub(super) fn is_stable_worse(&self, least: u64) -> bool {
-        let errors = |sum: &Sum| (sum.errors, sum.requests);
         let (candidate, stable) = (&self.context.recent.candidate, &self.context.recent.stable);
-        stable.requests >= least
-            && wilson::lower(stable.errors, stable.requests) > FAILING
-            && is_lower(errors(candidate), errors(stable))
+        surely_fails(stable, least) && is_lower(candidate.error_counts(), stable.error_counts())
     }
 
     /// Gives the candidate its share again when it serves better than the stable version does now.
@@ -213,7 +208,7 @@ impl Step<'_> {
         if still_fails && candidate.requests >= ANSWERS && (is_better || is_shared) {
             self.alert_taken_back();
             self.stable_failed(self.asked_again(PROBE_SOON));
-            self.suspect(origin.first.unwrap_or(origin.share), origin.resume_to);
+            self.suspect(origin.first_share(), origin.resume_to);
         } else if candidate.requests >= ANSWERS && is_worse || now.since(since) >= LONGEST_TRY {
             self.end_try();
         }
@@ -239,4 +234,9 @@ impl Step<'_> {
             self.end_try();
         }
     }
+}
+
+/// Whether so many requests show that a version is failing.
+fn surely_fails(sum: &Sum, least: u64) -> bool {
+    sum.requests >= least && wilson::lower(sum.errors, sum.requests) > FAILING
 }

@@ -158,22 +158,13 @@ impl Step<'_> {
             Phase::Suspect { quiet: None, .. } | Phase::Probing { .. } | Phase::Lowering { .. } => {
                 return Err(CommandRefusal::Suspect);
             }
-            Phase::Stable { .. }
-            | Phase::Suspect { .. }
-            | Phase::Ramping { .. }
-            | Phase::Verifying { .. }
-            | Phase::FailedBack { .. }
-            | Phase::Returning { .. }
-                if !self.context.circuits.allow_step(share)
-                    || self.is_closed()
-                    || self.lacks_hosts() =>
-            {
-                return Err(match self.is_closed() {
-                    true => CommandRefusal::Closed,
-                    false if self.lacks_hosts() => CommandRefusal::NoHost,
-                    false => CommandRefusal::Breaker,
-                });
+            Phase::Aborted { .. } => return Err(CommandRefusal::Aborted),
+            Phase::Freezing { .. } | Phase::Draining { .. } | Phase::Preparing { .. } => {
+                return Err(CommandRefusal::FailingBack);
             }
+            _ if self.is_closed() => return Err(CommandRefusal::Closed),
+            _ if self.lacks_hosts() => return Err(CommandRefusal::NoHost),
+            _ if !self.context.circuits.allow_step(share) => return Err(CommandRefusal::Breaker),
             Phase::Stable { .. }
             | Phase::Suspect {
                 resume_to: ResumeTo::Stable,
@@ -193,10 +184,6 @@ impl Step<'_> {
             Phase::FailedBack { .. } | Phase::Returning { .. } => {
                 self.give_users();
                 self.first_step();
-            }
-            Phase::Aborted { .. } => return Err(CommandRefusal::Aborted),
-            Phase::Freezing { .. } | Phase::Draining { .. } | Phase::Preparing { .. } => {
-                return Err(CommandRefusal::FailingBack);
             }
         }
         Ok(())

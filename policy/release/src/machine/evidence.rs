@@ -3,7 +3,7 @@
 use ombre_plan::share::Share;
 
 use super::Step;
-use super::action::{Action, Alert};
+use super::action::Alert;
 use super::decision::MovedBy;
 use super::event::Permit;
 use super::hold::{Hold, HoldContext};
@@ -251,28 +251,20 @@ impl Step<'_> {
         }
     }
 
-    /// Gives a candidate that failed back its first step. The evidence of its fault does not count any more.
+    /// Gives a candidate that failed back its first step.
     pub(super) fn first_step(&mut self) {
-        self.remember_share();
-        self.release.stable_failed = None;
-        self.actions.push(Action::ForgetEvidence);
+        self.begin_attempt();
         self.ramp_on(Share::ZERO);
     }
 
     /// Starts to verify the candidate without users.
     pub(super) fn verify(&mut self) {
-        self.remember_share();
+        self.begin_attempt();
         let now = self.context.now;
         self.release.phase = match self.release.untried {
             true => self.context.policy.shadowing(now),
-            false => Phase::Verifying {
-                since: now,
-                asked: false,
-                shadow: Share::ZERO,
-            },
+            false => Phase::verifying(Share::ZERO, now),
         };
-        self.release.stable_failed = None;
-        self.actions.push(Action::ForgetEvidence);
     }
 
     /// Takes the step after `share`, or ends the ramp. Without an automatic ramp the step is kept.

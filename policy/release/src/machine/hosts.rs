@@ -106,9 +106,7 @@ impl Step<'_> {
     /// Tries a candidate that was never up again.
     pub(super) fn retry(&mut self, share: Share) {
         if self.context.circuits.allow_step(Share::ZERO) && self.may_step() {
-            self.remember_share();
-            self.release.stable_failed = None;
-            self.actions.push(Action::ForgetEvidence);
+            self.begin_attempt();
             let resume_to = match self.context.policy.ramp {
                 Ramp::Automatic => ResumeTo::Ramping,
                 Ramp::Manual | Ramp::Unguarded => ResumeTo::Stable,

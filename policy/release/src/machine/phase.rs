@@ -257,6 +257,13 @@ pub enum WriteOwner {
     Stable,
 }
 
+impl Origin {
+    /// The candidate's share before the whole way back.
+    pub(super) fn first_share(&self) -> Share {
+        self.first.unwrap_or(self.share)
+    }
+}
+
 impl FailBack {
     /// The longest time until the switch is prepared.
     #[must_use]
@@ -351,6 +358,15 @@ impl Phase {
         match resume_to {
             ResumeTo::Stable => Self::Stable { share },
             ResumeTo::Ramping => Self::Ramping { share, since: now },
+        }
+    }
+
+    /// The verification that begins `now`, with copies of the requests of this share.
+    pub(super) const fn verifying(shadow: Share, now: Moment) -> Self {
+        Self::Verifying {
+            since: now,
+            asked: false,
+            shadow,
         }
     }
 

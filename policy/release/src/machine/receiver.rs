@@ -4,7 +4,7 @@
 use ombre_plan::share::Share;
 
 use super::Step;
-use super::action::Alert;
+use super::action::{Action, Alert};
 use super::phase::{Cause, Origin, Phase, ResumeTo};
 use super::rules::Ramp;
 use super::state::StableFailed;
@@ -116,7 +116,7 @@ impl Step<'_> {
         (share > Share::ZERO).then(|| Origin {
             share,
             first: match release.phase {
-                Phase::Lowering { origin, .. } => origin.first.or(Some(origin.share)),
+                Phase::Lowering { origin, .. } => Some(origin.first_share()),
                 _ => release.lowered_from.filter(|first| *first > share),
             },
             resume_to: release.phase.resume_to(),
@@ -198,10 +198,10 @@ impl Step<'_> {
         let both = self.context.recent.both();
         // What only the candidate does worse is no reason to give it users.
         let is_its = |of: fn(&Sum) -> (u64, u64)| is_lower(of(&stable), of(&candidate));
-        let its_errors = is_its(|sum| (sum.errors, sum.requests));
+        let its_errors = is_its(Sum::error_counts);
         let its_slow = is_its(slow_answers);
         let before = (origin.failure_rate.fraction(), origin.slow_rate.fraction());
-        let errors = (both.errors, both.requests);
+        let errors = both.error_counts();
         let slow = slow_answers_of_both(&self.context.recent);
         let is_above = |ratio: f64, limit: f64| ratio > limit + WORSE;
         let is_warm = lasted >= self.context.policy.guards.warmup;
@@ -227,16 +227,19 @@ impl Step<'_> {
         }
     }
 
-    /// What the candidate had before an automatic fail-back, it gets again when the stable version dies.
-    pub(super) fn remember_share(&mut self) {
+    /// Begins the next attempt of a candidate that failed back. The evidence of its fault does not count any more.
+    pub(super) fn begin_attempt(&mut self) {
+        // What it had before an automatic fail-back, it gets again when the stable version dies.
         if let Phase::FailedBack {
             origin: Some(origin),
             ..
         }
         | Phase::Returning { origin, .. } = self.release.phase
         {
-            self.release.lowered_from = Some(origin.first.unwrap_or(origin.share));
+            self.release.lowered_from = Some(origin.first_share());
         }
+        self.release.stable_failed = None;
+        self.actions.push(Action::ForgetEvidence);
     }
 
     /// Gives the candidate its last share again: the stable version is no better with the next one.
@@ -331,7 +334,7 @@ pub(super) fn answers(cause: Cause, sum: &Sum) -> (u64, u64) {
             let failed = failed.saturating_add(elsewhere);
             (failed.min(sum.requests), sum.requests)
         }
-        _ => (sum.errors, sum.requests),
+        _ => sum.error_counts(),
     }
 }
 

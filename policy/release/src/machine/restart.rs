@@ -102,33 +102,26 @@ impl Release {
             | Phase::Ramping { since, .. }
             | Phase::Aborted { since, .. } => past(since),
         }
-        self.trips.iter_mut().for_each(past);
-        self.reach.fail_backs.iter_mut().for_each(past);
-        if let Some(missing) = &mut self.reach.missing {
-            past(&mut missing.since);
-        }
-        self.locked.iter_mut().for_each(past);
-        self.shared_fault.iter_mut().for_each(past);
-        self.raised.iter_mut().for_each(past);
-        if let Some(step) = &mut self.step {
-            past(&mut step.since);
-        }
-        self.approval.ready.iter_mut().for_each(past);
-        self.approval.asks_gates.iter_mut().for_each(past);
-        let answers = self.approval.gates.values_mut();
-        answers.map(|answer| &mut answer.at).for_each(past);
         if let Some(step) = &mut self.evidence {
             past(&mut step.since);
             past(&mut step.at);
         }
-        if let Some(failed) = &mut self.stable_failed {
-            past(&mut failed.since);
-        }
-        if let Some(pause) = &mut self.paused {
-            past(&mut pause.since);
-        }
-        if let Some(unconfirmed) = &mut self.unconfirmed {
-            past(&mut unconfirmed.since);
-        }
+        let times = [
+            self.locked.as_mut(),
+            self.shared_fault.as_mut(),
+            self.raised.as_mut(),
+            self.approval.ready.as_mut(),
+            self.approval.asks_gates.as_mut(),
+            self.reach.missing.as_mut().map(|it| &mut it.since),
+            self.step.as_mut().map(|it| &mut it.since),
+            self.stable_failed.as_mut().map(|it| &mut it.since),
+            self.paused.as_mut().map(|it| &mut it.since),
+            self.unconfirmed.as_mut().map(|it| &mut it.since),
+        ];
+        times.into_iter().flatten().for_each(past);
+        self.trips.iter_mut().for_each(past);
+        self.reach.fail_backs.iter_mut().for_each(past);
+        let answers = self.approval.gates.values_mut();
+        answers.map(|answer| &mut answer.at).for_each(past);
     }
 }

@@ -107,11 +107,7 @@ impl MovePolicy {
 
     /// The verification by copies of requests that begins now. Without a shadow step there are none.
     pub(super) fn shadowing(&self, now: Moment) -> Phase {
-        Phase::Verifying {
-            since: now,
-            asked: false,
-            shadow: self.shadow.map_or(Share::ZERO, |shadow| shadow.share),
-        }
+        Phase::verifying(self.shadow.map_or(Share::ZERO, |shadow| shadow.share), now)
     }
 
     /// The step after `share` on the way to `target`; `None` at the end of the ramp or past it.

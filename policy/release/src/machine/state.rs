@@ -232,11 +232,7 @@ impl Release {
     pub(crate) fn go_on(&mut self, earlier: &EarlierRelease, now: Moment) {
         self.phase = match &earlier.phase {
             failed @ Phase::FailedBack { .. } => failed.clone(),
-            Phase::Verifying { shadow, .. } => Phase::Verifying {
-                since: now,
-                asked: false,
-                shadow: *shadow,
-            },
+            Phase::Verifying { shadow, .. } => Phase::verifying(*shadow, now),
             // Its evidence is gone, and so its hold begins again.
             phase => Phase::on(phase.resume_to(), phase.share(), now),
         };

@@ -83,7 +83,7 @@ impl Release {
     }
 }
 
-impl Step<'_> {
+impl<'a> Step<'a> {
     pub(super) fn is_closed(&self) -> bool {
         let context = self.context;
         let closed = context.policy.closed(context.outside, context.now);
@@ -91,7 +91,7 @@ impl Step<'_> {
     }
 
     /// What holds the next step beside the evidence.
-    pub(super) fn hold(&self) -> Option<StepHold<'_>> {
+    pub(super) fn hold(&self) -> Option<StepHold<'a>> {
         let context = self.context;
         self.release
             .step_hold(context.policy, context.outside, context.now)
@@ -132,16 +132,13 @@ impl Step<'_> {
         if self.lacks_hosts() {
             return false;
         }
-        let context = self.context;
-        let hold = self
-            .release
-            .step_hold(context.policy, context.outside, context.now);
+        let (hold, now) = (self.hold(), self.context.now);
         let approval = &mut self.release.approval;
         if matches!(hold, Some(StepHold::Gate(_))) {
-            approval.asks_gates.get_or_insert(context.now);
+            approval.asks_gates.get_or_insert(now);
         }
         if hold == Some(StepHold::Person) && approval.ready.is_none() {
-            approval.ready = Some(context.now);
+            approval.ready = Some(now);
             self.alert(Alert::NeedsApproval);
         }
         hold.is_none()

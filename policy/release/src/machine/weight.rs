@@ -61,14 +61,15 @@ impl Step<'_> {
             self.release.waits = true;
             return self.begin();
         }
-        let in_time = self.is_closed() || self.lacks_hosts();
+        let (since, is_held) = (self.context.now, self.is_closed() || self.lacks_hosts());
+        let pending = |in_time| PendingEdit {
+            weight,
+            since,
+            in_time,
+        };
         match self.release.phase {
-            Phase::Stable { share } if by_policy && weight > share && in_time => {
-                self.release.pending_edit = Some(PendingEdit {
-                    weight,
-                    since: self.context.now,
-                    in_time,
-                });
+            Phase::Stable { share } if by_policy && weight > share && is_held => {
+                self.release.pending_edit = Some(pending(true));
             }
             // A lower share would move writes that are not drained.
             Phase::Stable { share }
@@ -83,13 +84,7 @@ impl Step<'_> {
                 self.release.weight = weight;
                 self.release.pending_edit = None;
             }
-            _ => {
-                self.release.pending_edit = Some(PendingEdit {
-                    weight,
-                    since: self.context.now,
-                    in_time: false,
-                });
-            }
+            _ => self.release.pending_edit = Some(pending(false)),
         }
     }
 }

@@ -66,13 +66,11 @@ impl Window {
     /// Removes some requests of the tick that ended at `at`. Returns its sum before and after.
     pub(crate) fn retract(&mut self, at: Moment, part: &Counts) -> Option<(Sum, Sum)> {
         let (_, sample) = self.ticks.iter_mut().rfind(|(ended, _)| *ended == at)?;
-        let (mut before, mut after) = (Sum::default(), Sum::default());
-        before.add(sample, self.interval);
+        let before = Sum::of(sample, self.interval);
         if let Sample::Counted(counts) = sample {
             counts.subtract(part);
         }
-        after.add(sample, self.interval);
-        Some((before, after))
+        Some((before, Sum::of(sample, self.interval)))
     }
 
     /// Forgets everything.
@@ -138,14 +136,14 @@ impl Window {
 }
 
 impl Sum {
-    /// Adds a tick of length `interval`. An unknown tick adds neither counts nor time.
-    pub fn add(&mut self, sample: &Sample, interval: Millis) {
+    /// One tick of length `interval`. An unknown tick has neither counts nor time.
+    pub(crate) fn of(sample: &Sample, interval: Millis) -> Self {
         let counts = match sample {
-            Sample::Unknown(_) => return,
+            Sample::Unknown(_) => return Self::default(),
             Sample::Idle => &Counts::default(),
             Sample::Counted(counts) => counts,
         };
-        self.merge(&Self {
+        Self {
             requests: counts.requests,
             errors: counts.errors,
             client_errors: counts.client_errors,
@@ -154,7 +152,22 @@ impl Sum {
             slow: counts.slow,
             absent: counts.absent,
             observed: interval,
-        });
+        }
+    }
+
+    /// Adds a tick of length `interval`. An unknown tick adds neither counts nor time.
+    pub fn add(&mut self, sample: &Sample, interval: Millis) {
+        self.merge(&Self::of(sample, interval));
+    }
+
+    /// The failed requests, and all: hits and trials for [`crate::wilson`].
+    pub(crate) const fn error_counts(&self) -> (u64, u64) {
+        (self.errors, self.requests)
+    }
+
+    /// The slow requests, and all that are timed.
+    pub(crate) const fn slow_counts(&self) -> (u64, u64) {
+        (self.slow, self.timed)
     }
 
     /// The part of the requests that failed.

@@ -86,8 +86,8 @@ pub fn compare(
         }
     };
     let Relative { errors, slow, .. } = guards.relative;
-    let errors = || one(|sum| (sum.errors, sum.requests), errors, limits.errors);
-    let slow = || one(|sum| (sum.slow, sum.timed), slow, limits.slow);
+    let errors = || one(Sum::error_counts, errors, limits.errors);
+    let slow = || one(Sum::slow_counts, slow, limits.slow);
     let answers = [compared.errors.then(errors), compared.slow.then(slow)];
     let strongest = answers.into_iter().flatten().min();
     strongest.unwrap_or(Comparison::NotWorse)

@@ -115,14 +115,14 @@ pub fn breach(limits: &RatioLimits, min_requests: u64, windows: &BreachWindows<'
     };
     Breach {
         errors: check(
-            |sum| (sum.errors, sum.requests),
+            Sum::error_counts,
             windows.grown,
             limits.errors,
             HEALTHY.errors,
             SURELY_WORSE.errors,
         ),
         slow: check(
-            |sum| (sum.slow, sum.timed),
+            Sum::slow_counts,
             windows.short,
             limits.slow,
             HEALTHY.slow,
