@@ -4,7 +4,6 @@
 pub mod automation;
 pub mod compiled;
 pub mod earlier_plan;
-mod edits;
 pub(crate) mod hosts;
 pub mod load;
 pub mod overrides;

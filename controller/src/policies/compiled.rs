@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use ombre_language::changes::{Fields, Side};
 use ombre_language::compile::compile;
 use ombre_language::decisions::{self, CandidateDecision, Overrides};
 use ombre_language::experiments::ExperimentSpec;
@@ -72,9 +73,26 @@ impl Compiled {
 
     /// An experiment of a service.
     pub fn experiment(&self, service: &str, name: &str) -> Option<&ExperimentSpec> {
-        self.experiments
-            .iter()
-            .find(|it| it.service == service && it.name == name)
+        self.experiments_of(service).find(|it| it.name == name)
+    }
+
+    /// The experiments of a service.
+    pub(crate) fn experiments_of<'c>(
+        &'c self,
+        service: &str,
+    ) -> impl Iterator<Item = &'c ExperimentSpec> {
+        let all = self.experiments.iter();
+        all.filter(move |it| it.service == service)
+    }
+
+    /// This policy as one side of a comparison.
+    pub(super) fn side<'a>(&'a self, fields: &'a Fields, decisions: &'a DecisionTable) -> Side<'a> {
+        Side {
+            policy: &self.policy,
+            fields,
+            slots: &self.slots,
+            decisions,
+        }
     }
 
     /// Loads and compiles files for a command.

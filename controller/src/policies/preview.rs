@@ -7,7 +7,7 @@ mod text;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use ombre_language::changes::{FieldChange, ServiceChange, Side, changed_services, other_changes};
+use ombre_language::changes::{FieldChange, ServiceChange, changed_services, other_changes};
 use ombre_language::decisions::{CandidateDecision, Overrides};
 use ombre_language::problem::{Problem, Problems};
 use ombre_plan::decisions::DecisionTable;
@@ -25,7 +25,7 @@ use crate::files::StoredFiles;
 use crate::schemas;
 use crate::store::{PolicyFile, StoredRelease};
 pub use release::{ReleaseChange, ReleaseEffect};
-pub(super) use text::moved_users;
+pub(super) use text::Moved;
 
 /// What is in force.
 pub struct InForce<'a> {
@@ -126,21 +126,8 @@ pub(crate) fn preview_with_hosts(
     let releases = release::changes(&before, &fleet, &reconciled);
     let fields = [in_force.files, &files].map(|files| StoredFiles(files).fields());
     let [fields_before, fields_after] = &fields;
-    let sides = [
-        Side {
-            policy: &in_force.compiled.policy,
-            fields: fields_before,
-            slots: &in_force.compiled.slots,
-            decisions: &decided_before,
-        },
-        Side {
-            policy: &after.policy,
-            fields: fields_after,
-            slots: &after.slots,
-            decisions: &decided_after,
-        },
-    ];
-    let [side_before, side_after] = &sides;
+    let side_before = &in_force.compiled.side(fields_before, &decided_before);
+    let side_after = &after.side(fields_after, &decided_after);
     let moved = releases
         .iter()
         .filter(|(_, it)| it.effect != ReleaseEffect::Unchanged);

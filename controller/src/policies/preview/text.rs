@@ -142,12 +142,7 @@ impl Display for Sentence<'_> {
 }
 
 /// Who gets something else, in a sentence.
-pub(in crate::policies) fn moved_users(users: &UserChanges) -> String {
-    Moved(users).to_string()
-}
-
-/// Who gets something else.
-struct Moved<'a>(&'a UserChanges);
+pub(in crate::policies) struct Moved<'a>(pub(in crate::policies) &'a UserChanges);
 
 impl Display for Moved<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {

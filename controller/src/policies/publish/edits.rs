@@ -1,12 +1,26 @@
-//! Records what an edit of the policy changed. It is no condition for publishing: comparing many services takes seconds.
+//! Records what an edit of the policy changed: in which file, what, and whom it moved. It is no condition for publishing:
+//! comparing many services takes seconds.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+
+use ombre_language::changes::{ChangeKind, FieldChange, ServiceChange, changed_services};
+use ombre_plan::decisions::DecisionTable;
+use ombre_release::duration::Moment;
+use serde_json::json;
 use tracing::warn;
 
 use super::{ActivePolicy, Publisher};
 use crate::clock::wall;
-use crate::policies::edits::{self, Edition};
-use crate::policies::preview::{InForce, decisions_under};
-use crate::store::StoredRelease;
+use crate::files::StoredFiles;
+use crate::policies::preview::{InForce, Moved, decisions_under};
+use crate::store::{EntryKind, NewEntry, StoredRelease};
+use crate::terminal::escaped;
+
+/// The most fields that a sentence names.
+const MOST_FIELDS: usize = 3;
+/// The digits of a commit that people read.
+const SHORT_COMMIT: usize = 7;
 
 impl Publisher {
     /// Writes the difference between `before` and the active policy into the history.
@@ -22,11 +36,7 @@ impl Publisher {
         };
         let in_force = InForce::of(before, releases.into_iter());
         let decisions = &decisions_under(&in_force, &active.compiled, wall());
-        let after = Edition {
-            decisions,
-            ..edition(&active)
-        };
-        let entries = edits::entries(edition(before), after, wall());
+        let entries = entries(before, &active, decisions, wall());
         if entries.is_empty() {
             return;
         }
@@ -36,10 +46,139 @@ impl Publisher {
     }
 }
 
-fn edition(active: &ActivePolicy) -> Edition<'_> {
-    Edition {
-        files: &active.files,
-        compiled: &active.compiled,
-        decisions: &active.decided.table,
+/// An entry for each service that works otherwise now. `decisions` will hold under `after`.
+fn entries(
+    before: &ActivePolicy,
+    after: &ActivePolicy,
+    decisions: &DecisionTable,
+    now: Moment,
+) -> BTreeMap<String, NewEntry> {
+    let [fields_before, fields_after] = [before, after].map(|it| StoredFiles(&it.files).fields());
+    let side_before = before.compiled.side(&fields_before, &before.decided.table);
+    let side_after = after.compiled.side(&fields_after, decisions);
+    let changed = changed_services(&side_before, &side_after, &BTreeSet::new());
+    let entries = changed.into_iter().map(|mut change| {
+        // The release follows the edit a moment later, or keeps its share: its own entries say whom that moved.
+        let is_weight = |field: &FieldChange| {
+            field.field == "rollout.weight" && field.before.is_some() && field.after.is_some()
+        };
+        if change.fields.iter().any(is_weight) {
+            change.users = None;
+        }
+        let defined = match change.change {
+            ChangeKind::Removed => before,
+            ChangeKind::Added | ChangeKind::Changed => after,
+        };
+        let files = defined.compiled.policy.files_of_services();
+        let mut files = files.filter(|(service, _)| *service == change.service);
+        let file = files.next().map_or("the policy", |(_, file)| file);
+        let commit = commit(file);
+        let text = sentence(&change, file, commit.as_deref());
+        let entry = NewEntry {
+            at: now,
+            kind: EntryKind::Policy,
+            by: None,
+            detail: json!({ "text": text, "file": file, "commit": commit, "change": change }),
+        };
+        (change.service.clone(), entry)
+    });
+    entries.collect()
+}
+
+/// `policy.yaml was edited: default v1 -> v2; 90% get another version (..)`.
+fn sentence(change: &ServiceChange, file: &str, commit: Option<&str>) -> String {
+    let file = escaped(file);
+    let commit = commit.map(|commit| {
+        let short: String = commit.chars().take(SHORT_COMMIT).collect();
+        format!(" (commit {short})")
+    });
+    let file = format!("{file}{}", commit.unwrap_or_default());
+    match change.change {
+        ChangeKind::Added => return format!("{file} now defines this service"),
+        ChangeKind::Removed => {
+            return format!(
+                "{file} no longer defines this service: its requests go to Envoy's default cluster"
+            );
+        }
+        ChangeKind::Changed => {}
+    }
+    let fields = change.fields.iter().take(MOST_FIELDS).map(|field| {
+        let FieldChange {
+            field,
+            before,
+            after,
+        } = field;
+        let value = |value: &Option<String>| {
+            let value = value.as_deref().map(escaped);
+            value.map_or_else(|| "nothing".to_owned(), Into::into)
+        };
+        format!("{} {} -> {}", escaped(field), value(before), value(after))
+    });
+    let mut parts: Vec<String> = fields.collect();
+    match change.fields.len().saturating_sub(MOST_FIELDS) {
+        0 => {}
+        1 => parts.push("1 more field".to_owned()),
+        more => parts.push(format!("{more} more fields")),
+    }
+    let users = change.users.as_ref().map(Moved);
+    let users = users.map_or_else(String::new, |users| format!("; {users}"));
+    format!("{file} was edited: {}{users}", parts.join(", "))
+}
+
+/// The commit of a file that `git-sync` or a deployment has checked out: its real path has a folder with that name.
+fn commit(file: &str) -> Option<String> {
+    let path = fs::canonicalize(file).ok()?;
+    let mut folders = path.iter().filter_map(|folder| folder.to_str());
+    let commit = folders.find(|name| {
+        name.len() == 40
+            && name
+                .bytes()
+                .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+    });
+    commit.map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::policies::{publish, start, text};
+
+    #[test]
+    fn edit_is_kept_with_its_file_fields_and_users() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, publisher, _) = start(dir.path());
+        publish(&publisher, &text("canary"));
+        let before = publisher.status().active.unwrap();
+        let weighted = text("canary").replace("weight: 10", "weight: 25");
+        let ended = weighted.replace("    rollout: { candidate: v2, weight: 25 }\n", "");
+        let mut before = before;
+        for edited in [&weighted, &ended, &ended] {
+            publish(&publisher, edited);
+            publisher.record_edit(&before);
+            before = publisher.status().active.unwrap();
+        }
+        let query = serde_json::from_value(json!({ "service": "shop" })).unwrap();
+        let history = store.read(|store| store.history(&query)).unwrap();
+        let [ended, weighted] = &history[..] else {
+            panic!("{history:?}")
+        };
+        let text = weighted.detail["text"].as_str().unwrap();
+        assert_eq!(text, "policy.yaml was edited: rollout.weight 10 -> 25");
+        let text = ended.detail["text"].as_str().unwrap();
+        assert!(text.contains("% get another version"), "{text}");
+    }
+
+    #[test]
+    fn commit_is_that_of_the_checkout() {
+        let dir = tempfile::tempdir().unwrap();
+        let name = "0123456789abcdef0123456789abcdef01234567";
+        let checkout = dir.path().join(name);
+        fs::create_dir(&checkout).unwrap();
+        fs::write(checkout.join("policy.yaml"), "").unwrap();
+        let link = dir.path().join("current");
+        std::os::unix::fs::symlink(&checkout, &link).unwrap();
+        let found = commit(link.join("policy.yaml").to_str().unwrap());
+        assert_eq!(found.as_deref(), Some(name));
+        assert_eq!(commit("none.yaml"), None);
     }
 }
