@@ -9,7 +9,7 @@ use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use ombre_listen::{CertificateNames, Hangup, Peer};
+use ombre_listen::{Hangup, Peer};
 use ombre_plan::document::{Kind, Revision};
 use serde::Deserialize;
 use tracing::warn;
@@ -54,12 +54,8 @@ pub fn poll(
     body: Result<Bytes, BytesRejection>,
 ) -> impl Future<Output = Result<Response, ApiError>> + Send {
     // Not an `async fn`, which would keep all arguments in memory while the poll waits.
-    let names = match peer.as_deref() {
-        Some(Peer::Network { certificate }) => certificate.as_deref(),
-        _ => None,
-    };
     let accepted = body::json(body, "`{\"after\": <revision>}`")
-        .and_then(|request| accept(&app, &kind, request, names, &headers));
+        .and_then(|request| accept(&app, &kind, request, peer.as_deref(), &headers));
     let connection = connection.map(|Extension(connection)| connection);
     let accepted = accepted.map(|(poll, pending)| {
         let pending = pending.map(|pending: PendingPoll| pending.over(connection));
@@ -95,7 +91,7 @@ fn accept(
     app: &App,
     kind: &str,
     PollRequest { after }: PollRequest,
-    names: Option<&CertificateNames>,
+    peer: Option<&Peer>,
     headers: &HeaderMap,
 ) -> Result<(Poll, Option<PendingPoll>), ApiError> {
     // The sealed copy is better than no policy, and may be older than any other.
@@ -109,15 +105,12 @@ fn accept(
         .into_iter()
         .find(|known| known.name() == kind)
         .ok_or_else(|| {
-            let detail = "no such document; there are `policy` and `decisions`";
-            ApiError::new(StatusCode::NOT_FOUND, detail)
+            ApiError::not_found("no such document; there are `policy` and `decisions`")
         })?;
-    if let Some(names) = names
-        && let Err(forbidden) = check_certificate(names, headers)
-    {
+    let node_id = || EnvoyId::of(headers).map_or_else(String::new, |id| id.name);
+    check_node(peer, node_id).inspect_err(|_| {
         app.metrics.polls(kind, PollResult::Refused).inc();
-        return Err(forbidden);
-    }
+    })?;
     let after = Revision::new(after);
     // Also one that is refused serves traffic.
     let poll = app.envoys.polled(headers, kind, after, Instant::now());
@@ -136,14 +129,19 @@ fn accept(
     Ok((poll, pending))
 }
 
-/// Whether the client's certificate allows the `node.id` that the poll names.
-fn check_certificate(names: &CertificateNames, headers: &HeaderMap) -> Result<(), ApiError> {
-    let id = EnvoyId::of(headers);
-    check_node(names, id.as_ref().map_or("", |id| &id.name))
-}
-
-/// Whether a client's certificate allows this `node.id`.
-pub(super) fn check_node(names: &CertificateNames, node_id: &str) -> Result<(), ApiError> {
+/// Whether a client's certificate, if it has one, allows the `node.id` that it names.
+pub(super) fn check_node<S: AsRef<str>>(
+    peer: Option<&Peer>,
+    node_id: impl FnOnce() -> S,
+) -> Result<(), ApiError> {
+    let Some(Peer::Network {
+        certificate: Some(names),
+    }) = peer
+    else {
+        return Ok(());
+    };
+    let node_id = node_id();
+    let node_id = node_id.as_ref();
     if names.allow(node_id) {
         return Ok(());
     }
@@ -153,7 +151,7 @@ pub(super) fn check_node(names: &CertificateNames, node_id: &str) -> Result<(), 
     let detail = format!(
         "the client certificate does not allow `node.id` `{node_id}`, but {names}; set `node.id` to one of these"
     );
-    Err(ApiError::new(StatusCode::FORBIDDEN, detail))
+    Err(ApiError::forbidden(detail))
 }
 
 fn answer(document: PublishedDocument) -> Response {

@@ -164,25 +164,16 @@ fn find(
     (service, name): &(String, String),
 ) -> Result<ExperimentSpec, ApiError> {
     let active = app.active()?;
-    let found = active.compiled.experiment(service, name).cloned();
-    found.ok_or_else(|| {
-        let own = active
-            .compiled
-            .experiments
-            .iter()
-            .filter(|it| it.service == *service);
-        let (own, services) = (
-            Vec::from_iter(own.map(|it| it.name.as_str())),
-            services_of(Some(&active), principal),
-        );
-        let detail = match own.is_empty() {
-            true if !services.iter().any(|it| it == service) => unknown_service(service, &services),
-            true => format!("`{service}` has no experiment"),
-            false => format!(
-                "`{service}` has no such experiment, only `{}`",
-                own.join("`, `")
-            ),
-        };
-        ApiError::new(StatusCode::NOT_FOUND, detail)
-    })
+    if let Some(found) = active.compiled.experiment(service, name) {
+        return Ok(found.clone());
+    }
+    let own = active.compiled.experiments_of(service);
+    let own = Vec::from_iter(own.map(|it| it.name.as_str())).join("`, `");
+    if own.is_empty() && !services_of(&active, principal).contains(&service.as_str()) {
+        return Err(unknown_service(&active, principal, service));
+    }
+    Err(ApiError::not_found(match own.is_empty() {
+        true => format!("`{service}` has no experiment"),
+        false => format!("`{service}` has no such experiment, only `{own}`"),
+    }))
 }

@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
-use axum::http::StatusCode;
 use axum::{Extension, Json};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::App;
 use super::errors::{ApiError, Invalid, NotFound, Unavailable};
-use super::services::{NO_POLICY, services_of, unknown_service};
+use super::services::check_known;
 use super::store_queue::QUERIES;
 use crate::access::Principal;
 use crate::releases::add_sentences;
@@ -50,15 +49,7 @@ pub async fn get(
     });
     let entries = entries.await?;
     if let (Some(service), true) = (asked, entries.is_empty()) {
-        let active = app.publisher.status().active;
-        let names = services_of(active.as_ref(), &principal);
-        if !names.contains(&service.as_str()) {
-            let detail = match active.is_some() {
-                true => unknown_service(&service, &names),
-                false => NO_POLICY.to_owned(),
-            };
-            return Err(ApiError::new(StatusCode::NOT_FOUND, detail));
-        }
+        check_known(&app, &principal, &service)?;
     }
     Ok(Json(History { entries }))
 }

@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 
 use super::delivery::check_node;
 use super::errors::{ApiError, Conflict, Forbidden, Invalid, NotFound, TooLarge, Unavailable};
-use super::services::{services_of, unknown_service};
+use super::services::unknown_service;
 use super::{App, body};
 use crate::access::Principal;
 use crate::clock::wall;
@@ -54,15 +54,9 @@ pub(super) async fn events(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<EventReceipt>, ApiError> {
     let (active, now_ms) = (app.active()?, wall().unix_millis());
-    if !active
-        .compiled
-        .plan
-        .services()
-        .iter()
-        .any(|it| it.name == service)
-    {
-        let detail = unknown_service(&service, &services_of(Some(&active), &principal));
-        return Err(ApiError::new(StatusCode::NOT_FOUND, detail));
+    let services = active.compiled.plan.services();
+    if !services.iter().any(|it| it.name == service) {
+        return Err(unknown_service(&active, &principal, &service));
     }
     let checked = spawn_blocking(move || {
         let EventBatch { events } = body::json(body, "a batch of events")?;
@@ -70,11 +64,7 @@ pub(super) async fn events(
             let detail = format!("a batch has at most {MAX_EVENTS} events; send fewer at once");
             return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, detail));
         }
-        let own = active
-            .compiled
-            .experiments
-            .iter()
-            .filter(|it| it.service == service);
+        let own = active.compiled.experiments_of(&service);
         Ok(Batch::check(&events, &Vec::from_iter(own), now_ms))
     });
     let mut batch = checked.await??;
@@ -114,12 +104,7 @@ pub(super) async fn report(
         }
         ApiError::bad_request(error.to_string())
     })?;
-    if let Some(Peer::Network {
-        certificate: Some(names),
-    }) = peer.as_deref()
-    {
-        check_node(names, &report.head.node)?;
-    }
+    check_node(peer.as_deref(), || &report.head.node)?;
     if !report.observed.iter().all(known(&app)?) {
         // The Envoy may have a policy that this controller has not read yet.
         if !app.store.catches_up().await {

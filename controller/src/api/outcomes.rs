@@ -43,12 +43,7 @@ async fn keep(app: &App, peer: Option<&Peer>, body: Body) -> Result<(), ApiError
     let bytes = to_bytes(body, Report::LARGEST).await;
     let bytes = bytes.map_err(|_| refusal(ReportError::TooLarge))?;
     let report = Report::decode(&bytes).map_err(refusal)?;
-    if let Some(Peer::Network {
-        certificate: Some(names),
-    }) = peer
-    {
-        check_node(names, &report.head.node)?;
-    }
+    check_node(peer, || &report.head.node)?;
     let has_room = app.outcomes.keep(report, bytes.len(), Instant::now());
     let full = || ApiError::unavailable("too many reports are waiting; try again");
     has_room.then_some(()).ok_or_else(full)

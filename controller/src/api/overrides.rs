@@ -20,7 +20,7 @@ use utoipa::ToSchema;
 use super::audit::record_unstored;
 use super::commands::{request_key, signature};
 use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable};
-use super::services::{services_of, unknown_service};
+use super::services::unknown_service;
 use super::{App, body};
 use crate::access::Principal;
 use crate::clock::wall;
@@ -148,7 +148,7 @@ fn check_blackout(
         true => Ok(()),
         false => {
             let detail = "there is no blackout: rollouts proceed as their policies allow";
-            Err(ApiError::new(StatusCode::NOT_FOUND, detail))
+            Err(ApiError::not_found(detail))
         }
     }
 }
@@ -160,7 +160,6 @@ fn check_ends(
     services: &BTreeMap<String, Option<ServicePatch>>,
 ) -> Result<(), ApiError> {
     let active = app.active()?;
-    let not_found = |detail| Err(ApiError::new(StatusCode::NOT_FOUND, detail));
     for (service, patch) in services {
         let policy = &active.compiled.policy;
         let set = active.overrides.iter().filter(|it| it.service == *service);
@@ -173,16 +172,13 @@ fn check_ends(
         known.extend(set);
         let ended = patch.as_ref().map(ended);
         if known.is_empty() && ended.as_ref().is_none_or(|names| !names.is_empty()) {
-            let names = services_of(Some(&active), principal);
-            return not_found(unknown_service(service, &names));
+            return Err(unknown_service(&active, principal, service));
         }
         let mut ended = ended.into_iter().flatten();
         if let Some(name) = ended.find(|name| !known.contains(name)) {
-            let hint = similar(name, &known);
-            let hint = hint.map_or_else(String::new, |name| format!("; did you mean `{name}`?"));
-            return not_found(format!(
-                "`{service}` has no version and no override `{name}`{hint}"
-            ));
+            let hint = hint(name, &known);
+            let detail = format!("`{service}` has no version and no override `{name}`{hint}");
+            return Err(ApiError::not_found(detail));
         }
     }
     Ok(())
@@ -190,19 +186,12 @@ fn check_ends(
 
 /// The versions and routes whose overrides this change ends.
 fn ended(patch: &ServicePatch) -> Vec<&str> {
-    let ServicePatch {
-        degraded,
-        frozen,
-        disabled_routes,
-    } = patch;
-    let degraded = degraded.iter().filter(|(_, to)| to.is_none());
-    let frozen = frozen.iter().filter(|(_, freeze)| freeze.is_none());
-    let routes = disabled_routes.iter().filter(|(_, route)| route.is_none());
-    let versions = degraded
-        .map(|(name, _)| name)
-        .chain(frozen.map(|(name, _)| name));
-    let names = versions.chain(routes.map(|(name, _)| name));
-    names.map(String::as_str).collect()
+    fn nulls<T>(changes: &BTreeMap<String, Option<T>>) -> impl Iterator<Item = &str> {
+        let ended = changes.iter().filter(|(_, change)| change.is_none());
+        ended.map(|(name, _)| name.as_str())
+    }
+    let versions = nulls(&patch.degraded).chain(nulls(&patch.frozen));
+    versions.chain(nulls(&patch.disabled_routes)).collect()
 }
 
 /// Adds changes of routes to those of their services.
@@ -223,8 +212,7 @@ fn add_routes(
                 .iter()
                 .filter(|(_, service)| principal.services.contain(service));
             let names: Vec<&str> = own.map(|(route, _)| *route).collect();
-            let hint = similar(&route, &names);
-            let hint = hint.map_or_else(String::new, |name| format!("; did you mean `{name}`?"));
+            let hint = hint(&route, &names);
             let detail = format!("`{route}` is not a route of the policy{hint}");
             return Err(ApiError::bad_request(detail));
         };
@@ -233,4 +221,8 @@ fn add_routes(
         patch.disabled_routes.insert(route, change);
     }
     Ok(())
+}
+
+fn hint(name: &str, known: &[&str]) -> String {
+    similar(name, known).map_or_else(String::new, |name| format!("; did you mean `{name}`?"))
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Path, State};
-use axum::http::StatusCode;
 use axum::{Extension, Json};
 use ombre_language::similar::similar;
 use serde::Serialize;
@@ -23,10 +22,6 @@ use crate::store::Backlog;
 
 /// How long a request waits for the release loop to begin.
 const START: Duration = Duration::from_secs(3);
-
-/// Why no service is known.
-pub(super) const NO_POLICY: &str =
-    "there is no policy yet, and so no service: `ombre status` says why";
 
 /// One release in full.
 #[derive(Serialize, ToSchema)]
@@ -147,40 +142,43 @@ pub(super) async fn find(
 
 /// Why a service has no release: it has no `rollout`, or there is no such service.
 pub(super) fn no_release(app: &App, principal: &Principal, name: &str) -> ApiError {
-    let active = app.publisher.status().active;
-    let names = services_of(active.as_ref(), principal);
-    if active.is_none() {
-        return ApiError::new(StatusCode::NOT_FOUND, NO_POLICY);
+    if let Err(unknown) = check_known(app, principal, name) {
+        return unknown;
     }
-    let detail = match names.contains(&name) {
-        true => format!(
-            "`{name}` has no `rollout`, and so no release: `ombre override send {name} VERSION --to OTHER --reason WHY` moves its requests"
-        ),
-        false => unknown_service(name, &names),
-    };
-    ApiError::new(StatusCode::NOT_FOUND, detail)
+    ApiError::not_found(format!(
+        "`{name}` has no `rollout`, and so no release: `ombre override send {name} VERSION --to OTHER --reason WHY` moves its requests"
+    ))
+}
+
+/// Refuses a name that is none of the principal's services in the active policy.
+pub(super) fn check_known(app: &App, principal: &Principal, name: &str) -> Result<(), ApiError> {
+    let detail = "there is no policy yet, and so no service: `ombre status` says why";
+    let active = app.active().map_err(|_| ApiError::not_found(detail))?;
+    match services_of(&active, principal).contains(&name) {
+        true => Ok(()),
+        false => Err(unknown_service(&active, principal, name)),
+    }
 }
 
 /// The principal's services in the active policy.
-pub(super) fn services_of<'p>(
-    active: Option<&'p ActivePolicy>,
-    principal: &Principal,
-) -> Vec<&'p str> {
-    let services = active.into_iter();
-    let services = services.flat_map(|active| active.compiled.policy.services());
-    let names = services.map(|(name, _)| name);
+pub(super) fn services_of<'p>(active: &'p ActivePolicy, principal: &Principal) -> Vec<&'p str> {
+    let names = active.compiled.policy.services().map(|(name, _)| name);
     names
         .filter(|name| principal.services.contain(name))
         .collect()
 }
 
 /// Names what there is instead of a service that the policy does not have.
-pub(super) fn unknown_service(name: &str, names: &[&str]) -> String {
-    let hint = match similar(name, names) {
+pub(super) fn unknown_service(
+    active: &ActivePolicy,
+    principal: &Principal,
+    name: &str,
+) -> ApiError {
+    let hint = match similar(name, &services_of(active, principal)) {
         Some(similar) => format!("did you mean `{similar}`?"),
         None => "`ombre status` lists them".to_owned(),
     };
-    format!("`{name}` is not a service of the policy; {hint}")
+    ApiError::not_found(format!("`{name}` is not a service of the policy; {hint}"))
 }
 
 /// How far the sync log of this service is applied.
