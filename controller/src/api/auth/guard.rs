@@ -12,7 +12,7 @@ use ombre_listen::Peer;
 use serde_json::json;
 use tower_http::validate_request::ValidateRequest;
 
-use super::permissions::{Needs, Permissions, Scope, service_in};
+use super::permissions::{Needs, Permissions, Scope};
 use super::proof::{self, Lookup};
 use super::{browser, host};
 use crate::access::{Access, AccessError, Permission, Principal};
@@ -35,12 +35,6 @@ pub(in crate::api) struct Guard {
     pub(in crate::api) console_origin: Option<Arc<str>>,
 }
 
-/// A refusal, and what the audit log has of it.
-struct Refusal {
-    error: ApiError,
-    principal: Option<Arc<Principal>>,
-}
-
 impl<B> ValidateRequest<B> for Guard {
     type ResponseBody = Body;
 
@@ -60,42 +54,40 @@ impl<B> ValidateRequest<B> for Guard {
             let error = ApiError::bad_request("the query has a NUL character: remove `%00`");
             return Err(error.into_response());
         }
-        let service = match needs.scope {
-            Scope::Path => service_in(route.as_str(), request.uri().path()).map(Some),
-            Scope::All | Scope::Any => Ok(None),
-        };
+        let service = needs.service(route.as_str(), request.uri().path());
         let service = service.map_err(IntoResponse::into_response)?;
-        match self.check(request, needs, service) {
-            Ok(Some(principal)) => {
-                request.extensions_mut().insert(principal);
-                Ok(())
-            }
-            Ok(None) => Ok(()),
-            Err(refusal) => {
-                let action = format!("{} {}", request.method(), route.as_str());
-                // Without the port, so that refusals of one client are counted together.
-                let address = request.extensions().get::<ConnectInfo<SocketAddr>>();
-                let address = address.map(|ConnectInfo(address)| address.ip().to_canonical());
-                self.audit.record(AuditEntry {
-                    principal: refusal.principal.map(|principal| principal.name.clone()),
-                    action,
-                    service: service.map(str::to_owned),
-                    detail: json!({ "status": refusal.error.status(), "address": address }),
-                    outcome: AuditOutcome::Refused,
-                });
-                Err(refusal.error.into_response())
-            }
-        }
+        let (principal, error) = match self.identify(request, needs) {
+            Ok(None) => return Ok(()),
+            Ok(Some(principal)) => match authorize(&principal, needs, service) {
+                Ok(()) => {
+                    request.extensions_mut().insert(principal);
+                    return Ok(());
+                }
+                Err(error) => (Some(principal.name.clone()), error),
+            },
+            Err(error) => (None, error),
+        };
+        // Without the port, so that refusals of one client are counted together.
+        let address = request.extensions().get::<ConnectInfo<SocketAddr>>();
+        let address = address.map(|ConnectInfo(address)| address.ip().to_canonical());
+        self.audit.record(AuditEntry {
+            principal,
+            action: format!("{} {}", request.method(), route.as_str()),
+            service: service.map(str::to_owned),
+            detail: json!({ "status": error.status(), "address": address }),
+            outcome: AuditOutcome::Refused,
+        });
+        Err(error.into_response())
     }
 }
 
 impl Guard {
-    fn check<B>(
+    /// Who sends a request, unless a foreign page does. `None` for a route that is open to everybody.
+    fn identify<B>(
         &self,
         request: &Request<B>,
         needs: Needs,
-        service: Option<&str>,
-    ) -> Result<Option<Arc<Principal>>, Refusal> {
+    ) -> Result<Option<Arc<Principal>>, ApiError> {
         if !request.method().is_safe() {
             match browser::check(request.headers(), self.console_origin.as_deref()) {
                 // A page that sends a token acts with its own rights, not with its visitor's.
@@ -109,36 +101,19 @@ impl Guard {
         if self.access.is_open_for(needs.permission) {
             return Ok(None);
         }
-        let principal = self.identify(request)?;
-        let allowed = match needs.scope {
-            _ if !principal.may(needs.permission) => Err(no_role(&principal, needs)),
-            Scope::Path => principal.check_service(service.unwrap_or_default()),
-            Scope::All => principal.check_all_services(),
-            Scope::Any => Ok(()),
-        };
-        match allowed {
-            Ok(()) => Ok(Some(principal)),
-            Err(error) => Err(Refusal {
-                error,
-                principal: Some(principal),
-            }),
-        }
-    }
-
-    fn identify<B>(&self, request: &Request<B>) -> Result<Arc<Principal>, ApiError> {
         let peer = request.extensions().get::<Peer>();
         let peer = peer.unwrap_or(&Peer::ANONYMOUS);
         let lookup = request.extensions().get::<Lookup>();
-        proof::identify(&self.access, peer, request.headers(), lookup)
+        proof::identify(&self.access, peer, request.headers(), lookup).map(Some)
     }
 }
 
-impl From<ApiError> for Refusal {
-    fn from(error: ApiError) -> Self {
-        Self {
-            error,
-            principal: None,
-        }
+fn authorize(principal: &Principal, needs: Needs, service: Option<&str>) -> Result<(), ApiError> {
+    match needs.scope {
+        _ if !principal.may(needs.permission) => Err(no_role(principal, needs)),
+        Scope::Path => principal.check_service(service.unwrap_or_default()),
+        Scope::All => principal.check_all_services(),
+        Scope::Any => Ok(()),
     }
 }
 

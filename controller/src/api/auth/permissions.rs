@@ -36,6 +36,25 @@ pub(in crate::api) struct Needs {
 #[derive(Clone, Debug, Default)]
 pub(in crate::api) struct Permissions(BTreeMap<String, Vec<(Method, Needs)>>);
 
+impl Needs {
+    /// For [`Scope::Path`], the part of a request's path that is `{service}` in the path of its route. What cannot be a name
+    /// goes no further: the history has commands for unknown services too.
+    pub(super) fn service<'p>(
+        self,
+        route: &str,
+        path: &'p str,
+    ) -> Result<Option<&'p str>, ApiError> {
+        if self.scope != Scope::Path {
+            return Ok(None);
+        }
+        let mut parts = route.split('/').zip(path.split('/'));
+        match parts.find(|(name, _)| *name == "{service}") {
+            Some((_, service)) if is_name(service) => Ok(Some(service)),
+            _ => Err(ApiError::not_found("this is not the name of a service")),
+        }
+    }
+}
+
 impl Permissions {
     /// Adds the operations of a path, and documents what they need.
     pub(in crate::api) fn add(&mut self, path: &str, item: &mut PathItem, needs: Needs) {
@@ -66,20 +85,12 @@ impl Permissions {
 }
 
 fn operations(item: &mut PathItem) -> impl Iterator<Item = (Method, &mut Operation)> {
-    let PathItem {
-        get,
-        post,
-        put,
-        patch,
-        delete,
-        ..
-    } = item;
     let all = [
-        (Method::GET, get),
-        (Method::POST, post),
-        (Method::PUT, put),
-        (Method::PATCH, patch),
-        (Method::DELETE, delete),
+        (Method::GET, &mut item.get),
+        (Method::POST, &mut item.post),
+        (Method::PUT, &mut item.put),
+        (Method::PATCH, &mut item.patch),
+        (Method::DELETE, &mut item.delete),
     ];
     let all = all.into_iter();
     all.filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
@@ -100,15 +111,4 @@ fn document(operation: &mut Operation, method: &Method, permission: Permission) 
     let proofs = [TOKEN, CERTIFICATE];
     let proofs = proofs.map(|proof| SecurityRequirement::new(proof, [""; 0]));
     operation.security = Some(proofs.to_vec());
-}
-
-/// The part of a request's path that is `{service}` in the path of its route. What cannot be a name goes no further: the
-/// history has commands for unknown services too.
-pub(super) fn service_in<'p>(route: &str, path: &'p str) -> Result<&'p str, ApiError> {
-    let mut parts = route.split('/').zip(path.split('/'));
-    let service = parts.find(|(name, _)| *name == "{service}");
-    let service = service.map(|(_, service)| service);
-    service
-        .filter(|service| is_name(service))
-        .ok_or_else(|| ApiError::new(StatusCode::NOT_FOUND, "this is not the name of a service"))
 }

@@ -7,7 +7,7 @@ use ombre_release::machine::Command;
 use serde::Deserialize;
 use tracing::warn;
 
-use super::permissions::{Permissions, Scope, service_in};
+use super::permissions::Permissions;
 use crate::access::{Permission, Role};
 use crate::api::body;
 use crate::api::errors::ApiError;
@@ -35,14 +35,8 @@ pub(in crate::api) fn to_read(service: Option<String>) -> Wanted {
 pub(super) async fn wanted(permissions: &Permissions, request: &mut Request) -> Option<Wanted> {
     let route = request.extensions().get::<MatchedPath>()?.clone();
     let needs = permissions.find(route.as_str(), request.method()).ok()?;
-    let service = match needs.scope {
-        Scope::Path => Some(
-            service_in(route.as_str(), request.uri().path())
-                .ok()?
-                .to_owned(),
-        ),
-        Scope::All | Scope::Any => None,
-    };
+    let service = needs.service(route.as_str(), request.uri().path()).ok()?;
+    let service = service.map(str::to_owned);
     let verb = match (needs.permission, route.as_str()) {
         // It takes files, and its messages quote the policy of every namespace.
         (_, "/v1/policy/preview") => return None,
