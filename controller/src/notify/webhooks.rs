@@ -171,20 +171,20 @@ impl Webhook {
         let mut pause = FIRST_PAUSE;
         for attempt in 1..=TRIES {
             let request = signed(&self.client, self.url.clone(), self.secret.as_ref(), body);
-            let Err(error) = rejection::send(request).await else {
+            let Err(rejected) = rejection::send(request).await else {
                 self.count(DeliveryResult::Taken, 1);
                 return true;
             };
-            let webhook = origin(&self.url);
+            let (webhook, error) = (origin(&self.url), &rejected.error);
             if REFUSED.pass(&format!("{webhook}: {error}")) {
-                warn!(webhook, attempt, %error, answer = error.text(), "webhook did not accept an event");
+                warn!(webhook, attempt, %error, answer = rejected.text.as_deref(), "webhook did not accept an event");
             }
             // Other receivers may answer 401 or 404 while they are deployed or their secret is rotated.
-            let is_final = matches!(self.notices, Notices::Slack(_)) && error.is_lasting();
+            let is_final = matches!(self.notices, Notices::Slack(_)) && rejected.is_lasting();
             if is_final || attempt == TRIES {
                 break;
             }
-            sleep(pause.max(self.pace()).max(error.retry_after())).await;
+            sleep(pause.max(self.pace()).max(rejected.retry_after)).await;
             pause *= 3;
         }
         self.count(DeliveryResult::GivenUp, 1);

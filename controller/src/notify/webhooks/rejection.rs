@@ -10,32 +10,29 @@ use crate::http_clients::body::{BodyError, excerpt};
 /// Later events wait behind the one that is retried, so a receiver may not ask for more.
 const LONGEST_WAIT: Duration = Duration::from_secs(300);
 
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Rejection {
-    #[error(transparent)]
-    Unanswered(BodyError),
-    #[error("the answer is {status}")]
-    Answered {
-        status: StatusCode,
-        /// Slack names the problem here, such as `channel_is_archived`.
-        text: String,
-        retry_after: Option<Duration>,
-    },
+pub(super) struct Rejection {
+    pub(super) error: BodyError,
+    /// The beginning of an answer. Slack names the problem here, such as `channel_is_archived`.
+    pub(super) text: Option<String>,
+    pub(super) retry_after: Duration,
 }
 
 pub(super) async fn send(request: RequestBuilder) -> Result<(), Rejection> {
-    let response = request.send().await;
-    let response = response.map_err(|error| Rejection::Unanswered(error.into()))?;
+    let response = request.send().await.map_err(|error| Rejection {
+        error: error.into(),
+        text: None,
+        retry_after: Duration::ZERO,
+    })?;
     let status = response.status();
     if status.is_success() {
         return Ok(());
     }
     let header = response.headers().get(RETRY_AFTER);
     let retry_after = header.and_then(|it| wait(it.to_str().ok()?, SystemTime::now()));
-    Err(Rejection::Answered {
-        status,
-        retry_after,
-        text: excerpt(response).await,
+    Err(Rejection {
+        error: BodyError::Status(status),
+        text: Some(excerpt(response).await),
+        retry_after: retry_after.unwrap_or_default(),
     })
 }
 
@@ -43,21 +40,7 @@ impl Rejection {
     /// Whether the status says that the same request will fail again.
     pub(super) fn is_lasting(&self) -> bool {
         let passing = [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS];
-        matches!(self, Self::Answered { status, .. } if status.is_client_error() && !passing.contains(status))
-    }
-
-    pub(super) fn retry_after(&self) -> Duration {
-        match self {
-            Self::Answered { retry_after, .. } => retry_after.unwrap_or_default(),
-            Self::Unanswered(_) => Duration::ZERO,
-        }
-    }
-
-    pub(super) fn text(&self) -> Option<&str> {
-        match self {
-            Self::Answered { text, .. } => Some(text),
-            Self::Unanswered(_) => None,
-        }
+        matches!(&self.error, BodyError::Status(status) if status.is_client_error() && !passing.contains(status))
     }
 }
 
