@@ -101,12 +101,9 @@ impl Audit {
 impl Pending {
     /// Adds an entry, and returns whether there is something to write.
     fn add(&mut self, entry: AuditEntry, at: Moment) -> bool {
+        let counted = |times, entry| NewAudit { at, times, entry };
         if entry.outcome != AuditOutcome::Refused {
-            self.push(NewAudit {
-                at,
-                times: 1,
-                entry,
-            });
+            self.push(counted(1, entry));
             return true;
         }
         let is_full = self.refusals.len() >= MOST_REFUSALS;
@@ -119,19 +116,8 @@ impl Pending {
             known.times += 1;
             return false;
         }
-        let first = NewAudit {
-            at,
-            times: 1,
-            entry,
-        };
-        self.refusals.insert(
-            text,
-            NewAudit {
-                times: 0,
-                ..first.clone()
-            },
-        );
-        self.push(first);
+        self.refusals.insert(text, counted(0, entry.clone()));
+        self.push(counted(1, entry));
         true
     }
 

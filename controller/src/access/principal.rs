@@ -82,16 +82,11 @@ fn matches(pattern: &str, text: &str) -> bool {
     let Some(last) = parts.next_back() else {
         return rest.is_empty();
     };
-    let Some(mut rest) = rest.strip_suffix(last) else {
+    let Some(rest) = rest.strip_suffix(last) else {
         return false;
     };
-    parts.all(|part| match rest.split_once(part) {
-        Some((_, after)) => {
-            rest = after;
-            true
-        }
-        None => false,
-    })
+    let left = parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1));
+    left.is_some()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use super::auth::scoped::service_of;
 use super::envoy_views::EnvoyView;
 use crate::access::Principal;
 use crate::evidence::collector::PUSHED;
-use crate::policies::publish::{PublisherStatus, RejectedFile};
+use crate::policies::publish::{ActivePolicy, RejectedFile};
 use crate::releases::ReleaseSnapshot;
 use crate::timestamp;
 pub(super) use traffic::ServiceRequests;
@@ -20,46 +20,50 @@ pub(super) use traffic::ServiceRequests;
 /// Everything that needs a person, the most urgent first.
 pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec<Attention> {
     let (status, snapshot) = (app.publisher.status(), app.releases.snapshot());
-    let store = app
-        .store
-        .problem()
-        .map(|text| Attention { about: None, text });
-    let mut found: Vec<Attention> = store.into_iter().collect();
+    let mut found = Vec::from_iter(app.store.problem().map(of_controller));
     found.extend(experiments(app, principal));
     found.extend(releases(&snapshot, principal));
     let refused = status.rejected.iter();
     found.extend(refused.flat_map(|file| refusal(file, principal)));
     found.extend(envoys::all(envoys));
     found.extend(sources(&snapshot));
-    found.extend(skipped(&status, &snapshot, principal));
+    let active = status.active.as_ref();
+    found.extend(
+        active
+            .iter()
+            .flat_map(|it| skipped(it, &snapshot, principal)),
+    );
     // These name files and clusters of any service.
     if principal.services.are_all() {
-        found.extend(installation::all(app, &status));
+        found.extend(installation::all(app, active));
     }
-    found.extend(warnings(&status, principal));
+    found.extend(active.iter().flat_map(|it| warnings(it, principal)));
     found
+}
+
+fn of_controller(text: String) -> Attention {
+    Attention { about: None, text }
+}
+
+fn of_service(service: &str, needs: &[String]) -> impl Iterator<Item = Attention> {
+    let needs = needs.iter();
+    needs.map(move |text| Attention::new(service, format!("{service}: {text}")))
 }
 
 fn releases(snapshot: &ReleaseSnapshot, principal: &Principal) -> Vec<Attention> {
     let services = snapshot.services.iter();
     let own = services.filter(|view| principal.services.contain(&view.service));
-    let needs = own.flat_map(|view| {
-        let needs = view.needs_person.iter();
-        needs.map(|text| Attention::new(&view.service, format!("{}: {text}", view.service)))
-    });
+    let needs = own.flat_map(|view| of_service(&view.service, &view.needs_person));
     needs.collect()
 }
 
 fn experiments(app: &App, principal: &Principal) -> Vec<Attention> {
     let own = app.experiments_of(principal);
     let store = app.experiments.problem().filter(|_| !own.is_empty());
-    let needs = own.iter().flat_map(|experiment| {
-        let (service, needs) = (&experiment.service, experiment.needs_person.iter());
-        needs.map(move |text| Attention::new(service, format!("{service}: {text}")))
-    });
-    needs
-        .chain(store.map(|text| Attention { about: None, text }))
-        .collect()
+    let needs = own
+        .iter()
+        .flat_map(|it| of_service(&it.service, &it.needs_person));
+    needs.chain(store.map(of_controller)).collect()
 }
 
 fn refusal(file: &RejectedFile, principal: &Principal) -> Vec<Attention> {
@@ -91,13 +95,10 @@ fn sources(snapshot: &ReleaseSnapshot) -> impl Iterator<Item = Attention> {
 }
 
 fn skipped(
-    status: &PublisherStatus,
+    active: &ActivePolicy,
     snapshot: &ReleaseSnapshot,
     principal: &Principal,
 ) -> Vec<Attention> {
-    let Some(active) = &status.active else {
-        return Vec::new();
-    };
     let policy = &active.compiled.policy;
     let requests = ServiceRequests::new(policy, snapshot);
     let traffic = policy.traffic(&active.decided.decisions);
@@ -111,10 +112,7 @@ fn skipped(
 }
 
 /// Warnings stand here until they are gone: the log has them only once.
-fn warnings(status: &PublisherStatus, principal: &Principal) -> Vec<Attention> {
-    let Some(active) = &status.active else {
-        return Vec::new();
-    };
+fn warnings(active: &ActivePolicy, principal: &Principal) -> Vec<Attention> {
     let warnings = principal.problems(&active.compiled.warnings);
     let warnings = warnings
         .into_iter()

@@ -78,38 +78,34 @@ pub async fn post(
     let given = request.clone();
     let done = app.releases.command(name.clone(), request).await;
     app.metrics.commands(command.into(), result(&done)).inc();
-    if let Err(repeated @ CommandError::Repeated(_)) = &done {
-        let (done, release) = (repeated.to_string(), found(&app, &principal, &name).await?);
-        return Ok(Json(CommandResponse {
-            done,
-            moved: false,
-            release,
-        }));
-    }
-    if let Err(error) = done {
-        // The store has the refusals of a release.
-        let is_recorded = matches!(error, CommandError::Refused(_));
-        let error = match error {
-            CommandError::NoRelease(_) => no_release(&app, &principal, &name),
-            CommandError::Refused(refusal) if command.refusal_when_done() == Some(refusal) => {
-                ApiError::from(error).with_code(ErrorCode::AlreadyDone)
+    let repeated = match done {
+        Ok(()) => None,
+        Err(repeated @ CommandError::Repeated(_)) => Some(repeated.to_string()),
+        Err(error) => {
+            // The store has the refusals of a release.
+            let is_recorded = matches!(error, CommandError::Refused(_));
+            let error = match error {
+                CommandError::NoRelease(_) => no_release(&app, &principal, &name),
+                CommandError::Refused(refusal) if command.refusal_when_done() == Some(refusal) => {
+                    ApiError::from(error).with_code(ErrorCode::AlreadyDone)
+                }
+                other => other.into(),
+            };
+            if !is_recorded {
+                record_unstored(&app, &principal, command.into(), Some(&name), &error);
             }
-            other => other.into(),
-        };
-        if !is_recorded {
-            record_unstored(&app, &principal, command.into(), Some(&name), &error);
+            return Err(error);
         }
-        return Err(error);
-    }
+    };
     let release = found(&app, &principal, &name).await?;
-    let has_moved = before.is_none_or(|before| before.since != release.since);
-    let done = match has_moved {
+    let moved = repeated.is_none() && before.is_none_or(|before| before.since != release.since);
+    let done = repeated.unwrap_or_else(|| match moved {
         true => release.why.clone(),
         false => command_sentence(&given, &release.candidate),
-    };
+    });
     Ok(Json(CommandResponse {
         done,
-        moved: has_moved,
+        moved,
         release,
     }))
 }

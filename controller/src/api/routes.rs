@@ -18,6 +18,9 @@ use crate::access::Permission::{
     Track, WriteSyncLog,
 };
 
+/// Handlers, with their paths and schemas.
+type Route = UtoipaMethodRouter<App>;
+
 /// Routes with their permissions.
 pub(super) struct Routes {
     /// The routes that every controller answers, and their documentation.
@@ -86,10 +89,7 @@ pub(super) fn all() -> Routes {
 }
 
 /// A documented route with a handler that wraps its own.
-fn served_by(
-    route: UtoipaMethodRouter<App>,
-    handler: MethodRouter<App>,
-) -> UtoipaMethodRouter<App> {
+fn served_by(route: Route, handler: MethodRouter<App>) -> Route {
     (route.0, route.1, handler)
 }
 
@@ -117,24 +117,14 @@ impl Routes {
     }
 
     /// Adds routes that need this permission. There is no way to add one without.
-    fn add(
-        mut self,
-        permission: Permission,
-        scope: Scope,
-        routes: UtoipaMethodRouter<App>,
-    ) -> Self {
+    fn add(mut self, permission: Permission, scope: Scope, routes: Route) -> Self {
         let routes = self.with_permission(permission, scope, routes);
         self.router = self.router.routes(routes);
         self
     }
 
     /// The same for routes that only the leader answers.
-    fn add_to_leader(
-        mut self,
-        permission: Permission,
-        scope: Scope,
-        routes: UtoipaMethodRouter<App>,
-    ) -> Self {
+    fn add_to_leader(mut self, permission: Permission, scope: Scope, routes: Route) -> Self {
         let routes = self.with_permission(permission, scope, routes);
         self.of_leader = self.of_leader.routes(routes);
         self
@@ -144,8 +134,8 @@ impl Routes {
         &mut self,
         permission: Permission,
         scope: Scope,
-        (schemas, mut paths, methods): UtoipaMethodRouter<App>,
-    ) -> UtoipaMethodRouter<App> {
+        (schemas, mut paths, methods): Route,
+    ) -> Route {
         let needs = Needs { permission, scope };
         for (path, item) in &mut paths.paths {
             self.permissions.add(path, item, needs);

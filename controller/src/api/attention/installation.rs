@@ -6,31 +6,25 @@ use ombre_api::messages::{Controller, ControllerState};
 use ombre_listen::{CertificateEnd, Tls};
 use ombre_release::duration::Millis;
 
-use super::Attention;
+use super::{Attention, of_controller};
 use crate::api::App;
-use crate::policies::publish::PublisherStatus;
+use crate::policies::publish::ActivePolicy;
 use crate::timestamp::{short_time, span};
 
 /// A certificate is named this long before its end, at most.
 const NOTICE: Duration = Duration::from_secs(14 * 86_400);
 
-pub(super) fn all(app: &App, status: &PublisherStatus) -> Vec<Attention> {
+pub(super) fn all(app: &App, active: Option<&ActivePolicy>) -> Vec<Attention> {
     let ends = app.certificates.iter().filter_map(Tls::end);
     let mut found: Vec<Attention> = ends
         .filter_map(|end| certificate(&end, SystemTime::now()))
         .collect();
     // Several addresses may have one certificate.
     found.dedup();
-    found.extend(
-        app.access
-            .problem()
-            .map(|text| Attention { about: None, text }),
-    );
+    found.extend(app.access.problem().map(of_controller));
     found.extend(app.store.controllers().iter().filter_map(gone));
-    let serving = status
-        .active
-        .iter()
-        .flat_map(|active| active.compiled.policy.serving());
+    let policy = active.map(|active| &active.compiled.policy);
+    let serving = policy.iter().flat_map(|policy| policy.serving());
     let serving: Vec<String> = serving.map(|(.., cluster)| cluster.to_owned()).collect();
     for (admin, text) in app.configurations.problems(&serving) {
         found.push(Attention::new(
@@ -38,18 +32,15 @@ pub(super) fn all(app: &App, status: &PublisherStatus) -> Vec<Attention> {
             format!("the Envoy at {admin}: {text}"),
         ));
     }
-    let active = status.active.iter();
-    let rewrites = active.flat_map(|active| app.envoys.refused_rewrites(&active.compiled.policy));
-    found.extend(rewrites.map(|problem| {
+    let Some(policy) = policy else { return found };
+    for problem in app.envoys.refused_rewrites(policy) {
         let text = format!("{problem} (until then it sends these requests to the original route)");
-        Attention::new(&problem.file, text)
-    }));
-    let active = status.active.iter();
-    let audiences = active.flat_map(|active| app.envoys.refused_audiences(&active.compiled.policy));
-    found.extend(audiences.map(|problem| {
+        found.push(Attention::new(&problem.file, text));
+    }
+    for problem in app.envoys.refused_audiences(policy) {
         let text = format!("{problem} (until then it rejects the policy)");
-        Attention::new(&problem.file, text)
-    }));
+        found.push(Attention::new(&problem.file, text));
+    }
     found
 }
 

@@ -25,7 +25,6 @@ pub(super) struct OverridesChange {
 }
 
 /// What a change replaces beside the decisions.
-#[derive(Default)]
 pub(super) struct Change {
     /// Whether the policy is another one, or has another revision.
     pub(super) is_policy: bool,
@@ -93,10 +92,9 @@ impl Publisher {
         if change.is_policy {
             state.slots = active.compiled.slots.clone();
         }
-        state.overrides = change
-            .overrides
-            .map(|change| change.entries)
-            .unwrap_or_else(|| std::mem::take(&mut state.overrides));
+        if let Some(change) = change.overrides {
+            state.overrides = change.entries;
+        }
         self.write_copies(&pair);
         if is_policy && self.store.is_shared() {
             self.provisional.follow(active.revision, policy);

@@ -135,23 +135,14 @@ impl Publisher {
             fingerprint: active.compiled.fingerprint,
             revision: active.revision,
         });
-        let earlier = state.earlier.clone();
-        let renumbered = earlier
+        let earlier = state.earlier.take();
+        state.earlier = earlier
             .clone()
             .map(|it| it.renumbered(next(&mut revisions)));
-        state.earlier = renumbered;
         revisions.decisions = next(&mut revisions);
         let revision = active.revision;
-        let change = Change {
-            is_policy: true,
-            urgent,
-            ..Change::default()
-        };
-        let done = self.commit(state, active, revisions, change);
-        if done.is_err() {
-            state.earlier = earlier;
-        }
-        done?;
+        let done = self.commit(state, active, revisions, Change::of_policy(urgent));
+        done.inspect_err(|_| state.earlier = earlier)?;
         Ok(revision)
     }
 }

@@ -52,9 +52,7 @@ impl OwnFiles {
         });
         problems.collect()
     }
-}
 
-impl OwnFiles {
     /// These files are in force from now on.
     pub(super) fn published(&mut self, files: &[PolicyFile]) {
         for file in files {
