@@ -46,7 +46,6 @@ use crate::evidence::collector::{Collected, SourceStatus};
 use crate::evidence::guardrails::{GuardrailStore, Guardrails};
 use crate::evidence::samples::ClusterSamples;
 pub use crate::evidence::{collector, guardrails, pushed, pushed_filter, serving_clusters};
-use crate::experiments::monitor::HarmfulGroups;
 pub use crate::ha::reports;
 use crate::http_clients::Clients;
 use crate::metrics::Metrics;
@@ -66,27 +65,21 @@ pub use sentences::{
     DetailView, GuardrailView, HoldView, TriggerView, add_sentences, details,
     given as command_sentence, state_after,
 };
-use series::SeriesRecorder;
 pub use snapshot::{BreakerView, HOLDS, ReleaseSnapshot, Running, ServiceView};
 use sync_log_applier::Applied;
 
 /// The time between two checks whether every Envoy is prepared for a switch.
 const SWITCH_CHECK: Duration = Duration::from_millis(50);
 
+/// Where the result of a command goes.
+type Reply<T> = oneshot::Sender<Result<T, CommandError>>;
+
 /// What the loop receives.
 pub(crate) enum Message {
-    /// A person's command.
-    Command {
-        service: String,
-        request: CommandRequest,
-        reply: oneshot::Sender<Result<(), CommandError>>,
-    },
+    /// A person's command for a service.
+    Command(String, CommandRequest, Reply<()>),
     /// A command that is only tried.
-    Preview {
-        service: String,
-        request: CommandRequest,
-        reply: oneshot::Sender<Result<ServiceView, CommandError>>,
-    },
+    Preview(String, CommandRequest, Reply<ServiceView>),
     /// The counters of all Envoys.
     Sampled(Collected),
     /// A sync log has been applied, or cannot be.
@@ -122,10 +115,8 @@ pub struct Engine {
     bypassed: Vec<String>,
     inbox: mpsc::Receiver<Message>,
     outbox: mpsc::Sender<Message>,
-    snapshot: watch::Sender<Arc<ReleaseSnapshot>>,
-    events: EventBus,
-    series: Arc<SeriesRecorder>,
-    harmful_groups: HarmfulGroups,
+    /// Shares the snapshot, the events and the series with the API.
+    handle: Handle,
     next_check: Instant,
     /// Whether a release was stored whose decision may not be published yet.
     is_unpublished: bool,
@@ -171,7 +162,7 @@ impl Engine {
                 () = stopped(&mut stop) => break,
                 () = self.store.becomes(Role::Follower) => {
                     // Its metrics must not report releases that another controller moves.
-                    self.snapshot.send_replace(Arc::default());
+                    self.handle.snapshot.send_replace(Arc::default());
                     break;
                 }
                 Some(message) = self.inbox.recv() => {
@@ -201,22 +192,16 @@ impl Engine {
     /// Handles a message. After samples it returns the time until the next ones are due.
     async fn receive(&mut self, message: Message) -> Option<Duration> {
         match message {
-            Message::Command {
-                service,
-                request,
-                reply,
-            } => {
+            Message::Command(service, request, reply) => {
                 let result = self.command(&service, request).await;
                 // The client reads the release as it is then.
                 self.publish_snapshot();
                 // The client may have disconnected; the command holds anyway.
                 let _ = reply.send(result);
             }
-            Message::Preview {
-                service,
-                request,
-                reply,
-            } => drop(reply.send(self.preview(&service, request))),
+            Message::Preview(service, request, reply) => {
+                drop(reply.send(self.preview(&service, request)))
+            }
             Message::Cluster(accepted) => self.cluster_accepted(&accepted).await,
             Message::Gate(answered) => self.gate_answered(answered).await,
             Message::Applied(applied) => self.applied(applied).await,

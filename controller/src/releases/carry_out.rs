@@ -6,13 +6,12 @@ use std::sync::Arc;
 use ombre_language::decisions::CandidateDecision;
 use ombre_plan::document::Revision;
 use ombre_release::fleet::Proposal;
-use ombre_release::machine::{Action, CommandRefusal, Event, Phase, PhaseName, Release};
+use ombre_release::machine::{Action, CommandRefusal, Event, PhaseName, Release};
 use serde_json::json;
 use tokio::task::spawn_blocking;
 use tracing::{error, info, warn};
 
-use super::sentences::history_entries;
-use super::sentences::{LastMove, MoveContext};
+use super::sentences::{LastMove, MoveContext, history_entries, refusal_of};
 use super::{BusEvent, Engine};
 use crate::store::{EntryKind, HistoryEntry, StoredRelease};
 
@@ -36,7 +35,7 @@ impl Engine {
             let error = self.store.error().unwrap_or_default();
             return StepOutcome::NotStored(error);
         }
-        self.events.send_recording(|| {
+        self.handle.events.send_recording(|| {
             let event =
                 json!({ "service": service, "event": event, "circumstances": circumstances });
             json!({ "at": circumstances.now, "event": event })
@@ -48,15 +47,13 @@ impl Engine {
     pub(super) async fn carry_out(&mut self, proposals: Vec<Proposal>) -> usize {
         let mut stored = Vec::with_capacity(proposals.len());
         let mut is_urgent = false;
+        let is_aborted = |release: &Release| release.phase.name() == PhaseName::Aborted;
         for proposal in proposals {
             // An abort gives writes back to the version that owns them: a full disk must not refuse them
             // for ever. Where another controller may lead, it decides that.
             let aborts = !self.store.is_shared()
-                && is_phase(&proposal.after.phase, PhaseName::Aborted)
-                && !proposal
-                    .before
-                    .as_ref()
-                    .is_some_and(|before| is_phase(&before.phase, PhaseName::Aborted));
+                && is_aborted(&proposal.after)
+                && !proposal.before.as_ref().is_some_and(is_aborted);
             if self.store_proposal(&proposal, aborts).await {
                 self.fleet.accept(&proposal);
                 self.is_unpublished = true;
@@ -253,20 +250,8 @@ impl Engine {
     fn send_events(&self, entries: Vec<HistoryEntry>) {
         for entry in entries {
             if let Ok(data) = serde_json::to_value(&entry) {
-                self.events.send(BusEvent::event(&entry.kind, data));
+                self.handle.events.send(BusEvent::event(&entry.kind, data));
             }
         }
     }
-}
-
-/// Why the command of this proposal is refused, if it is.
-pub(super) fn refusal_of(proposal: &Proposal) -> Option<CommandRefusal> {
-    proposal.actions.iter().find_map(|action| match action {
-        Action::Refuse(refusal) => Some(*refusal),
-        _ => None,
-    })
-}
-
-fn is_phase(phase: &Phase, name: PhaseName) -> bool {
-    phase.name() == name
 }

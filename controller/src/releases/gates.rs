@@ -53,10 +53,7 @@ struct Question {
 
 /// What a gate said to a question.
 pub(crate) struct GateAnswered {
-    service: String,
-    name: String,
-    fails_back: bool,
-    decision_id: DecisionId,
+    question: Question,
     is_open: bool,
     reason: String,
 }
@@ -151,10 +148,7 @@ impl Gates {
             let task = tokio::spawn(async move {
                 let (is_open, reason) = client.ask(&question).await;
                 let answered = GateAnswered {
-                    service: question.service,
-                    name: question.rule.name,
-                    fails_back: question.rule.fails_back,
-                    decision_id: question.decision_id,
+                    question,
                     is_open,
                     reason,
                 };
@@ -181,13 +175,12 @@ impl Engine {
     /// Takes over an answer. A gate that fails back does it as a person would.
     pub(super) async fn gate_answered(&mut self, answered: GateAnswered) {
         let GateAnswered {
-            service,
-            name,
-            fails_back,
-            decision_id,
+            question,
             is_open,
             reason,
         } = answered;
+        let (service, decision_id) = (question.service, question.decision_id);
+        let (name, fails_back) = (question.rule.name, question.rule.fails_back);
         let event = match fails_back {
             true if !is_open => return,
             true => {

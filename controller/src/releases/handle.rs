@@ -8,7 +8,7 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use super::recording::{Input, Line, RecordedRelease};
 use super::series::SeriesRecorder;
-use super::{CommandError, Message, ReleaseSnapshot};
+use super::{CommandError, Message, ReleaseSnapshot, Reply};
 use crate::clock::Clock;
 use crate::experiments::monitor::HarmfulGroups;
 use crate::notify::{BusEvent, EventBus};
@@ -53,9 +53,19 @@ impl Handle {
         (sender, receiver)
     }
 
-    pub(super) async fn send(&self, message: Message) -> Result<(), CommandError> {
+    async fn send(&self, message: Message) -> Result<(), CommandError> {
         let inbox = self.messages.borrow().clone();
         inbox.send(message).await.map_err(|_| CommandError::Stopped)
+    }
+
+    /// Sends a message, and waits for its reply.
+    pub(super) async fn ask<T>(
+        &self,
+        message: impl FnOnce(Reply<T>) -> Message,
+    ) -> Result<T, CommandError> {
+        let (reply, answer) = oneshot::channel();
+        self.send(message(reply)).await?;
+        answer.await.unwrap_or(Err(CommandError::Stopped))
     }
 
     /// A handle without a loop.
@@ -127,14 +137,8 @@ impl Handle {
         service: String,
         request: CommandRequest,
     ) -> Result<(), CommandError> {
-        let (reply, answer) = oneshot::channel();
-        let message = Message::Command {
-            service,
-            request,
-            reply,
-        };
-        self.send(message).await?;
-        answer.await.unwrap_or(Err(CommandError::Stopped))
+        let message = |reply| Message::Command(service, request, reply);
+        self.ask(message).await
     }
 
     /// Forwards every accepted configuration of a cluster to the loop, until there are no more.

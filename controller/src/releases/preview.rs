@@ -1,10 +1,8 @@
 //! What a command would do: the fleet proposes it, and the proposal is dropped.
 
 use ombre_release::machine::{CommandRequest, Event};
-use tokio::sync::oneshot;
 
-use super::carry_out::refusal_of;
-use super::sentences::surroundings::Surroundings;
+use super::sentences::refusal_of;
 use super::{CommandError, Engine, Handle, Message, ServiceView};
 
 impl Handle {
@@ -17,14 +15,8 @@ impl Handle {
         service: String,
         request: CommandRequest,
     ) -> Result<ServiceView, CommandError> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Message::Preview {
-            service,
-            request,
-            reply,
-        })
-        .await?;
-        answer.await.unwrap_or(Err(CommandError::Stopped))
+        let message = |reply| Message::Preview(service, request, reply);
+        self.ask(message).await
     }
 }
 
@@ -50,12 +42,6 @@ impl Engine {
         }
         let mut after = member.clone();
         after.release = proposal.after;
-        let blackout = self.blackout();
-        let around = Surroundings {
-            blackout: blackout.as_ref(),
-            outside: circumstances.outside,
-            ..Surroundings::default()
-        };
-        Ok(self.view(service, &after, runtime, around))
+        Ok(self.view(service, &after, runtime, self.blackout().as_ref(), None))
     }
 }

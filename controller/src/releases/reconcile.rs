@@ -25,8 +25,6 @@ const SAME_TIME: Millis = Millis::from_secs(1);
 /// The policy that the releases follow.
 pub(super) struct Followed {
     pub(super) compiled: Arc<Compiled>,
-    /// The clusters that serve versions, each with these versions.
-    serving: BTreeMap<String, Vec<String>>,
     /// The statistics that judge its releases.
     pub(super) statistics: ScrapeRequest,
     /// Whether something has to be tried again: it could not be stored, or a fail-back has to end first.
@@ -57,10 +55,10 @@ impl Engine {
         }
         let all = reconciled.proposals.len();
         let stored = self.carry_out(reconciled.proposals).await;
-        let serving = serving_clusters(&active.compiled.policy);
         if !is_known {
-            let before = self.followed.take().map(|followed| followed.serving);
-            let before = before.unwrap_or_default();
+            let clusters = |it: Followed| serving_clusters(&it.compiled.policy);
+            let before = self.followed.take().map(clusters).unwrap_or_default();
+            let serving = serving_clusters(&active.compiled.policy);
             for (cluster, change) in BreakerSet::changes(&before, &serving) {
                 self.update_breaker(cluster, active.revision, change);
             }
@@ -69,7 +67,6 @@ impl Engine {
         self.followed = Some(Followed {
             statistics: wanted_statistics(&active.compiled.policy),
             compiled: active.compiled,
-            serving,
             again: stored < all || !reconciled.waiting.is_empty(),
         });
         self.publish(false).await;

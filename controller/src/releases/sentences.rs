@@ -18,7 +18,7 @@ mod triggers;
 
 pub(super) use alerts::{alert, alert_in_full, asks, concerns};
 pub use commands::given;
-pub(super) use commands::refused;
+pub(super) use commands::{refusal_of, refused};
 pub use details::{DetailView, details};
 pub(super) use evidence::lacking;
 pub use guardrails::GuardrailView;

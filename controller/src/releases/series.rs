@@ -4,10 +4,11 @@
 mod point;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{Attempt, Fleet, Member, Samples};
+use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
@@ -62,7 +63,7 @@ struct ReleaseSeries {
 impl SeriesRecorder {
     /// The fine points of a service, oldest first, and its limits.
     pub fn recent(&self, service: &str) -> (Vec<Point>, SeriesLimits) {
-        let recorded = self.lock();
+        let recorded = self.recorded.lock();
         let found = recorded.releases.get(service);
         found.map_or_else(Default::default, |it| {
             (it.recent.clone().into(), it.limits.clone())
@@ -73,7 +74,7 @@ impl SeriesRecorder {
     pub async fn write(self: Arc<Self>, store: Arc<StoreAccess>) {
         loop {
             self.has_unwritten.notified().await;
-            let rows = std::mem::take(&mut self.lock().unwritten);
+            let rows = std::mem::take(&mut self.recorded.lock().unwritten);
             let Some(now) = rows.last().map(|row| row.at) else {
                 continue;
             };
@@ -91,7 +92,7 @@ impl SeriesRecorder {
         let Recorded {
             releases,
             unwritten,
-        } = &mut *self.lock();
+        } = &mut *self.recorded.lock();
         releases.retain(|service, _| fleet.member(service).is_some());
         let oldest = now.before(RECENT).unix_millis();
         for (service, samples) in &samples.releases {
@@ -116,10 +117,6 @@ impl SeriesRecorder {
         if !unwritten.is_empty() {
             self.has_unwritten.notify_one();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Recorded> {
-        self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

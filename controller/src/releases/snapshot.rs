@@ -1,6 +1,7 @@
 //! All releases and breakers at one moment, for the API and the metrics: replaced whole after every change, read
 //! at any time.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 pub use ombre_api::messages::Running;
@@ -25,6 +26,7 @@ use crate::evidence::collector::SourceStatus;
 use crate::policies::automation::by_itself_now;
 use crate::policies::compiled::Compiled;
 use crate::schemas;
+use crate::store::OverrideEntry;
 
 /// All releases.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
@@ -161,17 +163,12 @@ impl Engine {
     pub(super) fn publish_snapshot(&self) {
         let members = self.fleet.members();
         let (blackout, problems) = (self.blackout(), self.guardrails.problems());
-        let from_elsewhere = |service: &str| Surroundings {
-            blackout: blackout.as_ref(),
-            outside: self.outside(blackout.as_ref()),
-            guardrail_problems: problems.get(service),
-            ..Surroundings::default()
-        };
         let services = members.filter_map(|(service, member)| {
             let runtime = self.runtimes.get(service)?;
-            Some(self.view(service, member, runtime, from_elsewhere(service)))
+            let problems = problems.get(service);
+            Some(self.view(service, member, runtime, blackout.as_ref(), problems))
         });
-        self.snapshot.send_replace(Arc::new(ReleaseSnapshot {
+        let snapshot = ReleaseSnapshot {
             has_begun: true,
             services: services.collect(),
             clusters: self.breaker_views().collect(),
@@ -181,7 +178,8 @@ impl Engine {
                 .followed
                 .as_ref()
                 .map_or_else(Weak::new, |it| Arc::downgrade(&it.compiled)),
-        }));
+        };
+        self.handle.snapshot.send_replace(Arc::new(snapshot));
     }
 
     pub(super) fn view(
@@ -189,7 +187,8 @@ impl Engine {
         service: &str,
         member: &Member,
         runtime: &Runtime,
-        from_elsewhere: Surroundings<'_>,
+        blackout: Option<&OverrideEntry>,
+        guardrail_problems: Option<&BTreeMap<String, String>>,
     ) -> ServiceView {
         let waits = match member.release.phase {
             Phase::Freezing { .. } | Phase::Preparing { .. } => true,
@@ -200,8 +199,10 @@ impl Engine {
             circuits: self.fleet.circuits(member),
             unseen: &self.unseen,
             bypassed: &self.bypassed,
-            harmful_group: self.harmful_groups.read().get(service).cloned(),
-            ..from_elsewhere
+            harmful_group: self.handle.harmful_groups.read().get(service).cloned(),
+            blackout,
+            outside: self.outside(blackout),
+            guardrail_problems,
         };
         let mut view = ServiceView::of(service, member, runtime, &around);
         if waits {

@@ -11,7 +11,7 @@ use futures_util::stream::{self, StreamExt};
 use ombre_release::machine::{DecisionId, Event};
 use reqwest::{Client, StatusCode};
 use tokio::sync::{mpsc, watch};
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
@@ -244,14 +244,12 @@ impl Work {
     ) -> Result<T, Failure> {
         let mut pause = FIRST_PAUSE;
         loop {
-            let (store, service) = (Arc::clone(&self.store), self.service.clone());
-            let work = work.clone();
-            let error =
-                match spawn_blocking(move || store.write(|store| work(store, &service))).await {
-                    Ok(Ok(value)) => return Ok(value),
-                    Ok(Err(error)) => error.to_string(),
-                    Err(error) => error.to_string(),
-                };
+            let (work, service) = (work.clone(), self.service.clone());
+            let write = move |store: &StoreAccess| store.write(|store| work(store, &service));
+            let error = match self.store.run(write).await {
+                Ok(value) => return Ok(value),
+                Err(error) => error.to_string(),
+            };
             if STORE_WAITS.pass(&self.service) {
                 warn!(service = %self.service, error, "applying the sync log waits for the store");
             }

@@ -40,7 +40,8 @@ impl Engine {
         self.find_unseen(&envoys, collected.seen, reported);
         let now = self.now();
         let samples = self.samples(&collected.scrapes, reported, is_early, now);
-        self.record_tick(now, &samples);
+        let line = || json!({ "at": now, "tick": samples });
+        self.handle.events.send_recording(line);
         let ticked = self.fleet.tick(&samples, now);
         for change in &ticked.breakers {
             info!(cluster = %change.cluster_name, state = ?change.circuit, "breaker");
@@ -48,12 +49,13 @@ impl Engine {
             let view = views.find(|view| view.breaker.cluster_name == change.cluster_name);
             if let Value::Object(mut data) = json!(view) {
                 data.insert("circuit".to_owned(), json!(change.circuit));
-                self.events.send(BusEvent::event("breaker", data.into()));
+                let event = BusEvent::event("breaker", data.into());
+                self.handle.events.send(event);
             }
         }
         self.carry_out(ticked.proposals).await;
         if !is_early {
-            self.series.add(&self.fleet, &samples, now);
+            self.handle.series.add(&self.fleet, &samples, now);
             // Whatever of the policy could not be followed yet.
             self.reconcile().await;
             self.follow_lanes(&collected.scrapes, now).await;
@@ -214,11 +216,6 @@ impl Engine {
         self.clusters.forget(cluster);
         let refreshed = self.fleet.breakers.update(cluster, revision, change);
         self.metrics.breaker_updates(refreshed).inc();
-    }
-
-    fn record_tick(&self, now: Moment, samples: &Samples) {
-        self.events
-            .send_recording(|| json!({ "at": now, "tick": samples }));
     }
 }
 

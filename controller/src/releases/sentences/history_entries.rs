@@ -23,11 +23,7 @@ pub(in crate::releases) fn of(proposal: &Proposal, known: &MoveContext<'_>) -> V
         Some(Event::Command(request)) => {
             by = Some((request.actor.clone(), request.reason.clone()));
             let command = request.command;
-            let refusal = proposal.actions.iter().find_map(|action| match action {
-                Action::Refuse(refusal) => Some(*refusal),
-                _ => None,
-            });
-            Some(match refusal {
+            Some(match sentences::refusal_of(proposal) {
                 None => {
                     let text = sentences::given(request, &attempt.candidate);
                     let detail =

@@ -47,7 +47,7 @@ fn minute_adds_up_its_ticks_and_unknown_is_not_zero() {
         ..Counts::default()
     };
     let recorder = recorded(Sample::Counted(counts), Sample::Unknown(Gap::Missing));
-    let rows = recorder.lock().unwritten.clone();
+    let rows = recorder.recorded.lock().unwritten.clone();
     assert_eq!((rows.len(), rows[0].at), (20, BEGUN.after(MINUTE)));
     let point = json!(Point::decode(&rows[0].point));
     let expected = json!({ "version": "v2", "observed_ms": 60_000, "requests": 600, "errors": 60,
@@ -61,6 +61,6 @@ fn minute_adds_up_its_ticks_and_unknown_is_not_zero() {
 #[test]
 fn release_without_requests_has_no_points() {
     let recorder = recorded(Sample::Idle, Sample::Idle);
-    assert!(recorder.lock().unwritten.is_empty());
+    assert!(recorder.recorded.lock().unwritten.is_empty());
     assert!(recorder.recent("shop").0.is_empty());
 }
