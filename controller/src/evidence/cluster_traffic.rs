@@ -17,7 +17,7 @@ pub(crate) struct ClusterTraffic {
 }
 
 /// The requests of one cluster.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Requests {
     /// Since when they have been known without a gap.
     known: Moment,
@@ -39,10 +39,12 @@ impl ClusterTraffic {
                     continue;
                 }
             };
-            let requests = self.clusters.entry(name.clone());
-            requests
-                .or_insert_with(|| Requests::new(now))
-                .add(count, now);
+            let new = || Requests {
+                known: now,
+                ..Requests::default()
+            };
+            let requests = self.clusters.entry(name.clone()).or_insert_with(new);
+            requests.add(count, now);
         }
     }
 
@@ -62,14 +64,6 @@ impl ClusterTraffic {
 }
 
 impl Requests {
-    const fn new(now: Moment) -> Self {
-        Self {
-            known: now,
-            last: None,
-            parts: VecDeque::new(),
-        }
-    }
-
     fn add(&mut self, count: u64, now: Moment) {
         if count == 0 {
             return;

@@ -122,11 +122,7 @@ pub(super) async fn read(
     lines(answer, SIZE_LIMIT, |line| reader.take(line)).await?;
     let untimed = reader.untimed();
     let scrape = reader.finish(now)?;
-    let missing = scrape.lacks_candidate(&request.releases);
-    let problem = missing
-        .or_else(|| scrape.flawed())
-        .or(untimed)
-        .or_else(|| scrape.uncounted(&request.routes));
+    let problem = scrape.problem(request, untimed);
     let envoy = EnvoyScrape {
         name: String::new(),
         node: node.clone(),

@@ -4,12 +4,13 @@
 mod store;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use ombre_release::fleet::ReleaseSpec;
 use ombre_release::guardrail::Reading;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
@@ -89,7 +90,7 @@ impl Guardrails {
     /// From now on the values of these releases are asked for. New ones are asked for at once.
     pub(crate) fn follow(&self, releases: &BTreeMap<String, ReleaseSpec>) {
         let questions = questions(releases);
-        let mut answers = lock(&self.answers);
+        let mut answers = self.answers.lock();
         answers.problems.clear();
         if !self.has_store {
             for Question { service, name, .. } in &questions {
@@ -107,12 +108,12 @@ impl Guardrails {
 
     /// The values that came since the last call.
     pub(crate) fn take_new(&self) -> Readings {
-        std::mem::take(&mut lock(&self.answers).new)
+        std::mem::take(&mut self.answers.lock().new)
     }
 
     /// Why values are missing.
     pub(crate) fn problems(&self) -> Problems {
-        lock(&self.answers).problems.clone()
+        self.answers.lock().problems.clone()
     }
 }
 
@@ -127,10 +128,6 @@ fn questions(releases: &BTreeMap<String, ReleaseSpec>) -> Vec<Question> {
         })
     });
     questions.collect()
-}
-
-fn lock(answers: &Mutex<Answers>) -> MutexGuard<'_, Answers> {
-    answers.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn ask(
@@ -148,7 +145,7 @@ async fn ask(
             async move {
                 let at = clock.now();
                 let answer = read(store, question).await;
-                note(&mut lock(answers), question, at, answer);
+                note(&mut answers.lock(), question, at, answer);
             }
         });
         let round = async {

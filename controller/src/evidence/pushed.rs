@@ -9,10 +9,11 @@ mod receiver;
 mod wire;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ombre_release::duration::Millis;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
@@ -89,7 +90,7 @@ enum PushRefusal {
 impl PushedStatistics {
     /// Keeps the statistics of an Envoy in place of its last ones.
     fn keep(&self, node: &str, pushed: PushedScrape, now: Instant) -> Result<(), PushRefusal> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let mut parts = table
             .envoys
             .get(node)
@@ -158,25 +159,21 @@ impl PushedStatistics {
 
     /// What is kept of each message.
     fn wanted(&self) -> ScrapeRequest {
-        self.table().wanted.clone()
+        self.table.lock().wanted.clone()
     }
 
     /// The newest statistics of all Envoys. Waits until `deadline` at most for those that are due.
     pub(super) async fn read(&self, request: &ScrapeRequest, deadline: Instant) -> Pushes {
-        self.table().wanted = request.clone();
+        self.table.lock().wanted = request.clone();
         loop {
             let arrived = self.arrived.notified();
-            let Some(due) = self.table().due(Instant::now(), deadline) else {
+            let Some(due) = self.table.lock().due(Instant::now(), deadline) else {
                 break;
             };
             // When it ends in time, there is one message more, and perhaps another one to wait for.
             let _ = timeout_at(due, arrived).await;
         }
-        self.table().take(request.interval, Instant::now())
-    }
-
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock().take(request.interval, Instant::now())
     }
 }
 

@@ -23,7 +23,7 @@ pub(crate) fn stat_name(cluster: &str) -> String {
 }
 
 /// The counters of one Envoy at one moment.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Scrape {
     /// When the counters were read.
     pub at: Moment,
@@ -56,17 +56,29 @@ impl Scrape {
         let counted: BTreeSet<String> = self.routes.keys().filter_map(|it| name(it)).collect();
         for (route, cluster) in wanted {
             let is_counted = name(route).is_some_and(|name| counted.contains(&name));
-            let cluster = self.clusters.get(&stat_name(cluster));
+            let cluster = self.cluster(cluster);
             if cluster.is_some_and(|cluster| cluster.requests == 0 || is_counted) {
                 self.routes.entry(route.clone()).or_default();
             }
         }
     }
 
+    /// The first thing that is wrong with counters that come from Envoy itself. `untimed` names missing latencies.
+    pub(crate) fn problem(
+        &self,
+        request: &ScrapeRequest,
+        untimed: Option<String>,
+    ) -> Option<String> {
+        self.lacks_candidate(&request.releases)
+            .or_else(|| self.flawed())
+            .or(untimed)
+            .or_else(|| self.uncounted(&request.routes))
+    }
+
     /// What is wrong when this Envoy has the stable version's cluster and not the candidate's. `releases` has both of each
     /// release, the candidate's first.
     pub(crate) fn lacks_candidate(&self, releases: &[(String, String)]) -> Option<String> {
-        let has = |cluster: &str| self.clusters.contains_key(&stat_name(cluster));
+        let has = |cluster: &str| self.cluster(cluster).is_some();
         let (missing, _) = releases
             .iter()
             .find(|(candidate, stable)| has(stable) && !has(candidate))?;
@@ -94,7 +106,7 @@ impl Scrape {
     pub(crate) fn uncounted(&self, wanted: &BTreeMap<String, String>) -> Option<String> {
         let mut wanted = wanted.iter();
         let (route, _) = wanted.find(|(route, cluster)| {
-            self.clusters.contains_key(&stat_name(cluster)) && !self.routes.contains_key(*route)
+            self.cluster(cluster).is_some() && !self.routes.contains_key(*route)
         })?;
         Some(format!(
             "the critical route `{route}` is not counted, and without it no release takes a step: give Envoy a route with `stat_prefix: {route}` (see \"Critical routes\" in the manual)"

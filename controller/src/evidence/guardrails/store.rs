@@ -73,20 +73,13 @@ impl GuardrailStore {
         let mut answer: Answer =
             serde_json::from_slice(&text).map_err(|_| QueryError::Answer(status))?;
         answer.warnings.retain(|warning| is_about_data(warning));
-        match answer {
-            Answer {
-                error: Some(error), ..
-            } => Err(QueryError::Refused(error)),
-            Answer {
-                warnings,
-                is_partial,
-                ..
-            } if is_partial || !warnings.is_empty() => Err(QueryError::Partial(warnings)),
-            Answer {
-                data: Some(data), ..
-            } => value(&data),
-            Answer { .. } => Err(QueryError::Answer(status)),
+        if let Some(error) = answer.error {
+            return Err(QueryError::Refused(error));
         }
+        if answer.is_partial || !answer.warnings.is_empty() {
+            return Err(QueryError::Partial(answer.warnings));
+        }
+        value(&answer.data.ok_or(QueryError::Answer(status))?)
     }
 }
 

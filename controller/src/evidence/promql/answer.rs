@@ -15,8 +15,7 @@ use super::series::{BUCKETS, CLASSES, Counted, Counter, Counters, Kind, REQUESTS
 use crate::evidence::envoy_stats::{ClusterReader, Origin, Statistic};
 use crate::evidence::prometheus::{RequestError, is_about_data};
 use crate::evidence::scrape::{ClusterTotals, EnvoyScrape, Scrape, SourceScrapes};
-use crate::http_clients::body::BodyError;
-use crate::http_clients::body::excerpt_of;
+use crate::http_clients::body::{BodyError, excerpt_of};
 
 /// With a larger difference of the clocks, the age of samples is not known.
 const AHEAD: Millis = Millis::from_secs(5);

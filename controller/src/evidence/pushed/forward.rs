@@ -1,9 +1,10 @@
 //! Statistics that an Envoy pushed to a controller that does not lead. They are cumulative, so that the leader needs only the
 //! newest ones of each Envoy, whichever controller got those before.
 
+use std::time::Duration;
+
 use ombre_release::duration::{Millis, Moment};
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
 use tokio::time::Instant;
 
 use super::message::PushedScrape;
@@ -23,12 +24,12 @@ struct Forwarded {
 impl PushedStatistics {
     /// From now on this is kept of each message.
     pub(crate) fn want(&self, wanted: ScrapeRequest) {
-        self.table().wanted = wanted;
+        self.table.lock().wanted = wanted;
     }
 
     /// What has come since the last call, for the leader. Empty if there is nothing.
     pub(crate) fn news(&self, now: Instant) -> Vec<u8> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         table.forget_silent(now);
         let mut news = Vec::new();
         for (node, envoy) in table.envoys.iter_mut().filter(|(_, envoy)| !envoy.is_read) {

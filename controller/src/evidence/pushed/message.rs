@@ -1,8 +1,6 @@
 //! Reads a message of Envoy's OTLP sink: the statistics of one Envoy at one moment, cumulative since its start.
 
-use std::collections::BTreeMap;
-
-use ombre_release::duration::{Millis, Moment};
+use ombre_release::duration::Moment;
 use ombre_release::samples::{Bin, Histogram};
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
@@ -63,13 +61,8 @@ impl PushedScrape {
     /// What stands for a refused message, so that the status names the Envoy and the reason.
     pub(super) fn refused(error: &MessageError, at: Moment) -> Self {
         let scrape = Scrape {
-            hosts: Default::default(),
             at,
-            age: Millis::ZERO,
-            uptime: None,
-            no_cluster: None,
-            clusters: BTreeMap::new(),
-            routes: BTreeMap::new(),
+            ..Scrape::default()
         };
         Self {
             scrape,
@@ -151,11 +144,7 @@ pub(super) fn read(
     let mut scrape = reader.finish(at)?;
     scrape.add_idle_routes(&request.routes);
     Ok(PushedScrape {
-        problem: scrape
-            .lacks_candidate(&request.releases)
-            .or_else(|| scrape.flawed())
-            .or(untimed)
-            .or_else(|| scrape.uncounted(&request.routes)),
+        problem: scrape.problem(request, untimed),
         scrape,
         started,
     })

@@ -16,13 +16,14 @@ use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceResp
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tonic::server::Grpc;
-use tonic::{Code, Status};
+use tonic::{Code, Extensions, Status};
 use tonic_prost::ProstCodec;
 use tower::service_fn;
 use tracing::warn;
 
+use super::PushedStatistics;
 use super::export::ExportRequest;
-use super::{PushedStatistics, message};
+use super::message::{self, MessageError};
 use crate::clock::Clock;
 use crate::envoys::grpc_access::GrpcAccess;
 
@@ -71,15 +72,14 @@ impl Receiver {
     ) -> Result<tonic::Response<ExportMetricsServiceResponse>, Status> {
         let names = certificate(request.extensions());
         let message = request.into_inner();
-        let node = match message::node(&message) {
-            Ok(node) => node.to_owned(),
-            Err(error) => return Err(logged("", Status::invalid_argument(error.to_string()))),
-        };
+        let invalid =
+            |node, error: MessageError| logged(node, Status::invalid_argument(error.to_string()));
+        let node = message::node(&message).map_err(|error| invalid("", error))?;
         if let Some(names) = names
-            && !names.allow(&node)
+            && !names.allow(node)
         {
             return Err(logged(
-                &node,
+                node,
                 Status::permission_denied(format!(
                     "the client certificate does not allow the node `{node}`, but {names}"
                 )),
@@ -90,22 +90,23 @@ impl Receiver {
         let pushed = pushed.map_err(|error| {
             let refused = message::PushedScrape::refused(&error, self.clock.now());
             // The answer has the reason also where the table is full.
-            let _ = self.statistics.keep(&node, refused, Instant::now());
-            logged(&node, Status::invalid_argument(error.to_string()))
+            let _ = self.statistics.keep(node, refused, Instant::now());
+            invalid(node, error)
         })?;
-        let kept = self.statistics.keep(&node, pushed, Instant::now());
-        kept.map_err(|error| logged(&node, Status::resource_exhausted(error.to_string())))?;
+        let kept = self.statistics.keep(node, pushed, Instant::now());
+        kept.map_err(|error| logged(node, Status::resource_exhausted(error.to_string())))?;
         Ok(tonic::Response::new(ExportMetricsServiceResponse::default()))
     }
 }
 
 /// Checks who sends a message before anything of it is read.
 async fn export(State(served): State<Served>, request: Request) -> Response {
-    let peer = peer(&request);
+    let peer = peer(request.extensions()).cloned();
+    let peer = peer.unwrap_or(Peer::ANONYMOUS);
     let authorization = request.headers().get("authorization");
     let authorization = authorization.map(|value| value.as_bytes());
     if let Err(status) = served.receiver.access.authorize(&peer, authorization) {
-        return refused("", &status);
+        return logged("", status).into_http();
     }
     let mut grpc = Grpc::new(ProstCodec::default()).max_decoding_message_size(LARGEST);
     let method = service_fn(|message| ready(served.receiver.receive(message)));
@@ -116,52 +117,37 @@ async fn export(State(served): State<Served>, request: Request) -> Response {
     };
     let Ok(answer) = timeout(PATIENCE, read).await else {
         let seconds = PATIENCE.as_secs();
-        return refused(
-            "",
-            &Status::deadline_exceeded(format!("the message took longer than {seconds} s")),
-        );
+        let status = Status::deadline_exceeded(format!("the message took longer than {seconds} s"));
+        return logged("", status).into_http();
     };
     // The only errors that the service has not logged: the message could not be read.
     if let Some(status) = Status::from_header_map(answer.headers())
         && [Code::OutOfRange, Code::Internal].contains(&status.code())
     {
-        log("", &status);
+        logged("", status);
     }
     answer.map(Body::new)
 }
 
 /// The client, as the server of this address names it.
-fn peer(request: &Request) -> Peer {
-    let extensions = request.extensions();
-    let client = extensions.get::<Client>();
-    let peer = client.map(|client| &client.peer);
-    let peer = peer.or_else(|| extensions.get::<Peer>());
-    peer.cloned().unwrap_or(Peer::ANONYMOUS)
-}
-
-fn refused(node: &str, status: &Status) -> Response {
-    log(node, status);
-    status.clone().into_http()
-}
-
-fn log(node: &str, status: &Status) {
-    if REFUSED.pass(&format!("{node}{:?}", status.code())) {
-        warn!(node_id = node, reason = %status.message(), "statistics of an Envoy refused: no release is judged by them");
-    }
-}
-
-/// The names in the client's certificate, where the address asks for one.
-fn certificate(extensions: &tonic::Extensions) -> Option<Arc<CertificateNames>> {
+fn peer(extensions: &Extensions) -> Option<&Peer> {
     let client = extensions.get::<Client>().map(|client| &client.peer);
-    match client.or_else(|| extensions.get::<Peer>())? {
-        Peer::Network { certificate } => certificate.clone(),
-        Peer::LocalSocket | Peer::AdminSocket { .. } => None,
-    }
+    client.or_else(|| extensions.get())
 }
 
 fn logged(node: &str, status: Status) -> Status {
-    log(node, &status);
+    if REFUSED.pass(&format!("{node}{:?}", status.code())) {
+        warn!(node_id = node, reason = %status.message(), "statistics of an Envoy refused: no release is judged by them");
+    }
     status
+}
+
+/// The names in the client's certificate, where the address asks for one.
+fn certificate(extensions: &Extensions) -> Option<Arc<CertificateNames>> {
+    match peer(extensions)? {
+        Peer::Network { certificate } => certificate.clone(),
+        Peer::LocalSocket | Peer::AdminSocket { .. } => None,
+    }
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ impl Fixture {
     }
 
     fn take(&self, at: f64) -> Pushes {
-        self.statistics.table().take(INTERVAL, self.at(at))
+        self.statistics.table.lock().take(INTERVAL, self.at(at))
     }
 
     /// The known requests of each Envoy, such as `a 2, b -`.
@@ -102,7 +102,7 @@ fn tick_waits_only_for_statistics_that_are_due() {
     fixture.push("a", 0.0, 1).unwrap();
     fixture.push("a", 1.0, 2).unwrap();
     let due = |at: f64| {
-        let table = fixture.statistics.table();
+        let table = fixture.statistics.table.lock();
         let due = table.due(fixture.at(at), fixture.at(at + 0.4));
         due.map(|due| due.duration_since(fixture.begun).as_millis())
     };

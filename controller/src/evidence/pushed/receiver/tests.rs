@@ -72,7 +72,13 @@ impl Fixture {
     }
 
     fn nodes(&self) -> Vec<String> {
-        self.statistics.table().envoys.keys().cloned().collect()
+        self.statistics
+            .table
+            .lock()
+            .envoys
+            .keys()
+            .cloned()
+            .collect()
     }
 }
 
