@@ -10,11 +10,10 @@ use super::{EntryReport, Envoy, EnvoyId, Envoys, REMOVE_AFTER, Revisions, XdsSta
 use crate::store::EnvoyName;
 
 /// What other controllers reported last, by their names.
-#[derive(Debug, Default)]
-pub(super) struct Elsewhere(BTreeMap<String, Report>);
+pub(super) type Elsewhere = BTreeMap<String, Report>;
 
 #[derive(Debug)]
-struct Report {
+pub(super) struct Report {
     envoys: Vec<ReportedEnvoy>,
     /// When it came.
     received: Instant,
@@ -94,33 +93,30 @@ impl Envoys {
             received: now,
             heard: now,
         };
-        self.elsewhere
-            .lock()
-            .0
-            .insert(controller.to_owned(), report);
+        self.elsewhere.lock().insert(controller.to_owned(), report);
         true
     }
 
     /// A controller lives, and has nothing else to report.
     pub(crate) fn heard(&self, controller: &str, now: Instant) {
-        if let Some(report) = self.elsewhere.lock().0.get_mut(controller) {
+        if let Some(report) = self.elsewhere.lock().get_mut(controller) {
             report.heard = now;
         }
     }
 
     /// Forgets the Envoys of a controller that has ended. They have found another one, or have ended too.
     pub(crate) fn forget_controller(&self, controller: &str) {
-        self.elsewhere.lock().0.remove(controller);
+        self.elsewhere.lock().remove(controller);
     }
 
     /// Adds the Envoys of other controllers. One that polls several of them is one Envoy.
     pub(super) fn join(&self, envoys: Vec<Envoy>, now: Instant) -> Vec<Envoy> {
         let reports = self.elsewhere.lock();
-        if reports.0.is_empty() {
+        if reports.is_empty() {
             return envoys;
         }
         let mut joined: BTreeMap<EnvoyId, Envoy> = BTreeMap::new();
-        let elsewhere = reports.0.values().flat_map(|report| {
+        let elsewhere = reports.values().flat_map(|report| {
             let envoys = report.envoys.iter();
             envoys.map(|envoy| envoy.restore(report.received, report.heard, now))
         });

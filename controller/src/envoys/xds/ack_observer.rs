@@ -1,11 +1,12 @@
 //! Counts the answers of Envoys, and reports accepted clusters to the release loop.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ombre_xds::node::Node;
 use ombre_xds::server::Observer;
 use ombre_xds::snapshot::{Resource, Type, Version};
+use parking_lot::Mutex;
 use tokio::sync::broadcast;
 use tonic::Status;
 
@@ -29,7 +30,7 @@ impl AckObserver {
 
     /// Reports a configuration once, however many Envoys accept it.
     fn cluster(&self, resource: &Resource) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         let before = known.insert(resource.name().to_owned(), resource.version());
         if before == Some(resource.version()) {
             return;

@@ -2,24 +2,24 @@
 //! Envoy could see.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
-use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{Revision, join};
 use ombre_plan::filter_kind::FilterKind;
 use ombre_xds::node::Node;
 use ombre_xds::resources::{self, Extension, FilterCode, NodeGroup};
 use ombre_xds::server::Catalog;
 use ombre_xds::snapshot::{Revisions, Snapshot};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::warn;
 
 use crate::clock::wall;
 use crate::logging::LogLimit;
-use crate::policies::compiled::{Compiled, Deciders};
+use crate::policies::compiled::Deciders;
 use crate::policies::provisional::SyncedServices;
 use crate::policies::publish::{ActivePolicy, Publisher};
-use crate::policies::published::{EarlierDocuments, SealedPair};
+use crate::policies::published::{EarlierDocuments, PublishedDocument, SealedPair};
 
 /// The number of replaced policies for which newer decisions can still be sent. An Envoy that waits for
 /// clusters through more changes gets newer decisions only with the newest policy.
@@ -87,27 +87,35 @@ impl Offer {
     }
 
     fn extension(&self) -> &Extension<FilterCode> {
-        let Self { now, wasm, .. } = self;
-        let revisions = Revisions {
-            policy: now.revision,
-            decisions: now.decisions_revision,
-        };
-        let make = || extension(wasm.clone(), &now.compiled, &now.decided.table, revisions);
-        self.extension.get_or_init(make)
+        self.extension.get_or_init(|| {
+            let now = &self.now;
+            let (plan, table) = (&now.compiled.plan, &now.decided.table);
+            let pair = SealedPair::new(plan, table, now.revision, now.decisions_revision);
+            self.extension_with(&pair.policy, &pair.decisions)
+        })
+    }
+
+    fn extension_with(
+        &self,
+        policy: &PublishedDocument,
+        decisions: &PublishedDocument,
+    ) -> Extension<FilterCode> {
+        Extension {
+            wasm: self.wasm.clone(),
+            configuration: join(&policy.bytes, &decisions.bytes),
+            revisions: Revisions {
+                policy: policy.revision,
+                decisions: decisions.revision,
+            },
+        }
     }
 
     /// The filter of a replaced policy with the decisions of this moment.
     fn with_new_decisions(&self, kind: FilterKind, replaced: &ActivePolicy) -> Snapshot {
-        let decided = replaced
-            .compiled
-            .decide(&self.deciders_for(replaced), wall());
-        let revisions = Revisions {
-            policy: replaced.revision,
-            decisions: self.decided,
-        };
-        let wasm = self.wasm.clone();
         let compiled = &replaced.compiled;
-        resources::filter(&extension(wasm, compiled, &decided.table, revisions), kind)
+        let table = compiled.decide(&self.deciders_for(replaced), wall()).table;
+        let pair = SealedPair::new(&compiled.plan, &table, replaced.revision, self.decided);
+        resources::filter(&self.extension_with(&pair.policy, &pair.decisions), kind)
     }
 
     /// Where another candidate is released now, the earlier one keeps its last decision: a candidate that has
@@ -124,25 +132,6 @@ impl Offer {
     }
 }
 
-fn lock<T>(made: &Mutex<T>) -> MutexGuard<'_, T> {
-    made.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn extension(
-    wasm: FilterCode,
-    compiled: &Compiled,
-    table: &DecisionTable,
-    revisions: Revisions,
-) -> Extension<FilterCode> {
-    let (policy, decisions) = (revisions.policy, revisions.decisions);
-    let pair = SealedPair::new(&compiled.plan, table, policy, decisions);
-    Extension {
-        wasm,
-        configuration: join(&pair.policy.bytes, &pair.decisions.bytes),
-        revisions,
-    }
-}
-
 impl Catalog for Offer {
     fn snapshot(&self, node: &Node) -> Arc<Snapshot> {
         let policy = &self.now.compiled.policy;
@@ -152,7 +141,7 @@ impl Catalog for Offer {
             );
         }
         let group = NodeGroup::of(policy, node);
-        let mut made = lock(&self.made);
+        let mut made = self.made.lock();
         let snapshot = made
             .entry(group)
             .or_insert_with_key(|group| Arc::new(resources::of(policy, self.extension(), group)));
@@ -160,7 +149,7 @@ impl Catalog for Offer {
     }
 
     fn interim_filter(&self, kind: FilterKind, policy: Revision) -> Option<Arc<Snapshot>> {
-        let mut made = lock(&self.interim);
+        let mut made = self.interim.lock();
         if let Some(filter) = made.get(&(kind, policy)) {
             return Some(Arc::clone(filter));
         }
@@ -179,37 +168,27 @@ impl Catalog for Offer {
     }
 
     fn provisional_filter(&self, kind: FilterKind) -> Option<Arc<Snapshot>> {
-        let mut made = lock(&self.provisional);
+        let mut made = self.provisional.lock();
         let filter = made.entry(kind).or_insert_with(|| {
             let ActivePolicy {
                 compiled, decided, ..
             } = &self.now;
             let table = SyncedServices::of(&compiled.policy).refuse_writes(decided.table.clone());
-            let revisions = Revisions {
-                policy: Revision::PROVISIONAL,
-                decisions: Revision::PROVISIONAL,
-            };
-            let wasm = self.wasm.clone();
-            let filter = || resources::filter(&extension(wasm, compiled, &table, revisions), kind);
-            (table != decided.table).then(filter).map(Arc::new)
+            (table != decided.table).then(|| {
+                let revision = Revision::PROVISIONAL;
+                let pair = SealedPair::new(&compiled.plan, &table, revision, revision);
+                let extension = self.extension_with(&pair.policy, &pair.decisions);
+                Arc::new(resources::filter(&extension, kind))
+            })
         });
         filter.clone()
     }
 
     fn substitute_filter(&self, kind: FilterKind) -> Option<Arc<Snapshot>> {
-        let EarlierDocuments {
-            policy, decisions, ..
-        } = self.earlier.as_ref()?;
-        let mut made = lock(&self.substitute);
+        let earlier = self.earlier.as_ref()?;
+        let mut made = self.substitute.lock();
         let filter = made.entry(kind).or_insert_with(|| {
-            let extension = Extension {
-                wasm: self.wasm.clone(),
-                configuration: join(&policy.bytes, &decisions.bytes),
-                revisions: Revisions {
-                    policy: policy.revision,
-                    decisions: decisions.revision,
-                },
-            };
+            let extension = self.extension_with(&earlier.policy, &earlier.decisions);
             Arc::new(resources::filter(&extension, kind))
         });
         Some(Arc::clone(filter))
