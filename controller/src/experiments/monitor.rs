@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::interventions::{Intervention, Signature};
 use ombre_language::raw::OnHarm;
-use ombre_release::duration::Moment;
 use parking_lot::{Mutex, RwLock};
 use serde_json::json;
 use tokio::task::spawn_blocking;
@@ -204,10 +203,8 @@ impl Monitor {
 
 fn clean_up(experiments: &Experiments, all: &[ExperimentSpec]) {
     let (runs, now) = (Vec::from_iter(all.iter().filter_map(run_of)), wall());
-    let expired = now
-        .unix_millis()
-        .saturating_sub(experiments.settings.retention.get());
+    let expired = now.before(experiments.settings.retention);
     let _ = experiments
         .storage
-        .with(|store| store.retain(&runs, now, Moment::from_unix_millis(expired)));
+        .with(|store| store.retain(&runs, now, expired));
 }

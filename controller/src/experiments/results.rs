@@ -7,7 +7,7 @@ use ombre_api::experiments::{ExperimentResults, GoalResults, GroupResult, Lift, 
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::policy::{Goal, GoalTrigger};
 use ombre_language::raw::{Better, GoalValue};
-use ombre_release::duration::Moment;
+use ombre_release::duration::{Millis, Moment};
 
 use super::summary::{self, Findings};
 use super::{health, sentences};
@@ -16,7 +16,7 @@ use crate::store::{Fact, FactKind, Run};
 /// The facts that a run may have for each unit that it may have.
 const FACTS_PER_UNIT: u64 = 10;
 /// How long the goals of a unit wait for its exposure at least.
-const STRAY_MS: u64 = 3_600_000;
+const STRAY: Millis = Millis::from_secs(3600);
 
 /// An analysis under way.
 pub(super) struct Reading<'a> {
@@ -126,7 +126,7 @@ impl<'a> Reading<'a> {
 
     /// The time before which the goals of units that were never seen may be deleted.
     pub(super) const fn strays_expired(&self) -> Moment {
-        Moment::from_unix_millis(self.now.unix_millis().saturating_sub(STRAY_MS))
+        self.now.before(STRAY)
     }
 
     /// How often the sample must be halved to have at most so many units.
@@ -220,14 +220,10 @@ fn action(fact: &Fact, position: usize, goal: &Goal, source: u32) -> Option<Acti
 }
 
 fn goal_results(spec: &ExperimentSpec, analysis: &Analysis, at: usize, goal: &Goal) -> GoalResults {
-    let lift = |analysis::Lift {
-                    estimate,
-                    low,
-                    high,
-                }| Lift {
-        estimate,
-        low,
-        high,
+    let lift = |it: analysis::Lift| Lift {
+        estimate: it.estimate,
+        low: it.low,
+        high: it.high,
     };
     let estimates = analysis.goals.get(at).into_iter().flatten();
     let groups = spec

@@ -208,19 +208,9 @@ fn winner(spec: &ExperimentSpec, analysis: &Analysis, group: usize) -> String {
     format!("{} wins: {text}", name(spec, group))
 }
 
-fn interval(
-    Lift {
-        estimate,
-        low,
-        high,
-    }: Lift,
-) -> String {
-    format!(
-        "{:+.1}% ({:+.1}% to {:+.1}%)",
-        estimate * 100.0,
-        low * 100.0,
-        high * 100.0
-    )
+fn interval(lift: Lift) -> String {
+    let [estimate, low, high] = [lift.estimate, lift.low, lift.high].map(|it| it * 100.0);
+    format!("{estimate:+.1}% ({low:+.1}% to {high:+.1}%)")
 }
 
 /// What a reader must know beside the figures.
