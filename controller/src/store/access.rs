@@ -2,8 +2,8 @@
 //! wrong with it is known in one place, with one cause.
 
 mod ask;
+mod lease;
 
-use std::future::pending;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -14,7 +14,7 @@ use ombre_plan::document::Revision;
 use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tracing::{error, info, warn};
 
 use super::{Freshness, PostgresServer, Role, Store, StoreError, StoreSettings, Stored};
@@ -192,59 +192,6 @@ impl StoreAccess {
         happens_again(&self.reported).await && happens_again(&self.followed).await
     }
 
-    /// Whether an Envoy that came at this time should ask again, because another controller may lead.
-    pub fn dismisses(&self, came: Instant) -> bool {
-        let store = self.store.get();
-        store.is_some_and(|store| store.freshness().dismisses(came, Instant::now()))
-    }
-
-    /// Returns when all Envoys that wait here should ask again.
-    pub async fn dismissal(&self) {
-        self.dismissed.notified().await;
-    }
-
-    /// Renews the lease whenever this controller has it, and sends Envoys away while it is in doubt. Never returns.
-    pub async fn keep_leading(self: &Arc<Self>) {
-        if !self.is_shared() {
-            return pending().await;
-        }
-        tokio::select! {
-            () = self.send_heartbeats() => {}
-            // Beside them: a heartbeat may wait long for a database that hangs.
-            () = self.dismiss_envoys() => {}
-        }
-    }
-
-    async fn send_heartbeats(self: &Arc<Self>) {
-        loop {
-            sleep(HEARTBEAT).await;
-            let store = Arc::clone(self);
-            // Whatever fails is noted.
-            let _ = spawn_blocking(move || store.touch()).await;
-        }
-    }
-
-    /// Wakes those that wait, once each time that this controller does not lead any more.
-    async fn dismiss_envoys(&self) {
-        let started = Instant::now();
-        let mut is_done = false;
-        loop {
-            let is_due = self.dismisses(started);
-            if is_due && !is_done {
-                self.dismissed.notify_waiters();
-            }
-            is_done = is_due;
-            sleep(HEARTBEAT).await;
-        }
-    }
-
-    /// Lets another controller take over at once. Nothing can be written afterwards. Blocks.
-    pub fn resign(&self) {
-        if let Some(store) = self.store.get() {
-            store.resign();
-        }
-    }
-
     /// The state directory.
     pub fn dir(&self) -> &Path {
         &self.dir
@@ -341,12 +288,6 @@ impl StoreAccess {
     fn counted(&self, error: &StoreError) -> StoreUnavailable {
         self.metrics.store_errors.inc();
         StoreUnavailable(error.to_string())
-    }
-
-    fn touch(&self) {
-        if let Some(store) = self.store.get().filter(|store| store.leads()) {
-            self.note(store.touch().as_ref().err());
-        }
     }
 
     fn opened(&self) -> Result<&Store, StoreUnavailable> {
