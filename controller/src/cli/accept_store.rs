@@ -10,7 +10,6 @@ use super::controller_client::TrustArgs;
 use super::output::OutputFormat;
 use super::server_args::ServerArgs;
 use crate::clock::wall;
-use crate::http_clients::Clients;
 use crate::store::{Owner, Store, StoredRelease};
 
 /// `ombre accept-store`.
@@ -36,8 +35,7 @@ pub struct AcceptStoreArgs {
 
 /// Lets the controllers go on.
 pub fn run(args: &AcceptStoreArgs, output: OutputFormat) -> anyhow::Result<()> {
-    let clients = Clients::new(args.trust.ca_file.as_deref())?;
-    let server = args.server.server(&clients)?;
+    let server = args.server.server(&args.trust.clients()?)?;
     let server = server.context("name the database with --store")?;
     let Some(releases) = Store::behind(&server)? else {
         bail!(

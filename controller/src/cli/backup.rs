@@ -13,7 +13,6 @@ use super::output::OutputFormat;
 use super::server_args::ServerArgs;
 use super::state_dir::StateDirArgs;
 use crate::clock::wall;
-use crate::http_clients::Clients;
 use crate::store::{
     ExperimentStore, PostgresServer, Restore, RestoreTarget, Store, StoreError, Stored,
 };
@@ -59,8 +58,8 @@ pub struct RestoreArgs {
 
 /// Writes the backup.
 pub fn backup(args: &BackupArgs, output: OutputFormat) -> anyhow::Result<()> {
-    let clients = Clients::new(args.trust.ca_file.as_deref())?;
-    let (server, dir) = (args.server.server(&clients)?, &args.state.state_dir);
+    let server = args.server.server(&args.trust.clients()?)?;
+    let dir = &args.state.state_dir;
     match &server {
         Some(server) => Store::backup_postgres(server, &args.file)?,
         None => Store::backup(dir, &args.file)?,
@@ -81,8 +80,8 @@ pub fn backup(args: &BackupArgs, output: OutputFormat) -> anyhow::Result<()> {
 
 /// Restores the backup. Releases come first, and do not depend on the store of experiments.
 pub fn restore(args: &RestoreArgs, output: OutputFormat) -> anyhow::Result<()> {
-    let clients = Clients::new(args.trust.ca_file.as_deref())?;
-    let (server, dir) = (args.server.server(&clients)?, &args.state.state_dir);
+    let server = args.server.server(&args.trust.clients()?)?;
+    let dir = &args.state.state_dir;
     let has_experiments = ExperimentStore::is_in_backup(&args.file)?;
     let target = server
         .as_ref()

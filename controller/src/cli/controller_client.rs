@@ -2,6 +2,7 @@
 
 use std::env;
 use std::path::PathBuf;
+use std::slice;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
@@ -21,8 +22,8 @@ use tokio::runtime::{Builder, Runtime};
 use super::credentials::{Credential, CredentialArgs};
 use super::fallbacks::Fallbacks;
 use super::values::address;
-use crate::http_clients::Clients;
 use crate::http_clients::address::{is_loopback, origin};
+use crate::http_clients::{Clients, ClientsError};
 
 /// Where a controller is by default.
 pub(super) const CONTROLLER: &str = "http://127.0.0.1:8600";
@@ -83,9 +84,8 @@ pub struct Refused {
 
 /// A client of one controller, or of several that share a database.
 pub struct ControllerClient {
-    /// Requests are built for this one, and sent to the one that answers.
-    controller: Url,
-    fallbacks: Vec<Url>,
+    /// At least one, in the order of `--controller`.
+    controllers: Vec<Url>,
     /// The position of the controller that answered last.
     preferred: Mutex<usize>,
     credential: Credential,
@@ -93,30 +93,34 @@ pub struct ControllerClient {
     runtime: Runtime,
 }
 
+impl TrustArgs {
+    /// HTTP clients that trust these authorities.
+    pub(super) fn clients(&self) -> Result<Clients, ClientsError> {
+        Clients::new(self.ca_file.as_deref())
+    }
+}
+
 impl ControllerClient {
     /// A client with the credential that is found for this controller.
     pub fn new(args: &ControllerArgs) -> anyhow::Result<Self> {
-        let mut fallbacks = args.fallbacks.0.clone();
+        let fallbacks = args.fallbacks.0.as_slice();
+        let mut controllers = [slice::from_ref(&args.controller), fallbacks].concat();
         let has_user = |url: &Url| !url.username().is_empty() || url.password().is_some();
         ensure!(
-            fallbacks.is_empty() || !fallbacks.iter().chain([&args.controller]).any(has_user),
+            fallbacks.is_empty() || !controllers.iter().any(has_user),
             "with several controllers, their addresses may have no user or password: use a token"
         );
         // Each of them may get the token, so the admin token is used only if all are on this machine.
         let remote = fallbacks.iter().find(|it| !is_loopback(it));
-        let (controller, state_dir) = (
-            remote.unwrap_or(&args.controller),
-            args.state_dir.as_deref(),
-        );
+        let controller = remote.unwrap_or(&args.controller);
+        let state_dir = args.state_dir.as_deref();
         let credential = Credential::find(&args.credentials, controller, state_dir, |name| {
             env::var_os(name)
         })?;
-        let clients = Clients::new(args.trust.ca_file.as_deref())?;
-        let mut builder = clients.internal();
+        let mut builder = args.trust.clients()?.internal();
         if !fallbacks.is_empty() {
             builder = builder.connect_timeout(CONNECT_LIMIT);
         }
-        let mut controller = args.controller.clone();
         match &credential {
             Credential::Token { secret, source } => {
                 let value = HeaderValue::try_from(format!("Bearer {secret}"));
@@ -127,14 +131,12 @@ impl ControllerClient {
             Credential::AdminSocket(path) => {
                 builder = builder.unix_socket(path.as_path());
                 // The socket has no TLS, whatever the address has.
-                controller = Url::parse("http://localhost")?;
-                fallbacks.clear();
+                controllers = vec![Url::parse("http://localhost")?];
             }
             Credential::Missing(_) => {}
         }
         Ok(Self {
-            controller,
-            fallbacks,
+            controllers,
             preferred: Mutex::default(),
             credential,
             client: builder.build()?,
@@ -144,7 +146,8 @@ impl ControllerClient {
 
     /// The fallback that answered last, if it was one.
     pub(super) fn fallback(&self) -> Option<&Url> {
-        self.fallbacks.get(self.preferred.lock().checked_sub(1)?)
+        let position = *self.preferred.lock();
+        self.controllers.get(position).filter(|_| position > 0)
     }
 
     /// `GET /v1/status`.
@@ -170,24 +173,24 @@ impl ControllerClient {
     /// Sends a GET request.
     /// An error of the controller has its `detail`.
     pub fn get(&self, path: &str) -> anyhow::Result<Value> {
-        self.json(self.client.get(self.controller.join(path)?))
+        self.json(path, |url| self.client.get(url))
     }
 
     /// Sends a POST request.
     pub fn post(&self, path: &str, body: &impl Serialize) -> anyhow::Result<Value> {
-        self.json(self.client.post(self.controller.join(path)?).json(body))
+        self.json(path, |url| self.client.post(url).json(body))
     }
 
     /// Sends a PATCH request.
     pub fn patch(&self, path: &str, body: &impl Serialize) -> anyhow::Result<Value> {
-        self.json(self.client.patch(self.controller.join(path)?).json(body))
+        self.json(path, |url| self.client.patch(url).json(body))
     }
 
     /// Sends a POST request for a file.
     pub fn post_for_bytes(&self, path: &str, body: &impl Serialize) -> anyhow::Result<Vec<u8>> {
-        let request = self.client.post(self.controller.join(path)?).json(body);
+        let request = |url| self.client.post(url).json(body).timeout(TIME_LIMIT);
         self.runtime.block_on(async {
-            let answer = self.answer(request.timeout(TIME_LIMIT)).await?;
+            let answer = self.answer(path, request).await?;
             Ok(answer.bytes().await?.to_vec())
         })
     }
@@ -198,9 +201,8 @@ impl ControllerClient {
         path: &str,
         mut read: impl FnMut(&[u8]) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        let request = self.client.get(self.controller.join(path)?);
         self.runtime.block_on(async {
-            let mut answer = self.answer(request).await?;
+            let mut answer = self.answer(path, |url| self.client.get(url)).await?;
             while let Some(part) = answer.chunk().await? {
                 read(&part)?;
             }
@@ -208,9 +210,11 @@ impl ControllerClient {
         })
     }
 
-    fn json(&self, request: RequestBuilder) -> anyhow::Result<Value> {
+    fn json(&self, path: &str, request: impl Fn(Url) -> RequestBuilder) -> anyhow::Result<Value> {
         self.runtime.block_on(async {
-            let answer = self.answer(request.timeout(TIME_LIMIT)).await?;
+            let answer = self
+                .answer(path, |url| request(url).timeout(TIME_LIMIT))
+                .await?;
             let controller = origin(answer.url());
             let answer = answer.json().await;
             answer.with_context(|| format!("{controller} did not answer in JSON"))
@@ -219,23 +223,17 @@ impl ControllerClient {
 
     /// The answer of the first controller that gives one. A command goes to the next only if no connection was made, so it
     /// is never carried out twice.
-    async fn send(&self, request: Request) -> anyhow::Result<Response> {
-        let effect = Effect::of(&request);
-        let all = [&self.controller]
-            .into_iter()
-            .chain(&self.fallbacks)
-            .enumerate();
+    async fn send(
+        &self,
+        path: &str,
+        request: impl Fn(Url) -> RequestBuilder,
+    ) -> anyhow::Result<Response> {
+        let all = self.controllers.iter().enumerate();
         let first = *self.preferred.lock();
         let (mut unavailable, mut errors) = (None, Vec::new());
-        for (position, controller) in all.cycle().skip(first).take(1 + self.fallbacks.len()) {
-            let mut request = request
-                .try_clone()
-                .context("the request cannot be repeated")?;
-            let mut url = controller.join(request.url().path())?;
-            url.set_query(request.url().query());
-            // reqwest has moved the user and password of the address into a header.
-            let _ = (url.set_username(""), url.set_password(None));
-            *request.url_mut() = url;
+        for (position, controller) in all.cycle().skip(first).take(self.controllers.len()) {
+            let request = request(controller.join(path)?).build()?;
+            let effect = Effect::of(&request);
             match self.client.execute(request).await {
                 Ok(response) if effect == Effect::Reads && response.status().is_server_error() => {
                     unavailable = Some(response)
@@ -254,8 +252,12 @@ impl ControllerClient {
     }
 
     /// A successful answer.
-    async fn answer(&self, request: RequestBuilder) -> anyhow::Result<Response> {
-        let response = self.send(request.build()?).await?;
+    async fn answer(
+        &self,
+        path: &str,
+        request: impl Fn(Url) -> RequestBuilder,
+    ) -> anyhow::Result<Response> {
+        let response = self.send(path, request).await?;
         let controller = origin(response.url());
         let status = response.status();
         if status.is_success() {
@@ -359,20 +361,15 @@ mod tests {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();
         let controller = address(&format!("http://{}", silent.local_addr().unwrap())).unwrap();
         let client = ControllerClient {
-            controller: controller.clone(),
-            fallbacks: Vec::new(),
+            controllers: vec![controller],
             preferred: Mutex::default(),
             credential: Credential::Missing(String::new()),
             client: Clients::new(None).unwrap().direct(TIME_LIMIT).unwrap(),
             runtime: runtime().unwrap(),
         };
-        let error = |method, path, limit| {
-            let request = client
-                .client
-                .request(method, controller.join(path).unwrap());
-            let answer = client
-                .runtime
-                .block_on(client.answer(request.timeout(limit)));
+        let error = |method: Method, path, limit| {
+            let request = |url| client.client.request(method.clone(), url).timeout(limit);
+            let answer = client.runtime.block_on(client.answer(path, request));
             answer.unwrap_err().to_string()
         };
         let (short, command) = (Duration::from_millis(20), "/v1/services/shop/commands");

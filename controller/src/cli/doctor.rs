@@ -17,11 +17,10 @@ use ombre_api::views::{Presence, Release};
 use reqwest::Url;
 use serde::Serialize;
 
-use super::controller_client::{ControllerArgs, ControllerClient};
+use super::controller_client::{ControllerArgs, ControllerClient, runtime};
 use super::exit::Ended;
 use super::output::OutputFormat;
 use super::values::address;
-use crate::http_clients::Clients;
 use crate::http_clients::address::shown;
 use crate::terminal::escaped;
 use configuration::Known;
@@ -67,11 +66,8 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
             "Envoy's configuration: `--envoy-admin http://127.0.0.1:9901` checks it".to_owned(),
         );
     }
-    let clients = Clients::new(args.at.trust.ca_file.as_deref())?;
-    let client = clients.direct(TIME_LIMIT)?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
+    let client = args.at.trust.clients()?.direct(TIME_LIMIT)?;
+    let runtime = runtime()?;
     for admin in &args.envoy_admins {
         let found = runtime.block_on(envoy::check(&client, admin, &known));
         let admin = shown(admin);

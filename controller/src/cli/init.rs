@@ -42,7 +42,6 @@ use super::embedded;
 use super::output::OutputFormat;
 use super::values::address;
 use crate::envoys::config_dump;
-use crate::http_clients::Clients;
 use crate::http_clients::address::shown;
 use adoption::Adoption;
 use document::Document;
@@ -180,7 +179,7 @@ pub fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
 fn read(args: &InitArgs) -> anyhow::Result<(String, Document)> {
     let Some(path) = &args.envoy_config else {
         let admin = shown(&args.envoy_admin);
-        let client = Clients::new(args.trust.ca_file.as_deref())?.direct(TIME_LIMIT)?;
+        let client = args.trust.clients()?.direct(TIME_LIMIT)?;
         let dump = runtime()?.block_on(config_dump::read(&client, &args.envoy_admin));
         let dump =
             dump.with_context(|| format!("nothing from {admin} (--envoy-config reads a file)"))?;

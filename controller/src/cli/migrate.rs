@@ -6,7 +6,6 @@ use serde_json::json;
 use super::controller_client::TrustArgs;
 use super::output::OutputFormat;
 use super::server_args::ServerArgs;
-use crate::http_clients::Clients;
 use crate::store::Store;
 
 /// `ombre migrate`.
@@ -22,8 +21,7 @@ pub struct MigrateArgs {
 
 /// Brings the tables up to date. When that fails, nothing changes.
 pub fn run(args: &MigrateArgs, output: OutputFormat) -> anyhow::Result<()> {
-    let clients = Clients::new(args.trust.ca_file.as_deref())?;
-    let server = args.server.server(&clients)?;
+    let server = args.server.server(&args.trust.clients()?)?;
     let server = server.context("name the database with --store")?;
     let (before, after) = Store::migrate(&server)?;
     let roles = Store::other_roles(&server)?;

@@ -26,7 +26,6 @@ use crate::envoys::xds::Xds;
 use crate::evidence::collector::Collector;
 use crate::evidence::pushed::PushedStatistics;
 use crate::files::Reader;
-use crate::http_clients::Clients;
 use crate::kubernetes::rbac::Rbac;
 use crate::logging;
 use crate::metrics::Metrics;
@@ -90,7 +89,7 @@ async fn kubernetes(args: &ServeArgs) -> anyhow::Result<Option<(Client, Settings
 /// Binds all addresses and reads all secrets before it opens the store: a wrong option is an error at once.
 fn open(args: ServeArgs, kubernetes: Option<(Client, Settings)>) -> anyhow::Result<Server> {
     let metrics = Arc::new(Metrics::default());
-    let clients = Clients::new(args.trust.ca_file.as_deref())?;
+    let clients = args.trust.clients()?;
     let (dir, database) = (&args.state.state_dir, args.server.server(&clients)?);
     let store =
         StoreAccess::with_settings(dir, database, args.store.settings(), Arc::clone(&metrics));

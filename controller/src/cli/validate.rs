@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ombre_language::policy::SlotTables;
+use ombre_language::policy::{Policy, SlotTables};
 use ombre_language::problem::{Problem, Problems};
-use reqwest::{Client, Url};
+use reqwest::Url;
 use serde::Serialize;
 
 use super::controller_client::{TrustArgs, runtime};
@@ -15,8 +15,7 @@ use super::output::OutputFormat;
 use super::values::address;
 use crate::access::raw;
 use crate::envoys::cluster_check::ClusterCheck;
-use crate::envoys::config_dump;
-use crate::http_clients::Clients;
+use crate::envoys::config_dump::{self, ConfigSummary};
 use crate::http_clients::address::shown;
 use crate::policies::automation::by_itself;
 use crate::policies::compiled::Compiled;
@@ -72,7 +71,7 @@ pub fn run(args: &ValidateArgs, output: OutputFormat) -> anyhow::Result<()> {
         valid.principals = Some(principals);
         lines.push(format!("valid: {}", count(principals, "principal")));
     }
-    if !args.policies.is_empty() {
+    if let Some(first) = args.policies.first() {
         // The files are compiled as well: a policy that cannot be compiled is not valid.
         let compiled = Compiled::from_files(&args.policies, &SlotTables::default())?;
         (valid.services, valid.versions, valid.routes) = compiled.policy.size();
@@ -87,8 +86,9 @@ pub fn run(args: &ValidateArgs, output: OutputFormat) -> anyhow::Result<()> {
             lines.push(format!("{service} by itself: {by_itself}"));
             valid.by_itself.insert(service, by_itself);
         }
-        valid.warnings = ask_envoys(args, &compiled)?;
-        valid.warnings.extend(ask_store(args, &compiled)?);
+        let (policy, file) = (&compiled.policy, first.display().to_string());
+        valid.warnings = ask_envoys(args, policy, &file)?;
+        valid.warnings.extend(ask_store(args, policy, &file)?);
         valid.warnings.extend(compiled.warnings);
         valid.notes = compiled.policy.notes().to_vec();
     }
@@ -110,61 +110,39 @@ pub fn run(args: &ValidateArgs, output: OutputFormat) -> anyhow::Result<()> {
 }
 
 /// What the Envoys miss. Those that get their clusters from the policy are not asked.
-fn ask_envoys(args: &ValidateArgs, compiled: &Compiled) -> anyhow::Result<Vec<Problem>> {
-    if args.envoy_admins.is_empty() || !compiled.policy.clusters().is_empty() {
+fn ask_envoys(args: &ValidateArgs, policy: &Policy, file: &str) -> anyhow::Result<Vec<Problem>> {
+    if args.envoy_admins.is_empty() || !policy.clusters().is_empty() {
         return Ok(Vec::new());
     }
-    let clients = Clients::new(args.trust.ca_file.as_deref())?;
+    let (clients, runtime) = (args.trust.clients()?, runtime()?);
     let check = ClusterCheck::new(&clients, args.envoy_admins.clone())?;
-    runtime()?.block_on(async {
-        // First, because it fails for an Envoy that does not answer.
-        let unchecked = check.without_health_checks(&compiled.policy).await?;
-        check.check(&compiled.policy).await?;
-        let client = clients.direct(TIME_LIMIT)?;
-        let defaults = default_clusters(args, &client, compiled).await;
-        Ok(unchecked.into_iter().chain(defaults).collect())
-    })
+    // First, because it fails for an Envoy that does not answer.
+    let mut found = runtime.block_on(check.without_health_checks(policy))?;
+    runtime.block_on(check.check(policy))?;
+    // The Envoys that send all requests to a cluster without a version when they start without the controller.
+    let client = clients.direct(TIME_LIMIT)?;
+    let serving = Vec::from_iter(policy.serving().map(|(.., cluster)| cluster.to_owned()));
+    for admin in &args.envoy_admins {
+        let dump = runtime.block_on(config_dump::read(&client, admin));
+        for text in ConfigSummary::of(&dump.unwrap_or_default()).unknown_defaults(&serving) {
+            let text = format!("the Envoy at {}: {text}", shown(admin));
+            found.push(Problem::of_file(file, text));
+        }
+    }
+    Ok(found)
 }
 
 /// The guardrails whose queries cannot work, in the words of the store.
-fn ask_store(args: &ValidateArgs, compiled: &Compiled) -> anyhow::Result<Vec<Problem>> {
-    let clients = Clients::new(args.trust.ca_file.as_deref())?;
-    let Some(store) = args.guardrails.store(&clients)? else {
+fn ask_store(args: &ValidateArgs, policy: &Policy, file: &str) -> anyhow::Result<Vec<Problem>> {
+    let Some(store) = args.guardrails.store(&args.trust.clients()?)? else {
         return Ok(Vec::new());
     };
-    let broken = runtime()?.block_on(store.broken(&compiled.policy.releases()));
-    let file = args.policies.first().map(|path| path.display().to_string());
-    let file = file.unwrap_or_default();
+    let broken = runtime()?.block_on(store.broken(&policy.releases()));
     let problems = broken.into_iter().map(|(service, name, error)| {
         let text = format!("the guardrail `{name}` of `{service}` has no value: {error}");
-        Problem::of_file(&file, text)
+        Problem::of_file(file, text)
     });
     Ok(problems.collect())
-}
-
-/// The Envoys that send all requests to a cluster without a version when they start without the controller.
-async fn default_clusters(
-    args: &ValidateArgs,
-    client: &Client,
-    compiled: &Compiled,
-) -> Vec<Problem> {
-    let serving = compiled.policy.serving();
-    let serving: Vec<String> = serving.map(|(.., cluster)| cluster.to_owned()).collect();
-    let file = args.policies.first().map(|path| path.display().to_string());
-    let file = file.unwrap_or_default();
-    let mut found = Vec::new();
-    for admin in &args.envoy_admins {
-        let dump = config_dump::read(client, admin).await.unwrap_or_default();
-        let texts = config_dump::ConfigSummary::of(&dump)
-            .unknown_defaults(&serving)
-            .into_iter();
-        found.extend(
-            texts.map(|text| {
-                Problem::of_file(&file, format!("the Envoy at {}: {text}", shown(admin)))
-            }),
-        );
-    }
-    found
 }
 
 fn count(number: usize, one: &str) -> String {
