@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind, IsTerminal, Write};
 use anstream::{AutoStream, ColorChoice};
 use anstyle::{AnsiColor, Style};
 use clap::ValueEnum;
-use ombre_language::problem::Problems;
+use ombre_language::problem::{Problem, Problems};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -69,17 +69,14 @@ impl OutputFormat {
     /// Prints the answer of a command in this format. That nobody reads it is no failure.
     pub fn print(self, answer: &impl Serialize, text: impl Display) -> anyhow::Result<()> {
         let written = match self {
-            Self::Text | Self::Wide => write(&painted(&escaped_lines(&text.to_string()))),
+            Self::Text | Self::Wide => write(&painted(text)),
             Self::Json => print_line(serde_json::to_string_pretty(answer)?),
             Self::Yaml => write(serde_saphyr::to_string(answer)?.trim_end()),
         };
-        written.or_else(|error| {
-            if error.is::<Unread>() {
-                Ok(())
-            } else {
-                Err(error)
-            }
-        })
+        match written {
+            Err(error) if error.is::<Unread>() => Ok(()),
+            written => written,
+        }
     }
 
     /// Prints one of many answers.
@@ -109,8 +106,7 @@ impl OutputFormat {
     pub fn replace(self, answer: &impl Serialize, text: impl Display) -> anyhow::Result<()> {
         match self {
             Self::Text | Self::Wide if io::stdout().is_terminal() => {
-                let text = painted(&escaped_lines(&text.to_string()));
-                write(&format!("{CLEAR}{text}"))
+                write(&format!("{CLEAR}{}", painted(text)))
             }
             _ => self.print_next(answer, text),
         }
@@ -143,14 +139,14 @@ impl OutputFormat {
     }
 }
 
-/// The text with colors, on a terminal that has them: what needs a person is red, heads of tables are bold. `NO_COLOR`
-/// switches them off.
-fn painted(text: &str) -> String {
-    let choice = AutoStream::choice(&io::stdout());
-    if choice == ColorChoice::Never {
-        return text.to_owned();
+/// The escaped text with colors, on a terminal that has them: what needs a person is red, heads of tables are bold.
+/// `NO_COLOR` switches them off.
+fn painted(text: impl Display) -> String {
+    let text = escaped_lines(&text.to_string());
+    match AutoStream::choice(&io::stdout()) {
+        ColorChoice::Never => text,
+        _ => paint(&text),
     }
-    paint(text)
 }
 
 fn paint(text: &str) -> String {
@@ -183,43 +179,33 @@ fn write(text: &str) -> anyhow::Result<()> {
 /// The error and its causes in one line, without the backtrace that anyhow adds when `RUST_BACKTRACE` is set. Problems of
 /// policy files follow, one a line.
 fn error_text(error: &anyhow::Error) -> String {
-    let problems = Vec::from_iter(problems(error).iter().map(|it| escaped(it).into_owned()));
+    let problems = problems(error).into_iter();
+    let mut lines = Vec::from_iter(problems.map(|it| escaped(&it.to_string()).into_owned()));
     if error.is::<Problems>() {
-        return problems.join("\n");
+        return lines.join("\n");
     }
-    let mut text = format!("error: {}", escaped(&message(error)));
-    for problem in problems {
-        text.push_str("\n  ");
-        text.push_str(&problem);
-    }
-    text
+    lines.insert(0, format!("error: {}", escaped(&message(error))));
+    lines.join("\n  ")
 }
 
 fn error_json(error: &anyhow::Error) -> Value {
-    let refused = error.downcast_ref::<Refused>();
-    let problems = match (error.downcast_ref::<Problems>(), refused) {
-        (Some(problems), _) => json!(problems),
-        (None, Some(refused)) => json!(refused.problems),
-        (None, None) => json!([]),
-    };
     let message = match error.is::<Problems>() {
         true => "the files are not valid".to_owned(),
         false => message(error),
     };
     json!({
         "error": message,
-        "status": refused.map(|refused| refused.status),
-        "problems": problems,
+        "status": error.downcast_ref::<Refused>().map(|refused| refused.status),
+        "problems": problems(error),
     })
 }
 
-fn problems(error: &anyhow::Error) -> Vec<String> {
+fn problems(error: &anyhow::Error) -> Vec<&Problem> {
     if let Some(problems) = error.downcast_ref::<Problems>() {
-        return problems.iter().map(ToString::to_string).collect();
+        return problems.iter().collect();
     }
-    let refused = error.downcast_ref::<Refused>();
-    let problems = refused.iter().flat_map(|refused| &refused.problems);
-    problems.map(ToString::to_string).collect()
+    let refused = error.downcast_ref::<Refused>().into_iter();
+    refused.flat_map(|refused| &refused.problems).collect()
 }
 
 /// Many errors name their cause in their own text: it is not repeated.
@@ -237,7 +223,6 @@ fn message(error: &anyhow::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ombre_language::problem::Problem;
 
     #[test]
     fn each_cause_is_printed_once() {
