@@ -1,11 +1,11 @@
 //! Turns JSON answers of the controller into tables for a terminal.
 
 use std::fmt::Write as _;
-use std::time::UNIX_EPOCH;
 
 use ombre_release::duration::Moment;
 use serde_json::Value;
 
+use super::values::moment_of;
 use crate::terminal::escaped;
 use crate::timestamp::span;
 
@@ -55,11 +55,7 @@ pub(super) fn optional(value: Option<impl ToString>) -> String {
 
 /// A time in RFC 3339.
 pub(super) fn moment(text: &str) -> Option<Moment> {
-    let since = humantime::parse_rfc3339(text)
-        .ok()?
-        .duration_since(UNIX_EPOCH)
-        .ok()?;
-    Some(Moment::from_unix_millis(since.as_millis().try_into().ok()?))
+    moment_of(humantime::parse_rfc3339(text).ok()?)
 }
 
 /// How long ago something was.

@@ -1,6 +1,6 @@
 //! Values in the forms that people write: addresses, times and shares.
 
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
@@ -66,6 +66,12 @@ pub(super) fn until(text: &str) -> Result<Moment, String> {
     }
 }
 
+/// A time of the system's clock. `None` before 1970.
+pub(super) fn moment_of(time: SystemTime) -> Option<Moment> {
+    let millis = time.duration_since(UNIX_EPOCH).ok()?.as_millis();
+    millis.try_into().ok().map(Moment::from_unix_millis)
+}
+
 /// A date with a time, or a time of today.
 struct Time {
     at: Moment,
@@ -90,15 +96,9 @@ impl Time {
             _ => "",
         };
         let full = format!("{}T{zero}{time}", date.unwrap_or(today));
-        let times = [full.clone(), format!("{full}:00")];
-        let mut times = times
-            .iter()
-            .filter_map(|text| humantime::parse_rfc3339_weak(text).ok());
-        let passed = times
-            .next()
-            .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-        let millis = passed.and_then(|passed| u64::try_from(passed.as_millis()).ok());
-        let millis = millis.ok_or_else(|| {
+        let read = |text: &str| humantime::parse_rfc3339_weak(text).ok();
+        let time = read(&full).or_else(|| read(&format!("{full}:00")));
+        let millis = time.and_then(moment_of).map(Moment::unix_millis).ok_or_else(|| {
             "write a span such as `7d`, or a time such as `2026-12-01T08:00:00Z` or `10:03`, in UTC or with an offset such as `+01:00`".to_owned()
         })?;
         Ok(Self {

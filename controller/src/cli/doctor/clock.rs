@@ -1,13 +1,12 @@
 //! Compares the clocks of the controller and of Envoys with the one here.
 
-use std::time::SystemTime;
-
 use ombre_api::views::Status;
 use ombre_release::duration::{Millis, Moment};
 use reqwest::header::DATE;
 use reqwest::{Client, Url};
 
 use crate::cli::table::moment;
+use crate::cli::values::moment_of;
 use crate::clock::wall;
 use crate::http_clients::address::admin_endpoint;
 use crate::timestamp::span;
@@ -32,8 +31,7 @@ pub(super) async fn of_envoy(client: &Client, admin: &Url) -> Option<String> {
         .await
         .ok()?;
     let date = httpdate::parse_http_date(answer.headers().get(DATE)?.to_str().ok()?).ok()?;
-    let seconds = date.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs();
-    compare("its clock", Moment::from_unix_millis(seconds * 1000))
+    compare("its clock", moment_of(date)?)
 }
 
 fn compare(name: &str, theirs: Moment) -> Option<String> {

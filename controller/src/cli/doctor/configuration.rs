@@ -29,6 +29,7 @@ pub(super) struct Known {
 pub(super) fn check(dump: &Value, known: &Known) -> Vec<String> {
     let bootstrap = items(dump, "configs").find_map(|config| config.get("bootstrap"));
     let bootstrap = bootstrap.unwrap_or(&Value::Null);
+    let node = bootstrap.pointer("/node/id").and_then(Value::as_str);
     let mut own = managers(dump);
     own.retain(|manager| any(manager.get("http_filters"), &is_ombre));
     let (entries, others): (Vec<&Value>, Vec<&Value>) =
@@ -49,10 +50,7 @@ pub(super) fn check(dump: &Value, known: &Known) -> Vec<String> {
     if known.has_shadow {
         found.extend(statistics::check_mirror(dump));
     }
-    found.extend(module::check(
-        dump,
-        bootstrap.pointer("/node/id").and_then(Value::as_str),
-    ));
+    found.extend(module::check(dump, node));
     found.extend(ConfigSummary::of(dump).unknown_defaults(&known.serving));
     found.extend(
         own.iter()
@@ -105,8 +103,7 @@ fn check_places(dump: &Value, bootstrap: &Value, own: &[&Value], known: &Known) 
         "`node.id` is missing: no release waits for this Envoy",
     );
     let has_poller = any(bootstrap.get("bootstrap_extensions"), &|value| {
-        value.get("root_id").and_then(Value::as_str) == Some("poller")
-            || value["extension_name"] == "ombre_poller"
+        value["root_id"] == "poller" || value["extension_name"] == "ombre_poller"
     });
     // Over xDS the controller sends the listeners and the filter itself.
     let is_discovered = any(Some(dump), &|value| {
@@ -126,8 +123,7 @@ fn check_places(dump: &Value, bootstrap: &Value, own: &[&Value], known: &Known) 
         check_manager(manager, dump, &mut need);
     }
     let has_controller = any(Some(dump), &|value| {
-        value.get("name").and_then(Value::as_str) == Some(CONTROLLER)
-            && value.get("connect_timeout").is_some()
+        value["name"] == CONTROLLER && value.get("connect_timeout").is_some()
     });
     need(
         has_controller,
@@ -149,7 +145,7 @@ fn check_places(dump: &Value, bootstrap: &Value, own: &[&Value], known: &Known) 
 
 /// What a listener with the filter lacks.
 fn check_manager(manager: &Value, dump: &Value, need: &mut impl FnMut(bool, u8, &str)) {
-    let normalizes = manager.get("normalize_path").and_then(Value::as_bool) == Some(true);
+    let normalizes = manager["normalize_path"] == true;
     let underscores =
         manager.pointer("/common_http_protocol_options/headers_with_underscores_action");
     let drops =
@@ -164,9 +160,7 @@ fn check_manager(manager: &Value, dump: &Value, need: &mut impl FnMut(bool, u8, 
         4,
         "headers of clients that begin with `x-ombre-` are not removed: clients can choose a version",
     );
-    let routes = any(Some(dump), &|value| {
-        value.get("cluster_header").and_then(Value::as_str) == Some(CLUSTER_HEADER)
-    });
+    let routes = any(Some(dump), &|it| it["cluster_header"] == CLUSTER_HEADER);
     need(
         routes,
         6,

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::cli::table::field;
+use crate::cli::table::{field, items};
 use crate::envoys::config_dump::visit;
 
 /// The claims in `/config_dump` that are wrong. `node` is Envoy's `node.id`.
@@ -24,8 +24,7 @@ pub(super) fn check(dump: &Value, node: Option<&str>) -> Vec<String> {
             keeps_routes |=
                 option("/filter_config/value", "routes_by_cluster_only") == Some(true.into());
         }
-        let headers = value.pointer("/match/headers").and_then(Value::as_array);
-        let mut names = headers.into_iter().flatten().map(|it| field(it, "/name"));
+        let mut names = items(&value["match"], "headers").map(|it| field(it, "/name"));
         matched = names.find(|name| is_written(name)).or(matched.take());
     });
     found.extend(matched.filter(|_| keeps_routes).map(|name| {

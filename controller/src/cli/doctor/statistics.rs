@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::envoys::config_dump::{any, is_of_type, visit};
+use crate::cli::table::items;
+use crate::envoys::config_dump::{any, is_of_type};
 
 /// Where the filter names the cluster that gets a copy.
 const SHADOW_HEADER: &str = "x-ombre-shadow";
@@ -11,8 +12,7 @@ const CURRENT_FILTER: &str = "live";
 
 /// The sinks that push to the cluster with this name.
 pub(super) fn sinks<'d>(bootstrap: &'d Value, cluster: &str) -> Vec<&'d Value> {
-    let sinks = bootstrap.get("stats_sinks").and_then(Value::as_array);
-    let configs = sinks.into_iter().flatten().map(|it| &it["typed_config"]);
+    let configs = items(bootstrap, "stats_sinks").map(|it| &it["typed_config"]);
     let own = configs.filter(|it| any(Some(it), &|value| value["cluster_name"] == cluster));
     own.collect()
 }
@@ -86,10 +86,8 @@ fn check_sink(sink: &Value) -> Vec<String> {
 }
 
 fn has_earlier_filter(sink: &Value) -> bool {
-    let mut is_earlier = false;
-    visit(sink, &mut |value| {
+    any(Some(sink), &|value| {
         let regex = value["regex"].as_str().unwrap_or_default();
-        is_earlier |= regex.contains("upstream_rq_completed") && !regex.contains(CURRENT_FILTER);
-    });
-    is_earlier
+        regex.contains("upstream_rq_completed") && !regex.contains(CURRENT_FILTER)
+    })
 }
