@@ -6,7 +6,7 @@ use ombre_language::policy::SlotTables;
 use ombre_plan::active::ActivePlan;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
-use ombre_plan::switches::Switches;
+use ombre_plan::plan::Plan;
 use serde_json::Value;
 
 use super::coverage::Claims;
@@ -49,8 +49,6 @@ impl Adoption {
             warnings: &[],
         };
         let Compiled { plan, warnings, .. } = compile(&policy.to_string())?;
-        let mut active = ActivePlan::new(Switches::default());
-        active.replace(plan, Revision::new(1), DecisionTable::default());
 
         let added = twins::insertions(&root, &routing, (&services, &claims), installation);
         let (mut before, mut after) = (
@@ -89,7 +87,7 @@ impl Adoption {
             dynamic: (dynamic != was)
                 .then(|| serde_saphyr::to_string(&dynamic))
                 .transpose()?,
-            left: claims.left(&routing, &services, &mut active),
+            left: claims.left(&routing, &services, &mut activate(plan)),
             policy: FirstPolicy {
                 warnings: &warnings,
                 ..policy
@@ -105,6 +103,13 @@ pub(super) fn compile(text: &str) -> anyhow::Result<Compiled> {
         "these routes exceed what one policy can have: run `ombre init` on a part of them",
     )?;
     Ok(Compiled::new(loaded, &SlotTables::default()))
+}
+
+/// The plan as a filter runs it before any decision.
+pub(super) fn activate(plan: Plan) -> ActivePlan {
+    let mut active = ActivePlan::default();
+    active.replace(plan, Revision::new(1), DecisionTable::default());
+    active
 }
 
 fn take_dynamic(configuration: &mut Value) -> Option<Value> {

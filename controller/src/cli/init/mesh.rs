@@ -152,25 +152,16 @@ impl Plugin {
             "copy the Secret `{TOKEN_SECRET}` from `{}` to the namespace of the proxies' pods, which need its `token` in the variable {TOKEN_VARIABLE}",
             args.controller_namespace
         );
-        let notes = match proxies {
-            Proxies::Sidecars(namespace) => [
-                format!("the plugin selects all sidecars of `{namespace}`: copy it to the namespaces of other clients"),
-                token,
-            ],
-            Proxies::IngressGateway => [
-                "the plugin selects the pods with `istio: ingressgateway` in `istio-system`: edit it for another gateway, and copy it for sidecars".to_owned(),
-                token,
-            ],
-            Proxies::Gateways(_) => [
-                format!("name the EnvoyProxy `ombre` in each Gateway's `spec.infrastructure.parametersRef`, or merge `{PROXY}` into the one that it has"),
-                token,
-            ],
+        let selection = match proxies {
+            Proxies::Sidecars(namespace) => format!("the plugin selects all sidecars of `{namespace}`: copy it to the namespaces of other clients"),
+            Proxies::IngressGateway => "the plugin selects the pods with `istio: ingressgateway` in `istio-system`: edit it for another gateway, and copy it for sidecars".to_owned(),
+            Proxies::Gateways(_) => format!("name the EnvoyProxy `ombre` in each Gateway's `spec.infrastructure.parametersRef`, or merge `{PROXY}` into the one that it has"),
         };
         Ok(Self {
             path,
             secret,
             files,
-            notes: notes.into(),
+            notes: vec![selection, token],
         })
     }
 }

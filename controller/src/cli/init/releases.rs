@@ -7,15 +7,11 @@ use std::fmt::Write as _;
 
 use anyhow::{Context, ensure};
 use ombre_kubernetes::names::{API_VERSION, ServiceRef, service_name};
-use ombre_plan::active::ActivePlan;
-use ombre_plan::decisions::DecisionTable;
-use ombre_plan::document::Revision;
 use ombre_plan::routing::route_value;
-use ombre_plan::switches::Switches;
 use serde_json::{Value, json};
 use xxhash_rust::xxh64::xxh64;
 
-use super::adoption::{EDITED, compile};
+use super::adoption::{EDITED, activate, compile};
 use super::coverage::Claims;
 use super::document::Part;
 use super::mesh_route::{Backend, Match, MeshRoute, Path, Rule, Target};
@@ -69,7 +65,14 @@ pub(super) fn find(
     let services = Services::of(&routing);
     let claims = Claims::of(&routing, &services);
     let table = routing.tables.first().context("it has no rules")?;
-    let missed = claims.missed(table, &services, &mut plan(&services, &claims)?);
+    let policy = FirstPolicy {
+        services: &services,
+        claims: &claims,
+        keeps_headers: false,
+        warnings: &[],
+    };
+    let mut plan = activate(compile(&policy.to_string())?.plan);
+    let missed = claims.missed(table, &services, &mut plan);
 
     let (mut members, mut left) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeSet::new());
     for (number, (read, (at, rule, _))) in table.routes.iter().zip(&matches).enumerate() {
@@ -145,21 +148,6 @@ fn envoy_route(route: &MeshRoute, rule: &Rule, matched: &Match) -> Value {
         "match": { kind: path, "headers": matched.is_conditional.then(|| json!([{}])) },
         "route": { "weighted_clusters": { "clusters": clusters } },
     })
-}
-
-fn plan(services: &Services<'_>, claims: &Claims) -> anyhow::Result<ActivePlan> {
-    let policy = FirstPolicy {
-        services,
-        claims,
-        keeps_headers: false,
-        warnings: &[],
-    };
-    let (plan, mut active) = (
-        compile(&policy.to_string())?.plan,
-        ActivePlan::new(Switches::default()),
-    );
-    active.replace(plan, Revision::new(1), DecisionTable::default());
-    Ok(active)
 }
 
 /// The stable backend, the candidate if there is one, and its share.
