@@ -2,38 +2,21 @@
 //! only when the document is newer and undamaged; until then it runs what it had.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 pub use crate::classify::Scratch;
-use crate::classify::{Guards, classify};
 use crate::decisions::{DecisionTable, FreezeEnd};
 use crate::document::{self, DocumentError, Kind, Revision};
-use crate::headers::{HeaderMap, Single};
+use crate::headers::HeaderMap;
 use crate::plan::Plan;
-use crate::routing::Routing;
+pub use crate::snapshot::PlanSnapshot;
 use crate::switches::Switches;
-use crate::targeting::{Client, KnownClient};
-use crate::token::{DEBUG_HEADER, STAGE_HEADER, SentToken};
 use crate::verdict::Verdict;
-use crate::vocabulary::is_unsafe_method;
 
 /// The plan and the decisions of one worker. Until the first policy every request passes.
 #[derive(Debug, Default)]
 pub struct ActivePlan {
     snapshot: PlanSnapshot,
     scratch: Scratch,
-}
-
-/// A plan with the decisions that belong to it. Clones share the plan, and threads may share a snapshot.
-#[derive(Clone, Debug, Default)]
-pub struct PlanSnapshot {
-    plan: Option<Arc<Plan>>,
-    policy_revision: Revision,
-    decisions: DecisionTable,
-    /// Whether the decisions disable any route. Requests need not search for that.
-    disables_routes: bool,
-    decisions_revision: Revision,
-    switches: Switches,
 }
 
 /// What a document changed.
@@ -156,76 +139,5 @@ impl ActivePlan {
         entropy: impl Fn() -> [u8; 16],
     ) -> Verdict<'a> {
         self.snapshot.decide(headers, &mut self.scratch, entropy)
-    }
-}
-
-impl PlanSnapshot {
-    /// Whether a request is a write, and writes to some version are refused.
-    pub fn may_refuse_write(&self, headers: HeaderMap<'_>) -> bool {
-        let method = headers.single(b":method").value().unwrap_or_default();
-        self.decisions.has_freezes() && is_unsafe_method(method)
-    }
-
-    /// The time between two reports of outcomes; `None` when no service is counted and no experiment is measured.
-    pub fn report_period(&self) -> Option<Duration> {
-        let plan = self.plan.as_ref()?;
-        let measuring = (!plan.measuring.is_empty()).then_some(Duration::from_secs(1));
-        plan.counting.period().or(measuring)
-    }
-
-    /// Whether a request has the token for a trace of its decision.
-    pub fn is_traced(&self, headers: HeaderMap<'_>) -> bool {
-        let token = self.plan.as_ref().and_then(|plan| plan.debug.as_ref());
-        token.is_some_and(|token| token.check(headers) == SentToken::Right)
-    }
-
-    /// The headers of a request that carry a token, of whichever service, right or wrong. None may reach an upstream
-    /// and its logs. Before the first policy these are the headers that tokens have by default.
-    pub fn sent_tokens(&self, headers: HeaderMap<'_>) -> Vec<String> {
-        match &self.plan {
-            Some(plan) => plan.sent_tokens(headers).map(str::to_owned).collect(),
-            None => {
-                let names = [STAGE_HEADER, DEBUG_HEADER].into_iter();
-                let sent = names.filter(|name| headers.single(name.as_bytes()) != Single::Absent);
-                sent.map(str::to_owned).collect()
-            }
-        }
-    }
-
-    /// Decides a request. `entropy` is called only when a unit is minted.
-    pub fn decide<'a>(
-        &'a self,
-        headers: HeaderMap<'a>,
-        scratch: &'a mut Scratch,
-        entropy: impl Fn() -> [u8; 16],
-    ) -> Verdict<'a> {
-        let client = KnownClient::ANONYMOUS;
-        self.decide_for(Routing::ClusterHeader, headers, client, scratch, entropy)
-    }
-
-    /// [`Self::decide`] for an Envoy that follows decisions in this way, and knows the client.
-    pub fn decide_for<'a>(
-        &'a self,
-        routing: Routing,
-        headers: HeaderMap<'a>,
-        client: &dyn Client,
-        scratch: &'a mut Scratch,
-        entropy: impl Fn() -> [u8; 16],
-    ) -> Verdict<'a> {
-        let plan = self.plan.as_deref();
-        let (decisions, switches) = (&self.decisions, &self.switches);
-        let guards = Guards {
-            disables_routes: self.disables_routes,
-            is_by_match: routing == Routing::Match,
-        };
-        classify(
-            plan,
-            decisions,
-            guards,
-            switches,
-            (headers, client),
-            scratch,
-            entropy,
-        )
     }
 }

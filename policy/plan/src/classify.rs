@@ -12,18 +12,19 @@ mod wish;
 
 use std::cell::OnceCell;
 
-use crate::decisions::{DecisionTable, ServiceDecision};
+use crate::decisions::ServiceDecision;
 use crate::headers::{HeaderMap, Single};
 use crate::path::{self, Segments};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan};
 use crate::request::{Field, RequestView};
+use crate::routing::Routing;
+use crate::snapshot::PlanSnapshot;
 use crate::switches::Switches;
-use crate::targeting::{Admission, Client, EVERYONE, Versions};
+use crate::targeting::{Admission, Client, EVERYONE, KnownClient, Versions};
 use crate::verdict::{Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, Routed, Verdict};
 use crate::vocabulary::{Writes, is_unsafe_method};
 use admission::Admitter;
 use cohort::Rollout;
-use disabled::Disabled;
 use ranking::Offers;
 
 /// Buffers that all requests reuse, so that none allocates.
@@ -35,86 +36,80 @@ pub struct Scratch {
     admitter: Admitter,
 }
 
-/// What the check for disabled paths needs to know beside the decisions.
-#[derive(Clone, Copy)]
-pub(crate) struct Guards {
-    /// Whether the decisions disable any route.
-    pub(crate) disables_routes: bool,
-    /// Whether Envoy's own routes choose the service, so that no `..` leads to another one's cluster.
-    pub(crate) is_by_match: bool,
-}
+impl PlanSnapshot {
+    /// Decides a request. `entropy` is called only when a unit is minted.
+    pub fn decide<'a>(
+        &'a self,
+        headers: HeaderMap<'a>,
+        scratch: &'a mut Scratch,
+        entropy: impl Fn() -> [u8; 16],
+    ) -> Verdict<'a> {
+        let client = KnownClient::ANONYMOUS;
+        self.decide_for(Routing::ClusterHeader, headers, client, scratch, entropy)
+    }
 
-/// Without a plan only the switches apply.
-pub(crate) fn classify<'a>(
-    plan: Option<&'a Plan>,
-    decisions: &DecisionTable,
-    guards: Guards,
-    switches: &'a Switches,
-    (headers, client): (HeaderMap<'a>, &dyn Client),
-    scratch: &'a mut Scratch,
-    entropy: impl Fn() -> [u8; 16],
-) -> Verdict<'a> {
-    let Scratch {
-        path,
-        value: buffer,
-        cohorts,
-        admitter,
-    } = scratch;
-    let request = RequestView::read(headers);
-    let mut segments = Segments::new();
-    let is_plain = path::split(request.path, path, &mut segments);
-    if !is_plain | guards.disables_routes | switches.disable_paths() {
-        let disabled = Disabled {
-            plan,
-            switches,
-            decisions: guards.disables_routes.then_some(decisions),
-            refuses_dots: plan.is_some() && (!guards.is_by_match || decisions.has_freezes()),
-        };
-        if let Some(refusal) = disabled.refuse(&request, &segments, is_plain, buffer) {
+    /// [`Self::decide`] for an Envoy that follows decisions in this way, and knows the client. Without a plan only the
+    /// switches apply.
+    pub fn decide_for<'a>(
+        &'a self,
+        routing: Routing,
+        headers: HeaderMap<'a>,
+        client: &dyn Client,
+        scratch: &'a mut Scratch,
+        entropy: impl Fn() -> [u8; 16],
+    ) -> Verdict<'a> {
+        let (switches, buffer) = (&self.switches, &mut scratch.value);
+        let (admitter, cohorts) = (&mut scratch.admitter, &mut scratch.cohorts);
+        let request = RequestView::read(headers);
+        let mut segments = Segments::new();
+        let is_plain = path::split(request.path, &mut scratch.path, &mut segments);
+        if !is_plain | self.disables_any()
+            && let Some(refusal) = self.refuse_path(routing, &request, &segments, is_plain, buffer)
+        {
             return Verdict::Refuse(refusal);
         }
-    }
-    let Some(plan) = plan else {
-        return Verdict::Pass;
-    };
-    let host = request.authority();
-    let method = plan.asked_method(&request);
-    let Some((number, route, service)) = plan.find(host, &segments, method) else {
-        return Verdict::Pass;
-    };
-    let decision = decisions.service(route.service);
-    if decision.disables(number) {
-        return Verdict::Refuse(refusal(RefusalReason::DisabledRoute, 404, Some(service)));
-    }
-    let admission = match &service.extension.targeting {
-        None => &EVERYONE,
-        Some(targeting) => admitter.admit(service, targeting, &request, (client, None)),
-    };
-    let chooser = Chooser {
-        admission,
-        request: &request,
-        segments: &segments,
-        plan,
-        route,
-        service,
-        decision,
-        switches,
-        entropy,
-        minted: OnceCell::new(),
-        rollout: OnceCell::new(),
-    };
-    match chooser.choose(cohorts) {
-        Ok(choice) => Verdict::Route(Routed {
+        let Some(plan) = self.plan.as_deref() else {
+            return Verdict::Pass;
+        };
+        let host = request.authority();
+        let method = plan.asked_method(&request);
+        let Some((number, route, service)) = plan.find(host, &segments, method) else {
+            return Verdict::Pass;
+        };
+        let decision = self.decisions.service(route.service);
+        if decision.disables(number) {
+            return Verdict::Refuse(refusal(RefusalReason::DisabledRoute, 404, Some(service)));
+        }
+        let admission = match &service.extension.targeting {
+            None => &EVERYONE,
+            Some(targeting) => admitter.admit(service, targeting, &request, (client, None)),
+        };
+        let chooser = Chooser {
+            admission,
+            request: &request,
+            segments: &segments,
             plan,
-            switches,
-            request,
-            cohorts,
             route,
             service,
-            choice,
-            buffer,
-        }),
-        Err(refusal) => Verdict::Refuse(refusal),
+            decision,
+            switches,
+            entropy,
+            minted: OnceCell::new(),
+            rollout: OnceCell::new(),
+        };
+        match chooser.choose(cohorts) {
+            Ok(choice) => Verdict::Route(Routed {
+                plan,
+                switches,
+                request,
+                cohorts,
+                route,
+                service,
+                choice,
+                buffer,
+            }),
+            Err(refusal) => Verdict::Refuse(refusal),
+        }
     }
 }
 

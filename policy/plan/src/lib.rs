@@ -25,6 +25,7 @@ mod request;
 pub mod routing;
 pub mod share;
 pub mod slots;
+mod snapshot;
 pub mod switches;
 pub mod targeting;
 pub mod token;

@@ -2,40 +2,35 @@
 //! than too little.
 
 use super::refusal;
-use crate::decisions::DecisionTable;
 use crate::path::{Reading, Segments, behind_host};
-use crate::plan::Plan;
 use crate::request::{Field, RequestView};
-use crate::switches::Switches;
+use crate::routing::Routing;
+use crate::snapshot::PlanSnapshot;
 use crate::verdict::{Refusal, RefusalReason};
 
-/// What may disable a path.
-pub(super) struct Disabled<'a, 'd> {
-    pub(super) plan: Option<&'a Plan>,
-    pub(super) switches: &'d Switches,
-    /// `None` when they disable no route.
-    pub(super) decisions: Option<&'d DecisionTable>,
-    /// Whether an unresolved `..` is refused also while nothing is disabled.
-    pub(super) refuses_dots: bool,
-}
+impl PlanSnapshot {
+    /// Whether the decisions or the switches disable any path.
+    #[inline]
+    pub(super) const fn disables_any(&self) -> bool {
+        self.disables_routes | self.switches.disable_paths()
+    }
 
-impl<'a> Disabled<'a, '_> {
     /// `is_plain` says that every server reads the same segments.
     #[cold]
-    pub(super) fn refuse(
+    pub(super) fn refuse_path(
         &self,
+        routing: Routing,
         request: &RequestView<'_>,
         segments: &Segments<'_>,
         is_plain: bool,
         buffer: &mut Vec<u8>,
-    ) -> Option<Refusal<'a>> {
+    ) -> Option<Refusal<'_>> {
         let refused = self.refuse_reading(request, segments);
         if refused.is_some() || is_plain {
             return refused;
         }
-        let is_any_disabled = self.decisions.is_some() || self.switches.disable_paths();
         let (_, hides_dots) = Reading::LOOSE.segments(request.path, buffer);
-        if is_any_disabled {
+        if self.disables_any() {
             // A server may look for the host in the path as it came, or after it has decoded it.
             let behind_host = behind_host(request.path);
             let whole = (request.path, behind_host.is_some());
@@ -52,20 +47,22 @@ impl<'a> Disabled<'a, '_> {
                 }
             }
         }
-        let is_guarded = self.refuses_dots || is_any_disabled;
+        // Where Envoy's own routes choose the service, no `..` leads to another one's cluster.
+        let dots_matter = routing != Routing::Match || self.decisions.has_freezes();
+        let is_guarded = self.plan.is_some() && dots_matter || self.disables_any();
         (hides_dots && is_guarded).then(|| refusal(RefusalReason::AmbiguousPath, 400, None))
     }
 
     /// Refuses the path as one kind of server reads it.
-    fn refuse_reading(&self, request: &RequestView<'_>, path: &[&[u8]]) -> Option<Refusal<'a>> {
+    fn refuse_reading(&self, request: &RequestView<'_>, path: &[&[u8]]) -> Option<Refusal<'_>> {
         if self.switches.disables(path) {
             return Some(refusal(RefusalReason::DisabledPath, 404, None));
         }
-        let (plan, decisions) = (self.plan?, self.decisions?);
+        let plan = self.plan.as_deref().filter(|_| self.disables_routes)?;
         let method = plan.asked_method(request);
         let host = request.first(Field::Authority);
         let (number, route, service) = plan.find_leniently(host, path, method)?;
-        let is_disabled = decisions.service(route.service).disables(number);
+        let is_disabled = self.decisions.service(route.service).disables(number);
         is_disabled.then(|| refusal(RefusalReason::DisabledRoute, 404, Some(service)))
     }
 }

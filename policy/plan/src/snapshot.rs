@@ -1,0 +1,58 @@
+//! What a request is decided by: a plan, its decisions and the switches. The decision itself is in `classify`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::decisions::DecisionTable;
+use crate::document::Revision;
+use crate::headers::{HeaderMap, Single};
+use crate::plan::Plan;
+use crate::switches::Switches;
+use crate::token::{DEBUG_HEADER, STAGE_HEADER, SentToken};
+use crate::vocabulary::is_unsafe_method;
+
+/// A plan with the decisions that belong to it. Clones share the plan, and threads may share a snapshot.
+#[derive(Clone, Debug, Default)]
+pub struct PlanSnapshot {
+    pub(crate) plan: Option<Arc<Plan>>,
+    pub(crate) policy_revision: Revision,
+    pub(crate) decisions: DecisionTable,
+    /// Whether the decisions disable any route. Requests need not search for that.
+    pub(crate) disables_routes: bool,
+    pub(crate) decisions_revision: Revision,
+    pub(crate) switches: Switches,
+}
+
+impl PlanSnapshot {
+    /// Whether a request is a write, and writes to some version are refused.
+    pub fn may_refuse_write(&self, headers: HeaderMap<'_>) -> bool {
+        let method = headers.single(b":method").value().unwrap_or_default();
+        self.decisions.has_freezes() && is_unsafe_method(method)
+    }
+
+    /// The time between two reports of outcomes; `None` when no service is counted and no experiment is measured.
+    pub fn report_period(&self) -> Option<Duration> {
+        let plan = self.plan.as_ref()?;
+        let measuring = (!plan.measuring.is_empty()).then_some(Duration::from_secs(1));
+        plan.counting.period().or(measuring)
+    }
+
+    /// Whether a request has the token for a trace of its decision.
+    pub fn is_traced(&self, headers: HeaderMap<'_>) -> bool {
+        let token = self.plan.as_ref().and_then(|plan| plan.debug.as_ref());
+        token.is_some_and(|token| token.check(headers) == SentToken::Right)
+    }
+
+    /// The headers of a request that carry a token, of whichever service, right or wrong. None may reach an upstream
+    /// and its logs. Before the first policy these are the headers that tokens have by default.
+    pub fn sent_tokens(&self, headers: HeaderMap<'_>) -> Vec<String> {
+        match &self.plan {
+            Some(plan) => plan.sent_tokens(headers).map(str::to_owned).collect(),
+            None => {
+                let names = [STAGE_HEADER, DEBUG_HEADER].into_iter();
+                let sent = names.filter(|name| headers.single(name.as_bytes()) != Single::Absent);
+                sent.map(str::to_owned).collect()
+            }
+        }
+    }
+}
