@@ -61,8 +61,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
                 unit.get_or_init(|| self.find_unit(own.unwrap_or(&self.service.units)))
                     .bytes()
             };
-            let found = named.map(|(cohort, _)| cohort);
-            let found = found.or_else(|| {
+            let found = named.or_else(|| {
                 self.service
                     .admitted_cohort(number, self.admission, find_unit)
             });
@@ -129,15 +128,9 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
                 Share::ZERO => false,
                 Share::FULL => self
                     .service
-                    .extension
-                    .targeting
-                    .as_ref()
-                    .is_some_and(|targeting| {
-                        targeting
-                            .uses
-                            .iter()
-                            .any(|used| used.effect == Effect::Rollout)
-                    }),
+                    .audience_uses()
+                    .iter()
+                    .any(|used| used.effect == Effect::Rollout),
                 _ => true,
             };
             let fallback = self.decision.fallback(plan.candidate);

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::hash::Seed;
 use crate::share::Share;
 use crate::slots::{SlotRange, lookup};
-use crate::targeting::{Admission, Targeting};
+use crate::targeting::{Admission, AudienceUse, Targeting};
 use crate::token::TokenPlan;
 use crate::version::{RequestedVersion, VersionNumber};
 use crate::vocabulary::{
@@ -225,6 +225,11 @@ impl ServicePlan {
         self.versions.get(usize::from(number))
     }
 
+    pub(crate) fn audience_uses(&self) -> &[AudienceUse] {
+        let targeting = self.extension.targeting.as_deref();
+        targeting.map_or(&[], |targeting| &targeting.uses)
+    }
+
     /// A unit's group in the layer with this number. Without a unit it is the default group of the layer's
     /// first experiment.
     pub fn cohort(&self, layer: usize, unit: Option<&[u8]>) -> Option<(Cohort, &GroupPlan)> {
@@ -244,7 +249,7 @@ impl ServicePlan {
     }
 
     /// The group of this layer that a text names as `experiment=group`. It counts for no group.
-    pub(crate) fn named_cohort(&self, layer: usize, names: &[u8]) -> Option<(Cohort, &GroupPlan)> {
+    pub(crate) fn named_cohort(&self, layer: usize, names: &[u8]) -> Option<Cohort> {
         let experiments = (0..).zip(&self.layers.get(layer)?.experiments);
         let mut groups =
             experiments.flat_map(|(number, it)| (0..).zip(&it.groups).map(move |it| (number, it)));
@@ -257,7 +262,7 @@ impl ServicePlan {
                 group,
                 ..Cohort::default()
             };
-            is_named.then_some((cohort, plan))
+            is_named.then_some(cohort)
         })
     }
 

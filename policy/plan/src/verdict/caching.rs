@@ -18,16 +18,8 @@ impl Choice<'_> {
 
     /// Whether an address or a claim could have changed the answer, whether it did or not.
     fn depends_on_client(&self, service: &ServicePlan) -> bool {
-        service
-            .extension
-            .targeting
-            .as_ref()
-            .is_some_and(|targeting| {
-                let mut uses = targeting.uses.iter();
-                uses.any(|used| {
-                    used.is_private && (self.is_split || used.effect != Effect::Rollout)
-                })
-            })
+        let mut uses = service.audience_uses().iter();
+        uses.any(|used| used.is_private && (self.is_split || used.effect != Effect::Rollout))
     }
 
     /// Writes the value of `Vary` to `names`. It is empty for an ordinary request while all users get the same.
