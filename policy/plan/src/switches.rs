@@ -27,14 +27,14 @@ pub enum FeatureSwitch {
 }
 
 /// The switches of one filter.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Switches {
     /// The version that replaces the default of every service that has it.
     pub(crate) route_version: Option<RequestedVersion>,
     /// The text of that switch, if it is set. It is tried as a version's name first.
     pub(crate) route_name: Option<String>,
-    /// A bit for each feature that runs.
-    features: u8,
+    /// A bit for each feature that does not run.
+    features_off: u8,
     /// The disabled path prefixes, in percent-decoded segments.
     disabled: Vec<Vec<Vec<u8>>>,
 }
@@ -65,17 +65,6 @@ impl FeatureSwitch {
     }
 }
 
-impl Default for Switches {
-    fn default() -> Self {
-        Self {
-            route_version: None,
-            route_name: None,
-            features: u8::MAX,
-            disabled: Vec::new(),
-        }
-    }
-}
-
 impl Switches {
     /// Reads the switches from the VM's environment. `built_version` is the default version that was
     /// compiled in; the environment overrides it.
@@ -101,11 +90,11 @@ impl Switches {
             }
         }
         if let Some(text) = env(ROUTE_FEATURES) {
-            switches.features = 0;
+            switches.features_off = u8::MAX;
             for name in list(&text) {
                 let mut all = FeatureSwitch::ALL.into_iter();
                 match all.find(|feature| feature.name() == name) {
-                    Some(feature) => switches.features |= feature.bit(),
+                    Some(feature) => switches.features_off &= !feature.bit(),
                     None => warnings.push(format!(
                         "{ROUTE_FEATURES}: `{name}` is not a feature; it is ignored"
                     )),
@@ -130,7 +119,7 @@ impl Switches {
 
     /// Whether a feature runs.
     pub(crate) const fn has(&self, feature: FeatureSwitch) -> bool {
-        self.features & feature.bit() != 0
+        self.features_off & feature.bit() == 0
     }
 
     /// Whether any path is disabled.
