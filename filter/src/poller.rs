@@ -124,16 +124,15 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             }
         } else if let Some(poll) = self.polls.iter().find(|poll| poll.waits_for(token)) {
             let kind = poll.kind;
-            let result = match status {
-                b"200" => self.receive(kind, body()),
-                b"304" => PollResult::NotModified,
-                _ => PollResult::Failed,
-            };
-            // A call also fails when Envoy ends, and then it takes no new one. The timer sends what is due.
-            let has_failed = matches!(result, PollResult::Failed);
-            self.schedule_next(kind, result, now);
-            if !has_failed {
+            if status == b"200" && self.receive(kind, body()) {
+                self.poll(kind).repeat(now);
                 self.send_due(now);
+            } else if status == b"304" {
+                self.poll(kind).repeat_after_wait(now);
+                self.send_due(now);
+            } else {
+                // A call also fails when Envoy ends, and then it takes no new one. The timer sends what is due.
+                self.back_off(kind, now);
             }
         }
         self.set_timer(now);
@@ -147,7 +146,8 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
         }
     }
 
-    fn receive(&mut self, kind: Kind, sealed: Vec<u8>) -> PollResult {
+    /// Whether the response was a newer document, which the workers now have.
+    fn receive(&mut self, kind: Kind, sealed: Vec<u8>) -> bool {
         let poll = self.poll(kind);
         match open(&sealed) {
             Ok(document) if document.kind == kind && document.revision > poll.after => {
@@ -156,7 +156,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
                 self.received_ms = self.host.now_ms();
                 self.workers
                     .deliver(&self.host, &self.metrics, kind, revision, sealed);
-                return PollResult::Received;
+                return true;
             }
             Ok(document) => poll.warn_rejected(format_args!(
                 "it contains {} {}",
@@ -169,24 +169,18 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
         self.metrics
             .on(&self.host)
             .event(FilterEvent::DocumentRejected);
-        PollResult::Failed
+        false
     }
 
-    fn schedule_next(&mut self, kind: Kind, result: PollResult, now: u64) {
-        match result {
-            PollResult::Received => self.poll(kind).repeat(now),
-            PollResult::NotModified => self.poll(kind).repeat_after_wait(now),
-            PollResult::Failed => {
-                self.metrics.on(&self.host).event(FilterEvent::PollFailed);
-                let entropy = self.host.entropy();
-                if self.poll(kind).back_off(now, entropy) {
-                    log::warn!(
-                        "polling cluster `{}` for {} fails; the active documents stay, and the poller tries again",
-                        self.config.cluster,
-                        kind.name()
-                    );
-                }
-            }
+    fn back_off(&mut self, kind: Kind, now: u64) {
+        self.metrics.on(&self.host).event(FilterEvent::PollFailed);
+        let entropy = self.host.entropy();
+        if self.poll(kind).back_off(now, entropy) {
+            log::warn!(
+                "polling cluster `{}` for {} fails; the active documents stay, and the poller tries again",
+                self.config.cluster,
+                kind.name()
+            );
         }
     }
 
@@ -199,7 +193,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             let after = poll.after;
             match self.send(kind, after) {
                 Some(token) => self.poll(kind).sent(token, now),
-                None => self.schedule_next(kind, PollResult::Failed, now),
+                None => self.back_off(kind, now),
             }
         }
     }
@@ -292,14 +286,6 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             self.host.tick_every(period);
         }
     }
-}
-
-/// How a poll ended.
-enum PollResult {
-    /// With a newer document.
-    Received,
-    NotModified,
-    Failed,
 }
 
 /// Replaces what a header value must not contain: a node id may contain anything.
