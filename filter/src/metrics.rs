@@ -83,13 +83,8 @@ impl<H: Counters> Meter<'_, H> {
 
     /// Records how long a document took to apply. In wasm the requests of the worker waited for that.
     pub fn apply_duration(&self, kind: Kind, microseconds: u64) {
-        let [policy, decisions] = self.ids.apply_durations;
-        let id = match kind {
-            Kind::Policy => policy,
-            Kind::Decisions => decisions,
-        };
-        if let Some(id) = id {
-            self.host.record(id, microseconds);
+        if let Some(Some(id)) = self.ids.apply_durations.get(kind as usize) {
+            self.host.record(*id, microseconds);
         }
     }
 

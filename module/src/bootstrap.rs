@@ -107,15 +107,10 @@ impl<H: BootstrapHost> Bootstrap<H> {
     /// As [`Poller::on_response`].
     pub(crate) fn on_response(&self, token: u32, status: &[u8], body: impl FnOnce() -> Vec<u8>) {
         self.with_running(|running| {
-            let Running {
-                role,
-                reporter,
-                uploader,
-                ..
-            } = running;
-            uploader.on_response(role.host(), token, status);
-            reporter.on_response(role.host(), token, status);
-            if let Role::Poller(poller) = role {
+            let host = running.role.host();
+            running.uploader.on_response(host, token, status);
+            running.reporter.on_response(host, token, status);
+            if let Role::Poller(poller) = &mut running.role {
                 poller.on_response(token, status, body);
             }
             running.set_timer();
