@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 pub use ombre_api::messages::OverridesResponse;
 use ombre_language::decisions::{self, OverridesPatch, RouteOverride, ServicePatch, TimedOverride};
-use ombre_language::similar::similar;
+use ombre_language::similar::did_you_mean;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::task::spawn_blocking;
@@ -176,7 +176,7 @@ fn check_ends(
         }
         let mut ended = ended.into_iter().flatten();
         if let Some(name) = ended.find(|name| !known.contains(name)) {
-            let hint = hint(name, &known);
+            let hint = did_you_mean(name, &known);
             let detail = format!("`{service}` has no version and no override `{name}`{hint}");
             return Err(ApiError::not_found(detail));
         }
@@ -212,7 +212,7 @@ fn add_routes(
                 .iter()
                 .filter(|(_, service)| principal.services.contain(service));
             let names: Vec<&str> = own.map(|(route, _)| *route).collect();
-            let hint = hint(&route, &names);
+            let hint = did_you_mean(&route, &names);
             let detail = format!("`{route}` is not a route of the policy{hint}");
             return Err(ApiError::bad_request(detail));
         };
@@ -221,8 +221,4 @@ fn add_routes(
         patch.disabled_routes.insert(route, change);
     }
     Ok(())
-}
-
-fn hint(name: &str, known: &[&str]) -> String {
-    similar(name, known).map_or_else(String::new, |name| format!("; did you mean `{name}`?"))
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use ombre_language::assign::{Assignment, assign_list};
 use ombre_language::policy::SlotTables;
-use ombre_language::similar::similar;
+use ombre_language::similar::did_you_mean;
 use ombre_plan::document::open;
 use ombre_plan::plan::Plan;
 use reqwest::Url;
@@ -63,8 +63,7 @@ pub fn run(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<()> {
     let mut services = plan.services().iter();
     let service = services.find(|service| service.name == args.service);
     let service = service.with_context(|| {
-        let hint = similar(&args.service, &names);
-        let hint = hint.map_or_else(String::new, |name| format!("; did you mean `{name}`?"));
+        let hint = did_you_mean(&args.service, &names);
         format!("the policy has no service `{}`{hint}", args.service)
     })?;
     if service.layers.is_empty() {

@@ -17,6 +17,12 @@ pub fn similar<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
     (best.0 >= SIMILAR).then_some(best.1)
 }
 
+/// The end of a message that suggests the similar name. Empty when there is none.
+#[must_use]
+pub fn did_you_mean(name: &str, known: &[&str]) -> String {
+    similar(name, known).map_or_else(String::new, |name| format!("; did you mean `{name}`?"))
+}
+
 #[cfg(test)]
 mod tests {
     #[cfg(target_arch = "wasm32")]

@@ -7,7 +7,7 @@ use ombre_release::machine::{GateCall, GateMoment, GateRule};
 use super::names::Unique;
 use crate::raw::{GateAfter, GateBefore, RawGate};
 use crate::report::Field;
-use crate::similar::similar;
+use crate::similar::did_you_mean;
 
 const TIMEOUT: Millis = Millis::from_secs(10);
 const LONGEST: Millis = Millis::from_secs(300);
@@ -24,8 +24,7 @@ pub(super) fn gates(at: &Field<'_>, raw: &[RawGate], steps: &[GatedStep<'_>]) ->
     let names: Vec<&str> = raw.iter().map(|gate| gate.name.as_str()).collect();
     for GatedStep { at, gate, .. } in steps {
         if !names.contains(gate) {
-            let hint = similar(gate, &names);
-            let hint = hint.map_or_else(String::new, |name| format!("; did you mean `{name}`?"));
+            let hint = did_you_mean(gate, &names);
             at.error(format!(
                 "`{gate}` is not the name of a gate: add it to `rollout.gates`{hint}"
             ));
