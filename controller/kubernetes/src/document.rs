@@ -99,10 +99,7 @@ pub(crate) fn check(
 
 /// A mistake in the spec as a problem of the document.
 pub(crate) fn problem(key: &Key, (path, message): Mistake) -> Problem {
-    Problem {
-        path: format!("{SERVICE}{path}"),
-        ..Problem::of_file(key.document(), message)
-    }
+    Problem::of_field(&key.document(), format!("{SERVICE}{path}"), message)
 }
 
 /// A problem of the document, with its place in the Release.

@@ -94,11 +94,7 @@ impl ClusterCheck {
                     let message = format!(
                         "the Envoy at {admin} does not check the health of `{cluster}`: add `health_checks` to that cluster, so that Envoy notices without a failed request when its hosts are down"
                     );
-                    let path = path.to_owned();
-                    found.push(Problem {
-                        path,
-                        ..Problem::of_file(file, message)
-                    });
+                    found.push(Problem::of_field(file, path.to_owned(), message));
                 }
             }
         }
@@ -171,8 +167,7 @@ fn missing(policy: &Policy, known: &BTreeSet<String>, admin: &Url) -> Vec<Proble
         .filter(|(_, _, cluster)| !known.contains(*cluster))
         .map(|(file, path, cluster)| {
             let message = format!("the Envoy at {admin} has no cluster `{cluster}`; add it there first, or correct the name");
-            let path = path.to_owned();
-            Problem { path, ..Problem::of_file(file, message) }
+            Problem::of_field(file, path.to_owned(), message)
         })
         .collect()
 }

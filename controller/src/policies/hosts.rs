@@ -171,10 +171,7 @@ impl KnownHosts {
             let message = format!(
                 "Envoy has no cluster `{cluster}`, so requests for it would get 503: add it there first, or correct the name"
             );
-            Problem {
-                path: path.to_owned(),
-                ..Problem::of_file(file, message)
-            }
+            Problem::of_field(file, path.to_owned(), message)
         });
         warnings.collect()
     }

@@ -37,7 +37,7 @@ impl Problem {
     }
 
     /// A problem of the field at `path`, whose line is not known.
-    pub(crate) fn of_field(file: &str, path: String, message: impl Into<String>) -> Self {
+    pub fn of_field(file: &str, path: String, message: impl Into<String>) -> Self {
         Self {
             path,
             ..Self::of_file(file, message)

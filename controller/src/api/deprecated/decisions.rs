@@ -305,8 +305,5 @@ impl RequestedDecisions {
 }
 
 fn problem(path: String, message: &str) -> Problem {
-    Problem {
-        path: format!("services.{path}"),
-        ..Problem::of_file("decisions", message)
-    }
+    Problem::of_field("decisions", format!("services.{path}"), message)
 }
