@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ombre_language::Field;
-use ombre_language::load::{SourceFile, load_other};
+use ombre_language::load::{SourceFile, check_api_version, load_other};
 use ombre_language::problem::{Problem, Problems};
 use serde::Deserialize;
 
@@ -17,7 +17,6 @@ use super::token::{PREFIX, TokenHash};
 use super::{ADMIN_SOCKET, LOCAL_SOCKET};
 use crate::files::Reader;
 
-const API_VERSION: &str = "ombre/v1";
 const LONGEST_NAME: usize = 64;
 
 #[derive(Debug, Deserialize)]
@@ -86,11 +85,7 @@ pub fn parse(source: SourceFile) -> Result<AccessRules, Problems> {
 }
 
 fn check(root: &Field<'_>, raw: RawAccess) -> AccessRules {
-    let version = &raw.api_version;
-    if version != API_VERSION {
-        let at = root.key("apiVersion");
-        at.error(format!("`{version}` is not known: write `{API_VERSION}`"));
-    }
+    check_api_version(root, &raw.api_version);
     let mut known = BTreeSet::new();
     let principals = root.key("principals");
     let (mut members, mut workloads) = (Vec::new(), Vec::new());

@@ -70,6 +70,14 @@ pub fn load_other<R: DeserializeOwned, T>(
     checked.ok_or_else(|| Problem::of_file(name, "cannot be read").into())
 }
 
+/// Checks the `apiVersion` at the root of a document.
+pub fn check_api_version(root: &Field<'_>, version: &str) {
+    if version != API_VERSION {
+        let at = root.key("apiVersion");
+        at.error(format!("`{version}` is not known: write `{API_VERSION}`"));
+    }
+}
+
 /// Loads one policy from all of these files. Several documents in a file count like several files.
 ///
 /// # Errors
@@ -86,11 +94,7 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
     let mut debug_file = None;
     let read = policies.iter();
     for (root, raw) in read.flat_map(|file| yaml::read::<RawPolicy>(&report, file)) {
-        let version = &raw.api_version;
-        if version != API_VERSION {
-            let at = root.key("apiVersion");
-            at.error(format!("`{version}` is not known: write `{API_VERSION}`"));
-        }
+        check_api_version(&root, &raw.api_version);
         let has_more = !raw.clusters.is_empty() || !raw.listeners.is_empty() || raw.debug.is_some();
         if raw.services.is_none() && !has_more {
             let at = root.key("services");
