@@ -13,7 +13,7 @@ use ombre_language::problem::{Problem, Problems};
 use ombre_plan::decisions::DecisionTable;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Circumstances, Fleet, Reconciled};
-use ombre_release::machine::{Event, Jitter, Outside, Release};
+use ombre_release::machine::{Event, Outside, Release};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -217,10 +217,8 @@ pub(super) fn decisions_under(
 fn follow(fleet: &mut Fleet, compiled: &Compiled, outside: Outside, now: Moment) -> Reconciled {
     let circumstances = Circumstances {
         now,
-        jitter: Jitter::new(0.0),
-        confirmed: None,
-        unseen: 0,
         outside,
+        ..Circumstances::default()
     };
     let reconciled = fleet.reconcile(&compiled.policy.releases(), &circumstances);
     for proposal in &reconciled.proposals {

@@ -103,7 +103,7 @@ pub struct Ticked {
 }
 
 /// The circumstances of an event that comes between ticks.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Circumstances {
     /// The time.
     pub now: Moment,

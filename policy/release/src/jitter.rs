@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Randomness, 0 to 1. It spreads the return of services that tripped together.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub struct Jitter(f64);
 
 impl Jitter {

@@ -8,7 +8,7 @@ use ombre_plan::document::Revision;
 use ombre_release::breaker::BreakerSet;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Circumstances, Fleet, Proposal, ReleaseSpec};
-use ombre_release::machine::{Action, DecisionId, Event, Frozen, Jitter, Outside, ReleaseDecision};
+use ombre_release::machine::{Action, DecisionId, Event, Frozen, ReleaseDecision};
 
 use super::report::SimulatedEvent;
 use crate::releases::recording::{Input, Line, RecordedRelease};
@@ -173,9 +173,6 @@ impl Simulation {
 fn circumstances(now: Moment) -> Circumstances {
     Circumstances {
         now,
-        jitter: Jitter::new(0.0),
-        confirmed: None,
-        unseen: 0,
-        outside: Outside::default(),
+        ..Circumstances::default()
     }
 }
