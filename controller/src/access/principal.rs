@@ -89,6 +89,12 @@ fn matches(pattern: &str, text: &str) -> bool {
     left.is_some()
 }
 
+/// Whether the text is one or more ASCII letters, digits and `signs`, as names in the access file are.
+pub(super) fn is_word(text: &str, signs: &[u8]) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || signs.contains(&byte);
+    !text.is_empty() && text.bytes().all(is_plain)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::oidc::{OidcSettings, RawJwt, WorkloadRule, secure_url};
 use super::permission::Role;
-use super::principal::{Principal, ServicePatterns};
+use super::principal::{Principal, ServicePatterns, is_word};
 use super::rules::{ADMIN_TOKEN, AccessRules, CertificateName, Member};
 use super::token::{PREFIX, TokenHash};
 use super::{ADMIN_SOCKET, LOCAL_SOCKET};
@@ -177,8 +177,7 @@ fn member(at: &Field<'_>, raw: &RawPrincipal, known: &mut BTreeSet<String>) -> M
 }
 
 fn check_name(at: &Field<'_>, name: &str) {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte);
-    if !(1..=LONGEST_NAME).contains(&name.len()) || !name.bytes().all(is_plain) {
+    if name.len() > LONGEST_NAME || !is_word(name, b"-_.@") {
         at.error(format!(
             "`{name}` is not a name: use 1 to {LONGEST_NAME} letters, digits, `-`, `_`, `.` and `@`"
         ));
@@ -205,9 +204,8 @@ fn patterns(at: &Field<'_>, patterns: &[String]) -> ServicePatterns {
     if patterns.is_empty() {
         at.error("is missing: list the services, like `[\"shop-*\"]`, or `[\"*\"]` for all");
     }
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.*".contains(&byte);
     for (at, pattern) in at.items(patterns) {
-        if pattern.is_empty() || !pattern.bytes().all(is_plain) {
+        if !is_word(pattern, b"-_.*") {
             at.error(format!(
                 "`{pattern}` is not the name of a service: use letters, digits, `-`, `_`, `.`, and `*` for any text"
             ));
@@ -219,9 +217,7 @@ fn patterns(at: &Field<'_>, patterns: &[String]) -> ServicePatterns {
 fn certificate(at: &Field<'_>, raw: &RawCertificate) -> Option<CertificateName> {
     match (&raw.dns, &raw.spiffe) {
         (Some(name), None) => {
-            let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
-            let is_label =
-                |label: &str| label == "*" || !label.is_empty() && label.bytes().all(is_plain);
+            let is_label = |label: &str| label == "*" || is_word(label, b"-_");
             if !name.split('.').all(is_label) || name.split('.').all(|label| label == "*") {
                 at.key("dns").error(format!(
                     "`{name}` is not a DNS name: write one like `edge-1.example.com`, or `*.edge.example.com`"
@@ -233,10 +229,8 @@ fn certificate(at: &Field<'_>, raw: &RawCertificate) -> Option<CertificateName> 
             let path = id
                 .strip_prefix("spiffe://")
                 .and_then(|id| id.split_once('/'));
-            let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./".contains(&byte);
             let is_id = path.is_some_and(|(domain, path)| {
-                let is_whole = path.split('/').all(|part| !part.is_empty());
-                !domain.is_empty() && is_whole && path.bytes().all(is_plain)
+                !domain.is_empty() && path.split('/').all(|part| is_word(part, b"-_."))
             });
             if !is_id {
                 at.key("spiffe").error(format!(

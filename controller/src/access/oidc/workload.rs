@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::settings::{OidcSettings, secure_url};
 use crate::access::identity::Workload;
-use crate::access::principal::Principal;
+use crate::access::principal::{Principal, is_word};
 
 /// The block `jwt` of a principal.
 #[derive(Debug, Deserialize)]
@@ -101,12 +101,8 @@ impl WorkloadRule {
 /// The claim that names the repository or the service account.
 fn subject(at: &Field<'_>, raw: &RawJwt) -> Option<(&'static str, String)> {
     let pair = |key: &str, text: &str, form: &str| {
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-        let is_name = |name: &str| !name.is_empty() && name.bytes().all(is_plain);
-        if !text
-            .split_once('/')
-            .is_some_and(|(first, second)| is_name(first) && is_name(second))
-        {
+        let parts = text.split_once('/');
+        if !parts.is_some_and(|(first, second)| is_word(first, b"-_.") && is_word(second, b"-_.")) {
             at.key(key).error(format!(
                 "`{text}` is not of the form `{form}`: write the exact name, without wildcards"
             ));
