@@ -62,6 +62,11 @@ impl ApiError {
         }
     }
 
+    /// The request does not prove who asks.
+    pub(super) fn unauthorized(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, detail)
+    }
+
     /// The principal may not do this.
     pub fn forbidden(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, detail)
@@ -131,21 +136,20 @@ impl From<getrandom::Error> for ApiError {
 
 impl From<AccessError> for ApiError {
     fn from(error: AccessError) -> Self {
-        Self::new(StatusCode::UNAUTHORIZED, error.to_string())
+        Self::unauthorized(error.to_string())
     }
 }
 
 impl From<OidcError> for ApiError {
     fn from(error: OidcError) -> Self {
-        let status = match error {
+        match error {
             OidcError::Invalid(_)
             | OidcError::Code
             | OidcError::NoGroupsClaim(_)
             | OidcError::TooManyGroups(_)
-            | OidcError::Unverified(_) => StatusCode::UNAUTHORIZED,
-            OidcError::Provider(_) | OidcError::Secret(_) => StatusCode::SERVICE_UNAVAILABLE,
-        };
-        Self::new(status, error.to_string())
+            | OidcError::Unverified(_) => Self::unauthorized(error.to_string()),
+            OidcError::Provider(_) | OidcError::Secret(_) => Self::unavailable(error.to_string()),
+        }
     }
 }
 

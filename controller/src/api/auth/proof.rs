@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, header};
 use ombre_listen::Peer;
 use ombre_release::duration::Millis;
 use reqwest::Url;
@@ -83,20 +83,15 @@ impl SignIn {
             return own;
         }
         let reviewed = async {
-            let (rbac, authorization) = self
-                .kubernetes
-                .as_ref()
-                .zip(headers.get(header::AUTHORIZATION))?;
+            let rbac = self.kubernetes.as_ref()?;
+            let authorization = headers.get(header::AUTHORIZATION)?.as_bytes();
             access
-                .identify(&Peer::ANONYMOUS, Some(authorization.as_bytes()))
+                .identify(&Peer::ANONYMOUS, Some(authorization))
                 .err()?;
-            let token = str::from_utf8(bearer(authorization.as_bytes())?).ok()?;
+            let token = str::from_utf8(bearer(authorization)?).ok()?;
             let principal = rbac.principal(token, &wanted.await?).await.transpose()?;
-            Some(
-                principal
-                    .map(|it| Proof::Principal(it.into()))
-                    .map_err(Into::into),
-            )
+            let proof = principal.map(|it| Proof::Principal(it.into()));
+            Some(proof.map_err(Into::into))
         };
         reviewed.await.or(own)
     }
@@ -109,12 +104,7 @@ impl SignIn {
     ) -> Option<Result<Identity, ApiError>> {
         if let Some(secret) = SessionSecret::of(headers) {
             let found = self.sessions.find(secret.hash()).await.map_err(no_store);
-            let ended = || {
-                ApiError::new(
-                    StatusCode::UNAUTHORIZED,
-                    "the session has ended: sign in again",
-                )
-            };
+            let ended = || ApiError::unauthorized("the session has ended: sign in again");
             return Some(found.and_then(|found| Ok(found.ok_or_else(ended)?.identity)));
         }
         let token = bearer(headers.get(header::AUTHORIZATION)?.as_bytes())?;

@@ -175,7 +175,7 @@ async fn identity(app: &App, request: SignInRequest) -> Result<Identity, ApiErro
             let taken = app.sign_in.sessions.end(SessionKind::Link, hash(code));
             let taken = taken.await.map_err(no_store)?.map(|it| it.identity);
             let detail = "this link was used or has expired: `ombre console` prints a new one";
-            taken.ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, detail))
+            taken.ok_or_else(|| ApiError::unauthorized(detail))
         }
         SignInRequest::Oidc {
             code,

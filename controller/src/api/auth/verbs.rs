@@ -2,7 +2,6 @@
 
 use axum::body::{Body, to_bytes};
 use axum::extract::{MatchedPath, Request};
-use axum::http::StatusCode;
 use ombre_release::machine::Command;
 use serde::Deserialize;
 use tracing::warn;
@@ -70,7 +69,7 @@ pub(super) async fn wanted(permissions: &Permissions, request: &mut Request) -> 
 impl From<RbacError> for ApiError {
     fn from(error: RbacError) -> Self {
         match &error {
-            RbacError::Denied { .. } => Self::new(StatusCode::FORBIDDEN, error.to_string()),
+            RbacError::Denied { .. } => Self::forbidden(error.to_string()),
             RbacError::Busy => Self::unavailable(error.to_string()),
             RbacError::Failed(_) => {
                 if FAILED.pass("review") {
