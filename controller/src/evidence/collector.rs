@@ -89,15 +89,12 @@ struct Source {
     /// The clusters that it is asked for, and those of them that its Envoy has had.
     asked_for: Arc<Vec<String>>,
     clusters: BTreeSet<String>,
-    request: Option<JoinHandle<Result<Answer, SampleError>>>,
+    request: Option<JoinHandle<Result<SourceScrapes, SampleError>>>,
     asked: Moment,
     /// The `node.id` of the Envoy, if this is its admin address and it answers.
     node: Option<String>,
     status: SourceStatus,
 }
-
-/// What a source has, with the `node.id` if it is one Envoy and was asked for it.
-type Answer = (SourceScrapes, Option<String>);
 
 #[derive(Debug)]
 enum Sampler {
@@ -317,8 +314,8 @@ impl Source {
                 self.asked_for = Arc::clone(&request.clusters);
                 self.clusters.clear();
             }
-            let is_nameless = self.node.is_none();
-            let answer = async move { sampler.read(&request, is_nameless, now).await };
+            let node = self.node.clone();
+            let answer = async move { sampler.read(&request, node, now).await };
             self.request = Some(tokio::spawn(answer));
         }
     }
@@ -333,13 +330,12 @@ impl Source {
         };
         self.request = None;
         let error = match joined {
-            Ok(Ok((mut answer, node))) => {
+            Ok(Ok(answer)) => {
                 if answer.envoys.iter().any(|envoy| envoy.scrape.is_some()) {
                     self.status.answered = Some(self.asked);
                 }
-                self.node = node.or(self.node.take());
-                if let (Some(node), [envoy]) = (&self.node, answer.envoys.as_mut_slice()) {
-                    envoy.node = Some(node.clone());
+                if let (Sampler::Envoy(..), [envoy]) = (&*self.sampler, answer.envoys.as_slice()) {
+                    self.node.clone_from(&envoy.node);
                 }
                 self.status.error = self.lost_cluster(&answer.envoys).or(answer.problem);
                 return answer.envoys;
@@ -371,15 +367,15 @@ impl Sampler {
     async fn read(
         &self,
         request: &ScrapeRequest,
-        is_nameless: bool,
+        node: Option<String>,
         now: Moment,
-    ) -> Result<Answer, SampleError> {
-        match self {
+    ) -> Result<SourceScrapes, SampleError> {
+        Ok(match self {
             Self::Envoy(client, admin) => {
-                Ok(envoy_stats::read(client, admin, request, is_nameless, now).await?)
+                envoy_stats::read(client, admin, request, node, now).await?
             }
-            Self::Prometheus(prometheus) => Ok((prometheus.read(request, now).await?, None)),
-        }
+            Self::Prometheus(prometheus) => prometheus.read(request, now).await?,
+        })
     }
 }
 

@@ -110,13 +110,12 @@ pub(super) async fn read(
     client: &Client,
     admin: &Url,
     request: &ScrapeRequest,
-    is_nameless: bool,
+    mut node: Option<String>,
     now: Moment,
-) -> Result<(SourceScrapes, Option<String>), FetchError> {
-    let node = match is_nameless {
-        true => node_id(client, admin).await.ok(),
-        false => None,
-    };
+) -> Result<SourceScrapes, FetchError> {
+    if node.is_none() {
+        node = node_id(client, admin).await.ok();
+    }
     let answer = send(client.get(stats_url(admin, request))).await?;
     let mut reader = StatsReader::new(request);
     lines(answer, SIZE_LIMIT, |line| reader.take(line)).await?;
@@ -125,15 +124,14 @@ pub(super) async fn read(
     let problem = scrape.problem(request, untimed);
     let envoy = EnvoyScrape {
         name: String::new(),
-        node: node.clone(),
+        node,
         scrape: Some(Arc::new(scrape)),
     };
-    let answer = SourceScrapes {
+    Ok(SourceScrapes {
         envoys: vec![envoy],
         problem,
         ..SourceScrapes::default()
-    };
-    Ok((answer, node))
+    })
 }
 
 async fn node_id(client: &Client, admin: &Url) -> Result<String, FetchError> {

@@ -316,7 +316,8 @@ async fn counters_of_5000_clusters_are_read() {
     let client = client.direct(Duration::from_secs(60)).unwrap();
     let admin = answering(text).await;
     let names = request(&names);
-    let (answer, node) = read(&client, &admin, &names, true, NOW).await.unwrap();
+    let answer = read(&client, &admin, &names, None, NOW).await.unwrap();
+    let node = answer.envoys[0].node.clone();
     assert_eq!(node.as_deref(), Some("edge-1"));
     assert_eq!(answer.problem, None);
     let scrape = answer.envoys[0].scrape.as_ref().unwrap();
@@ -324,7 +325,7 @@ async fn counters_of_5000_clusters_are_read() {
     let mut all = scrape.clusters.values();
     assert!(all.all(|totals| totals.requests == 40 && totals.latency.total() == 40));
     let admin = answering(cut).await;
-    let error = read(&client, &admin, &names, false, NOW).await.unwrap_err();
+    let error = read(&client, &admin, &names, node, NOW).await.unwrap_err();
     assert!(error.to_string().contains("middle of a line"), "{error}");
 }
 
