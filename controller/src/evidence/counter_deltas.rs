@@ -54,31 +54,28 @@ impl CounterDeltas {
         self.targets.retain(|id, _| scrapes.contains_key(id));
         self.refused.retain(|id, _| scrapes.contains_key(id));
         for (id, reading) in scrapes {
-            let scrape = match reading {
-                Reading::Read(scrape) => Some(&**scrape),
-                Reading::Missing => None,
+            let (sample, flaw) = match reading {
+                Reading::Read(scrape) => match scrape.clusters.get(&name) {
+                    Some(totals) => (
+                        self.since_last(*id, scrape, totals, settings),
+                        totals.flaw(),
+                    ),
+                    None => {
+                        let is_expected = other.is_some_and(|it| it.targets.contains_key(id));
+                        match self.without_cluster(*id, scrape, is_expected) {
+                            Some(sample) => (sample, None),
+                            None => continue,
+                        }
+                    }
+                },
+                Reading::Missing => (Sample::Unknown(Gap::Missing), None),
                 // It serves nobody. Should it come back, it has lost what it had.
                 Reading::Left => continue,
-            };
-            let found = scrape.and_then(|scrape| {
-                let totals = scrape.clusters.get(&name)?;
-                Some((scrape, totals))
-            });
-            let sample = match found {
-                Some((scrape, totals)) => self.since_last(*id, scrape, totals, settings),
-                None => {
-                    let is_expected = other.is_some_and(|it| it.targets.contains_key(id));
-                    match scrape.map(|scrape| self.without_cluster(*id, scrape, is_expected)) {
-                        Some(None) => continue,
-                        Some(Some(sample)) => sample,
-                        None => Sample::Unknown(Gap::Missing),
-                    }
-                }
             };
             if let Sample::Unknown(why) = sample {
                 gap = why;
             }
-            if found.is_some_and(|(_, totals)| totals.flaw().is_some()) {
+            if flaw.is_some() {
                 is_hidden = true;
                 continue;
             }
