@@ -1,6 +1,7 @@
 //! Reads policy files and the files that they refer to. Remembers every file, also those that could not be
 //! read, so that all of them can be watched. Each error names the file and the fix.
 
+pub(crate) mod includes;
 pub mod watch;
 
 use std::cell::RefCell;

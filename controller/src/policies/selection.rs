@@ -1,16 +1,16 @@
 //! Which version of each policy file becomes active. A broken file holds back only its own edits: its last
 //! good version stays beside the new versions of the others.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ombre_kubernetes::names::DOCUMENTS;
-use ombre_language::load::{Files, Loaded, SourceFile, hashed_tokens, load};
+use ombre_language::load::{Files, Loaded, SourceFile, load};
 use ombre_language::problem::{Problem, Problems};
 use ombre_release::duration::Moment;
 
+use crate::files::includes::Includes;
 use crate::files::{NewestFile, StoredFiles};
-use crate::store::{IncludedFile, PolicyFile};
+use crate::store::PolicyFile;
 
 /// Whether edits of several files become active one by one or together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -53,7 +53,7 @@ impl Candidates<'_> {
     pub fn select(self, set: PolicySet) -> Selection {
         let mut choice = Choice {
             rejected: BTreeMap::new(),
-            included: RefCell::default(),
+            included: Includes::new(self.files),
             from: self,
         };
         if let Some(refused) = &choice.from.refused {
@@ -82,42 +82,28 @@ impl Candidates<'_> {
 struct Choice<'c> {
     from: Candidates<'c>,
     rejected: BTreeMap<String, Problems>,
-    /// What the newest versions refer to, read once: by file and reference.
-    included: RefCell<BTreeMap<(String, String), Result<SourceFile, String>>>,
+    /// What the newest versions refer to.
+    included: Includes<'c>,
 }
 
 /// The files behind the chosen version of each policy file.
 impl Files for Choice<'_> {
     fn read(&self, beside: &str, path: &str) -> Result<SourceFile, String> {
-        self.read_as(beside, path, |text| text)
+        match self.rejected.contains_key(beside) {
+            true => StoredFiles(self.from.last_good).read(beside, path),
+            false => self.included.read(beside, path),
+        }
     }
 
     fn read_token(&self, beside: &str, path: &str) -> Result<SourceFile, String> {
-        self.read_as(beside, path, |text| hashed_tokens(&text))
+        match self.rejected.contains_key(beside) {
+            true => self.read(beside, path),
+            false => self.included.read_token(beside, path),
+        }
     }
 }
 
 impl Choice<'_> {
-    /// Reads a file that a policy refers to, and keeps what will be stored of it.
-    fn read_as(
-        &self,
-        beside: &str,
-        path: &str,
-        stored: impl FnOnce(String) -> String,
-    ) -> Result<SourceFile, String> {
-        if self.rejected.contains_key(beside) {
-            return StoredFiles(self.from.last_good).read(beside, path);
-        }
-        let key = (beside.to_owned(), path.to_owned());
-        let mut included = self.included.borrow_mut();
-        let read = || {
-            let SourceFile { name, text } = self.from.files.read(beside, path)?;
-            let text = stored(text);
-            Ok(SourceFile { name, text })
-        };
-        included.entry(key).or_insert_with(read).clone()
-    }
-
     /// Loads the newest versions, without those of the files that turn out to be wrong.
     fn try_newest(&mut self) -> Option<Loaded> {
         // Every round rejects at least one file more.
@@ -192,26 +178,14 @@ impl Choice<'_> {
     }
 
     fn finish(self, loaded: Loaded) -> Selection {
-        let included = self.included.borrow();
         let newest = self.from.newest.iter().filter_map(|file| {
             if self.rejected.contains_key(&file.path) {
                 return self.last_good(&file.path).cloned();
             }
-            let own = included
-                .iter()
-                .filter(|((beside, _), _)| *beside == file.path);
-            let own = own.filter_map(|((_, reference), read)| {
-                let read = read.as_ref().ok()?;
-                Some(IncludedFile {
-                    reference: reference.clone(),
-                    path: read.name.clone(),
-                    text: read.text.clone(),
-                })
-            });
             Some(PolicyFile {
                 path: file.path.clone(),
                 text: file.text.as_ref().ok()?.clone(),
-                included: own.collect(),
+                included: self.included.of(&file.path),
                 accepted_at: self.from.now,
             })
         });
@@ -264,23 +238,14 @@ impl Choice<'_> {
 
     /// The problems of each policy file, with those of the files that it refers to.
     fn by_file(&self, problems: &Problems) -> BTreeMap<String, Vec<Problem>> {
-        let included = self.included.borrow();
-        let refers = |file: &str, to: &str| {
-            let mut included = included.iter();
-            included.any(|((beside, _), read)| {
-                beside == file && read.as_ref().is_ok_and(|read| read.name == to)
-            })
-        };
-        let mut found: BTreeMap<String, Vec<Problem>> = BTreeMap::new();
-        for problem in problems.iter() {
-            for file in self.from.newest {
-                if file.path == problem.file || refers(&file.path, &problem.file) {
-                    let of_file = found.entry(file.path.clone()).or_default();
-                    of_file.push(problem.clone());
-                }
-            }
-        }
-        found
+        let of_files = self.from.newest.iter().map(|file| {
+            let included = self.included.of(&file.path);
+            let is_own =
+                |name: &str| name == file.path || included.iter().any(|it| it.path == name);
+            let own = problems.iter().filter(|problem| is_own(&problem.file));
+            (file.path.clone(), Vec::from_iter(own.cloned()))
+        });
+        of_files.filter(|(_, own)| !own.is_empty()).collect()
     }
 
     /// The edits that take a service out while another file is rejected: the service may have moved there,

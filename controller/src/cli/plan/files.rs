@@ -1,17 +1,16 @@
 //! Reads policy files with everything that they refer to, so that another process can load them.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use ombre_language::load::{Files, SourceFile, hashed_tokens, load};
+use ombre_language::load::load;
 use ombre_language::text::decode;
 
 use crate::clock::wall;
 use crate::files::Reader;
-use crate::store::{IncludedFile, PolicyFile};
+use crate::files::includes::Includes;
+use crate::store::PolicyFile;
 
 /// What only policy files have at the left margin. Experiments and access files may be beside them.
 const KEYS: [&str; 4] = ["services:", "clusters:", "listeners:", "debug:"];
@@ -25,27 +24,18 @@ pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<PolicyFile>> {
             false => files.push(path.clone()),
         }
     }
-    let reader = Includes::default();
-    let sources = reader.files.policies(&files)?;
+    let reader = Reader::default();
+    let (sources, includes) = (reader.policies(&files)?, Includes::new(&reader));
     // Files of one policy may need each other, so that only what cannot be read is a problem here.
-    let loaded = load(&sources, &reader);
-    if reader.has_failed.take() {
+    let loaded = load(&sources, &includes);
+    if !includes.are_readable() {
         loaded?;
     }
-    let included = reader.found.take();
-    let files = sources.into_iter().map(|SourceFile { name, text }| {
-        let own = included.iter().filter(|((beside, _), _)| *beside == name);
-        let own = own.map(|((_, reference), file)| IncludedFile {
-            reference: reference.clone(),
-            path: file.name.clone(),
-            text: file.text.clone(),
-        });
-        PolicyFile {
-            included: own.collect(),
-            path: name,
-            text,
-            accepted_at: wall(),
-        }
+    let files = sources.into_iter().map(|source| PolicyFile {
+        included: includes.of(&source.name),
+        path: source.name,
+        text: source.text,
+        accepted_at: wall(),
     });
     Ok(files.collect())
 }
@@ -73,45 +63,6 @@ fn policies_in(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
     );
     found.sort();
     Ok(found)
-}
-
-/// Reads what policy files refer to, and keeps it: tokens as hashes.
-#[derive(Default)]
-struct Includes {
-    files: Reader,
-    /// By file and reference.
-    found: RefCell<BTreeMap<(String, String), SourceFile>>,
-    has_failed: RefCell<bool>,
-}
-
-impl Includes {
-    fn keep(
-        &self,
-        beside: &str,
-        path: &str,
-        shown: impl FnOnce(&str) -> String,
-    ) -> Result<SourceFile, String> {
-        let read = self.files.read(beside, path);
-        let SourceFile { name, text } =
-            read.inspect_err(|_| *self.has_failed.borrow_mut() = true)?;
-        let file = SourceFile {
-            text: shown(&text),
-            name,
-        };
-        let key = (beside.to_owned(), path.to_owned());
-        self.found.borrow_mut().insert(key, file.clone());
-        Ok(file)
-    }
-}
-
-impl Files for Includes {
-    fn read(&self, beside: &str, path: &str) -> Result<SourceFile, String> {
-        self.keep(beside, path, str::to_owned)
-    }
-
-    fn read_token(&self, beside: &str, path: &str) -> Result<SourceFile, String> {
-        self.keep(beside, path, hashed_tokens)
-    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
 use super::*;
+use crate::store::IncludedFile;
 
 use ombre_language::compile::compile;
 use ombre_language::policy::SlotTables;
