@@ -68,30 +68,7 @@ impl ReleaseMetrics {
 
     /// Counts an alert.
     pub(crate) fn alert(&mut self, alert: Alert) {
-        *self.alerts.entry(name(alert)).or_default() += 1;
-    }
-}
-
-/// The kind of an alert, as in the history.
-const fn name(alert: Alert) -> &'static str {
-    match alert {
-        Alert::EvidenceUnknown => "evidence_unknown",
-        Alert::SharedFault(_) => "shared_fault",
-        Alert::StableIdle(_) => "stable_idle",
-        Alert::Withheld(_) => "withheld",
-        Alert::Undecided => "undecided",
-        Alert::Unconfirmed => "unconfirmed",
-        Alert::Locked => "locked",
-        Alert::Aborted(_) => "aborted",
-        Alert::ForcedSwitch => "forced_switch",
-        Alert::StableFailed(_) => "stable_failed",
-        Alert::TakenBack => "taken_back",
-        Alert::Unguarded => "unguarded",
-        Alert::NeedsApproval => "needs_approval",
-        Alert::GuardrailHolds => "guardrail_holds",
-        Alert::GatesHold => "gates_hold",
-        Alert::Concern(_) => "concern",
-        Alert::FaultFollowed => "fault_followed",
+        *self.alerts.entry(alert.into()).or_default() += 1;
     }
 }
 
@@ -125,10 +102,13 @@ mod tests {
             Alert::Concern(Concern::Users),
             Alert::FaultFollowed,
         ];
-        assert_eq!(all.map(name), ALERTS);
+        assert_eq!(all.map(<&str>::from), ALERTS);
         for alert in all {
             let kept = serde_json::to_string(&alert).unwrap();
-            assert!(kept.contains(&format!("\"{}\"", name(alert))), "{kept}");
+            assert!(
+                kept.contains(&format!("\"{}\"", <&str>::from(alert))),
+                "{kept}"
+            );
         }
     }
 }

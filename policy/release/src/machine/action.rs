@@ -41,8 +41,9 @@ pub enum Action {
 }
 
 /// What needs a person's attention.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum Alert {
     /// The evidence has been unknown for a minute: nothing moves by itself.
     EvidenceUnknown,
