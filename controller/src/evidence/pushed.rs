@@ -39,6 +39,9 @@ pub struct PushedStatistics {
     arrived: Notify,
 }
 
+// Released with a lock of the standard library, which implies it.
+impl std::panic::RefUnwindSafe for PushedStatistics {}
+
 #[derive(Debug, Default)]
 struct Table {
     /// What is kept of each message.

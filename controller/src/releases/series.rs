@@ -32,6 +32,9 @@ pub struct SeriesRecorder {
     has_unwritten: Notify,
 }
 
+// Released with a lock of the standard library, which implies it.
+impl std::panic::RefUnwindSafe for SeriesRecorder {}
+
 /// The lines that the policy draws into the charts of a release. A trigger that is off has none.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
 pub struct SeriesLimits {
