@@ -56,7 +56,7 @@ impl ClusterTraffic {
         (requests.known <= oldest).then(|| parts.map(|(_, count)| count).sum())
     }
 
-    /// Since when a cluster has had no request, as far as it is known; `None` while it has some.
+    /// Since when a cluster has had no request, as far as it is known; `None` for an unknown cluster.
     pub(crate) fn idle_since(&self, cluster: &str) -> Option<Moment> {
         let requests = self.clusters.get(cluster)?;
         Some(requests.last.unwrap_or(requests.known))
