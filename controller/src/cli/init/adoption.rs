@@ -9,13 +9,11 @@ use ombre_plan::document::Revision;
 use ombre_plan::plan::Plan;
 use serde_json::Value;
 
-use super::coverage::Claims;
+use super::coverage::Coverage;
 use super::document::{Document, Part};
 use super::dump::DYNAMIC;
 use super::insertions;
 use super::policy::FirstPolicy;
-use super::services::Services;
-use super::tables::Routing;
 use super::twins::{self, Installation};
 use crate::policies::compiled::Compiled;
 
@@ -38,24 +36,21 @@ pub(super) struct Adoption {
 impl Adoption {
     pub(super) fn of(document: &Document, installation: &Installation) -> anyhow::Result<Self> {
         let root = Part::root(&document.value);
-        let routing = Routing::of(&root);
-        let services = Services::of(&routing);
-        let claims = Claims::of(&routing, &services);
+        let coverage = Coverage::of(&root);
         let everything = document.value.to_string().to_ascii_lowercase();
         let policy = FirstPolicy {
-            services: &services,
-            claims: &claims,
+            coverage: &coverage,
             keeps_headers: EDITED.iter().any(|name| everything.contains(name)),
             warnings: &[],
         };
         let Compiled { plan, warnings, .. } = compile(&policy.to_string())?;
 
-        let added = twins::insertions(&root, &routing, (&services, &claims), installation);
+        let added = twins::insertions(&root, &coverage, installation);
         let (mut before, mut after) = (
             document.value.clone(),
             insertions::applied(document, &added),
         );
-        let adopted = routing.managers.iter().filter(|it| it.has_ombre);
+        let adopted = coverage.routing.managers.iter().filter(|it| it.has_ombre);
         let mut notes = Vec::from_iter(adopted.map(|it| {
             format!(
                 "{} has ombre's filter already, and is unchanged",
@@ -87,7 +82,7 @@ impl Adoption {
             dynamic: (dynamic != was)
                 .then(|| serde_saphyr::to_string(&dynamic))
                 .transpose()?,
-            left: claims.left(&routing, &services, &mut activate(plan)),
+            left: coverage.left(&mut activate(plan)),
             policy: FirstPolicy {
                 warnings: &warnings,
                 ..policy

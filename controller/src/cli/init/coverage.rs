@@ -7,6 +7,7 @@ use std::ptr;
 use ombre_language::explain::{Question, explain};
 use ombre_plan::active::ActivePlan;
 
+use super::document::Part;
 use super::paths::{PathMatch, PolicyPath, policy_host, probe_host};
 use super::routes::{Action, Route};
 use super::services::{Service, Services};
@@ -17,6 +18,13 @@ const MOST_PATTERNS: usize = 16;
 
 /// A host, or `None` for any.
 type Host = Option<String>;
+
+/// An Envoy's routes, their services, and the hosts and paths that the policy gives each service.
+pub(super) struct Coverage<'v> {
+    pub(super) routing: Routing<'v>,
+    pub(super) services: Services<'v>,
+    pub(super) claims: Claims,
+}
 
 /// The routes of the policy.
 #[derive(Default)]
@@ -30,9 +38,9 @@ pub(super) struct Claims {
 
 impl Claims {
     /// Services with a split choose first: only they need the policy for a rollback.
-    pub(super) fn of<'v>(routing: &Routing<'v>, services: &Services<'v>) -> Self {
+    fn of<'v>(routing: &Routing<'v>, services: &Services<'v>) -> Self {
         let mut wanted = Vec::new();
-        for table in &routing.tables {
+        for table in routing.tables() {
             let service = |probe: &str| services.of_route(owner(table, probe)?);
             for route in &table.routes {
                 for path in route.path.in_policy() {
@@ -95,21 +103,35 @@ impl Claims {
                 .push((path.template.clone(), hosts));
         }
     }
+}
+
+impl<'v> Coverage<'v> {
+    pub(super) fn of(root: &Part<'v>) -> Self {
+        let routing = Routing::of(root);
+        let services = Services::of(&routing);
+        Self {
+            claims: Claims::of(&routing, &services),
+            routing,
+            services,
+        }
+    }
+
+    /// The service of a route, if the policy has it.
+    pub(super) fn claimed(&self, route: &Route<'v>) -> Option<&Service<'v>> {
+        let at = self.services.of_route(route)?;
+        self.services
+            .all
+            .get(at)
+            .filter(|_| self.claims.routes.contains_key(&at))
+    }
 
     /// A sentence for each route that keeps requests which the policy does not decide.
-    pub(super) fn left<'v>(
-        &self,
-        routing: &Routing<'v>,
-        services: &Services<'v>,
-        plan: &mut ActivePlan,
-    ) -> Vec<String> {
-        let mut left = routing.unread.clone();
-        for table in &routing.tables {
-            let missed = self.missed(table, services, plan);
-            let listener = routing
-                .managers
-                .get(table.manager)
-                .map_or("", |it| &it.listener);
+    pub(super) fn left(&self, plan: &mut ActivePlan) -> Vec<String> {
+        let mut left = self.routing.unread.clone();
+        let managers = self.routing.managers.iter();
+        let tables = managers.flat_map(|it| it.tables.iter().map(|table| (&it.listener, table)));
+        for (listener, table) in tables {
+            let missed = self.missed(table, plan);
             for (at, route) in table.routes.iter().enumerate() {
                 let reason = match (&route.action, route.path, missed.get(&at)) {
                     (Action::Answer, ..) => continue,
@@ -136,12 +158,14 @@ impl Claims {
     }
 
     /// The positions of the routes with a path that the policy gives to another service or to none, each with one such.
-    pub(super) fn missed<'v>(
+    pub(super) fn missed(
         &self,
         table: &Table<'v>,
-        services: &Services<'v>,
         plan: &mut ActivePlan,
     ) -> BTreeMap<usize, String> {
+        let Self {
+            services, claims, ..
+        } = self;
         let own = table.routes.iter().flat_map(|route| route.path.in_policy());
         let own = BTreeSet::from_iter(own.flat_map(probes));
         let mut missed = BTreeMap::new();
@@ -153,7 +177,7 @@ impl Claims {
                     .as_ref()
                     .is_none_or(|it| host.ends_with(it.trim_start_matches('*')))
             };
-            let others = self.probes.iter().filter(|(other, _)| is_asked(other));
+            let others = claims.probes.iter().filter(|(other, _)| is_asked(other));
             for probe in BTreeSet::from_iter(others.flat_map(|(_, probes)| probes).chain(&own)) {
                 let question = Question {
                     method: "GET".to_owned(),

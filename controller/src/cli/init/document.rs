@@ -148,6 +148,12 @@ impl<'v> Part<'v> {
         self.get(path)?.value.as_str()
     }
 
+    /// The items of a list that are texts.
+    pub(super) fn texts(&self, path: &str) -> Vec<&'v str> {
+        let items = self.items(path).into_iter();
+        items.filter_map(|it| it.value.as_str()).collect()
+    }
+
     pub(super) fn number(&self, path: &str) -> Option<u64> {
         let value = self.get(path)?.value;
         value.as_u64().or_else(|| value.as_str()?.parse().ok())

@@ -188,8 +188,7 @@ impl Target {
             Ok(backends) => backends,
             Err(reason) => return Self::Left(reason),
         };
-        let services = backends.iter().map(|it| &it.service);
-        let distinct = BTreeSet::from_iter(services.map(|it| (&it.name, it.port, &it.subset)));
+        let distinct = BTreeSet::from_iter(backends.iter().map(|it| &it.service));
         let is_named = |it: &Backend| {
             is_label(&it.service.name) && it.service.subset.as_deref().is_none_or(is_label)
         };

@@ -5,8 +5,8 @@ use std::fmt::{self, Write as _};
 use ombre_language::problem::Problem;
 use ombre_language::raw::Hint;
 
-use super::coverage::Claims;
-use super::services::{ALL, Service, Services, Version};
+use super::coverage::Coverage;
+use super::services::{ALL, Service, Version};
 use crate::cli::bootstrap::Quoted;
 
 const HEAD: &str = "# Written by `ombre init`: every request goes where Envoy sent it before. `ombre validate` checks your edits.
@@ -35,8 +35,7 @@ pub(super) const KEEPS_HEADERS: &str =
 
 /// What the policy is made from.
 pub(super) struct FirstPolicy<'p, 'v> {
-    pub(super) services: &'p Services<'v>,
-    pub(super) claims: &'p Claims,
+    pub(super) coverage: &'p Coverage<'v>,
     /// Whether Envoy reads headers that the filter would edit.
     pub(super) keeps_headers: bool,
     /// The warnings that it would have. They are about Envoy's own routes, and so they are silenced.
@@ -46,12 +45,13 @@ pub(super) struct FirstPolicy<'p, 'v> {
 impl fmt::Display for FirstPolicy<'_, '_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(HEAD)?;
-        if self.claims.routes.is_empty() {
+        let (services, claimed) = (&self.coverage.services, &self.coverage.claims.routes);
+        if claimed.is_empty() {
             return f.write_str(EXAMPLE);
         }
-        let claimed = self.claims.routes.iter();
-        let claimed =
-            claimed.filter_map(|(at, routes)| Some((self.services.all.get(*at)?, routes)));
+        let claimed = claimed
+            .iter()
+            .filter_map(|(at, routes)| Some((services.all.get(*at)?, routes)));
         for (at, (service, routes)) in claimed.enumerate() {
             writeln!(f, "  - name: {}\n    routes:", plain(&service.name))?;
             for (number, (path, hosts)) in (1..).zip(routes) {
@@ -96,22 +96,18 @@ impl fmt::Display for FirstPolicy<'_, '_> {
 impl FirstPolicy<'_, '_> {
     fn write_allowed(&self, service: usize, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let place = format!("services[{service}]");
-        let own = Vec::from_iter(
-            self.warnings
-                .iter()
-                .filter(|it| it.path.starts_with(&place)),
-        );
+        let own = self
+            .warnings
+            .iter()
+            .filter(|it| it.path.starts_with(&place));
         let hints = [
             Hint::TrailingSlash,
             Hint::ForeignParameter,
             Hint::UnreachableVersion,
         ]
         .map(Hint::name);
-        let hints = Vec::from_iter(
-            hints
-                .into_iter()
-                .filter(|hint| own.iter().any(|it| it.message.contains(hint))),
-        );
+        let is_warned = |hint: &&str| own.clone().any(|it| it.message.contains(hint));
+        let hints = Vec::from_iter(hints.into_iter().filter(is_warned));
         match hints.is_empty() {
             true => Ok(()),
             false => writeln!(f, "    allow: [{}]", hints.join(", ")),

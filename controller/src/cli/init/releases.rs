@@ -12,13 +12,12 @@ use serde_json::{Value, json};
 use xxhash_rust::xxh64::xxh64;
 
 use super::adoption::{EDITED, activate, compile};
-use super::coverage::Claims;
+use super::coverage::Coverage;
 use super::document::Part;
 use super::mesh_route::{Backend, Match, MeshRoute, Path, Rule, Target};
 use super::paths::PathMatch;
 use super::policy::{DEGRADE, FirstPolicy, KEEPS_HEADERS, USERS, percent, plain};
-use super::services::{Service, Services};
-use super::tables::Routing;
+use super::services::Service;
 use crate::cli::bootstrap::Quoted;
 
 /// The longest `NAMESPACE.NAME`: a route adds up to `.r9999`, and may have 64 characters.
@@ -61,18 +60,20 @@ pub(super) fn find(
             .map(|(_, rule, it)| envoy_route(route, rule, it))
             .collect(),
     );
-    let routing = Routing::of(&Part::root(&envoy));
-    let services = Services::of(&routing);
-    let claims = Claims::of(&routing, &services);
-    let table = routing.tables.first().context("it has no rules")?;
+    let coverage = Coverage::of(&Part::root(&envoy));
+    let (services, claims) = (&coverage.services, &coverage.claims);
+    let table = coverage
+        .routing
+        .tables()
+        .next()
+        .context("it has no rules")?;
     let policy = FirstPolicy {
-        services: &services,
-        claims: &claims,
+        coverage: &coverage,
         keeps_headers: false,
         warnings: &[],
     };
     let mut plan = activate(compile(&policy.to_string())?.plan);
-    let missed = claims.missed(table, &services, &mut plan);
+    let missed = coverage.missed(table, &mut plan);
 
     let (mut members, mut left) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeSet::new());
     for (number, (read, (at, rule, _))) in table.routes.iter().zip(&matches).enumerate() {

@@ -40,7 +40,7 @@ pub(super) struct Version<'v> {
 
 impl<'v> Services<'v> {
     pub(super) fn of(routing: &Routing<'v>) -> Self {
-        let routes = routing.tables.iter().flat_map(|table| &table.routes);
+        let routes = routing.tables().flat_map(|table| &table.routes);
         let splits = Vec::from_iter(routes.filter_map(split));
         let shares = splits.iter().flatten();
         let routed = BTreeSet::from_iter(

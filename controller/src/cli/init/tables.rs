@@ -12,7 +12,6 @@ use crate::envoys::config_dump::{any, is_of_type, is_ombre};
 #[derive(Default)]
 pub(super) struct Routing<'v> {
     pub(super) managers: Vec<Manager<'v>>,
-    pub(super) tables: Vec<Table<'v>>,
     /// The names of all clusters.
     pub(super) clusters: BTreeSet<&'v str>,
     /// What cannot be read as a table, with the reason.
@@ -25,12 +24,12 @@ pub(super) struct Manager<'v> {
     pub(super) listener: String,
     pub(super) route_config: Part<'v>,
     pub(super) has_ombre: bool,
+    /// Empty if an earlier manager has the same `route_config`.
+    pub(super) tables: Vec<Table<'v>>,
 }
 
 /// A virtual host.
 pub(super) struct Table<'v> {
-    /// The position of its manager.
-    pub(super) manager: usize,
     pub(super) domains: Vec<&'v str>,
     /// The hosts that only other tables name, and whose requests this listener routes here.
     pub(super) other_hosts: Vec<String>,
@@ -74,9 +73,7 @@ impl<'v> Routing<'v> {
                     .into_iter()
                     .filter_map(|it| it.get("typed_config"));
                 for manager in configs.filter(|it| is_of_type(it.value, "HttpConnectionManager")) {
-                    let known = routing.tables.len();
-                    routing.add(manager, &name, &discovered, &reader);
-                    routing.name_by_sni(known, chain);
+                    routing.add(manager, &name, chain, &discovered, &reader);
                 }
             }
         }
@@ -84,22 +81,16 @@ impl<'v> Routing<'v> {
         routing
     }
 
-    /// Clients of a filter chain that is chosen by SNI send that name as their host. `from` is the chain's first table.
-    fn name_by_sni(&mut self, from: usize, chain: &Part<'v>) {
-        let names = chain.items("filter_chain_match.server_names");
-        if let Some([only]) = self.tables.get_mut(from..)
-            && only.domains == ["*"]
-        {
-            only.domains
-                .extend(names.iter().filter_map(|it| it.value.as_str()));
-        }
+    /// The tables of all managers.
+    pub(super) fn tables(&self) -> impl Iterator<Item = &Table<'v>> {
+        self.managers.iter().flat_map(|it| &it.tables)
     }
 
     /// A policy knows neither listeners nor ports, so a host that it names also counts where Envoy has only a wildcard.
     fn find_other_hosts(&mut self) {
-        let domains = self.tables.iter().flat_map(|table| &table.domains);
+        let domains = self.tables().flat_map(|table| &table.domains);
         let hosts = BTreeSet::from_iter(domains.filter_map(|it| policy_host(it)));
-        for tables in self.tables.chunk_by_mut(|a, b| a.manager == b.manager) {
+        for Manager { tables, .. } in &mut self.managers {
             for host in &hosts {
                 let rank = |table: &Table<'_>| {
                     table
@@ -123,6 +114,7 @@ impl<'v> Routing<'v> {
         &mut self,
         part: Part<'v>,
         listener: &str,
+        chain: &Part<'v>,
         discovered: &[Part<'v>],
         reader: &Reader<'v>,
     ) {
@@ -139,29 +131,28 @@ impl<'v> Routing<'v> {
             .managers
             .iter()
             .any(|it| it.route_config.pointer == route_config.pointer);
-        for host in route_config
-            .items("virtual_hosts")
-            .iter()
-            .filter(|_| !is_known)
-        {
-            let domains = Vec::from_iter(
-                host.items("domains")
-                    .iter()
-                    .filter_map(|it| it.value.as_str()),
-            );
+        let mut tables = Vec::new();
+        let hosts = route_config.items("virtual_hosts");
+        for host in hosts.iter().filter(|_| !is_known) {
+            let domains = host.texts("domains");
             if host.get("matcher").is_some() {
                 let domains = domains.join(", ");
                 self.unread.push(format!(
                     "the hosts {domains} of {listener}: they have a `matcher`"
                 ));
             }
-            let (manager, routes) = (self.managers.len(), reader.routes(host));
-            self.tables.push(Table {
-                manager,
+            tables.push(Table {
                 domains,
                 other_hosts: Vec::new(),
-                routes,
+                routes: reader.routes(host),
             });
+        }
+        // Clients of a filter chain that is chosen by SNI send that name as their host.
+        if let [only] = tables.as_mut_slice()
+            && only.domains == ["*"]
+        {
+            only.domains
+                .extend(chain.texts("filter_chain_match.server_names"));
         }
         let has_ombre = any(part.get("http_filters").map(|it| it.value), &is_ombre);
         let listener = listener.to_owned();
@@ -170,6 +161,7 @@ impl<'v> Routing<'v> {
             listener,
             route_config,
             has_ombre,
+            tables,
         });
     }
 }

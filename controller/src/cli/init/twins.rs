@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use ombre_plan::routing::{ROUTE_HEADER, route_value};
 use serde_json::{Map, Value, json};
 
-use super::coverage::Claims;
+use super::coverage::Coverage;
 use super::document::{Part, is_field};
 use super::insertions::Insertion;
 use super::routes::{Action, Destination};
-use super::services::{Service, Services};
-use super::tables::{Manager, Routing};
+use super::services::Service;
+use super::tables::Manager;
 use crate::envoys::config_dump::CONTROLLER;
 
 /// Filters that edit no request. Ombre stands before all others: Envoy selects the route again after it, and their edits
@@ -40,26 +40,15 @@ pub(super) struct Installation {
 /// All additions, in the order of the configuration within each list.
 pub(super) fn insertions<'v>(
     root: &Part<'v>,
-    routing: &Routing<'v>,
-    (services, claims): (&Services<'v>, &Claims),
+    coverage: &Coverage<'v>,
     installation: &Installation,
 ) -> Vec<Insertion> {
     let (mut twins, mut originals, mut changed) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-    for table in &routing.tables {
-        let Some(manager) = routing
-            .managers
-            .get(table.manager)
-            .filter(|it| !it.has_ombre)
-        else {
-            continue;
-        };
-        for route in &table.routes {
-            let service = services
-                .of_route(route)
-                .filter(|at| claims.routes.contains_key(at));
-            if let (Some(service), Action::Forward(to)) =
-                (service.and_then(|at| services.all.get(at)), &route.action)
-            {
+    let routing = &coverage.routing;
+    let managers = routing.managers.iter().filter(|it| !it.has_ombre);
+    for manager in managers.clone() {
+        for route in manager.tables.iter().flat_map(|table| &table.routes) {
+            if let (Some(service), Action::Forward(to)) = (coverage.claimed(route), &route.action) {
                 twins.push(Insertion::before(
                     &route.part,
                     of_route(service, to, &installation.secret),
@@ -70,7 +59,6 @@ pub(super) fn insertions<'v>(
         }
     }
     let (mut found, mut stripped) = (Vec::new(), BTreeSet::new());
-    let managers = routing.managers.iter().filter(|it| !it.has_ombre);
     for manager in managers.filter(|it| changed.contains(&it.route_config.pointer)) {
         found.extend(filter(manager, installation, &originals));
         if stripped.insert(&manager.route_config.pointer) {
@@ -125,10 +113,8 @@ fn twin(model: &Destination<'_>, cluster: &str, value: String) -> Option<Value> 
         None => action.insert("cluster".to_owned(), json!(cluster)),
         Some(settings) => {
             let mut only = without(Part::root(settings), &[]);
-            only.extend([
-                ("name".to_owned(), json!(cluster)),
-                ("weight".to_owned(), json!(1)),
-            ]);
+            only.insert("name".to_owned(), json!(cluster));
+            only.insert("weight".to_owned(), json!(1));
             action.insert(
                 "weighted_clusters".to_owned(),
                 json!({ "clusters": [only] }),
@@ -136,10 +122,8 @@ fn twin(model: &Destination<'_>, cluster: &str, value: String) -> Option<Value> 
         }
     };
     let mut twin = without(route, &[]);
-    twin.extend([
-        ("match".to_owned(), matched.into()),
-        ("route".to_owned(), action.into()),
-    ]);
+    twin.insert("match".to_owned(), matched.into());
+    twin.insert("route".to_owned(), action.into());
     Some(twin.into())
 }
 
