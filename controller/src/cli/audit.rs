@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::controller_client::{ControllerArgs, ControllerClient, service_name, typed};
 use super::output::OutputFormat;
-use super::table::{optional, plain, table};
+use super::table::{headed, optional, plain};
 use super::values::since;
 use crate::terminal::escaped;
 use crate::timestamp::short;
@@ -60,26 +60,23 @@ pub fn run(args: &AuditArgs, output: OutputFormat) -> anyhow::Result<()> {
 
 fn audit_text(records: &[Whole<AuditRecord>]) -> String {
     let head = ["TIME", "WHO", "WHAT", "SERVICE", "OUTCOME", "DETAIL"];
-    let mut rows = vec![head.map(str::to_owned)];
-    for AuditRecord {
-        at, times, entry, ..
-    } in records.iter().map(|it| &it.view)
-    {
+    let rows = records.iter().map(|record| {
+        let entry = &record.entry;
         let outcome: &str = entry.outcome.into();
-        let outcome = match times {
+        let outcome = match record.times {
             1 => outcome.to_owned(),
             times => format!("{outcome} {times} times"),
         };
-        rows.push([
-            short(*at),
+        [
+            short(record.at),
             optional(entry.principal.as_ref()),
             entry.action.clone(),
             optional(entry.service.as_ref()),
             outcome,
             detail(&entry.detail),
-        ]);
-    }
-    table(&rows).trim_end().to_owned()
+        ]
+    });
+    headed(head, rows)
 }
 
 /// The fields that have a value. A command reads as it is typed: `set-weight 45`.

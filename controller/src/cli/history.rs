@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::controller_client::{ControllerArgs, ControllerClient, service_name, typed};
 use super::output::OutputFormat;
-use super::table::table;
+use super::table::headed;
 use super::values::since;
 use crate::timestamp::short;
 
@@ -103,7 +103,7 @@ fn is_told_by(entry: &HistoryEntry, newer: &HistoryEntry) -> bool {
 }
 
 fn history_text(entries: &[Whole<HistoryEntry>], since: Option<Moment>) -> String {
-    let mut rows = vec![["TIME", "SERVICE", "WHAT HAPPENED"].map(str::to_owned)];
+    let mut rows = Vec::new();
     let mut newer = None;
     for entry in entries {
         if !newer
@@ -118,9 +118,9 @@ fn history_text(entries: &[Whole<HistoryEntry>], since: Option<Moment>) -> Strin
         }
     }
     match (rows.len(), since) {
-        (1, Some(since)) => format!("nothing has happened since {}", short(since)),
-        (1, None) => "nothing has happened yet".to_owned(),
-        _ => table(&rows).trim_end().to_owned(),
+        (0, Some(since)) => format!("nothing has happened since {}", short(since)),
+        (0, None) => "nothing has happened yet".to_owned(),
+        _ => headed(["TIME", "SERVICE", "WHAT HAPPENED"], rows),
     }
 }
 

@@ -11,7 +11,7 @@ use super::actor::ActorArgs;
 use super::controller_client::{ControllerArgs, ControllerClient, service_name, typed};
 use super::output::OutputFormat;
 use super::propagation::Followers;
-use super::table::table;
+use super::table::headed;
 use super::values::until;
 use crate::policies::overrides::{FLEET, place, sentence_in_force, sentence_of};
 use crate::terminal::escaped;
@@ -279,28 +279,25 @@ fn useless(change: &Value, answer: &OverridesResponse) -> Option<String> {
 }
 
 fn overrides_text(answer: &OverridesResponse) -> String {
-    let mut rows = vec![["SERVICE", "SINCE", "WHO", "WHAT HOLDS", "REASON"].map(str::to_owned)];
-    for entry in &answer.overrides {
+    if answer.overrides.is_empty() {
+        return "there are no overrides: releases and the policy decide alone".to_owned();
+    }
+    let rows = answer.overrides.iter().map(|entry| {
         let place = place(&entry.service, &entry.field, &entry.name);
         let has_effect = answer.without_effect.iter().all(|it| it.path != place);
-        rows.push([
+        let holds = sentence_of(&entry.field, &entry.name, &entry.value);
+        [
             match entry.service.as_str() {
                 FLEET => "all".to_owned(),
                 service => service.to_owned(),
             },
             short(entry.since),
             entry.actor.clone(),
-            sentence_in_force(
-                has_effect,
-                sentence_of(&entry.field, &entry.name, &entry.value),
-            ),
+            sentence_in_force(has_effect, holds),
             entry.reason.clone(),
-        ]);
-    }
-    match rows.len() {
-        1 => "there are no overrides: releases and the policy decide alone".to_owned(),
-        _ => table(&rows).trim_end().to_owned(),
-    }
+        ]
+    });
+    headed(["SERVICE", "SINCE", "WHO", "WHAT HOLDS", "REASON"], rows)
 }
 
 #[cfg(test)]

@@ -63,6 +63,15 @@ pub(super) fn age(since: Option<Moment>, now: Moment) -> String {
     optional(since.map(|at| span(now.since(at))))
 }
 
+/// A table below its headings, without a line break at the end.
+pub(super) fn headed<const N: usize>(
+    headings: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> String {
+    let rows = Vec::from_iter([headings.map(str::to_owned)].into_iter().chain(rows));
+    table(&rows).trim_end().to_owned()
+}
+
 /// Rows with columns as wide as their widest field.
 pub(super) fn table<const N: usize>(rows: &[[String; N]]) -> String {
     let mut widths = [0; N];

@@ -3,65 +3,53 @@
 use ombre_api::experiments::{Experiment, ExperimentGroup, ExperimentResults, GoalResults};
 
 use crate::cli::output::URGENT;
-use crate::cli::table::{optional, table};
+use crate::cli::table::{headed, optional, table};
 
 pub(super) fn list(all: &[Experiment]) -> String {
     if all.is_empty() {
         return "no service has an experiment".to_owned();
     }
-    let mut rows = vec![["SERVICE", "EXPERIMENT", "STATE AND VERDICT"].map(str::to_owned)];
-    rows.extend(
-        all.iter()
-            .map(|it| [it.service.clone(), it.name.clone(), it.line()]),
-    );
-    table(&rows).trim_end().to_owned()
+    let row = |it: &Experiment| [it.service.clone(), it.name.clone(), it.line()];
+    headed(
+        ["SERVICE", "EXPERIMENT", "STATE AND VERDICT"],
+        all.iter().map(row),
+    )
 }
 
 pub(super) fn results(results: &ExperimentResults) -> String {
     let experiment = &results.experiment;
-    let urgent = experiment
-        .needs_person
-        .iter()
-        .map(|it| format!("{URGENT}\n  {it}\n"));
-    let mut head = vec![[
-        "experiment".to_owned(),
-        format!("{}, {}", experiment.name, experiment.text),
-    ]];
-    head.extend(
-        experiment
-            .verdict
-            .iter()
-            .map(|it| ["verdict".to_owned(), it.text.clone()]),
-    );
-    head.extend(
-        results
-            .notes
-            .iter()
-            .map(|it| ["note".to_owned(), it.clone()]),
-    );
-    let parts = urgent
-        .chain([table(&head)])
-        .chain(results.goals.iter().map(goal));
-    let parts = Vec::from_iter(parts.chain([health(&experiment.groups)]));
-    parts.join("\n").trim_end().to_owned()
+    let state = format!("{}, {}", experiment.name, experiment.text);
+    let mut head = vec![["experiment".to_owned(), state]];
+    if let Some(verdict) = &experiment.verdict {
+        head.push(["verdict".to_owned(), verdict.text.clone()]);
+    }
+    for note in &results.notes {
+        head.push(["note".to_owned(), note.clone()]);
+    }
+    let urgent = experiment.needs_person.iter();
+    let mut parts = Vec::from_iter(urgent.map(|it| format!("{URGENT}\n  {it}")));
+    parts.push(table(&head).trim_end().to_owned());
+    parts.extend(results.goals.iter().map(goal));
+    parts.push(health(&experiment.groups));
+    parts.join("\n\n")
 }
 
 fn goal(goal: &GoalResults) -> String {
     let is_rate = goal.value == "conversion";
     let mean = if is_rate { "RATE" } else { "MEAN" };
-    let mut rows = vec![
-        [
-            &*goal.name,
-            "UNITS",
-            "CONVERTED",
-            mean,
-            "LIFT",
-            "95% INTERVAL",
-        ]
-        .map(str::to_owned),
+    let head = [
+        &*goal.name,
+        "UNITS",
+        "CONVERTED",
+        mean,
+        "LIFT",
+        "95% INTERVAL",
     ];
     let percent = |share: f64| format!("{:+.1}%", share * 100.0);
-    rows.extend(goal.groups.iter().map(|group| {
+    let rows = goal.groups.iter().map(|group| {
+        let interval = group
+            .lift
+            .map(|it| [it.low, it.high].map(percent).join(" to "));
         [
             format!("  {}", group.group),
             group.units.to_string(),
@@ -71,30 +59,23 @@ fn goal(goal: &GoalResults) -> String {
                 false => format!("{mean:.3}"),
             })),
             optional(group.lift.map(|it| percent(it.estimate))),
-            optional(
-                group
-                    .lift
-                    .map(|it| format!("{} to {}", percent(it.low), percent(it.high))),
-            ),
+            optional(interval),
         ]
-    }));
-    table(&rows)
+    });
+    headed(head, rows)
 }
 
 fn health(groups: &[ExperimentGroup]) -> String {
-    let mut rows = vec![["health", "REQUESTS", "FAILED", "SLOW", "P50", "P95"].map(str::to_owned)];
     let millis = |time: Option<f64>| optional(time.map(|it| format!("{it:.1}ms")));
-    rows.extend(groups.iter().map(|it| {
-        let [requests, failed, slow] =
-            [it.requests, it.failed, it.slow].map(|count| count.to_string());
+    let rows = groups.iter().map(|it| {
         [
             format!("  {}", it.name),
-            requests,
-            failed,
-            slow,
+            it.requests.to_string(),
+            it.failed.to_string(),
+            it.slow.to_string(),
             millis(it.p50_ms),
             millis(it.p95_ms),
         ]
-    }));
-    table(&rows)
+    });
+    headed(["health", "REQUESTS", "FAILED", "SLOW", "P50", "P95"], rows)
 }
