@@ -128,14 +128,10 @@ fn plan(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<Plan> {
     }
     let stored = args.state_dir.as_deref().map(stored).transpose()?;
     if args.policies.is_empty() {
-        let documents = stored
-            .context("give --policy, --state-dir or --controller")?
-            .documents;
-        return decoded(
-            &documents
-                .context("the controller has not published a policy yet")?
-                .policy,
-        );
+        let stored = stored.context("give --policy, --state-dir or --controller")?;
+        let documents = stored.documents;
+        let documents = documents.context("the controller has not published a policy yet")?;
+        return decoded(&documents.policy);
     }
     let slots = stored.map(|stored| stored.slots);
     let compiled = Compiled::from_files(

@@ -198,16 +198,13 @@ pub fn run(args: &CommandArgs, command: Command, output: OutputFormat) -> anyhow
 
 /// Whether a service refuses the command because it is already as the command would make it.
 fn is_done_already(command: Command, error: &anyhow::Error) -> bool {
-    match (error.downcast_ref(), command.refusal_when_done()) {
-        (
-            Some(Refused {
-                code: Some(code), ..
-            }),
-            _,
-        ) => *code == ErrorCode::AlreadyDone,
+    let Some(Refused { code, detail, .. }) = error.downcast_ref() else {
+        return false;
+    };
+    match (code, command.refusal_when_done()) {
+        (Some(code), _) => *code == ErrorCode::AlreadyDone,
         // Release 2144a06 sends no code.
-        (Some(refused), Some(refusal)) => refused.detail.ends_with(&refusal.to_string()),
-        _ => false,
+        (None, refusal) => refusal.is_some_and(|it| detail.ends_with(&it.to_string())),
     }
 }
 

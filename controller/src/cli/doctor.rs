@@ -76,10 +76,8 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
                 .fine
                 .push(format!("the Envoy at {admin} has all that ombre needs"));
         }
-        for text in found
-            .iter()
-            .map(|text| format!("the Envoy at {admin}: {text}"))
-        {
+        for text in found {
+            let text = format!("the Envoy at {admin}: {text}");
             // The controller may have said it.
             if !checkup.mend.contains(&text) {
                 checkup.mend.push(text);

@@ -105,6 +105,7 @@ pub(super) fn until(
     output: OutputFormat,
 ) -> anyhow::Result<Ended> {
     let started = Instant::now();
+    let is_late = || started.elapsed() >= Duration::from_millis(timeout.get());
     let mut last = None;
     let mut has_answered = false;
     loop {
@@ -120,28 +121,23 @@ pub(super) fn until(
                 // It may restart meanwhile. What it refuses itself does not pass.
                 let passes = is_early || has_answered && status.is_none_or(|status| status >= 500);
                 has_answered |= is_early;
-                let is_late = started.elapsed() >= Duration::from_millis(timeout.get());
-                if passes && last.is_none() && is_late {
+                if !passes {
+                    return Err(error);
+                }
+                if last.is_none() && is_late() {
                     let service = wanted.service;
                     let answer = json!({ "service": service, "outcome": "time_up" });
                     output.print(&answer, format!("{service}: timed out: {error}"))?;
                     return Ok(Ended::TimeUp);
                 }
-                if !passes {
-                    return Err(error);
-                }
                 output.remark(format_args!("{error}; trying again"));
             }
         }
-        if let Some(last) = &last {
-            if let Some(ended) = wanted.ended(last) {
-                wanted.print(last, ended, output)?;
-                return Ok(ended);
-            }
-            if started.elapsed() >= Duration::from_millis(timeout.get()) {
-                wanted.print(last, Ended::TimeUp, output)?;
-                return Ok(Ended::TimeUp);
-            }
+        if let Some(last) = &last
+            && let Some(ended) = wanted.ended(last).or(is_late().then_some(Ended::TimeUp))
+        {
+            wanted.print(last, ended, output)?;
+            return Ok(ended);
         }
         sleep(PAUSE);
     }

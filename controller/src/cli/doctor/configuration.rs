@@ -38,24 +38,18 @@ pub(super) fn check(dump: &Value, known: &Known) -> Vec<String> {
         true => Vec::new(),
         false => check_places(dump, bootstrap, &others, known),
     };
-    found.extend(
-        entries
-            .iter()
-            .flat_map(|manager| entry::check(manager, dump, &known.services)),
-    );
-    found.extend(
-        own.iter()
-            .flat_map(|manager| audiences::check(manager, &known.services)),
-    );
+    for manager in entries {
+        found.extend(entry::check(manager, dump, &known.services));
+    }
+    for manager in &own {
+        found.extend(audiences::check(manager, &known.services));
+    }
     if known.has_shadow {
         found.extend(statistics::check_mirror(dump));
     }
     found.extend(module::check(dump, node));
     found.extend(ConfigSummary::of(dump).unknown_defaults(&known.serving));
-    found.extend(
-        own.iter()
-            .filter_map(|manager| check_default(manager, known)),
-    );
+    found.extend(own.iter().filter_map(|it| check_default(it, known)));
     found
 }
 

@@ -9,6 +9,7 @@ use ombre_listen::{BoundListener, ListenerKind, SocketFolder, check_path};
 const XDS_SOCKET: &str = "xds.sock";
 /// Groups by name.
 const GROUPS: &str = "/etc/group";
+const UNSERVED: &str = "--local-socket cannot be served";
 
 /// The Unix sockets for Envoys on this machine.
 #[derive(Clone, Debug, clap::Args)]
@@ -32,8 +33,8 @@ pub struct LocalSocketArgs {
 impl LocalSocketArgs {
     /// Checks the path, before anything is served.
     pub fn check(&self) -> anyhow::Result<()> {
-        self.named(check_path(&self.local_socket))?;
-        self.named(check_path(&self.xds_socket()))
+        check_path(&self.local_socket).context(UNSERVED)?;
+        check_path(&self.xds_socket()).context(UNSERVED)
     }
 
     /// The path of the socket for xDS.
@@ -52,23 +53,17 @@ impl LocalSocketArgs {
             .local_socket
             .file_name()
             .context("--local-socket has no file name")?;
-        let folder = self.named(SocketFolder::for_group(self.folder(), group))?;
-        let bind = |kind, name| self.named(BoundListener::local(kind, &folder, name));
+        let folder = SocketFolder::for_group(self.folder(), group).context(UNSERVED)?;
+        let bind = |kind, name| BoundListener::local(kind, &folder, name).context(UNSERVED);
         let delivery = bind(ListenerKind::Delivery, name.as_ref())?;
         let xds = with_xds.then(|| bind(ListenerKind::Xds, XDS_SOCKET.as_ref()));
         Ok((delivery, xds.transpose()?))
     }
 
     fn folder(&self) -> &Path {
-        let parent = self.local_socket.parent().unwrap_or(Path::new(""));
-        match parent.as_os_str().is_empty() {
-            true => Path::new("."),
-            false => parent,
-        }
-    }
-
-    fn named<T>(&self, result: Result<T, ombre_listen::SocketError>) -> anyhow::Result<T> {
-        result.context("--local-socket cannot be served")
+        let parent = self.local_socket.parent();
+        let parent = parent.filter(|it| !it.as_os_str().is_empty());
+        parent.unwrap_or(Path::new("."))
     }
 }
 

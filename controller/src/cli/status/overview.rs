@@ -64,24 +64,15 @@ fn services(status: &Status, all: &Services, verbose: bool, now: Moment) -> Stri
 
 /// Why the traffic is where it is, and what comes next.
 fn line(service: &Service, release: Option<&Release>) -> String {
-    let mut parts = match release {
-        Some(release) => {
-            let why = Some(release.why.clone()).filter(|why| !why.is_empty());
-            let next = Some(format!("next: {}", release.next));
-            [why, next, not_running(release.envoys)]
-                .into_iter()
-                .flatten()
-                .collect()
-        }
-        None => {
-            let by: Vec<_> = service
-                .traffic
-                .iter()
-                .flat_map(|it| it.by.clone())
-                .collect();
-            vec![format!("by {}", by.join(" and "))]
-        }
-    };
+    let mut parts = Vec::new();
+    if let Some(release) = release {
+        parts.extend(Some(release.why.clone()).filter(|why| !why.is_empty()));
+        parts.push(format!("next: {}", release.next));
+        parts.extend(not_running(release.envoys));
+    } else {
+        let by = Vec::from_iter(service.traffic.iter().flat_map(|it| it.by.clone()));
+        parts.push(format!("by {}", by.join(" and ")));
+    }
     parts.extend(service.overrides.iter().chain(&service.silence).cloned());
     let experiments = service.experiments.iter();
     parts
