@@ -8,7 +8,7 @@ use strum::IntoStaticStr;
 use crate::postgres::leader::own_name;
 use crate::sql::{Parameter, Row, SqlResult};
 use crate::tables::published::{self, Stored};
-use crate::{Database, Store, StoreError};
+use crate::{Store, StoreError};
 
 /// How long a request waits for a leader, in seconds. What was not taken up by then never is.
 const PATIENCE: i64 = 30;
@@ -67,16 +67,13 @@ impl Store {
 
     /// When this controller last asked whether there are changes. [`Store::follow`] finds those before that.
     pub fn looked_at(&self) -> Option<Instant> {
-        match &self.database {
-            Database::Sqlite(_) => None,
-            Database::Postgres(database) => database.news().map(|(asked, _)| asked),
-        }
+        self.postgres()?.news().map(|(asked, _)| asked)
     }
 
     /// Reads what the leader has stored, if that is more than at the last call, and lets `publish` publish it. This
     /// controller is up to date only if that succeeds. Whether there was something new.
     pub fn follow(&self, publish: impl FnOnce(Stored) -> bool) -> Result<bool, StoreError> {
-        let Database::Postgres(database) = &self.database else {
+        let Some(database) = self.postgres() else {
             return Ok(false);
         };
         let Some((asked, news)) = database.news() else {
@@ -213,9 +210,9 @@ impl Store {
         values: &[&dyn Parameter],
         row: impl FnMut(&Row<'_>) -> SqlResult<T>,
     ) -> Result<Vec<T>, StoreError> {
-        match &self.database {
-            Database::Sqlite(_) => Ok(Vec::new()),
-            Database::Postgres(database) => database.coordinate(|db| db.query(sql, values, row)),
+        match self.postgres() {
+            None => Ok(Vec::new()),
+            Some(database) => database.coordinate(|db| db.query(sql, values, row)),
         }
     }
 }

@@ -123,47 +123,36 @@ impl Store {
 
     /// Notes a revision that Envoys may have. No controller leads with a database that does not know it.
     pub fn note_published(&self, revision: Revision) {
-        if let Database::Postgres(database) = &self.database {
+        if let Some(database) = self.postgres() {
             database.note_published(revision.get().cast_signed());
         }
     }
 
     /// Makes sure that this controller may write. Fails while another one leads.
     pub fn lead(&self) -> Result<(), StoreError> {
-        match &self.database {
-            // Its lock has decided that.
-            Database::Sqlite(_) => Ok(()),
-            Database::Postgres(database) => database.lead(),
-        }
+        // With SQLite, the lock of the directory has decided that.
+        self.postgres().map_or(Ok(()), Postgres::lead)
     }
 
     /// Whether this controller may write, as far as it knows.
     pub fn leads(&self) -> bool {
-        match &self.database {
-            Database::Sqlite(_) => true,
-            Database::Postgres(database) => database.epoch() != 0,
-        }
+        self.postgres().is_none_or(|database| database.epoch() != 0)
     }
 
     /// Whether this controller led last, also if it cannot write now.
     pub fn has_led(&self) -> bool {
-        match &self.database {
-            Database::Sqlite(_) => true,
-            Database::Postgres(database) => database.has_led(),
-        }
+        self.postgres().is_none_or(Postgres::has_led)
     }
 
     /// Whether what this controller knows is the newest. Does not wait for the database.
     pub fn freshness(&self) -> Freshness {
-        match &self.database {
-            Database::Sqlite(_) => Freshness::Certain,
-            Database::Postgres(database) => database.freshness(),
-        }
+        self.postgres()
+            .map_or(Freshness::Certain, Postgres::freshness)
     }
 
     /// Lets another controller take over at once. Nothing can be written afterwards.
     pub fn resign(&self) {
-        if let Database::Postgres(database) = &self.database {
+        if let Some(database) = self.postgres() {
             database.resign();
         }
     }
@@ -210,6 +199,14 @@ impl Store {
         };
         store.known.store(store.version()?, Ordering::Relaxed);
         Ok(store)
+    }
+
+    /// The database, if other controllers can share it.
+    fn postgres(&self) -> Option<&Postgres> {
+        match &self.database {
+            Database::Sqlite(_) => None,
+            Database::Postgres(database) => Some(database),
+        }
     }
 
     fn version(&self) -> Result<i64, StoreError> {
