@@ -94,7 +94,7 @@ impl<'a> Restore<'a> {
 
     /// What the backup has.
     pub fn restored(&self) -> Result<Stored, StoreError> {
-        Sqlite::new(self.backup.0.clone(), self.backup.open()?, None).read(published::read)
+        Sqlite::new(self.backup.0.clone(), self.backup.open()?).read(published::read)
     }
 
     /// Replaces the contents and adds the record, in one transaction.
@@ -138,7 +138,7 @@ impl Sqlite {
     fn open_beside(path: &Path) -> Result<Self, StoreError> {
         let db = connection::open(path)?;
         schema::require_current(&db, path)?;
-        Ok(Self::new(path.to_owned(), db, None))
+        Ok(Self::new(path.to_owned(), db))
     }
 }
 
@@ -154,7 +154,7 @@ impl Checked {
             error => error,
         };
         let db = connection::open_read_only(from, "name a file that `ombre backup` has written")?;
-        let backup = Sqlite::new(from.to_owned(), db, None);
+        let backup = Sqlite::new(from.to_owned(), db);
         let schema = check(&backup).map_err(as_refusal)?;
         let beside_it = from.parent().unwrap_or(Path::new(""));
         if schema < take_over::SINCE && !take_over::is_whole(beside_it) {
@@ -170,7 +170,7 @@ impl Checked {
         let mut db = Connection::open(&copy.0).map_err(|error| backup.failed(error))?;
         schema::upgrade(&mut db, &copy.0, beside_it).map_err(as_refusal)?;
         // What the controller could not load would be lost with what it has now.
-        let loaded = Sqlite::new(copy.0.clone(), db, None).read(published::read);
+        let loaded = Sqlite::new(copy.0.clone(), db).read(published::read);
         loaded.map_err(as_refusal)?;
         Ok(copy)
     }

@@ -60,7 +60,8 @@ impl Sqlite {
         let readers = (0..READERS).filter_map(|_| reader(&path));
         let database = Self {
             readers: readers.map(Mutex::new).collect(),
-            ..Self::new(path, db, Some(lock))
+            _lock: Some(lock),
+            ..Self::new(path, db)
         };
         // A full disk is reported by the first check.
         let _ = database.reserve.fill();
@@ -72,18 +73,18 @@ impl Sqlite {
         let path = dir.join(FILE);
         let db = connection::open_read_only(&path, "name the --state-dir of a controller")?;
         schema::require_current(&db, &path)?;
-        Ok(Self::new(path, db, None))
+        Ok(Self::new(path, db))
     }
 
     /// A database that is open.
-    pub(crate) fn new(path: PathBuf, db: Connection, lock: Option<Lock>) -> Self {
+    pub(crate) fn new(path: PathBuf, db: Connection) -> Self {
         let reserve = Reserve::new(path.parent().unwrap_or(Path::new("")));
         Self {
             path,
             readers: Vec::new(),
             db: Mutex::new(db),
             reserve,
-            _lock: lock,
+            _lock: None,
         }
     }
 

@@ -64,7 +64,8 @@ pub(crate) fn read(
         };
         let releases = read().map_err(|error| StoreError::of_database(path, error))?;
         // A release decided, whatever the file says of the same service.
-        stored.releases.extend(releases);
+        let named = releases.into_iter().map(|it| (it.service.clone(), it));
+        stored.releases.extend(named);
     }
     if stored.revisions.policy.is_some() {
         let releases = stored.releases.values();

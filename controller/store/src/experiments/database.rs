@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use rusqlite::Connection;
 use rustix::fs::statvfs;
 
-use super::schema;
+use super::{ExperimentStore, schema};
 use crate::postgres::readers::Readers;
 use crate::postgres::session::Session;
 use crate::postgres::{BEGIN_READING, failure, transaction};
@@ -46,39 +46,51 @@ pub(super) struct Server {
     readers: Readers,
 }
 
-impl Database {
-    pub(super) fn open(dir: &Path) -> Result<Self, StoreError> {
+impl ExperimentStore {
+    /// Opens the file in a state directory, created or brought up to date as needed.
+    pub fn open(dir: &Path) -> Result<Self, StoreError> {
         directory::create(dir)?;
         let path = dir.join(FILE);
         let writer = connection::open(&path).map_err(explained)?;
         let sized = writer.pragma_update(None, "cache_size", -CACHE);
         sized.map_err(|error| StoreError::of_database(&path, error))?;
         schema::upgrade_file(&writer, &path).map_err(explained)?;
-        Ok(Self::Sqlite(Box::new(File {
+        let database = Database::Sqlite(Box::new(File {
             path,
             writer: Mutex::new(writer),
             readers: Mutex::default(),
-        })))
+        }));
+        Ok(Self { database })
     }
 
-    pub(super) fn connect(server: &PostgresServer) -> Result<Self, StoreError> {
+    /// Whether a state directory has such a file.
+    pub fn is_in(dir: &Path) -> bool {
+        dir.join(FILE).exists()
+    }
+
+    /// Connects to a PostgreSQL database that [`ExperimentStore::migrate`] has prepared.
+    pub fn connect(server: &PostgresServer) -> Result<Self, StoreError> {
         let (session, missing) = missing_steps(server)?;
         if missing.is_some() {
             return Err(StoreError::NotMigrated(server.address().to_owned()));
         }
-        Ok(Self::Postgres(Box::new(Server {
+        let database = Database::Postgres(Box::new(Server {
             server: server.clone(),
             writer: Mutex::new(Some(session)),
             readers: Readers::new(server.clone()).map_err(|error| failure(server, error))?,
-        })))
+        }));
+        Ok(Self { database })
     }
 
-    pub(super) fn migrate(server: &PostgresServer) -> Result<(), StoreError> {
+    /// Creates the tables in a PostgreSQL database, or brings them up to date.
+    pub fn migrate(server: &PostgresServer) -> Result<(), StoreError> {
         let (session, missing) = missing_steps(server)?;
         let migrated = missing.map_or(Ok(()), |sql| session.migrate(&sql));
         migrated.map_err(|error| failure(server, error))
     }
+}
 
+impl Database {
     /// Refuses to grow on a disk that is nearly full.
     pub(super) fn require_space(&self) -> Result<(), StoreError> {
         let Self::Sqlite(file) = self else {

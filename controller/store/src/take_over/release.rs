@@ -1,10 +1,8 @@
 //! A release as it was stored before schema 3: its state in other words, and beside it the policy's weight.
 
-use std::collections::BTreeMap;
-
 use ombre_plan::share::Share;
 use ombre_release::fleet::Attempt;
-use ombre_release::machine::{Cause, MovedBy, Phase, Release};
+use ombre_release::machine::{Cause, FailBack, MovedBy, Phase, Release};
 use serde::de::Error;
 use serde_json::{Value, json};
 
@@ -13,14 +11,10 @@ use crate::sql::{Db, Row, SqlResult};
 use crate::tables::columns::json;
 use crate::tables::releases::StoredRelease;
 
-/// The releases of the old table, by service.
-pub(super) fn read(db: &Db<'_>) -> SqlResult<BTreeMap<String, StoredRelease>> {
+/// The releases of the old table.
+pub(super) fn read(db: &Db<'_>) -> SqlResult<Vec<StoredRelease>> {
     let sql = "SELECT service, candidate, stable, weight, awaited, state FROM releases";
-    let records = db.query(sql, &[], record)?;
-    let named = records
-        .into_iter()
-        .map(|record| (record.service.clone(), record));
-    Ok(named.collect())
+    db.query(sql, &[], record)
 }
 
 fn record(row: &Row<'_>) -> SqlResult<StoredRelease> {
@@ -55,16 +49,11 @@ fn release(state: &str, weight: Share) -> serde_json::Result<Release> {
     }
     let mut release: Release = serde_json::from_value(state)?;
     let is_of_policy = restore_share(&mut release.phase, weight);
+    let fail_back_cause = release.phase.fail_back().map(|it| it.cause);
     release.moved_by = match &release.phase {
         Phase::Stable { .. } if is_of_policy => MovedBy::Policy,
         Phase::FailedBack { cause, .. } if *cause == Cause::Command => MovedBy::Command,
-        phase
-            if phase
-                .fail_back()
-                .is_some_and(|it| it.cause == Cause::Command) =>
-        {
-            MovedBy::Command
-        }
+        _ if fail_back_cause == Some(Cause::Command) => MovedBy::Command,
         _ => MovedBy::Evidence,
     };
     Ok(release)
@@ -78,10 +67,10 @@ fn restore_share(phase: &mut Phase, weight: Share) -> bool {
     | Phase::Ramping { share, .. }
     | Phase::Aborted { share, .. }
     | Phase::Freezing {
-        fail_back: ombre_release::machine::FailBack { share, .. },
+        fail_back: FailBack { share, .. },
     }
     | Phase::Draining {
-        fail_back: ombre_release::machine::FailBack { share, .. },
+        fail_back: FailBack { share, .. },
         ..
     }) = phase
     else {
