@@ -84,15 +84,16 @@ pub(crate) fn visit<'v>(value: &'v Value, look: &mut dyn FnMut(&'v Value)) {
     }
 }
 
+/// The objects in a configuration that are meant.
+fn objects(value: &Value, is_meant: impl Fn(&Value) -> bool) -> Vec<&Value> {
+    let mut found = Vec::new();
+    visit(value, &mut |it| found.extend(is_meant(it).then_some(it)));
+    found
+}
+
 /// All parts of listeners that handle HTTP.
 pub(crate) fn managers(dump: &Value) -> Vec<&Value> {
-    let mut found = Vec::new();
-    visit(dump, &mut |value| {
-        if is_of_type(value, "HttpConnectionManager") {
-            found.push(value);
-        }
-    });
-    found
+    objects(dump, |it| is_of_type(it, "HttpConnectionManager"))
 }
 
 /// Whether this configures ombre's filter, in any form.
@@ -130,39 +131,23 @@ pub(crate) fn is_of_type(value: &Value, name: &str) -> bool {
 
 /// Whether some object in it is meant.
 pub(crate) fn any(value: Option<&Value>, is_meant: &dyn Fn(&Value) -> bool) -> bool {
-    let mut found = false;
-    if let Some(value) = value {
-        visit(value, &mut |value| found |= is_meant(value));
-    }
-    found
+    value.is_some_and(|value| !objects(value, is_meant).is_empty())
 }
 
 /// The cluster that its early header mutation names.
 pub(crate) fn default_cluster(manager: &Value) -> Option<&str> {
-    let mut found = None;
-    visit(
-        manager.get("early_header_mutation_extensions")?,
-        &mut |value| {
-            if value.get("key").and_then(Value::as_str) == Some(CLUSTER_HEADER) {
-                found = value.get("value").and_then(Value::as_str);
-            }
-        },
-    );
-    found
+    let mutations = manager.get("early_header_mutation_extensions")?;
+    let header = objects(mutations, |it| it["key"] == CLUSTER_HEADER).pop()?;
+    header.get("value")?.as_str()
 }
 
 /// The clusters that Envoy reaches by HTTP/2, which gRPC needs.
 fn http2_clusters(dump: &Value) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
-    visit(dump, &mut |value| {
-        if let Some(name) = value.get("name").and_then(Value::as_str)
-            && is_of_type(value, ".Cluster")
-            && any(Some(value), &|inner| {
-                inner.get("http2_protocol_options").is_some()
-            })
-        {
-            found.insert(name.to_owned());
-        }
-    });
-    found
+    let is_http2 = |it: &Value| it.get("http2_protocol_options").is_some();
+    let is_meant = |it: &Value| is_of_type(it, ".Cluster") && any(Some(it), &is_http2);
+    let name = |cluster: &Value| Some(cluster.get("name")?.as_str()?.to_owned());
+    objects(dump, is_meant)
+        .into_iter()
+        .filter_map(name)
+        .collect()
 }
