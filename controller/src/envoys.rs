@@ -292,12 +292,7 @@ impl Envoy {
     /// An Envoy that has just come.
     #[cfg(test)]
     pub(crate) fn named(name: &str) -> Self {
-        let name = name.to_owned();
-        let id = EnvoyId {
-            name,
-            instance: None,
-        };
-        Self::new(id, Instant::now())
+        Self::new(EnvoyId::named(name), Instant::now())
     }
 
     fn new(id: EnvoyId, now: Instant) -> Self {
@@ -363,11 +358,7 @@ impl Envoy {
 /// Marks the Envoys with this `node.id` that left before `by` connected: `by` is their restart. Those that
 /// have not left are other Envoys, or the old process during a hot restart.
 fn mark_replaced(table: &mut BTreeMap<EnvoyId, Envoy>, by: &EnvoyId) {
-    let first = EnvoyId {
-        name: by.name.clone(),
-        instance: None,
-    };
-    let same_name = table.range_mut(first..);
+    let same_name = table.range_mut(EnvoyId::named(&by.name)..);
     for (_, envoy) in same_name.take_while(|(other, _)| other.name == by.name) {
         envoy.replaced = envoy.has_left() || envoy.is_missing;
         if envoy.waiting > 0 {

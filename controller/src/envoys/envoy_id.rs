@@ -21,6 +21,14 @@ pub struct EnvoyId {
 }
 
 impl EnvoyId {
+    /// An identity without an instance. It sorts before all others of that name.
+    pub(super) fn named(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            instance: None,
+        }
+    }
+
     /// The identity in the headers of a poll. `None` without a `node.id`.
     pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
         Some(Self {

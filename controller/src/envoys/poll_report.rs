@@ -34,14 +34,9 @@ impl Envoy {
     }
 }
 
-/// The documents that all workers ran when the poll was sent.
+/// The documents that all workers ran when the poll was sent, from `<policy revision>/<decisions revision>`.
 pub(super) fn applied_revisions(headers: &HeaderMap) -> Revisions {
-    let header = text(headers, "x-ombre-applied", LONGEST_NAME);
-    header.map(applied).unwrap_or_default()
-}
-
-/// Parses `<policy revision>/<decisions revision>`.
-fn applied(text: &str) -> Revisions {
+    let text = text(headers, "x-ombre-applied", LONGEST_NAME).unwrap_or_default();
     let number = |text: &str| text.parse().ok().map(Revision::new);
     let (policy, decisions) = text.split_once('/').unwrap_or((text, ""));
     Revisions {

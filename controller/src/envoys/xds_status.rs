@@ -71,10 +71,6 @@ impl Envoy {
             decisions: Some(applied.decisions),
         });
         let gone = entry.streams.is_empty();
-        let id = EnvoyId {
-            name: entry.node.id().to_owned(),
-            instance: None,
-        };
         Self {
             applied: applied.unwrap_or_default(),
             applied_since: entry.applied_since,
@@ -89,7 +85,7 @@ impl Envoy {
                 cluster: entry.node.cluster().to_owned(),
                 streams: entry.streams.iter().map(StreamView::of).collect(),
             }),
-            ..Self::new(id, now)
+            ..Self::new(EnvoyId::named(entry.node.id()), now)
         }
     }
 

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::source::Reconciled;
-use crate::envoys::{Envoys, Presence};
+use crate::envoys::{Envoy, Envoys};
 use crate::logging::LogLimit;
 use crate::policies::publish::Publisher;
 use crate::releases::{Handle, ReleaseSnapshot, ServiceView};
@@ -110,11 +110,11 @@ impl Reporter {
         let Some(active) = self.publisher.status().active else {
             return;
         };
-        while self.envoys.live().iter().any(|envoy| {
-            let is_behind = envoy.applied.policy < Some(active.revision)
-                || envoy.applied.decisions < Some(active.decisions_revision);
-            envoy.presence == Presence::Serving && is_behind
-        }) {
+        let is_behind = |envoy: &Envoy| {
+            envoy.applied.policy < Some(active.revision)
+                || envoy.applied.decisions < Some(active.decisions_revision)
+        };
+        while self.envoys.live().iter().any(is_behind) {
             sleep(PAUSE).await;
         }
     }

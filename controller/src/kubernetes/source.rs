@@ -19,7 +19,6 @@ use crate::policies::compiled::Compiled;
 use crate::policies::publish::{Publisher, PublisherStatus};
 use crate::policies::selection::Selection;
 use crate::policies::source::{FileSource, PolicySource, Selector};
-use crate::store::PolicyFile;
 
 /// The Releases and the files.
 pub(crate) struct ReleaseSource {
@@ -229,14 +228,14 @@ async fn select(
         text: Ok(text.clone()),
     };
     let in_force = selector.status().last_good();
-    let is_own = |file: &&PolicyFile| file.path.starts_with(DOCUMENTS);
+    let own = || in_force.iter().filter(|it| it.path.starts_with(DOCUMENTS));
     let mut documents: Vec<_> = match &desired.documents {
         Some(documents) => documents
             .iter()
             .map(|it| newest(&it.name, &it.text))
             .collect(),
         // A policy of the files alone would remove the services that Releases are about to take over.
-        None if !in_force.iter().any(|it| is_own(&it)) => {
+        None if own().next().is_none() => {
             let (files, rejected) = (Vec::new(), Rejections::new());
             return Ok(Some(Selection {
                 loaded: None,
@@ -244,11 +243,7 @@ async fn select(
                 rejected,
             }));
         }
-        None => in_force
-            .iter()
-            .filter(is_own)
-            .map(|it| newest(&it.path, &it.text))
-            .collect(),
+        None => own().map(|it| newest(&it.path, &it.text)).collect(),
     };
     // New Releases go last. A collision is blamed on the later document, and the others keep their rows in the store.
     let places = BTreeMap::from_iter(in_force.iter().map(|it| &it.path).zip(0_usize..));
