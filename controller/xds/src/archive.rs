@@ -6,7 +6,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use envoy_types::pb::envoy::service::discovery::v3 as pb;
-use envoy_types::pb::google::protobuf::Any;
 use parking_lot::Mutex;
 use prost::Message;
 use tracing::warn;
@@ -84,10 +83,7 @@ fn encode(states: &VecDeque<State>) -> Vec<u8> {
     let messages = states.iter().map(|state| {
         let resources = state.clusters.iter().map(|one| pb::Resource {
             name: one.name().to_owned(),
-            resource: Some(Any {
-                type_url: Type::Cluster.url().to_owned(),
-                value: one.body().to_vec(),
-            }),
+            resource: Some(one.to_any(Type::Cluster)),
             ..pb::Resource::default()
         });
         let message = pb::DeltaDiscoveryResponse {

@@ -6,6 +6,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use envoy_types::pb::google::protobuf::Any;
 use ombre_plan::document::Revision;
 use xxhash_rust::xxh64::xxh64;
 
@@ -158,6 +159,14 @@ impl Resource {
     /// The encoded message: the value of the `Any` that carries it.
     pub fn body(&self) -> &[u8] {
         &self.body
+    }
+
+    /// The message as an `Any` of this type.
+    pub(crate) fn to_any(&self, kind: Type) -> Any {
+        Any {
+            type_url: kind.url().to_owned(),
+            value: self.body.clone(),
+        }
     }
 
     /// The policy and the decisions of the snapshot that it was added to.

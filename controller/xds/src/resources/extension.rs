@@ -2,7 +2,7 @@
 
 use envoy_types::pb::envoy::config::core::v3::async_data_source::Specifier;
 use envoy_types::pb::envoy::config::core::v3::{
-    AsyncDataSource, BackoffStrategy, DataSource, TypedExtensionConfig, data_source,
+    AsyncDataSource, BackoffStrategy, TypedExtensionConfig, data_source,
 };
 use envoy_types::pb::envoy::extensions::dynamic_modules::v3::DynamicModuleConfig;
 use envoy_types::pb::envoy::extensions::filters::http::dynamic_modules::v3::DynamicModuleFilter;
@@ -18,7 +18,7 @@ use ombre_release::duration::Millis;
 use prost::Name;
 
 use super::FilterCode;
-use super::proto::{duration, file};
+use super::proto::{duration, file, source};
 
 /// The name of the filter and of its resource.
 pub(super) const NAME: &str = "ombre";
@@ -91,10 +91,7 @@ fn wasm(code: FilterCode, documents: Any) -> Wasm {
 fn vm(code: FilterCode) -> VmConfig {
     let code = match code {
         FilterCode::File(path) => file(&path),
-        FilterCode::Inline(bytes) => DataSource {
-            specifier: Some(data_source::Specifier::InlineBytes(bytes.to_vec())),
-            ..DataSource::default()
-        },
+        FilterCode::Inline(bytes) => source(data_source::Specifier::InlineBytes(bytes.to_vec())),
     };
     let keys = ["ROUTE_VERSION", "ROUTE_FEATURES", "DISABLE_ROUTES"];
     VmConfig {

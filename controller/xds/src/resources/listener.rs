@@ -14,7 +14,7 @@ use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation:
 use envoy_types::pb::envoy::config::core::v3::http_protocol_options::HeadersWithUnderscoresAction;
 use envoy_types::pb::envoy::config::core::v3::substitution_format_string::Format;
 use envoy_types::pb::envoy::config::core::v3::{
-    DataSource, ExtensionConfigSource, Http2ProtocolOptions, HttpProtocolOptions, RuntimeUInt32,
+    ExtensionConfigSource, Http2ProtocolOptions, HttpProtocolOptions, RuntimeUInt32,
     SubstitutionFormatString, TypedExtensionConfig, data_source,
 };
 use envoy_types::pb::envoy::config::listener::v3::filter::ConfigType as FilterConfig;
@@ -45,6 +45,7 @@ use prost::Name;
 
 use super::proto::{
     CONNECTION_BUFFER, NO_LIMIT, address, ads, duration, flag, http2_windows, matcher, number,
+    source,
 };
 use super::{extension, tls};
 
@@ -195,10 +196,7 @@ fn access_log() -> AccessLog {
             runtime_key: "ombre.log_from".to_owned(),
         }),
     };
-    let line = DataSource {
-        specifier: Some(data_source::Specifier::InlineString(LOG_LINE.to_owned())),
-        ..DataSource::default()
-    };
+    let line = source(data_source::Specifier::InlineString(LOG_LINE.to_owned()));
     let format = SubstitutionFormatString {
         format: Some(Format::TextFormatSource(line)),
         ..SubstitutionFormatString::default()

@@ -63,8 +63,12 @@ pub(super) fn ads(patience: Millis) -> ConfigSource {
 
 /// A file on Envoy's machine.
 pub(super) fn file(path: &str) -> DataSource {
+    source(Specifier::Filename(path.to_owned()))
+}
+
+pub(super) fn source(specifier: Specifier) -> DataSource {
     DataSource {
-        specifier: Some(Specifier::Filename(path.to_owned())),
+        specifier: Some(specifier),
         ..DataSource::default()
     }
 }

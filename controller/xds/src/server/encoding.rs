@@ -2,7 +2,6 @@
 
 use envoy_types::pb::envoy::config::core::v3 as core;
 use envoy_types::pb::envoy::service::discovery::v3 as pb;
-use envoy_types::pb::google::protobuf::Any;
 use envoy_types::pb::google::rpc;
 
 use crate::message::{Flavor, Request, Response, SubscriptionUpdate};
@@ -78,7 +77,7 @@ impl Encoding for Sotw {
         let resources = response.resources.iter();
         pb::DiscoveryResponse {
             version_info: response.version.to_string(),
-            resources: resources.map(|resource| any(kind, resource)).collect(),
+            resources: resources.map(|resource| resource.to_any(kind)).collect(),
             type_url: kind.url().to_owned(),
             nonce: response.nonce,
             ..pb::DiscoveryResponse::default()
@@ -121,7 +120,7 @@ impl Encoding for Delta {
         let resource = |resource: &std::sync::Arc<Resource>| pb::Resource {
             name: resource.name().to_owned(),
             version: resource.version().to_string(),
-            resource: Some(any(kind, resource)),
+            resource: Some(resource.to_any(kind)),
             ..pb::Resource::default()
         };
         pb::DeltaDiscoveryResponse {
@@ -132,13 +131,6 @@ impl Encoding for Delta {
             nonce: response.nonce,
             ..pb::DeltaDiscoveryResponse::default()
         }
-    }
-}
-
-fn any(kind: Type, resource: &Resource) -> Any {
-    Any {
-        type_url: kind.url().to_owned(),
-        value: resource.body().to_vec(),
     }
 }
 
