@@ -3,6 +3,7 @@
 
 use std::ops::Deref;
 
+use ombre_language::problem::Problem;
 use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
 use ombre_release::machine::PhaseName;
@@ -33,6 +34,8 @@ pub struct Status {
     pub envoys: Vec<Whole<Envoy>>,
     #[serde(default)]
     pub controllers: Vec<Controller>,
+    #[serde(default)]
+    pub notes: Vec<Problem>,
 }
 
 /// `GET /v1/services`.

@@ -8,7 +8,7 @@ mod tests;
 use std::time::Duration;
 
 use ombre_api::messages::{Attention, Running, Traffic};
-use ombre_api::views::{Status, Whole};
+use ombre_api::views::Status;
 use ombre_language::problem::Problem;
 use serde_json::{Value, json};
 
@@ -86,9 +86,8 @@ fn status(
 }
 
 /// The notes on the policy; for one service, without those on other policy files. Earlier controllers send none.
-fn notes(controller: &Whole<Status>, service: Option<&str>) -> Vec<Problem> {
-    let notes = controller.json.get("notes").cloned().unwrap_or_default();
-    let mut notes: Vec<Problem> = serde_json::from_value(notes).unwrap_or_default();
+fn notes(controller: &Status, service: Option<&str>) -> Vec<Problem> {
+    let mut notes = controller.notes.clone();
     if let Some(policy) = &controller.policy
         && let Some(service) = policy.services.iter().find(|it| Some(&*it.name) == service)
     {
