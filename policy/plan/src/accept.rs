@@ -20,7 +20,7 @@ pub fn negotiate<'a>(
     mut is_served: impl FnMut(RequestedVersion) -> bool,
 ) -> Option<RequestedVersion> {
     let mut best = None;
-    for range in values.flat_map(|value| Unquoted::split(value, b',')) {
+    for range in values.flat_map(|value| split_unquoted(value, b',')) {
         let Some((version, weight)) = read_range(range, types) else {
             continue;
         };
@@ -40,7 +40,7 @@ pub(crate) fn takes_any_version<'a>(
     let is_open = |range: &[u8]| {
         !range.is_empty() && version_of(range, types).is_none() && weight_of(range).is_some()
     };
-    values.any(|value| Unquoted::split(value, b',').any(is_open))
+    values.any(|value| split_unquoted(value, b',').any(is_open))
 }
 
 /// Whether a value may name a version, so that most values need not be parsed: without `/v` no vendor does.
@@ -53,44 +53,21 @@ pub(crate) fn may_name_version(value: &[u8], types: &MediaTypes) -> bool {
 }
 
 /// The parts of a header value, split at separators outside quoted strings.
-struct Unquoted<'a> {
-    rest: Option<&'a [u8]>,
-    separator: u8,
-}
-
-impl<'a> Unquoted<'a> {
-    fn split(value: &'a [u8], separator: u8) -> Self {
-        let rest = Some(value);
-        Self { rest, separator }
-    }
-}
-
-impl<'a> Iterator for Unquoted<'a> {
-    type Item = &'a [u8];
-
-    fn next(&mut self) -> Option<&'a [u8]> {
-        let rest = self.rest?;
-        let mut quoted = false;
-        let mut escaped = false;
-        let end = rest.iter().position(|&byte| {
-            if escaped {
-                escaped = false;
-            } else if byte == b'"' {
-                quoted = !quoted;
-            } else if quoted && byte == b'\\' {
-                escaped = true;
-            } else {
-                return !quoted && byte == self.separator;
-            }
-            false
-        });
-        let (part, rest) = match end.and_then(|end| rest.split_at_checked(end)) {
-            Some((part, [_, rest @ ..])) => (part, Some(rest)),
-            _ => (rest, None),
-        };
-        self.rest = rest;
-        Some(part.trim_ascii())
-    }
+fn split_unquoted(value: &[u8], separator: u8) -> impl Iterator<Item = &[u8]> {
+    let (mut quoted, mut escaped) = (false, false);
+    let parts = value.split(move |&byte| {
+        if escaped {
+            escaped = false;
+        } else if byte == b'"' {
+            quoted = !quoted;
+        } else if quoted && byte == b'\\' {
+            escaped = true;
+        } else {
+            return !quoted && byte == separator;
+        }
+        false
+    });
+    parts.map(<[u8]>::trim_ascii)
 }
 
 /// The version of a range and its weight in thousandths. `None` for a range without a version, and for one that the client
@@ -102,10 +79,10 @@ fn read_range(range: &[u8], types: &MediaTypes) -> Option<(RequestedVersion, u32
 }
 
 fn version_of(range: &[u8], types: &MediaTypes) -> Option<RequestedVersion> {
-    let version = named_version(Unquoted::split(range, b';').next()?, &types.vendors);
+    let version = named_version(split_unquoted(range, b';').next()?, &types.vendors);
     let by_parameter = || {
         let name = types.parameter.as_deref()?;
-        Unquoted::split(range, b';')
+        split_unquoted(range, b';')
             .skip(1)
             .find_map(|part| parameter(part, name))
     };
@@ -114,7 +91,7 @@ fn version_of(range: &[u8], types: &MediaTypes) -> Option<RequestedVersion> {
 
 /// In thousandths. `None` when it is 0 or no weight.
 fn weight_of(range: &[u8]) -> Option<u32> {
-    let mut parameters = Unquoted::split(range, b';').skip(1);
+    let mut parameters = split_unquoted(range, b';').skip(1);
     let weight = parameters.find_map(|parameter| match parameter {
         [b'q' | b'Q', b'=', weight @ ..] => Some(read_weight(weight)),
         _ => None,
