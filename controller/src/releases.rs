@@ -35,9 +35,7 @@ use ombre_release::fleet::Fleet;
 use ombre_release::machine::CommandRequest;
 use reqwest::Client;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until};
-use tracing::error;
 
 use crate::clock::Clock;
 use crate::envoys::Envoys;
@@ -222,8 +220,7 @@ impl Engine {
         &self,
         work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreUnavailable> {
-        let store = Arc::clone(&self.store);
-        blocking(move || store.read(work)).await
+        self.store.run(|store| store.read(work)).await
     }
 
     /// Writes to the store off the async threads.
@@ -231,22 +228,12 @@ impl Engine {
         &self,
         work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreUnavailable> {
-        let store = Arc::clone(&self.store);
-        blocking(move || store.write(work)).await
+        self.store.run(|store| store.write(work)).await
     }
 
     fn now(&self) -> Moment {
         self.clock.now()
     }
-}
-
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StoreUnavailable> + Send + 'static,
-) -> Result<T, StoreUnavailable> {
-    spawn_blocking(work).await.unwrap_or_else(|error| {
-        error!(%error, "work on the store failed unexpectedly");
-        Err(StoreUnavailable(error.to_string()))
-    })
 }
 
 /// Waits until `stop` becomes true or its sender is gone.

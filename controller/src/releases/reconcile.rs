@@ -12,7 +12,7 @@ use tracing::{info, warn};
 use super::runtime::Runtime;
 use super::sentences::{LastMove, add_sentences};
 use super::tick::jitter;
-use super::{Engine, blocking, confirmations};
+use super::{Engine, confirmations};
 use crate::evidence::scrape::ScrapeRequest;
 use crate::evidence::{serving_clusters, wanted_statistics};
 use crate::policies::compiled::Compiled;
@@ -79,7 +79,7 @@ impl Engine {
             runtime.stop_applier().await;
         }
         let publisher = Arc::clone(&self.publisher);
-        let Ok(stored) = blocking(move || publisher.reload()).await else {
+        let Ok(stored) = self.store.run(move |_| publisher.reload()).await else {
             return;
         };
         warn!(

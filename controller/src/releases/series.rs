@@ -11,7 +11,6 @@ use ombre_release::fleet::{Attempt, Fleet, Member, Samples};
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::Notify;
-use tokio::task::spawn_blocking;
 use tracing::warn;
 use utoipa::ToSchema;
 
@@ -81,10 +80,8 @@ impl SeriesRecorder {
             let Some(now) = rows.last().map(|row| row.at) else {
                 continue;
             };
-            let store = Arc::clone(&store);
-            let written =
-                spawn_blocking(move || store.write(|store| store.save_series(&rows, now)));
-            if let Ok(Err(error)) = written.await {
+            let written = store.run(move |store| store.write(|it| it.save_series(&rows, now)));
+            if let Err(error) = written.await {
                 warn!(%error, "a minute of the charts is not stored");
             }
         }

@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 use tracing::info;
 
-use super::{BusEvent, Engine, blocking, confirmations};
+use super::{BusEvent, Engine, confirmations};
 use crate::clock::wall;
 use crate::evidence::collector::Collected;
 use crate::evidence::outcomes::Reported;
@@ -175,8 +175,7 @@ impl Engine {
             return;
         }
         let at = wall();
-        let store = Arc::clone(&self.store);
-        let checked = blocking(move || {
+        let checked = self.store.run(move |store| {
             store.check()?;
             // On a full disk this is refused, and is no condition for the rest.
             let _ = store.write(|store| store.forget_applied(at, CLEARED));

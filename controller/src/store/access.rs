@@ -276,7 +276,8 @@ impl StoreAccess {
     ) -> Result<T, StoreUnavailable> {
         let store = Arc::clone(self);
         let done = spawn_blocking(move || work(&store)).await;
-        done.unwrap_or_else(|error| Err(StoreUnavailable(error.to_string())))
+        done.inspect_err(|error| error!(%error, "work on the store failed unexpectedly"))
+            .unwrap_or_else(|error| Err(StoreUnavailable(error.to_string())))
     }
 
     /// The faults of the open store.
