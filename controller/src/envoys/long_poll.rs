@@ -7,9 +7,7 @@ use std::time::{Duration, Instant};
 
 use ombre_plan::document::{Kind, Revision};
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use tracing::error;
 
 use crate::policies::provisional::FirstPolicy;
 use crate::policies::publish::Publisher;
@@ -106,25 +104,13 @@ async fn earlier_policy(publisher: &Arc<Publisher>, poll: Poll) -> Option<Publis
         }
         if policy.revision < poll.after {
             let raise = move |it: &Publisher| it.publish_earlier_above(poll.after, Instant::now());
-            if let Some(pause) = blocking(publisher, raise).await? {
+            if let Some(pause) = publisher.run(raise).await? {
                 let _ = timeout(pause, published.changed()).await;
                 continue;
             }
         }
         published.changed().await.ok()?;
     }
-}
-
-/// Calls the publisher off the async threads.
-async fn blocking<T: Send + 'static>(
-    publisher: &Arc<Publisher>,
-    call: impl FnOnce(&Publisher) -> T + Send + 'static,
-) -> Option<T> {
-    let publisher = Arc::clone(publisher);
-    let called = spawn_blocking(move || call(&publisher)).await;
-    called
-        .inspect_err(|error| error!(%error, "publishing failed unexpectedly"))
-        .ok()
 }
 
 async fn newer(
@@ -139,7 +125,7 @@ async fn newer(
             Some(document) if document.revision > after => return Some(document),
             Some(document) if document.revision < after => {
                 let raise = move |it: &Publisher| it.publish_above(kind, after, Instant::now());
-                if let Some(pause) = blocking(publisher, raise).await? {
+                if let Some(pause) = publisher.run(raise).await? {
                     let _ = timeout(pause, published.changed()).await;
                     continue;
                 }

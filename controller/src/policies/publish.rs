@@ -20,6 +20,8 @@ use ombre_plan::document::Revision;
 use ombre_release::duration::Moment;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tracing::error;
 
 use super::compiled::{Compiled, Deciders};
 use super::earlier_plan::EarlierPlan;
@@ -138,6 +140,17 @@ impl Publisher {
     /// The slots from which the next policy is planned.
     pub fn slots(&self) -> SlotTables {
         self.state.lock().slots.clone()
+    }
+
+    /// Calls the publisher off the async threads. `None` if the call panics.
+    pub(crate) async fn run<T: Send + 'static>(
+        self: &Arc<Self>,
+        call: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Option<T> {
+        let publisher = Arc::clone(self);
+        let called = spawn_blocking(move || call(&publisher)).await;
+        let called = called.inspect_err(|error| error!(%error, "publishing failed unexpectedly"));
+        called.ok()
     }
 
     /// Where everything is kept.

@@ -1,15 +1,13 @@
 //! Carries out what the fleet proposes: each change is stored, then published, then the rest follows.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use ombre_language::decisions::CandidateDecision;
 use ombre_plan::document::Revision;
 use ombre_release::fleet::Proposal;
 use ombre_release::machine::{Action, CommandRefusal, Event, PhaseName, Release};
 use serde_json::json;
-use tokio::task::spawn_blocking;
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
 use super::sentences::{LastMove, MoveContext, history_entries, refusal_of};
 use super::{BusEvent, Engine};
@@ -102,12 +100,10 @@ impl Engine {
             (service.to_owned(), decision)
         });
         let decisions: BTreeMap<String, CandidateDecision> = dormant.chain(members).collect();
-        let publisher = Arc::clone(&self.publisher);
-        let published = spawn_blocking(move || publisher.publish_releases(decisions, urgent));
-        let revision = published.await.unwrap_or_else(|error| {
-            error!(%error, "publishing failed unexpectedly");
-            None
-        });
+        let published = self
+            .publisher
+            .run(move |it| it.publish_releases(decisions, urgent));
+        let revision = published.await.flatten();
         self.is_unpublished = revision.is_none();
         // A release that began under this policy has the share that the policy was published with.
         for runtime in self.runtimes.values_mut() {

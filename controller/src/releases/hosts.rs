@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use ombre_release::duration::Moment;
 use ombre_release::machine::HostStatus;
-use tokio::task::spawn_blocking;
 use tracing::info;
 
 use super::Engine;
@@ -44,9 +43,8 @@ impl Engine {
         let hostless = self.lanes.tick(policy, (scrapes, &hosts), &before, now);
         if hostless != before {
             info!(clusters = ?hostless, "the clusters of lanes without a host have changed");
-            let publisher = Arc::clone(&self.publisher);
             // After a failure the next tick finds the same difference.
-            let _ = spawn_blocking(move || publisher.publish_hostless(hostless)).await;
+            let _ = self.publisher.run(|it| it.publish_hostless(hostless)).await;
         }
     }
 }

@@ -1,7 +1,6 @@
 //! One tick: counters become samples, the fleet proposes, and what it proposes is carried out.
 
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
 use std::time::Duration;
 
 use ombre_plan::document::Revision;
@@ -10,7 +9,6 @@ use ombre_release::duration::Moment;
 use ombre_release::fleet::{Member, Samples};
 use ombre_release::settings::{Evidence, Settings};
 use serde_json::{Value, json};
-use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 use tracing::info;
 
@@ -199,8 +197,7 @@ impl Engine {
         if self.fleet.breakers.breaker(cluster).is_none() {
             return;
         }
-        let publisher = Arc::clone(&self.publisher);
-        if let Ok(revision) = spawn_blocking(move || publisher.draw_revision()).await {
+        if let Some(revision) = self.publisher.run(|it| it.draw_revision()).await {
             self.update_breaker(cluster, revision, ClusterChange::Set);
         }
     }
