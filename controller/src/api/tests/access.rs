@@ -48,15 +48,18 @@ impl Fixture {
         path: &str,
         body: &Value,
     ) -> Response<Body> {
-        let mut request = Request::builder().method(method).uri(path);
-        if name != NO_PROOF {
-            request = request.header(header::AUTHORIZATION, format!("Bearer ombre_{name}"));
-        }
-        let request = request.header(header::CONTENT_TYPE, "application/json");
-        let request = request.body(Body::from(body.to_string())).unwrap();
-        let answer = router(self.app.clone()).oneshot(request);
+        let answer = router(self.app.clone()).oneshot(request_of(name, method, path, body));
         timeout(SOON, answer).await.expect("an answer").unwrap()
     }
+}
+
+fn request_of(name: &str, method: &str, path: &str, body: &Value) -> Request<Body> {
+    let mut request = Request::builder().method(method).uri(path);
+    if name != NO_PROOF {
+        request = request.header(header::AUTHORIZATION, format!("Bearer ombre_{name}"));
+    }
+    let request = request.header(header::CONTENT_TYPE, "application/json");
+    request.body(Body::from(body.to_string())).unwrap()
 }
 
 const INTRODUCTION: &str = "`GET /v1/openapi.json` describes the parameters and bodies of every route. \
@@ -72,6 +75,7 @@ async fn every_route_is_open_to_the_documented_roles() {
     fixture.app.patience = Duration::from_millis(1);
     let answer = fixture.ask("admin", "GET", "/v1/openapi.json", &Value::Null);
     let document = read_json(answer.await).await;
+    let router = router(fixture.app.clone());
     let mut page = INTRODUCTION.to_owned() + &reference::head(&["Route", "Description", "Roles"]);
     for (path, operations) in document["paths"].as_object().unwrap() {
         for (method, operation) in operations.as_object().unwrap() {
@@ -81,7 +85,9 @@ async fn every_route_is_open_to_the_documented_roles() {
                 .replace("{service}", "shop");
             let mut allowed = Vec::new();
             for name in [NO_PROOF].iter().chain(&roles) {
-                let answer = fixture.ask(name, &method, &target, &json!({})).await;
+                let request = request_of(name, &method, &target, &json!({}));
+                let answer = timeout(SOON, router.clone().oneshot(request));
+                let answer = answer.await.expect("an answer").unwrap();
                 match answer.status() {
                     StatusCode::UNAUTHORIZED => {
                         assert_eq!(*name, NO_PROOF, "{method} {path}");
