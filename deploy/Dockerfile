@@ -1,5 +1,5 @@
 # The image of the Helm chart. From the root of the repository:
-#   docker build --file deploy/Dockerfile --tag ombre:0.1.0 .
+#   docker build --file deploy/Dockerfile --tag ombre:0.2.0 .
 FROM rust:1.95.0-bookworm AS build
 WORKDIR /src
 COPY rust-toolchain.toml .
