@@ -13,6 +13,7 @@ pub mod long_poll;
 mod pending_poll;
 mod poll_report;
 mod presence;
+pub(crate) mod process;
 pub mod xds;
 mod xds_status;
 

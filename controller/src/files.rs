@@ -2,6 +2,7 @@
 //! read, so that all of them can be watched. Each error names the file and the fix.
 
 pub(crate) mod includes;
+pub(crate) mod proposed;
 pub mod watch;
 
 use std::cell::RefCell;

@@ -12,6 +12,7 @@ mod propose;
 pub mod provisional;
 pub mod publish;
 pub mod published;
+pub(crate) mod restore_changes;
 pub mod selection;
 pub mod source;
 

@@ -19,6 +19,7 @@ mod runtime;
 mod sampler;
 mod sentences;
 pub mod series;
+pub(crate) mod simulation;
 mod snapshot;
 mod start;
 mod sync_log_applier;

@@ -1,6 +1,7 @@
 //! The running controller: connects its parts, starts their tasks, and stops them in order.
 
 pub(crate) mod http_servers;
+pub(crate) mod process;
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,7 +1,5 @@
 //! `ombre backup` copies what a controller has stored into one file, and `ombre restore` brings it back.
 
-mod changes;
-
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -13,10 +11,10 @@ use super::output::OutputFormat;
 use super::server_args::ServerArgs;
 use super::state_dir::StateDirArgs;
 use crate::clock::wall;
+use crate::policies::restore_changes::Changes;
 use crate::store::{
     ExperimentStore, PostgresServer, Restore, RestoreTarget, Store, StoreError, Stored,
 };
-use changes::Changes;
 
 /// `ombre backup`.
 #[derive(Clone, Debug, clap::Args)]

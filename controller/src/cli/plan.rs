@@ -1,7 +1,5 @@
 //! `ombre plan`: what policy files would change against those in force, and whom it would move.
 
-mod files;
-
 use std::path::PathBuf;
 
 use anyhow::anyhow;
@@ -17,7 +15,7 @@ use super::output::OutputFormat;
 use crate::api::body::LIMIT;
 use crate::api::preview::PreviewRequest;
 use crate::clock::wall;
-use crate::files::StoredFiles;
+use crate::files::{StoredFiles, proposed};
 use crate::policies::compiled::Compiled;
 use crate::policies::preview::{InForce, preview};
 
@@ -38,7 +36,7 @@ pub struct PlanArgs {
 
 /// Prints what would change.
 pub fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended> {
-    let given = files::read(&args.files)?;
+    let given = proposed::read(&args.files)?;
     let changes = if args.against.is_empty() {
         let client = ControllerClient::new(&args.at)?;
         let request = PreviewRequest {
@@ -49,7 +47,7 @@ pub fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended> {
         output.print(&answer.subject, answer.text)?;
         answer.subject.changes
     } else {
-        let files = files::read(&args.against)?;
+        let files = proposed::read(&args.against)?;
         let compiled = Compiled::new(StoredFiles(&files).load()?, &SlotTables::default());
         let in_force = InForce {
             files: &files,

@@ -1,7 +1,5 @@
 //! `ombre run`: the controller, and an Envoy that gets its whole configuration from it.
 
-mod envoy;
-
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,8 +13,8 @@ use super::bootstrap::{BootstrapArgs, ControllerAddress, bootstrap};
 use super::embedded;
 use super::output::OutputFormat;
 use super::serve::{self, ServeArgs};
+use crate::envoys::process::{self, EnvoyProcess};
 use crate::policies::compiled::Compiled;
-use envoy::EnvoyProcess;
 
 /// The time between two looks at whether Envoy still runs.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -41,7 +39,7 @@ pub fn run(args: RunArgs, output: OutputFormat) -> anyhow::Result<()> {
         "the policy has no `listeners` and `clusters`: add them as in `ombre example run-policy`, or use `ombre init` and `ombre serve` with an Envoy of your own"
     );
     embedded::filter()?;
-    let program = envoy::find(output)?;
+    let program = process::find(|text| output.remark(text))?;
     let configuration = bootstrap(&bootstrap_args(&args), None);
     let process = RefCell::new(None);
     let served = serve::run_beside(args.serve, || {

@@ -5,7 +5,6 @@ mod console_args;
 mod evidence_args;
 mod listener_args;
 mod local_socket_args;
-mod process;
 mod store_args;
 
 use std::future::pending;
@@ -35,10 +34,10 @@ use crate::policies::publish::Publisher;
 use crate::policies::selection::PolicySet;
 use crate::releases::gates::GateClient;
 use crate::server::http_servers::{HttpServers, admin_socket};
+use crate::server::process::{self, StopSignals};
 use crate::server::{NewCollector, Server};
 use crate::store::access::StoreAccess;
 pub use args::ServeArgs;
-use process::StopSignals;
 
 /// Serves until SIGTERM or Ctrl-C.
 pub fn run(args: ServeArgs) -> anyhow::Result<()> {

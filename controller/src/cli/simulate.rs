@@ -1,8 +1,5 @@
 //! `ombre simulate`: runs the release loop over a recording and prints when releases would have moved, and why.
 
-mod report;
-mod simulation;
-
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -17,8 +14,7 @@ use super::output::OutputFormat;
 use crate::api::deprecated::{evidence, fields};
 use crate::policies::compiled::Compiled;
 use crate::releases::recording::Line;
-pub use report::SimulatedEvent;
-pub use simulation::Simulation;
+pub use crate::releases::simulation::{SimulatedEvent, Simulation};
 
 /// `ombre simulate`.
 #[derive(Clone, Debug, clap::Args)]
@@ -79,6 +75,3 @@ fn lines(
         line.with_context(|| format!("`{name}`, line {number}"))
     }))
 }
-
-#[cfg(test)]
-mod tests;

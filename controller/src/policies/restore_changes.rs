@@ -16,7 +16,7 @@ use crate::store::{
 
 /// What differs between the database and the backup.
 #[derive(Serialize)]
-pub(super) struct Changes(Vec<Change>);
+pub(crate) struct Changes(Vec<Change>);
 
 #[derive(Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
@@ -36,7 +36,7 @@ enum Change {
 }
 
 impl Changes {
-    pub(super) fn between(current: &Stored, restored: &Stored, now: Moment) -> Self {
+    pub(crate) fn between(current: &Stored, restored: &Stored, now: Moment) -> Self {
         let same = |record: &StoredRelease, other: &Stored| {
             let found = other.releases.get(&record.service);
             found
@@ -75,7 +75,7 @@ impl Changes {
     }
 
     /// The entries for the audit log and for the history of each service.
-    pub(super) fn record(
+    pub(crate) fn record(
         &self,
         file: &str,
         (actor, reason): (&str, &str),

@@ -5,13 +5,13 @@ use tokio::signal::unix::{self, SignalKind, signal};
 use tracing::warn;
 
 /// The signals that end the controller.
-pub(super) struct StopSignals {
+pub(crate) struct StopSignals {
     terminate: unix::Signal,
     interrupt: unix::Signal,
 }
 
 impl StopSignals {
-    pub(super) fn listen() -> std::io::Result<Self> {
+    pub(crate) fn listen() -> std::io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
@@ -19,7 +19,7 @@ impl StopSignals {
     }
 
     /// Waits for one of them, and returns its name.
-    pub(super) async fn received(mut self) -> &'static str {
+    pub(crate) async fn received(mut self) -> &'static str {
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",
             _ = self.interrupt.recv() => "SIGINT",
@@ -29,13 +29,13 @@ impl StopSignals {
 
 /// Makes the limit of a file's size an error like a full disk. Without a handler the signal SIGXFSZ would end the
 /// program.
-pub(super) fn survive_file_size_limit() -> std::io::Result<()> {
+pub(crate) fn survive_file_size_limit() -> std::io::Result<()> {
     signal(SignalKind::from_raw(Signal::XFSZ.as_raw())).map(drop)
 }
 
 /// Every pending poll holds a file descriptor, and the usual soft limit of 1024 exists only for programs that use
 /// `select`.
-pub(super) fn raise_file_limit() {
+pub(crate) fn raise_file_limit() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current == maximum {
         return;

@@ -10,23 +10,21 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::cli::output::OutputFormat;
-
 /// The oldest Envoy that runs the filter.
 const OLDEST: (u32, u32) = (1, 37);
 /// How long Envoy has to end in order.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// An Envoy that this process has started.
-pub(super) struct EnvoyProcess(Child);
+pub(crate) struct EnvoyProcess(Child);
 
 /// The Envoy of `ENVOY_PATH`. Without it that of func-e or the PATH, whichever is new enough.
-pub(super) fn find(output: OutputFormat) -> anyhow::Result<PathBuf> {
+pub(crate) fn find(remark: impl Fn(&str)) -> anyhow::Result<PathBuf> {
     if let Some(path) = env::var_os("ENVOY_PATH").filter(|it| !it.is_empty()) {
         return checked(path.into()).context("ENVOY_PATH cannot be used");
     }
     let of_func_e = on_path("func-e").map(|func_e| {
-        output.remark("asking func-e for Envoy, which it downloads if it has none");
+        remark("asking func-e for Envoy, which it downloads if it has none");
         let asked = Command::new(func_e)
             .arg("which")
             .stderr(Stdio::inherit())
@@ -77,7 +75,7 @@ fn version(text: &str) -> Option<(u32, u32)> {
 }
 
 impl EnvoyProcess {
-    pub(super) fn start(program: &Path, configuration: &str) -> anyhow::Result<Self> {
+    pub(crate) fn start(program: &Path, configuration: &str) -> anyhow::Result<Self> {
         let mut command = Command::new(program);
         command.args(["--disable-hot-restart", "--log-level", "warn"]);
         let child = command
@@ -88,12 +86,12 @@ impl EnvoyProcess {
         Ok(Self(child))
     }
 
-    pub(super) fn is_running(&mut self) -> bool {
+    pub(crate) fn is_running(&mut self) -> bool {
         matches!(self.0.try_wait(), Ok(None))
     }
 
     /// Ends it. That it has failed before is an error.
-    pub(super) fn stop(mut self) -> anyhow::Result<()> {
+    pub(crate) fn stop(mut self) -> anyhow::Result<()> {
         if let Some(status) = self.0.try_wait()? {
             // Ctrl-C reaches both processes, and Envoy may not handle signals yet.
             let is_orderly = status.success() || status.signal() == Some(Signal::INT.as_raw());

@@ -1,6 +1,10 @@
 //! The simulation: the fleet of `ombre serve` runs over the recorded input, by the recorded clock. A fail-back
 //! that was not recorded ends at once.
 
+mod event;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use ombre_language::policy::Policy;
@@ -10,9 +14,9 @@ use ombre_release::duration::Moment;
 use ombre_release::fleet::{Circumstances, Fleet, Proposal, ReleaseSpec};
 use ombre_release::machine::{Action, DecisionId, Event, Frozen, ReleaseDecision};
 
-use super::report::SimulatedEvent;
-use crate::releases::recording::{Input, Line, RecordedRelease};
-use crate::releases::serving_clusters;
+use super::recording::{Input, Line, RecordedRelease};
+use super::serving_clusters;
+pub use event::SimulatedEvent;
 
 /// The simulated releases of a policy.
 pub struct Simulation {

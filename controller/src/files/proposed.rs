@@ -16,7 +16,7 @@ use crate::store::PolicyFile;
 const KEYS: [&str; 4] = ["services:", "clusters:", "listeners:", "debug:"];
 
 /// The files at these paths, and the policy files in these directories.
-pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<PolicyFile>> {
+pub(crate) fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<PolicyFile>> {
     let mut files = Vec::new();
     for path in paths {
         match path.is_dir() {
