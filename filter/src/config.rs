@@ -42,7 +42,10 @@ pub struct EntryConfig {
     pub token: Option<Token>,
     /// The first part of the value that twin routes match. Without it routes use `cluster_header`.
     pub secret: Option<Token>,
-    /// The clusters of the routes that have twins. Without the list, a crashed worker may reach any cluster.
+    /// Whether a cluster specifier matches that value, instead of twin routes.
+    #[serde(default)]
+    pub(crate) specifier: bool,
+    /// The clusters that routes lead to without the filter. Without the list, a crashed worker may reach any cluster.
     pub originals: Option<Vec<String>>,
     /// Whether routes name their cluster in [`BACKEND_HEADER`](ombre_plan::routing::BACKEND_HEADER).
     #[serde(default)]
@@ -81,6 +84,11 @@ impl Token {
 )]
 pub struct WeakSecret;
 
+/// A cluster specifier without a secret would follow any client.
+#[derive(Debug, thiserror::Error)]
+#[error("`specifier` needs `secret`: add the one that the cluster specifiers match")]
+pub struct NoSecret;
+
 impl fmt::Debug for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Token")
@@ -96,6 +104,9 @@ pub enum ConfigError {
         "plugin configuration: {0}; write {{\"cluster\": \"<the controller's Envoy cluster>\", \"secret\": \"<that of the twin routes>\"}}, or beside a bootstrap poller leave `configuration` out"
     )]
     Worker(#[source] serde_json::Error),
+    /// It has `specifier` without a secret.
+    #[error("plugin configuration: {0}")]
+    NoSecret(#[from] NoSecret),
     /// Its secret cannot be used.
     #[error("plugin configuration: {0}")]
     Secret(#[from] WeakSecret),

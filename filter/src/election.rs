@@ -89,7 +89,7 @@ impl<H: EnvoyHost> Candidate<H> {
             token: self.config.token.clone(),
         };
         let (host, workers) = (self.host.clone(), WorkerSet::of_entry(&self.host, entry));
-        Poller::new(host, workers, config, &self.node, &self.switches)
+        Poller::new(host, workers, config, &self.node, &self.switches).with_last_known()
     }
 }
 

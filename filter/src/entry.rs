@@ -1,10 +1,12 @@
 //! What a filter entry does for a request where the listener has no lines of ombre's: it removes forged headers, names
 //! the twin route, and adds the response's headers.
 
+use std::iter;
+
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::routing::Routing;
 
-use crate::config::Token;
+use crate::config::{NoSecret, Token};
 use crate::host::{HttpResponse, HttpStream};
 use crate::request_table::RequestTable;
 
@@ -19,8 +21,10 @@ pub enum Form {
     Listener,
     /// The filter does both. The listener sets the default of `x-ombre-cluster`.
     ClusterHeader,
-    /// The filter does both, and routes match a header with this secret.
+    /// The filter does both, and twin routes match a header with this secret.
     Match(Token),
+    /// The filter does both, and cluster specifiers match a header with this secret.
+    Specifier(Token),
 }
 
 /// The headers that a response is to get.
@@ -29,14 +33,31 @@ pub struct ResponseHeaders(pub(crate) Vec<u8>);
 
 /// The headers of the responses that one thread waits for.
 #[derive(Debug, Default)]
-pub struct PendingResponses(RequestTable<ResponseHeaders>);
+pub struct PendingResponses {
+    waiting: RequestTable<ResponseHeaders>,
+    /// The `set-cookie` of the last request, if that ended without a response.
+    undelivered: Option<Vec<u8>>,
+}
 
 impl Form {
+    /// The form that these settings of a filter give; `None` without a secret.
+    ///
+    /// # Errors
+    /// When a specifier has no secret.
+    pub fn with_secret(secret: Option<Token>, specifier: bool) -> Result<Option<Self>, NoSecret> {
+        if specifier {
+            return secret
+                .map(|secret| Some(Self::Specifier(secret)))
+                .ok_or(NoSecret);
+        }
+        Ok(secret.map(Self::Match))
+    }
+
     /// How routes follow a decision.
     pub const fn routing(&self) -> Routing {
         match self {
             Self::Listener | Self::ClusterHeader => Routing::ClusterHeader,
-            Self::Match(_) => Routing::Match,
+            Self::Match(_) | Self::Specifier(_) => Routing::Match,
         }
     }
 
@@ -83,10 +104,19 @@ impl ResponseHeaders {
         }
     }
 
+    fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        let mut parts = self.0.split(|byte| *byte == END);
+        iter::from_fn(move || parts.next().zip(parts.next()))
+    }
+
+    fn get(&self, wanted: &str) -> Option<&[u8]> {
+        let mut headers = self.iter();
+        headers.find_map(|(name, value)| (name == wanted.as_bytes()).then_some(value))
+    }
+
     /// The filter's own headers replace those of the next hop. The others join the application's.
     fn write(&self, host: &impl HttpResponse) {
-        let mut parts = self.0.split(|byte| *byte == END);
-        while let (Some(name), Some(value)) = (parts.next(), parts.next()) {
+        for (name, value) in self.iter() {
             match name.starts_with(b"x-ombre-") {
                 true => host.set_response_header(name, value),
                 false => host.add_response_header(name, value),
@@ -98,7 +128,35 @@ impl ResponseHeaders {
 impl PendingResponses {
     /// Keeps the headers until the response to the request `id` comes.
     pub fn keep(&mut self, id: u64, headers: ResponseHeaders) {
-        self.0.insert(id, headers);
+        self.waiting.insert(id, headers);
+    }
+
+    /// Call this after each decision. An internal redirect ends a request without a response, and at once starts another
+    /// one with the edited headers. If that has the cookie that was minted for the first, its response must set it.
+    #[inline]
+    pub fn follow_redirect(&mut self, host: &impl HttpStream, id: u64) {
+        if let Some(set_cookie) = self.undelivered.take() {
+            self.deliver(host, id, &set_cookie);
+        }
+    }
+
+    /// No client has seen the cookie, so none can send it.
+    #[cold]
+    fn deliver(&mut self, host: &impl HttpStream, id: u64, set_cookie: &[u8]) {
+        let minted = set_cookie.split(|byte| *byte == b';').next();
+        let mut sent = Vec::new();
+        host.request_headers(&mut sent);
+        let lines = HeaderMap::new(&sent)
+            .iter()
+            .filter(|(name, _)| *name == b"cookie");
+        let mut cookies = lines.flat_map(|(_, line)| line.split(|byte| *byte == b';'));
+        if cookies.any(|cookie| Some(cookie.trim_ascii()) == minted) {
+            let headers = self.waiting.entry(id).or_default();
+            headers.push("set-cookie", set_cookie);
+            if headers.get("cache-control").is_none() {
+                headers.push("cache-control", b"private");
+            }
+        }
     }
 
     /// Adds them to the current response, which is from the upstream or from Envoy.
@@ -110,11 +168,13 @@ impl PendingResponses {
 
     /// A request has ended, perhaps without a response.
     pub fn on_end(&mut self, id: u64) {
-        self.take(id);
+        if let Some(headers) = self.take(id) {
+            self.undelivered = headers.get("set-cookie").map(<[u8]>::to_vec);
+        }
     }
 
     fn take(&mut self, id: u64) -> Option<ResponseHeaders> {
-        (!self.0.is_empty()).then(|| self.0.remove(&id))?
+        (!self.waiting.is_empty()).then(|| self.waiting.remove(&id))?
     }
 }
 

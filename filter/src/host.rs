@@ -135,6 +135,14 @@ pub trait HttpStream {
     fn dynamic_metadata(&self, buffer: &mut Vec<u8>) {
         buffer.clear();
     }
+    /// Replaces the content of the buffer by the cluster that the request's route leads to. By default there is none.
+    fn route_cluster(&self, buffer: &mut Vec<u8>) {
+        buffer.clear();
+    }
+    /// As [`Client::route_name`](ombre_plan::targeting::Client::route_name). By default the route has none.
+    fn route_name(&self, buffer: &mut Vec<u8>) {
+        buffer.clear();
+    }
     /// Answers the request instead of the upstream.
     fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]);
 }

@@ -19,6 +19,7 @@ mod request_table;
 pub mod shared_documents;
 mod shared_turns;
 pub mod shared_workers;
+pub mod startup;
 pub mod stream;
 pub mod worker;
 pub mod worker_registry;

@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
-use ombre_plan::document::{FORMAT, Kind, Revision, open};
+use ombre_plan::document::{FORMAT, Kind, Revision, open, split};
 use ombre_plan::switches::Switches;
 
 use crate::config::{PollerConfig, Token, authority};
 use crate::documents::LatestRevisions;
 use crate::host::{Counters, Entropy, HttpCalls, Timer};
 use crate::metrics::{FilterEvent, FilterMetrics};
+use crate::startup::LastKnown;
 
 mod poll;
 mod workers;
@@ -56,6 +57,7 @@ pub struct Poller<H, W> {
     /// When the last document came. Zero when the controller knows that the workers run it.
     received_ms: u64,
     period: Duration,
+    last_known: LastKnown,
 }
 
 impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
@@ -88,7 +90,22 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             refreshed_ms: 0,
             received_ms: 0,
             period: FIRST_TICK,
+            last_known: LastKnown::Done,
         }
+    }
+
+    /// The same, which takes the last-known documents if it has no policy and the controller does not answer.
+    #[must_use]
+    pub const fn with_last_known(mut self) -> Self {
+        self.last_known = LastKnown::Wanted;
+        self
+    }
+
+    /// Whether the workers have got a policy.
+    pub fn has_policy(&self) -> bool {
+        self.polls
+            .iter()
+            .any(|poll| poll.kind == Kind::Policy && poll.after > Revision::default())
     }
 
     /// Its host.
@@ -109,6 +126,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             self.report = self.workers.report(&self.host);
         }
         self.send_due(now);
+        self.ask_last_known(now);
         self.report_changes(now);
         self.set_timer(now);
     }
@@ -121,6 +139,11 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             self.report_call = None;
             if status != b"200" {
                 self.reported = None;
+            }
+        } else if self.last_known == LastKnown::Asked(token) {
+            self.last_known = LastKnown::Done;
+            if status == b"200" && !self.has_policy() {
+                self.receive_last_known(&body(), now);
             }
         } else if let Some(poll) = self.polls.iter().find(|poll| poll.waits_for(token)) {
             let kind = poll.kind;
@@ -143,6 +166,35 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
         match kind {
             Kind::Policy => policy,
             Kind::Decisions => decisions,
+        }
+    }
+
+    fn ask_last_known(&mut self, now: u64) {
+        if self.has_policy() {
+            self.last_known = LastKnown::Done;
+        } else if self
+            .last_known
+            .is_due(now, self.polls.iter().any(Poll::has_failed))
+        {
+            self.last_known = LastKnown::ask(&self.host, &self.config.cluster);
+        }
+    }
+
+    fn receive_last_known(&mut self, joined: &[u8], now: u64) {
+        let pair = match split(joined) {
+            Ok(pair) => pair,
+            Err(error) => return log::warn!("the last-known documents were rejected: {error}"),
+        };
+        log::info!("the controller does not answer: using the last-known documents");
+        for (kind, sealed) in [
+            (Kind::Policy, pair.policy),
+            (Kind::Decisions, pair.decisions),
+        ] {
+            self.receive(kind, sealed.to_vec());
+            // A pending poll would return the same document again.
+            if self.poll(kind).is_waiting() {
+                self.poll(kind).repeat(now);
+            }
         }
     }
 
@@ -230,6 +282,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             ("x-ombre-switches", &self.switches),
             ("x-ombre-rejected", &rejected),
             ("x-ombre-audiences", "1"),
+            ("x-ombre-bindings", "1"),
         ];
         for (name, value) in [
             ("authorization", self.authorization.as_deref()),
@@ -267,7 +320,8 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
 
     /// The longest time until the next look at the workers.
     const fn longest_wait(&self, now: u64) -> u64 {
-        match now.abs_diff(self.received_ms) < TICK_MS {
+        let is_starting = matches!(self.last_known, LastKnown::Waiting(_));
+        match is_starting || now.abs_diff(self.received_ms) < TICK_MS {
             true => LOOK_MS,
             false => TICK_MS,
         }

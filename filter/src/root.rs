@@ -14,7 +14,8 @@ use crate::host::{Entropy, Timer};
 use crate::outcomes::{self, SharedOutcomes, Uplink};
 use crate::poller::{Poller, Workers};
 use crate::shared_workers::WorkerSet;
-use crate::vm::with_vm;
+use crate::stream::Flow;
+use crate::vm::{HeldRequest, Vm, with_vm};
 use crate::worker::FIRST_TICK;
 
 const POLLER: &[u8] = b"poller";
@@ -47,8 +48,8 @@ impl Root {
 
     /// Worker and poller each set the one timer of this root. The shorter period must win.
     fn set_timer(&self) {
-        let counting = with_vm(|vm| vm.report_period()).flatten();
-        let counting = counting.map(|_| outcomes::TICK);
+        let is_busy = with_vm(|vm| vm.report_period().is_some() || vm.is_holding());
+        let counting = (is_busy == Some(true)).then_some(outcomes::TICK);
         let polling = match &self.role {
             Role::Entry(candidate) => Some(candidate.period()),
             Role::Worker => None,
@@ -56,6 +57,18 @@ impl Root {
         };
         if let Some(period) = counting.into_iter().chain(polling).min() {
             WasmHost.tick_every(period);
+        }
+    }
+
+    /// Decides the requests that waited for the first policy, if the wait is over.
+    fn resume_held(&self) {
+        for HeldRequest { root, id } in with_vm(Vm::release).unwrap_or_default() {
+            if hostcalls::set_effective_context(id).is_ok()
+                && with_vm(|vm| vm.on_request_headers(root, id.into())) != Some(Flow::Answered)
+            {
+                let _ = hostcalls::resume_http_request();
+            }
+            let _ = hostcalls::set_effective_context(self.id);
         }
     }
 
@@ -78,7 +91,7 @@ impl Role {
             connect(&config.cluster, config.token.clone(), &node);
             let workers = WorkerSet::new(&WasmHost);
             let poller = Poller::new(WasmHost, workers, config, &node, &switches());
-            return Ok(Self::Poller(Box::new(poller)));
+            return Ok(Self::Poller(Box::new(poller.with_last_known())));
         }
         let add = |form, config| with_vm(|vm| vm.add_root(root, form, config)).unwrap_or(Ok(()));
         if let Ok(config) = WorkerConfig::parse(&configuration) {
@@ -89,11 +102,8 @@ impl Role {
             return Ok(Self::Worker);
         }
         let config = EntryConfig::parse(&configuration)?;
-        let form = config
-            .secret
-            .clone()
-            .map_or(Form::ClusterHeader, Form::Match);
-        add(form, WorkerConfig::Poller)?;
+        let form = Form::with_secret(config.secret.clone(), config.specifier)?;
+        add(form.unwrap_or(Form::ClusterHeader), WorkerConfig::Poller)?;
         if config.backend_header {
             with_vm(|vm| vm.use_backend_header(root));
         }
@@ -180,11 +190,13 @@ impl RootContext for Root {
         if let Role::Entry(candidate) = &mut self.role {
             candidate.on_tick();
         }
+        self.resume_held();
         self.set_timer();
     }
 
     fn on_queue_ready(&mut self, queue: u32) {
         with_vm(|vm| vm.on_wake(queue));
+        self.resume_held();
         self.set_timer();
     }
 }

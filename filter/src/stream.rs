@@ -4,7 +4,7 @@
 use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::CountedRequest;
-use ombre_plan::routing::{ROUTE_HEADER, Routing, route_value};
+use ombre_plan::routing::{ROUTE_HEADER, Routing, route_value, specifier_value};
 use ombre_plan::targeting::Client;
 use ombre_plan::trace::TraceWriter;
 use ombre_plan::verdict::{Edit, Refusal, Routed, Verdict};
@@ -41,6 +41,7 @@ pub enum Edited {
 #[derive(Debug, Default)]
 pub struct RequestBuffers {
     headers: Vec<u8>,
+    cluster: Vec<u8>,
     scratch: Scratch,
     counted: Option<CountedRequest>,
     route: Vec<u8>,
@@ -87,9 +88,18 @@ pub fn decide_in(
     buffers: &mut RequestBuffers,
 ) -> Flow {
     let meter = metrics.on(host);
+    buffers.cluster.clear();
+    if plan.binds_clusters() {
+        host.route_cluster(&mut buffers.cluster);
+    }
+    // A request of no service stays as it is: after an edit, Envoy would select its route again.
+    let is_foreign = plan.passes(&buffers.cluster);
+    if is_foreign && !plan.has_tokens() {
+        return Flow::Continue(Edited::Nothing);
+    }
     host.request_headers(&mut buffers.headers);
     let mut edited = Edited::Nothing;
-    if form.remove_forged(host, buffers.headers()) {
+    if !is_foreign && form.remove_forged(host, buffers.headers()) {
         edited = Edited::Headers;
         host.request_headers(&mut buffers.headers);
     }
@@ -100,7 +110,8 @@ pub fn decide_in(
     }
     let headers = HeaderMap::new(&buffers.headers);
     let is_traced = plan.is_traced(headers);
-    let (client, entropy) = (HostClient(host), || host.entropy());
+    let cluster = &buffers.cluster;
+    let (client, entropy) = (HostClient { host, cluster }, || host.entropy());
     let mut verdict = plan.decide_for(
         form.routing(),
         headers,
@@ -139,15 +150,26 @@ pub fn decide_in(
 }
 
 /// The client of the host's current request.
-struct HostClient<'h, H>(&'h H);
+struct HostClient<'h, H> {
+    host: &'h H,
+    cluster: &'h [u8],
+}
 
 impl<H: HttpStream> Client for HostClient<'_, H> {
     fn address(&self, buffer: &mut Vec<u8>) {
-        self.0.client_address(buffer);
+        self.host.client_address(buffer);
     }
 
     fn metadata(&self, buffer: &mut Vec<u8>) {
-        self.0.dynamic_metadata(buffer);
+        self.host.dynamic_metadata(buffer);
+    }
+
+    fn cluster(&self) -> &[u8] {
+        self.cluster
+    }
+
+    fn route_name(&self, buffer: &mut Vec<u8>) {
+        self.host.route_name(buffer);
     }
 }
 
@@ -185,12 +207,10 @@ impl<H: HttpStream> Writer<'_, H> {
         match (self.form, name.strip_prefix("x-ombre-")) {
             (Form::Listener, _) => self.host.set_request_header(name, value),
             (Form::Match(Token(secret)), Some("cluster")) => {
-                self.route.clear();
-                for piece in route_value(secret, service, "") {
-                    self.route.extend_from_slice(piece.as_bytes());
-                }
-                self.route.extend_from_slice(value);
-                self.host.set_request_header(ROUTE_HEADER, self.route);
+                self.set_route(&route_value(secret, service, ""), value);
+            }
+            (Form::Specifier(Token(secret)), Some("cluster")) => {
+                self.set_route(&specifier_value(secret, ""), value);
             }
             (_, Some(name @ ("set-cookie" | "vary" | "cache-control"))) => {
                 self.response.push(name, value);
@@ -202,6 +222,15 @@ impl<H: HttpStream> Writer<'_, H> {
                 self.host.set_request_header(name, value);
             }
         }
+    }
+
+    fn set_route(&mut self, prefix: &[&str], cluster: &[u8]) {
+        self.route.clear();
+        for piece in prefix {
+            self.route.extend_from_slice(piece.as_bytes());
+        }
+        self.route.extend_from_slice(cluster);
+        self.host.set_request_header(ROUTE_HEADER, self.route);
     }
 
     fn finish(self) {

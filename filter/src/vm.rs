@@ -9,8 +9,10 @@ use ombre_plan::routing::BACKEND_HEADER;
 use crate::config::{ConfigError, WorkerConfig, switches};
 use crate::crashes::Heartbeat;
 use crate::entry::{Form, PendingResponses};
+use crate::host::Clock;
 use crate::host::wasm::WasmHost;
 use crate::outcomes::{ClusterNaming, SharedOutcomes};
+use crate::startup::LONGEST_WAIT;
 use crate::stream::{Edited, Flow};
 use crate::worker::Worker;
 
@@ -23,6 +25,10 @@ thread_local! {
         worker: None,
         heartbeat: None,
         responses: PendingResponses::default(),
+        hold: Some(Hold {
+            since_ms: WasmHost.now_ms(),
+            requests: Vec::new(),
+        }),
     });
 }
 
@@ -39,6 +45,20 @@ pub(crate) struct Vm {
     /// While one of the roots is a filter entry.
     heartbeat: Option<Heartbeat>,
     responses: PendingResponses,
+    /// Until the first policy, or the end of the wait for it.
+    hold: Option<Hold>,
+}
+
+/// The requests that wait for the first policy.
+struct Hold {
+    since_ms: u64,
+    requests: Vec<HeldRequest>,
+}
+
+/// A paused request.
+pub(crate) struct HeldRequest {
+    pub(crate) root: u32,
+    pub(crate) id: u32,
 }
 
 /// Calls the VM. Callbacks do not overlap, so it is never borrowed here; if it were, a skipped callback would do less harm
@@ -126,6 +146,31 @@ impl Vm {
             .filter(|_| !self.has_poller)
     }
 
+    /// Whether requests wait for the first policy.
+    pub(crate) fn is_holding(&self) -> bool {
+        let (Some(hold), Some(worker)) = (&self.hold, &self.worker) else {
+            return false;
+        };
+        let waited = Duration::from_millis(WasmHost.now_ms().abs_diff(hold.since_ms));
+        !worker.has_policy() && waited < LONGEST_WAIT
+    }
+
+    /// Keeps a request if it has to wait, and returns whether it has.
+    pub(crate) fn hold(&mut self, request: HeldRequest) -> bool {
+        let is_holding = self.is_holding();
+        if let Some(hold) = self.hold.as_mut().filter(|_| is_holding) {
+            hold.requests.push(request);
+        }
+        is_holding
+    }
+
+    /// The requests that waited, once the wait is over.
+    pub(crate) fn release(&mut self) -> Vec<HeldRequest> {
+        let is_over = self.worker.is_some() && !self.is_holding();
+        let hold = self.hold.take_if(|_| is_over);
+        hold.map_or_else(Vec::new, |hold| hold.requests)
+    }
+
     /// Decides a request of this root.
     pub(crate) fn on_request_headers(&mut self, root: u32, id: u64) -> Flow {
         let found = self.roots.iter().rev().find(|(known, _)| *known == root);
@@ -144,6 +189,7 @@ impl Vm {
         if let Some(headers) = worker.take_response() {
             self.responses.keep(id, headers);
         }
+        self.responses.follow_redirect(&WasmHost, id);
         flow
     }
 
@@ -158,6 +204,9 @@ impl Vm {
     pub(crate) fn on_request_end(&mut self, id: u64) {
         self.outcomes.recorder.on_end(&WasmHost, id);
         self.responses.on_end(id);
+        if let Some(hold) = &mut self.hold {
+            hold.requests.retain(|held| u64::from(held.id) != id);
+        }
     }
 
     /// The newest of the roots that are filter entries, or of the others.

@@ -134,6 +134,11 @@ impl<H: EnvoyHost> Worker<H> {
         stream::decide_in(form, &self.host, plan, &self.metrics, &mut self.buffers)
     }
 
+    /// Whether it has applied any policy.
+    pub fn has_policy(&self) -> bool {
+        self.documents.active().policy_revision() != Revision::default()
+    }
+
     /// As [`RequestBuffers::take_response`].
     pub fn take_response(&mut self) -> Option<ResponseHeaders> {
         self.buffers.take_response()

@@ -33,6 +33,8 @@ const RESPONSE_FLAGS: u32 = 17;
 const ATTEMPTS: u32 = 53;
 /// The attribute `source.address`.
 const SOURCE_ADDRESS: u32 = 24;
+/// The attribute `xds.route_name`.
+const ROUTE_NAME: u32 = 61;
 /// The filter state that has the metadata of `jwt_authn` as JSON. Modules cannot read nested metadata themselves.
 const CLAIMS: &str = "ombre.claims";
 /// Far more than Envoy lets a request have.
@@ -93,6 +95,7 @@ callbacks! {
     http_set_filter_state_bytes(Opaque, Buffer<'_>, Buffer<'_>) -> bool;
     http_send_response(Opaque, u32, *const Header<'_>, usize, Buffer<'_>, Buffer<'_>);
     http_clear_route_cache(Opaque);
+    http_clear_route_cluster_cache(Opaque);
     http_filter_increment_counter(Opaque, usize, Opaque, usize, u64) -> u32;
     http_filter_config_define_counter(Opaque, Buffer<'_>, Opaque, usize, &mut usize) -> u32;
     http_filter_config_define_histogram(Opaque, Buffer<'_>, Opaque, usize, &mut usize) -> u32;
@@ -235,6 +238,16 @@ impl HttpStream for Host<Request> {
         *buffer = namespace.map_or_else(|_| Vec::new(), |it| claims::from_json(&it));
     }
 
+    fn route_cluster(&self, buffer: &mut Vec<u8>) {
+        self.text(ExchangeText::Cluster, buffer);
+    }
+
+    fn route_name(&self, buffer: &mut Vec<u8>) {
+        let mut found = Buffer::default();
+        unsafe { http_filter_get_attribute_string(self.envoy, ROUTE_NAME, &mut found) };
+        bytes(found).clone_into(buffer);
+    }
+
     fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]) {
         let (all, body, details) = (lend_headers(&headers), lend(body), lend("ombre"));
         unsafe { http_send_response(self.envoy, status, all.as_ptr(), all.len(), body, details) };
@@ -254,6 +267,10 @@ impl HttpResponse for Host<Request> {
 impl RequestHost for Host<Request> {
     fn clear_route_cache(&self) {
         unsafe { http_clear_route_cache(self.envoy) };
+    }
+
+    fn clear_route_cluster_cache(&self) {
+        unsafe { http_clear_route_cluster_cache(self.envoy) };
     }
 
     fn id(&self) -> u64 {
@@ -336,6 +353,10 @@ impl BootstrapHost for Host<MainThread> {
     /// Envoy 1.38 has neither attribute, and logs an error when asked for one. It is known by the callbacks that it lacks.
     fn tells_endings(&self) -> bool {
         self.kind.is_later
+    }
+
+    fn start_serving(&self) {
+        unsafe { bootstrap_extension_config_signal_init_complete(self.envoy) };
     }
 }
 

@@ -10,6 +10,7 @@ use ombre_filter::documents::{Inbox, LatestRevisions};
 use ombre_filter::metrics::FilterMetrics;
 use ombre_filter::outcomes::{Reporter, TICK, Uplink, Uploader};
 use ombre_filter::poller::{Poller, Workers, WorkersReport};
+use ombre_filter::startup::LONGEST_WAIT;
 use ombre_plan::document::{Kind, Revision};
 use ombre_plan::filter_kind::FilterKind;
 
@@ -32,6 +33,17 @@ struct Running<H> {
     reporter: Reporter,
     uploader: Uploader,
     uplink: Uplink,
+    startup: Startup,
+}
+
+/// Envoy opens its listeners when it has a policy, or has waited long enough for one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Startup {
+    /// Envoy still loads its configuration.
+    Loading,
+    /// The time of the first tick.
+    Waiting(u64),
+    Serving,
 }
 
 enum Role<H> {
@@ -77,15 +89,17 @@ impl<H: BootstrapHost> Bootstrap<H> {
             };
             let config = PollerConfig { cluster, token };
             let poller = Poller::new(host, workers, config, &uplink.node, &SWITCHES);
-            Role::Poller(Box::new(poller))
+            Role::Poller(Box::new(poller.with_last_known()))
         };
         outcomes::set_reported(role.host().tells_endings());
-        let running = Running {
+        let mut running = Running {
             uploader: Uploader::new(role.host()),
             role,
             reporter,
             uplink,
+            startup: Startup::Loading,
         };
+        running.start_serving();
         running.set_timer();
         let running = RefCell::new(Some(running));
         Ok(Self { running, panics })
@@ -95,6 +109,10 @@ impl<H: BootstrapHost> Bootstrap<H> {
         self.with_running(|running| {
             // Envoy's timer fires once. It is set again first, so that a panic does not end the polls.
             running.set_timer();
+            if running.startup == Startup::Loading {
+                running.startup = Startup::Waiting(running.role.host().now_ms());
+            }
+            running.start_serving();
             self.panics.update(running.role.host());
             if let Role::Poller(poller) = &mut running.role {
                 poller.on_tick();
@@ -132,6 +150,21 @@ impl<H: BootstrapHost> Bootstrap<H> {
 }
 
 impl<H: BootstrapHost> Running<H> {
+    /// Ends the wait for the first policy when it is over.
+    fn start_serving(&mut self) {
+        let host = self.role.host();
+        let waited = match self.startup {
+            Startup::Loading => Duration::ZERO,
+            Startup::Waiting(since) => Duration::from_millis(host.now_ms().abs_diff(since)),
+            Startup::Serving => return,
+        };
+        let lacks_policy = matches!(&self.role, Role::Poller(poller) if !poller.has_policy());
+        if !lacks_policy || waited >= LONGEST_WAIT {
+            host.start_serving();
+            self.startup = Startup::Serving;
+        }
+    }
+
     fn report_period(&self) -> Option<Duration> {
         process::report_period().filter(|_| self.role.host().tells_endings())
     }
@@ -150,7 +183,11 @@ impl<H: BootstrapHost> Running<H> {
     /// Poller and reporter share one timer. Over xDS nothing else tells the reporter that a plan has begun to count.
     fn set_timer(&self) {
         self.role.host().tick_every(match &self.role {
-            Role::Poller(poller) if self.report_period().is_none() => poller.period(),
+            Role::Poller(poller)
+                if self.report_period().is_none() && self.startup == Startup::Serving =>
+            {
+                poller.period()
+            }
             Role::Poller(poller) => poller.period().min(TICK),
             Role::Reporter(_) => TICK,
         });

@@ -3,7 +3,7 @@
 
 use std::io;
 
-use ombre_filter::config::{DOCUMENTS, Token, WeakSecret};
+use ombre_filter::config::{DOCUMENTS, NoSecret, Token, WeakSecret};
 use ombre_plan::active::ApplyError;
 use serde::Deserialize;
 
@@ -38,6 +38,8 @@ pub(crate) struct FilterOptions {
     pub(crate) routes_by_cluster_only: bool,
     /// The first part of the value that twin routes match. With it the listener needs no other lines of ombre's.
     pub(crate) secret: Option<Token>,
+    /// Whether cluster specifiers match that value, instead of twin routes.
+    pub(crate) specifier: bool,
 }
 
 /// Why a configuration was rejected. Envoy does not start with it; over xDS it keeps the one before.
@@ -51,6 +53,8 @@ pub(crate) enum ModuleConfigError {
     Filter(#[source] serde_json::Error),
     #[error("`filter_config`: {0}")]
     Secret(#[from] WeakSecret),
+    #[error("`filter_config`: {0}")]
+    NoSecret(#[from] NoSecret),
     #[error("`filter_config`: {0}; use the controller and the module of one release")]
     Documents(#[from] ApplyError),
     #[error("the thread that ends freezes cannot start: {0}; allow Envoy one more thread")]

@@ -52,6 +52,7 @@ impl ModuleFilter {
                 FilterOptions::default(),
             ),
         };
+        let form = Form::with_secret(options.secret, options.specifier)?;
         let plan = process::plan(source)?;
         let (metrics, panics) = (FilterMetrics::define(host), PanicCounter::define(host));
         if let FilterConfig::Documents(joined) = config {
@@ -59,11 +60,11 @@ impl ModuleFilter {
         } else {
             POLLED.fetch_add(1, Ordering::Relaxed);
         }
-        MATCHED.fetch_add(options.secret.is_some().into(), Ordering::Relaxed);
+        MATCHED.fetch_add(form.is_some().into(), Ordering::Relaxed);
         Ok(Self {
             plan,
             source,
-            form: options.secret.map_or(Form::Listener, Form::Match),
+            form: form.unwrap_or_default(),
             routes_by_cluster_only: options.routes_by_cluster_only,
             metrics,
             panics,
@@ -97,9 +98,13 @@ impl ModuleFilter {
             if let Some(counted) = buffers.take_counted() {
                 outcomes::record(|recorder| recorder.on_request(host, host.id(), counted));
             }
-            if let Some(headers) = buffers.take_response() {
-                Self::with_responses(|responses| responses.keep(host.id(), headers));
-            }
+            let headers = buffers.take_response();
+            Self::with_responses(|responses| {
+                if let Some(headers) = headers {
+                    responses.keep(host.id(), headers);
+                }
+                responses.follow_redirect(host, host.id());
+            });
             flow
         });
         self.panics.update(host);
@@ -108,8 +113,10 @@ impl ModuleFilter {
             Flow::Continue(Edited::Headers) => !self.routes_by_cluster_only,
             Flow::Continue(Edited::Nothing) | Flow::Answered => false,
         };
-        if may_have_other_route {
-            host.clear_route_cache();
+        match self.form {
+            _ if !may_have_other_route => {}
+            Form::Specifier(_) => host.clear_route_cluster_cache(),
+            _ => host.clear_route_cache(),
         }
         flow
     }

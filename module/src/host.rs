@@ -8,6 +8,8 @@ use ombre_filter::host::{Counters, Entropy, HttpCalls, HttpStream, Timer, Upload
 pub(crate) trait RequestHost: HttpStream + Counters + Entropy {
     /// Makes Envoy select the route again. For wasm Envoy does that by itself, after any change of a header.
     fn clear_route_cache(&self);
+    /// Makes Envoy ask the route's cluster specifier again. The route stays, whatever the headers are now.
+    fn clear_route_cluster_cache(&self);
     /// Names the request until it ends.
     fn id(&self) -> u64;
 }
@@ -18,6 +20,8 @@ pub(crate) trait BootstrapHost: Timer + HttpCalls + Uploads + Counters + Entropy
     fn concurrency(&self) -> usize;
     /// Whether this Envoy tells a module how a request ended.
     fn tells_endings(&self) -> bool;
+    /// Lets Envoy open its listeners. Call it once.
+    fn start_serving(&self);
 }
 
 /// The wall clock, which the module reads without Envoy.

@@ -148,6 +148,9 @@ pub struct Service {
     /// The clusters of its versions.
     #[serde(default)]
     pub clusters: Vec<String>,
+    /// The clusters that its `bind` lists. Empty when its routes say which requests it takes.
+    #[serde(default)]
+    pub bind: Vec<String>,
     /// The cluster of its default version.
     #[serde(default)]
     pub default_cluster: String,

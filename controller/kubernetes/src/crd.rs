@@ -66,6 +66,13 @@ pub fn definition() -> Value {
 fn spec() -> Value {
     let mut spec = Value::from(schema::<RawService>());
     replace(&mut spec, "name", "deployments", schema::<Deployments>());
+    // A Release takes its requests by `routes`.
+    if let Some(Value::Object(properties)) = spec.get_mut("properties") {
+        properties.remove("bind");
+    }
+    if let Some(Value::Array(required)) = spec.get_mut("required") {
+        required.insert(0, json!("routes"));
+    }
     if let Some(version) = spec.pointer_mut("/properties/versions/items") {
         replace(version, "cluster", "service", schema::<ServiceRef>());
         let required = version.get_mut("required").and_then(Value::as_array_mut);

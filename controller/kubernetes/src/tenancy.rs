@@ -19,6 +19,10 @@ pub(crate) struct Tenant<'s> {
 impl Tenant<'_> {
     /// Reports what the namespace may not do.
     pub(crate) fn check(&self, at: &Field<'_>, service: &RawService) {
+        if service.bind.is_some() {
+            at.key("bind")
+                .error("could take the requests of other namespaces: list `routes` instead");
+        }
         for (at, route) in at.key("routes").items(&service.routes) {
             self.check_hosts(&at.key("hosts"), &route.hosts);
             check_methods(&at, route);

@@ -6,7 +6,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::{Extension, Json};
-use ombre_language::explain::{Explanation, Question, explain_client, read_trace};
+use ombre_language::explain::{Explanation, Question, explain_routed, read_trace};
 use ombre_plan::active::{ActivePlan, ApplyError};
 use ombre_plan::document::{Kind, Revision, seal};
 use ombre_plan::targeting::KnownClient;
@@ -40,6 +40,14 @@ struct TraceRequest {
     trace: String,
 }
 
+/// A valid request, with what Envoy would know of it.
+#[derive(Clone)]
+struct Asked {
+    question: Question,
+    client: KnownClient,
+    cluster: Option<String>,
+}
+
 /// `POST /v1/explain/trace`. The answer has only what the trace has, so any service may be in it.
 #[utoipa::path(post, path = "/v1/explain/trace", operation_id = "explain_trace", tag = "policy",
     request_body = TraceRequest,
@@ -62,9 +70,13 @@ pub async fn explain(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<ExplainResponse>, ApiError> {
     let request: ExplainRequest = body::json(body, "a request")?;
-    let question = request
-        .question()
-        .and_then(|it| Ok((it, request.client()?)));
+    let question = request.question().and_then(|question| {
+        Ok(Asked {
+            question,
+            client: request.client()?,
+            cluster: request.cluster.clone(),
+        })
+    });
     let question = question.map_err(|error| ApiError::bad_request(error.to_string()))?;
     let published = app.publisher.documents().subscribe(Kind::Policy);
     let document = published.borrow().clone().ok_or_else(ApiError::no_policy)?;
@@ -127,12 +139,17 @@ async fn decisions_at(
 fn answer(
     policy: &[u8],
     decisions: Option<&[u8]>,
-    (question, client): &(Question, KnownClient),
+    asked: &Asked,
 ) -> Result<Explanation, ApplyError> {
     let mut active = ActivePlan::default();
     active.apply(policy)?;
     if let Some(decisions) = decisions {
         active.apply(decisions)?;
     }
-    Ok(explain_client(active.snapshot(), question, client))
+    Ok(explain_routed(
+        active.snapshot(),
+        &asked.question,
+        &asked.client,
+        asked.cluster.as_deref(),
+    ))
 }

@@ -37,6 +37,9 @@ pub struct ExplainRequest {
     /// The `payload_in_metadata` of the provider that would have verified them. `payload` if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payload: Option<String>,
+    /// The cluster that Envoy's route leads to. It is needed when several services have `bind`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
 }
 
 /// Why a request is not valid.
@@ -89,6 +92,7 @@ impl ExplainRequest {
             address: None,
             claims: None,
             payload: None,
+            cluster: None,
         })
     }
 
@@ -164,6 +168,7 @@ mod tests {
             address: None,
             claims: None,
             payload: None,
+            cluster: None,
         }
     }
 

@@ -163,6 +163,7 @@ fn policy_status(
     let requests = ServiceRequests::new(policy, snapshot);
     let now = wall();
     let files: BTreeMap<&str, &str> = policy.files_of_services().collect();
+    let bindings: BTreeMap<&str, &[String]> = policy.bindings().collect();
     let mut lanes = lanes(active, snapshot);
     let mut experiments = BTreeMap::<_, Vec<_>>::new();
     for experiment in app.experiments_of(principal) {
@@ -194,6 +195,7 @@ fn policy_status(
                 .collect(),
             silence: requests.none_since(name),
             clusters: needs.clusters.into_iter().map(str::to_owned).collect(),
+            bind: bindings.get(name).copied().unwrap_or_default().to_vec(),
             default_cluster: needs.default_cluster.to_owned(),
             reads_tag: needs.reads_tag,
             reads_address: needs.reads_address,

@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 
 use ombre_api::views::Described;
-use ombre_language::explain::{explain_client, read_trace};
+use ombre_language::explain::{explain_routed, read_trace};
 use ombre_language::policy::SlotTables;
 use ombre_plan::active::ActivePlan;
 use ombre_plan::decisions::DecisionTable;
@@ -56,6 +56,9 @@ pub struct ExplainArgs {
     /// A request header, as `name: value`. May be repeated.
     #[arg(short = 'H', long = "header", value_name = "NAME: VALUE")]
     pub headers: Vec<String>,
+    /// The cluster that Envoy's route leads to. Required when several services have `bind`.
+    #[arg(long, value_name = "NAME", conflicts_with = "trace")]
+    pub cluster: Option<String>,
     /// The client's IP address, for audiences that match on it. If omitted, the request matches no address range.
     #[arg(long, value_name = "IP", conflicts_with = "trace")]
     pub address: Option<String>,
@@ -85,6 +88,7 @@ pub fn run(args: &ExplainArgs, output: OutputFormat) -> anyhow::Result<()> {
         address: args.address.clone(),
         claims: args.claims.clone(),
         payload: args.payload.clone(),
+        cluster: args.cluster.clone(),
         ..ExplainRequest::new(&args.method, url, &args.headers)?
     };
     // Also checked before a controller is asked, so that a mistake is reported without one.
@@ -111,7 +115,12 @@ pub fn run(args: &ExplainArgs, output: OutputFormat) -> anyhow::Result<()> {
     let compiled = Compiled::from_files(&args.policies, &slots)?;
     let mut active = ActivePlan::default();
     active.replace(compiled.plan, Revision::default(), DecisionTable::default());
-    let explanation = explain_client(active.snapshot(), &question, &client);
+    let explanation = explain_routed(
+        active.snapshot(),
+        &question,
+        &client,
+        args.cluster.as_deref(),
+    );
     output.print(&explanation, &explanation)
 }
 

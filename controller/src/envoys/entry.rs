@@ -19,7 +19,7 @@ const LONGEST_CRASH: usize = 8192;
 /// What the polls of an Envoy say of its filter entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EntryReport {
-    /// Whether twin routes follow its decisions, instead of `cluster_header`.
+    /// Whether cluster specifiers or twin routes follow its decisions, instead of `cluster_header`.
     pub routes_by_match: bool,
     /// The number of its workers whose filter has crashed. Their requests take the original routes.
     pub crashed_workers: u32,
@@ -27,6 +27,9 @@ pub struct EntryReport {
     pub bypass_clusters: Option<Vec<String>>,
     /// Whether its filter is older than audiences, and so rejects a policy that has some.
     pub predates_audiences: bool,
+    /// Whether its filter is older than `bind`, and so rejects a policy that has it.
+    #[serde(default)]
+    pub predates_bindings: bool,
 }
 
 impl EntryReport {
@@ -42,6 +45,7 @@ impl EntryReport {
             crashed_workers,
             bypass_clusters: (crashed_workers > 0 && clusters != ["*"]).then_some(clusters),
             predates_audiences: !headers.contains_key("x-ombre-audiences"),
+            predates_bindings: !headers.contains_key("x-ombre-bindings"),
         }
     }
 }
@@ -66,11 +70,15 @@ impl Envoys {
         self.refused(policy, Policy::rewrites_refused_by, |it| it.routes_by_match)
     }
 
-    /// The services with audiences, if the filter of an Envoy that serves is too old for them.
-    pub(crate) fn refused_audiences(&self, policy: &Policy) -> Vec<Problem> {
-        self.refused(policy, Policy::audiences_refused_by, |it| {
-            it.predates_audiences
-        })
+    /// The services that the filter of an Envoy that serves is too old for.
+    pub(crate) fn too_new(&self, policy: &Policy) -> Vec<Problem> {
+        let audiences = self.refused(policy, Policy::audiences_refused_by, |report| {
+            report.predates_audiences
+        });
+        let bindings = self.refused(policy, Policy::bindings_refused_by, |report| {
+            report.predates_bindings
+        });
+        [audiences, bindings].concat()
     }
 
     fn refused(
@@ -99,7 +107,7 @@ pub struct FilterCheck<C> {
 impl<C: PolicyCheck> PolicyCheck for FilterCheck<C> {
     async fn check(&self, policy: &Policy) -> Result<(), Problems> {
         let mut problems = self.envoys.refused_rewrites(policy);
-        problems.extend(self.envoys.refused_audiences(policy));
+        problems.extend(self.envoys.too_new(policy));
         if let Err(found) = self.and.check(policy).await {
             problems.extend(found.iter().cloned());
         }

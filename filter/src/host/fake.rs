@@ -208,6 +208,10 @@ impl HttpStream for FakeHost {
         self.trace.replace(Some(trace.to_owned()));
     }
 
+    fn route_cluster(&self, buffer: &mut Vec<u8>) {
+        self.text(ExchangeText::Cluster, buffer);
+    }
+
     fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]) {
         self.replies.borrow_mut().push(Reply {
             status,

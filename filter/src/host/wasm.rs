@@ -224,6 +224,14 @@ impl HttpStream for WasmHost {
         read_property("metadata", buffer);
     }
 
+    fn route_cluster(&self, buffer: &mut Vec<u8>) {
+        self.text(ExchangeText::Cluster, buffer);
+    }
+
+    fn route_name(&self, buffer: &mut Vec<u8>) {
+        read_property("xds\0route_name", buffer);
+    }
+
     fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]) {
         let _ = hostcalls::send_http_response(status, headers, Some(body));
     }

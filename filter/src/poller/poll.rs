@@ -44,6 +44,11 @@ impl Poll {
         matches!(self.phase, PollPhase::Waiting { token, .. } if token == answered)
     }
 
+    /// Whether its last attempt failed.
+    pub(super) const fn has_failed(&self) -> bool {
+        self.failures > 0
+    }
+
     /// Whether it was sent and not answered yet.
     pub(super) fn is_waiting(&self) -> bool {
         matches!(self.phase, PollPhase::Waiting { .. })

@@ -9,8 +9,7 @@ use super::{
     Buffer, EnvoyLog, Header, Host, MainThread, Opaque, SUCCESS,
     bootstrap_extension_config_define_counter, bootstrap_extension_config_define_histogram,
     bootstrap_extension_config_increment_counter,
-    bootstrap_extension_config_record_histogram_value,
-    bootstrap_extension_config_signal_init_complete, bootstrap_extension_timer_new, bytes,
+    bootstrap_extension_config_record_histogram_value, bootstrap_extension_timer_new, bytes,
     http_filter_config_define_counter, http_filter_config_define_histogram, items, later,
 };
 use crate::bootstrap::Bootstrap;
@@ -87,8 +86,6 @@ hooks! {
     }
 
     fn bootstrap_extension_config_new(envoy: Opaque, _: Buffer<'_>, config: Buffer<'_>) -> Option<Box<Extension>> {
-        // Envoy serves nothing before this signal, and must serve without the controller.
-        unsafe { bootstrap_extension_config_signal_init_complete(envoy) };
         let timer = ptr::NonNull::new(unsafe { bootstrap_extension_timer_new(envoy) })?.as_ptr();
         let define = [bootstrap_extension_config_define_counter, bootstrap_extension_config_define_histogram];
         let record = [bootstrap_extension_config_increment_counter, bootstrap_extension_config_record_histogram_value];

@@ -290,6 +290,8 @@ export! {
         envoy(|it| (it.reply, it.headers) = (Some(status), copy_headers(headers, count)));
     }
 
+    http_clear_route_cluster_cache: fn(_: Opaque) -> () {}
+
     http_clear_route_cache: fn(_: Opaque) -> () { envoy(|it| it.is_route_cleared = true) }
 
     http_filter_config_define_counter | http_filter_config_define_histogram

@@ -29,6 +29,9 @@ pub fn compile(policy: &Policy, slots: &SlotTables) -> Plan {
     }
     plan.methods(&policy.methods);
     for (number, item) in policy.services.iter().enumerate() {
+        if !item.bind.is_empty() {
+            bind(&mut plan, item);
+        }
         for route in &item.routes {
             let options = RouteOptions {
                 version_segment: route.template.position("version"),
@@ -60,6 +63,24 @@ pub(crate) fn compile_alone(written: &Service, slots: &SlotTables) -> Plan {
     plan.rest(root, Methods::ANY, route);
     plan.service(service(written, slots));
     plan.finish()
+}
+
+/// Requests outside its routes are named after the service, unless one of those routes is.
+fn bind(plan: &mut PlanBuilder, service: &Service) {
+    let suffix = if service.has_route(&service.name) {
+        ".*"
+    } else {
+        ""
+    };
+    let options = RouteOptions {
+        caching: service.caching,
+        ..RouteOptions::default()
+    };
+    plan.bind(
+        service.bound_clusters(),
+        &format!("{}{suffix}", service.name),
+        options,
+    );
 }
 
 /// Adds a route to the tree of a host.

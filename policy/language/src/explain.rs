@@ -1,6 +1,7 @@
 //! Explains the decision about a request. The decision comes from the same code that runs in Envoy.
 
 mod audiences;
+mod routed;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,7 +10,7 @@ use ombre_plan::active::{ActivePlan, PlanSnapshot, Scratch};
 use ombre_plan::hash::SLOTS;
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::routing::Routing;
-use ombre_plan::targeting::KnownClient;
+use ombre_plan::targeting::{Client, KnownClient};
 pub use ombre_plan::trace::TraceError;
 use ombre_plan::trace::{
     RefusedTrace, RequestedTrace, RoutedTrace, Trace, TracedVerdict, UnitTrace,
@@ -17,6 +18,8 @@ use ombre_plan::trace::{
 use ombre_plan::verdict::{Reason, Verdict};
 use schemars::JsonSchema;
 use serde::Serialize;
+
+pub use routed::explain_routed;
 
 /// The header by which Envoy selects the cluster.
 const CLUSTER_HEADER: &str = "x-ombre-cluster";
@@ -97,6 +100,10 @@ pub fn explain_client(
     question: &Question,
     client: &KnownClient,
 ) -> Explanation {
+    explain_routed(plan, question, client, None)
+}
+
+fn explain_for(plan: &PlanSnapshot, question: &Question, client: &dyn Client) -> Explanation {
     let (headers, mut scratch) = (question.encoded(), Scratch::default());
     let trace = Trace::of(decide(plan, &headers, client, &mut scratch, [0; 16]));
     let mut explanation = Explanation::of(&trace);
@@ -156,17 +163,19 @@ impl Question {
 fn decide<'a>(
     plan: &'a PlanSnapshot,
     headers: &'a [u8],
-    client: &KnownClient,
+    client: &dyn Client,
     scratch: &'a mut Scratch,
     entropy: [u8; 16],
 ) -> Verdict<'a> {
-    plan.decide_for(
-        Routing::ClusterHeader,
-        HeaderMap::new(headers),
-        client,
-        scratch,
-        || entropy,
-    )
+    // Only Envoy's own routes lead a request to a cluster before the filter has seen it.
+    let routing = if client.cluster().is_empty() {
+        Routing::ClusterHeader
+    } else {
+        Routing::Match
+    };
+    plan.decide_for(routing, HeaderMap::new(headers), client, scratch, || {
+        entropy
+    })
 }
 
 /// Explains the decision about a request that went through Envoy. `value` is the response header

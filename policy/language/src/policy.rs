@@ -2,6 +2,7 @@
 //! Only [`crate::load`] creates it, so other code does not check again.
 
 pub(crate) mod audience;
+mod binding;
 mod calendar;
 pub(crate) mod cluster;
 mod cohorts;
@@ -127,6 +128,15 @@ impl Policy {
             let routes = service.routes.iter();
             routes.map(|route| (route.name.as_str(), service.name.as_str()))
         })
+    }
+
+    /// The bound services, each with the clusters that its `bind` lists.
+    pub fn bindings(&self) -> impl Iterator<Item = (&str, &[String])> {
+        let bound = self
+            .services
+            .iter()
+            .filter(|service| !service.bind.is_empty());
+        bound.map(|service| (service.name.as_str(), service.bind.as_slice()))
     }
 
     /// The names of the services, each with the file that defines it.

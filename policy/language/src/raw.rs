@@ -78,7 +78,11 @@ pub struct RawPolicy {
 pub struct RawService {
     /// The name, unique over all policy files.
     pub name: String,
-    /// The requests that belong to the service.
+    /// The Envoy clusters that routes name for this service. It then takes every request whose route in Envoy leads to
+    /// one of them, or to the cluster of one of its versions.
+    pub bind: Option<Vec<String>>,
+    /// The requests that belong to the service. With `bind` they are optional, and only name parts of it.
+    #[serde(default)]
     pub routes: Vec<RawRoute>,
     /// The versions that serve them, 1 to 64.
     pub versions: Vec<RawVersion>,

@@ -15,7 +15,7 @@ use std::cell::OnceCell;
 use crate::decisions::ServiceDecision;
 use crate::headers::{HeaderMap, Single};
 use crate::path::{self, Segments};
-use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan};
+use crate::plan::{Binding, Cohort, Plan, RoutePlan, ServicePlan};
 use crate::request::{Field, RequestView};
 use crate::routing::Routing;
 use crate::snapshot::PlanSnapshot;
@@ -32,6 +32,7 @@ use ranking::Offers;
 pub struct Scratch {
     path: Vec<u8>,
     value: Vec<u8>,
+    route_name: Vec<u8>,
     cohorts: Vec<Cohort>,
     admitter: Admitter,
 }
@@ -60,24 +61,40 @@ impl PlanSnapshot {
     ) -> Verdict<'a> {
         let (switches, buffer) = (&self.switches, &mut scratch.value);
         let (admitter, cohorts) = (&mut scratch.admitter, &mut scratch.cohorts);
+        let plan = self.plan.as_deref();
+        let binding = plan.and_then(|plan| plan.binding(client.cluster()));
+        if binding.is_none() && self.passes(client.cluster()) {
+            return Verdict::Pass;
+        }
         let request = RequestView::read(headers);
+        let scope = Scope { routing, binding };
         let mut segments = Segments::new();
         let is_plain = path::split(request.path, &mut scratch.path, &mut segments);
         if !is_plain | self.disables_any()
-            && let Some(refusal) = self.refuse_path(routing, &request, &segments, is_plain, buffer)
+            && let Some(refusal) = self.refuse_path(scope, &request, &segments, is_plain, buffer)
         {
             return Verdict::Refuse(refusal);
         }
-        let Some(plan) = self.plan.as_deref() else {
+        let Some(plan) = plan else {
             return Verdict::Pass;
         };
         let host = request.authority();
         let method = plan.asked_method(&request);
-        let Some((number, route, service)) = plan.find(host, &segments, method) else {
+        let found = scope.find(|binding| plan.find(binding, host, &segments, method));
+        let (number, route, route_name) = match (found, binding) {
+            (Some((number, route, _)), _) => (Some(number), route, plan.route_name(route)),
+            (None, Some(binding)) => {
+                let name = &mut scratch.route_name;
+                client.route_name(name);
+                (None, &binding.rest, plan.rest_name(binding, name))
+            }
+            (None, None) => return Verdict::Pass,
+        };
+        let Some(service) = plan.services().get(route.service as usize) else {
             return Verdict::Pass;
         };
         let decision = self.decisions.service(route.service);
-        if decision.disables(number) {
+        if number.is_some_and(|number| decision.disables(number)) {
             return Verdict::Refuse(refusal(RefusalReason::DisabledRoute, 404, Some(service)));
         }
         let admission = match &service.extension.targeting {
@@ -104,12 +121,33 @@ impl PlanSnapshot {
                 request,
                 cohorts,
                 route,
+                route_name,
+                is_bound: binding.is_some_and(|binding| binding.rest.service == route.service),
                 service,
                 choice,
                 buffer,
             }),
             Err(refusal) => Verdict::Refuse(refusal),
         }
+    }
+}
+
+/// The routes that a request can match.
+#[derive(Clone, Copy)]
+struct Scope<'a> {
+    routing: Routing,
+    /// The service that is bound to the cluster of Envoy's route.
+    binding: Option<&'a Binding>,
+}
+
+impl<'a> Scope<'a> {
+    /// Searches the routes of the bound service, or else those of the unbound ones. A route with `cluster_header` leads
+    /// to its default cluster only until the filter names another, so there the unbound services come first.
+    #[inline]
+    fn find<T>(self, search: impl Fn(Option<&'a Binding>) -> Option<T>) -> Option<T> {
+        let unbound_first = self.binding.is_some() && self.routing == Routing::ClusterHeader;
+        let unbound = unbound_first.then(|| search(None)).flatten();
+        unbound.or_else(|| search(self.binding))
     }
 }
 

@@ -1,6 +1,7 @@
 //! The compiled policy: flat tables that classify requests. The controller compiles them, so that a
 //! worker applies a policy without parsing or building anything.
 
+mod bindings;
 mod builder;
 mod encoding;
 pub(crate) mod paths;
@@ -16,8 +17,10 @@ use crate::outcomes::CountingPlan;
 use crate::request::{Field, RequestView};
 use crate::token::TokenPlan;
 use crate::vocabulary::{Caching, Methods, Writes};
+pub(crate) use bindings::Binding;
+use bindings::Bindings;
 pub use builder::{NodeId, PlanBuilder};
-use paths::{AskedMethod, Paths};
+use paths::{AskedMethod, Paths, Tree};
 pub use service::{
     Cohort, ExperimentPlan, GroupPlan, HeaderNames, LayerPlan, MintPlan, RolloutPlan,
     ServiceExtension, ServicePlan, SharedColorSource, VaryPlan, VerificationPlan, VersionPlan,
@@ -43,6 +46,8 @@ pub struct Plan {
     pub(crate) counting: CountingPlan,
     #[serde(skip)]
     pub(crate) measuring: MeasuringPlan,
+    #[serde(skip)]
+    bindings: Bindings,
 }
 
 /// A route, without its path: that is in `paths`.
@@ -111,25 +116,33 @@ impl Plan {
         self.token_headers = headers;
     }
 
+    /// The routes of a bound service, or else those of all services that are not bound.
+    fn tree(&self, binding: Option<&Binding>) -> Tree {
+        binding.map_or_else(|| self.paths.unbound(), |binding| binding.tree)
+    }
+
     /// The most specific route for a request, its number and its service.
     #[inline]
     pub(crate) fn find(
         &self,
+        binding: Option<&Binding>,
         host: &[u8],
         path: &[&[u8]],
         method: AskedMethod,
     ) -> Option<(u32, &RoutePlan, &ServicePlan)> {
-        self.route(self.paths.find(host, path, method)?)
+        self.route(self.paths.find(self.tree(binding), host, path, method)?)
     }
 
     /// The route that a server may see that compares paths less strictly.
     pub(crate) fn find_leniently(
         &self,
+        binding: Option<&Binding>,
         host: &[u8],
         path: &[&[u8]],
         method: AskedMethod,
     ) -> Option<(u32, &RoutePlan, &ServicePlan)> {
-        self.route(self.paths.find_leniently(host, path, method)?)
+        let tree = self.tree(binding);
+        self.route(self.paths.find_leniently(tree, host, path, method)?)
     }
 
     /// The set of this one method.

@@ -2,10 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The header that twin routes match.
+/// The header that cluster specifiers and twin routes match.
 pub const ROUTE_HEADER: &str = "x-ombre-route";
 /// The response header in which a route names its version's cluster, where Envoy's clusters have other names.
 pub const BACKEND_HEADER: &str = "x-ombre-backend";
+/// The file beside the local socket in which a controller keeps its documents, [joined](crate::document::join).
+pub const LAST_KNOWN_FILE: &str = "last-known";
+/// The path at which an upstream filter of the controller's cluster answers with [`LAST_KNOWN_FILE`].
+pub const LAST_KNOWN_PATH: &str = "/v1/delivery/last-known";
 /// The fewest characters of a secret.
 pub const SHORTEST_SECRET: usize = 16;
 
@@ -16,7 +20,7 @@ pub enum Routing {
     /// A route takes its cluster from `x-ombre-cluster`.
     #[default]
     ClusterHeader,
-    /// Each route has a twin in front of it for every cluster, which matches [`ROUTE_HEADER`].
+    /// A cluster specifier, or a twin of the route for every cluster, matches [`ROUTE_HEADER`].
     Match,
 }
 
@@ -24,4 +28,10 @@ pub enum Routing {
 /// service keeps a twin from following the decision for another service with the same cluster.
 pub const fn route_value<'a>(secret: &'a str, service: &'a str, cluster: &'a str) -> [&'a str; 5] {
     [secret, "/", service, "/", cluster]
+}
+
+/// The value of [`ROUTE_HEADER`] for a cluster specifier, in pieces. It names no service, so that Envoy keeps no copy of
+/// that name.
+pub const fn specifier_value<'a>(secret: &'a str, cluster: &'a str) -> [&'a str; 3] {
+    [secret, "/", cluster]
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::decisions::DecisionTable;
 use crate::document::Revision;
 use crate::headers::{HeaderMap, Single};
-use crate::plan::Plan;
+use crate::plan::{Plan, ServicePlan};
 use crate::switches::Switches;
 use crate::token::{DEBUG_HEADER, STAGE_HEADER, SentToken};
 use crate::vocabulary::is_unsafe_method;
@@ -24,6 +24,29 @@ pub struct PlanSnapshot {
 }
 
 impl PlanSnapshot {
+    /// Whether decisions depend on [`Client::cluster`](crate::targeting::Client::cluster).
+    pub fn binds_clusters(&self) -> bool {
+        self.plan.as_deref().is_some_and(Plan::binds_any)
+    }
+
+    /// The services that are bound to clusters.
+    pub fn bound_services(&self) -> impl Iterator<Item = &ServicePlan> {
+        self.plan.iter().flat_map(|plan| plan.bound_services())
+    }
+
+    /// Whether every request passes whose route leads to this cluster, so that its headers do not matter.
+    #[inline]
+    pub fn passes(&self, cluster: &[u8]) -> bool {
+        let is_foreign = |plan: &Plan| plan.binds_all() && plan.binding(cluster).is_none();
+        self.plan.as_deref().is_some_and(is_foreign) && !self.switches.disable_paths()
+    }
+
+    /// Whether the policy has any token.
+    pub fn has_tokens(&self) -> bool {
+        let plan = self.plan.as_deref();
+        plan.is_some_and(|plan| !plan.token_headers.is_empty())
+    }
+
     /// Whether a request is a write, and writes to some version are refused.
     pub fn may_refuse_write(&self, headers: HeaderMap<'_>) -> bool {
         let method = headers.single(b":method").value().unwrap_or_default();

@@ -73,12 +73,20 @@ pub enum Effect {
     },
 }
 
-/// What Envoy knows of a client beside the request's headers. It is asked only for services whose conditions need it.
+/// What Envoy knows of a request beside its headers. It is asked only for services that need it.
 pub trait Client {
     /// Replaces the content of the buffer by the address that Envoy trusts, as text with or without a port.
     fn address(&self, buffer: &mut Vec<u8>);
     /// Replaces the content of the buffer by the request's dynamic metadata, in the encoding of [`crate::claims`].
     fn metadata(&self, buffer: &mut Vec<u8>);
+    /// The cluster that Envoy's route leads to. By default there is none, and so no bound service takes the request.
+    fn cluster(&self) -> &[u8] {
+        b""
+    }
+    /// Replaces the content of the buffer by the name of Envoy's route. By default it has none.
+    fn route_name(&self, buffer: &mut Vec<u8>) {
+        buffer.clear();
+    }
 }
 
 /// A client outside Envoy. By default it has neither an address nor claims.

@@ -28,7 +28,7 @@ pub(crate) const MINTED_LENGTH: usize = 32;
     reason = "lives for one request; a box would allocate for each"
 )]
 pub enum Verdict<'a> {
-    /// No route matches: the request goes unchanged to Envoy's default cluster.
+    /// It belongs to no service, and goes unchanged where Envoy's route leads.
     Pass,
     /// It goes to a version.
     Route(Routed<'a>),
@@ -45,6 +45,9 @@ pub struct Routed<'a> {
     /// In the order of the layers.
     pub(crate) cohorts: &'a [Cohort],
     pub(crate) route: &'a RoutePlan,
+    pub(crate) route_name: &'a str,
+    /// Whether the service took the request by the cluster of Envoy's route.
+    pub(crate) is_bound: bool,
     pub(crate) service: &'a ServicePlan,
     pub(crate) choice: Choice<'a>,
     /// Where header values are built.
@@ -225,7 +228,8 @@ impl<'a> Routed<'a> {
             service: service.cloned(),
             experiments: experiments.collect(),
             version: self.choice.version,
-            route: self.plan.route_name(self.route).to_owned(),
+            route: self.route_name.to_owned(),
+            is_bound: self.is_bound,
             decided,
             unit,
         })

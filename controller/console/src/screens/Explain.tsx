@@ -9,7 +9,7 @@ import { parseClient, parseQuestion } from "./question";
 
 type Result = { asked: string; mayHaveBackticks: boolean; explanation: Schema["Explanation"] };
 
-async function explain(text: string, address: string, claims: string): Promise<Result> {
+async function explain(text: string, cluster: string, address: string, claims: string): Promise<Result> {
   const question = parseQuestion(text);
   return "trace" in question
     ? {
@@ -19,19 +19,24 @@ async function explain(text: string, address: string, claims: string): Promise<R
       }
     : {
         asked: `${question.method} ${question.url}`,
-        mayHaveBackticks: (text + claims).includes("`"),
-        ...(await send<"explain">("POST", "explain", { ...question, ...parseClient(address, claims) })),
+        mayHaveBackticks: (text + cluster + claims).includes("`"),
+        ...(await send<"explain">("POST", "explain", {
+          ...question,
+          ...parseClient(address, claims),
+          ...(cluster ? { cluster } : {}),
+        })),
       };
 }
 
 export function Explain() {
   const [text, setText] = useState("");
+  const [cluster, setCluster] = useState("");
   const [address, setAddress] = useState("");
   const [claims, setClaims] = useState("");
   const [result, setResult] = useState<Result | Error>();
   const submit = (event: Event) => {
     event.preventDefault();
-    explain(text, address, claims).then(setResult, setResult);
+    explain(text, cluster.trim(), address, claims).then(setResult, setResult);
   };
   return (
     <>
@@ -49,6 +54,10 @@ export function Explain() {
             onInput={(event) => setText(event.currentTarget.value)}
             onKeyDown={(event) => event.key === "Enter" && (event.ctrlKey || event.metaKey) && submit(event)}
           />
+        </label>
+        <label>
+          Cluster of Envoy's route, if several services have bind
+          <input placeholder="shop_v1" onInput={(event) => setCluster(event.currentTarget.value)} />
         </label>
         <details>
           <summary>Client address and JWT claims, for audiences that test them</summary>

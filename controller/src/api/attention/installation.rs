@@ -37,7 +37,7 @@ pub(super) fn all(app: &App, active: Option<&ActivePolicy>) -> Vec<Attention> {
         let text = format!("{problem} (until then it sends these requests to the original route)");
         found.push(Attention::new(&problem.file, text));
     }
-    for problem in app.envoys.refused_audiences(policy) {
+    for problem in app.envoys.too_new(policy) {
         let text = format!("{problem} (until then it rejects the policy)");
         found.push(Attention::new(&problem.file, text));
     }

@@ -13,7 +13,7 @@ use std::cell::{Cell, RefCell};
 
 use super::WasmHost;
 use crate::stream::Flow;
-use crate::vm::with_vm;
+use crate::vm::{HeldRequest, with_vm};
 
 const CONTINUE: u32 = 0;
 const PAUSE: u32 = 1;
@@ -45,9 +45,15 @@ extern "C" fn ombre_on_context_create(context: u32, root: u32) {
 
 #[unsafe(no_mangle)]
 extern "C" fn ombre_on_request_headers(request: u32, _: u32, _: u32) -> u32 {
-    match with_vm(|vm| vm.on_request_headers(PARENT.get(), request.into())) {
-        Some(Flow::Answered) => PAUSE,
-        Some(Flow::Continue(_)) | None => CONTINUE,
+    let root = PARENT.get();
+    let pauses = with_vm(|vm| {
+        vm.hold(HeldRequest { root, id: request })
+            || vm.on_request_headers(root, request.into()) == Flow::Answered
+    });
+    if pauses == Some(true) {
+        PAUSE
+    } else {
+        CONTINUE
     }
 }
 

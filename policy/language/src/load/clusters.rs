@@ -24,6 +24,12 @@ pub(super) fn check(report: &Report, policy: &Policy, names: &Unique) {
         let at = report.at(version.cluster_place.clone());
         check_name(&at, names, &version.cluster);
     }
+    for service in &policy.services {
+        let bind_at = report.at(service.place.clone()).key("bind");
+        for (at, cluster) in bind_at.items(&service.bind) {
+            check_name(&at, names, cluster);
+        }
+    }
     for service in policy.services.iter().filter(|it| it.rollout.is_some()) {
         hint_at_unchecked(report, service, &policy.clusters);
     }

@@ -1,4 +1,4 @@
-//! Refuses two routes that match the same requests with the same rank.
+//! Refuses two routes that match the same requests with the same rank, and two services that would take the same cluster.
 
 use std::collections::HashMap;
 
@@ -15,9 +15,42 @@ const MAX_PATTERNS: usize = 16;
 type Position<'a> = (&'a Host, Vec<&'a SegmentKind>);
 
 pub(super) fn check(report: &Report, services: &[Service]) {
+    let (unbound, bound): (Vec<_>, Vec<_>) =
+        services.iter().partition(|service| service.bind.is_empty());
+    check_routes(report, unbound.iter().flat_map(|service| &service.routes));
+    let mut owners = HashMap::new();
+    for service in bound {
+        check_routes(report, &service.routes);
+        for cluster in service.bound_clusters() {
+            owners.entry(cluster).or_insert(service);
+        }
+    }
+    for service in services {
+        check_clusters(report, service, &owners);
+    }
+}
+
+/// `owners` has the first bound service of each cluster.
+fn check_clusters(report: &Report, service: &Service, owners: &HashMap<&str, &Service>) {
+    let bind_at = report.at(service.place.clone()).key("bind");
+    let versions = service.versions.iter();
+    let versions =
+        versions.map(|version| (report.at(version.cluster_place.clone()), &version.cluster));
+    for (at, cluster) in bind_at.items(&service.bind).chain(versions) {
+        if let Some(owner) = owners.get(cluster.as_str())
+            && owner.name != service.name
+        {
+            let (name, Place { file, path, .. }) = (&owner.name, &owner.place);
+            at.error(format!("`{cluster}` is bound to service `{name}` ({path} in {file}), which takes all its requests: use another cluster, or merge the services"));
+        }
+    }
+}
+
+/// Checks routes that compete for the same requests.
+fn check_routes<'a>(report: &Report, routes: impl IntoIterator<Item = &'a Route>) {
     let mut seen: HashMap<Position<'_>, Vec<&Route>> = HashMap::new();
     let mut patterns: HashMap<Position<'_>, Vec<&str>> = HashMap::new();
-    for route in services.iter().flat_map(|service| &service.routes) {
+    for route in routes {
         let at = report.at(route.place.clone()).key("path");
         let segments = route.template.segments().iter();
         let shape: Vec<_> = segments.map(|segment| &segment.kind).collect();

@@ -82,7 +82,8 @@ fn colors_without_rollout(at: &Field<'_>, raw: &RawService, service: &Service) {
 
 /// `/a/` is another path than `/a`. Only hints at names like `cart`, because clients send `app.js` and ids as they are.
 fn trailing_slashes(at: &Field<'_>, raw: &RawService, service: &Service) {
-    let routes = service.routes.iter();
+    // A bound service also takes the requests that match none of its routes.
+    let routes = service.routes.iter().filter(|_| service.bind.is_empty());
     let is_missing = |route: &&super::Route| {
         let end = route.template.segments().last().map(|end| &end.kind);
         let is_name = matches!(end, Some(SegmentKind::Static(name)) if !name.is_empty() && !name.contains('.'));

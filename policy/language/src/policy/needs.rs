@@ -4,6 +4,7 @@ use ombre_plan::vocabulary::ColorSource;
 
 use super::Policy;
 use crate::problem::Problem;
+use crate::report::Place;
 
 /// The needs of one service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,10 +48,25 @@ impl Policy {
         problems.collect()
     }
 
+    /// One problem for each bound service, which the filter of this Envoy is too old to run.
+    pub fn bindings_refused_by(&self, envoy: &str) -> Vec<Problem> {
+        let message =
+            format!("the filter of the Envoy {envoy} is too old for `bind`: upgrade it first");
+        let bound = self
+            .services
+            .iter()
+            .filter(|service| !service.bind.is_empty());
+        let places = bound.map(|service| &service.place);
+        let problem = |place: &Place| {
+            Problem::of_field(&place.file, format!("{}.bind", place.path), &message)
+        };
+        places.map(problem).collect()
+    }
+
     /// One problem for each `rewrite`, which this Envoy cannot follow because it routes by match.
     pub fn rewrites_refused_by(&self, envoy: &str) -> Vec<Problem> {
         let message = format!(
-            "the Envoy {envoy} routes by match, where a new path could select a route with other checks: set `prefix_rewrite` or `regex_rewrite` on the twin route instead"
+            "the Envoy {envoy} routes by match, where a new path could select a route with other checks: set `prefix_rewrite` or `regex_rewrite` on Envoy's route instead"
         );
         let mut found = Vec::new();
         for service in &self.services {

@@ -1,12 +1,15 @@
 //! A service: its routes and versions, and how requests are distributed over the versions.
 
+use std::collections::BTreeSet;
+
 use ombre_plan::color::Color;
 use ombre_plan::plan::{SharedColorSource, VerificationPlan};
 use ombre_plan::vocabulary::{
-    ColorSource, NewMajor, OnUnknown, SentHeaders, UnitSource, VersionSource,
+    Caching, ColorSource, NewMajor, OnUnknown, SentHeaders, UnitSource, VersionSource,
 };
 
 use super::audience::{Audiences, KnownMatchers};
+use super::binding;
 use super::degrade::Degrade;
 use super::experiment::{Experiment, Layer, check_features_size, layers, units};
 use super::hints;
@@ -29,7 +32,11 @@ pub(crate) const MAX_LAYERS: usize = 16;
 pub(crate) struct Service {
     pub(crate) name: String,
     pub(crate) place: Place,
+    /// The clusters that `bind` lists; empty when its routes say which requests it takes.
+    pub(crate) bind: Vec<String>,
     pub(crate) routes: Vec<Route>,
+    /// For requests outside its routes.
+    pub(crate) caching: Caching,
     pub(crate) versions: Vec<Version>,
     pub(crate) default: u8,
     pub(crate) detect: Vec<VersionSource>,
@@ -72,6 +79,17 @@ impl Service {
         self.routes.iter().any(|route| route.name == name)
     }
 
+    /// The clusters whose requests it takes, each once. None unless it is bound.
+    pub(crate) fn bound_clusters(&self) -> BTreeSet<&str> {
+        let versions = self.versions.iter().map(|version| &version.cluster);
+        let versions = versions.filter(|_| !self.bind.is_empty());
+        self.bind
+            .iter()
+            .chain(versions)
+            .map(String::as_str)
+            .collect()
+    }
+
     /// The version with this number.
     pub(crate) fn version(&self, number: u8) -> Option<&Version> {
         self.versions.get(usize::from(number))
@@ -97,9 +115,7 @@ impl Service {
     ) -> Option<Self> {
         known.services.check_name(&at.key("name"), &raw.name);
         let routes_at = at.key("routes");
-        if raw.routes.is_empty() {
-            routes_at.error("is empty: a service has at least one route");
-        }
+        let bind = binding::validate(at, raw);
         let routes = routes_at.items(&raw.routes);
         let routes = routes.filter_map(|(at, route)| Route::validate(&at, route, raw, known));
         let routes: Vec<Route> = routes.collect();
@@ -150,7 +166,9 @@ impl Service {
         let mut service = Self {
             name: raw.name.clone(),
             place: at.place.clone(),
+            bind,
             routes,
+            caching: raw.caching,
             versions,
             default: default?,
             detect: version_sources(&at.key("detect"), raw),

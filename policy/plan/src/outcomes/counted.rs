@@ -47,6 +47,8 @@ pub struct CountedRequest {
     pub(crate) experiments: Vec<Participation>,
     pub(crate) version: u8,
     pub(crate) route: String,
+    /// Whether Envoy's route made it a request of its service.
+    pub(crate) is_bound: bool,
     pub(crate) decided: bool,
     pub(crate) unit: Option<Fingerprint>,
 }
@@ -83,7 +85,7 @@ impl CountedRequest {
         &self.route
     }
 
-    /// Whether its own version is served by this cluster; `None` when no version of its service is.
+    /// Whether its own version is served by this cluster; `None` when Envoy may have a route of its own for it.
     pub fn is_served_by(&self, cluster: &[u8]) -> Option<bool> {
         let Some(service) = &self.service else {
             return Some(true);
@@ -91,7 +93,7 @@ impl CountedRequest {
         let serves = |version: &CountedVersion| version.cluster.as_bytes() == cluster;
         match self.version().is_some_and(serves) {
             true => Some(true),
-            false => service.versions.iter().any(serves).then_some(false),
+            false => (self.is_bound || service.versions.iter().any(serves)).then_some(false),
         }
     }
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::paths::{End, FOLDED, PatternEdge};
+use super::bindings::{Binding, CLUSTERS};
+use super::paths::{End, FOLDED, PatternEdge, Tree};
 use super::table::{LabelTable, TextSpan};
 use super::{Plan, RouteOptions, RoutePlan, ServicePlan};
 use crate::measuring::MeasuredExperiment;
@@ -29,6 +30,10 @@ pub struct PlanBuilder {
     folded: BTreeMap<(NodeId, TextSpan), NodeId>,
     /// Where routes end, and whether they continue there with `{*rest}`.
     ends: Vec<(NodeId, bool, End)>,
+    /// The scope of the tree that routes are added to.
+    scope: u32,
+    /// The clusters and route names of bound services.
+    bound_labels: Vec<(u32, TextSpan, u32)>,
 }
 
 /// A node of the tree: a position between two segments of a path.
@@ -38,9 +43,9 @@ pub struct NodeId(u32);
 /// What leads to a node: a host, or a segment after another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Edge {
-    ExactHost(TextSpan),
-    HostsBelow(TextSpan),
-    AnyHost,
+    ExactHost(u32, TextSpan),
+    HostsBelow(u32, TextSpan),
+    AnyHost(u32),
     Static(NodeId, TextSpan),
     Param(NodeId),
     Pattern(NodeId, u32),
@@ -50,6 +55,34 @@ impl PlanBuilder {
     /// Adds a service. Services are numbered from 0 in the order of these calls.
     pub fn service(&mut self, service: ServicePlan) {
         self.plan.services.push(service);
+        self.scope = 0;
+    }
+
+    /// Binds the service that is added next to these clusters, each named once. Call it before its routes are added.
+    /// Requests that match none of them get `options`, and `name` unless Envoy's route has one.
+    pub fn bind<'c>(
+        &mut self,
+        clusters: impl IntoIterator<Item = &'c str>,
+        name: &str,
+        options: RouteOptions,
+    ) {
+        self.scope = count(self.plan.bindings.services.len()).saturating_add(1);
+        for cluster in clusters {
+            let cluster = self.text(cluster);
+            self.bound_labels.push((CLUSTERS, cluster, self.scope));
+        }
+        let binding = Binding {
+            tree: Tree {
+                scope: self.scope,
+                any_host: self.any_host().0,
+            },
+            rest: RoutePlan {
+                name: self.text(name),
+                service: count(self.plan.services.len()),
+                options,
+            },
+        };
+        self.plan.bindings.services.push(binding);
     }
 
     /// Lets filters count the requests of the service that is added next, and report at least once in `period`.
@@ -81,6 +114,9 @@ impl PlanBuilder {
             service: count(service),
             options,
         };
+        if self.scope != 0 {
+            self.bound_labels.push((self.scope, route.name, self.scope));
+        }
         self.plan.routes.push(route);
         number
     }
@@ -88,18 +124,18 @@ impl PlanBuilder {
     /// The root for requests to this host, in lower case.
     pub fn exact_host(&mut self, name: &str) -> NodeId {
         let name = self.text(name);
-        self.node(Edge::ExactHost(name))
+        self.node(Edge::ExactHost(self.scope, name))
     }
 
     /// The root for requests to every host below this domain, in lower case.
     pub fn hosts_below(&mut self, domain: &str) -> NodeId {
         let domain = self.text(domain);
-        self.node(Edge::HostsBelow(domain))
+        self.node(Edge::HostsBelow(self.scope, domain))
     }
 
     /// The root for requests to any host.
     pub fn any_host(&mut self) -> NodeId {
-        self.node(Edge::AnyHost)
+        self.node(Edge::AnyHost(self.scope))
     }
 
     /// The node after a segment with exactly this text.
@@ -163,11 +199,11 @@ impl PlanBuilder {
         let mut patterns = vec![];
         for (edge, &NodeId(node)) in edges {
             match *edge {
-                Edge::ExactHost(name) => exact_hosts.push((0, name, node)),
-                Edge::HostsBelow(domain) => below_hosts.push((0, domain, node)),
-                Edge::AnyHost => paths.any_host = node,
+                Edge::ExactHost(scope, name) => exact_hosts.push((scope, name, node)),
+                Edge::HostsBelow(scope, domain) => below_hosts.push((scope, domain, node)),
+                Edge::AnyHost(0) => paths.any_host = node,
                 Edge::Static(at, label) => statics.push((at.0, label, node)),
-                Edge::Param(_) => {}
+                Edge::AnyHost(_) | Edge::Param(_) => {}
                 Edge::Pattern(at, pattern) => patterns.push((at, PatternEdge { pattern, node })),
             }
         }
@@ -177,6 +213,7 @@ impl PlanBuilder {
         paths.exact_hosts = LabelTable::new(&paths.text, &exact_hosts);
         paths.below_hosts = LabelTable::new(&paths.text, &below_hosts);
         paths.statics = LabelTable::new(&paths.text, &statics);
+        self.plan.bindings.labels = LabelTable::new(&paths.text, &self.bound_labels);
         patterns.sort_by_key(|(at, _)| *at);
         // A route for named methods is more specific than one for all methods.
         let ends = &mut self.ends;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Plan, ServiceExtension};
+use super::{Bindings, Plan, ServiceExtension};
 use crate::decisions::DecisionTable;
 use crate::document::DocumentError;
 use crate::targeting::{Matcher, Targeting};
@@ -14,11 +14,13 @@ use crate::vocabulary::SentHeaders;
 
 /// The first section. Filters without audiences read it as `Option<TokenPlan>`, and so reject a policy that has some:
 /// if they skipped them like a later section, they would send users to versions that rules keep them from.
+/// Filters without bound services reject those in the same way.
 #[derive(Serialize, Deserialize)]
-enum FirstSection {
+enum FirstSection<B> {
     Plain,
     Traced(TokenPlan),
     Targeted(Option<TokenPlan>, Audiences),
+    Bound(Option<TokenPlan>, Audiences, B),
 }
 
 /// The audiences of all services.
@@ -92,7 +94,7 @@ impl Plan {
         decode().map_err(|_: postcard::Error| DocumentError::Body)
     }
 
-    fn first_section(&self) -> FirstSection {
+    fn first_section(&self) -> FirstSection<&Bindings> {
         let mut audiences = Audiences::default();
         for (number, service) in self.services.iter().enumerate() {
             if let Some(targeting) = service.extension.targeting.as_deref() {
@@ -104,17 +106,22 @@ impl Plan {
             }
         }
         match self.debug.clone() {
+            debug if self.binds_any() => FirstSection::Bound(debug, audiences, &self.bindings),
             debug if !audiences.services.is_empty() => FirstSection::Targeted(debug, audiences),
             debug => debug.map_or(FirstSection::Plain, FirstSection::Traced),
         }
     }
 
-    fn take_first_section(&mut self, section: FirstSection) {
+    fn take_first_section(&mut self, section: FirstSection<Bindings>) {
         let audiences;
         (self.debug, audiences) = match section {
             FirstSection::Plain => return,
             FirstSection::Traced(token) => (Some(token), Audiences::default()),
             FirstSection::Targeted(debug, audiences) => (debug, audiences),
+            FirstSection::Bound(debug, audiences, bindings) => {
+                self.bindings = bindings;
+                (debug, audiences)
+            }
         };
         for (number, mut targeting, positions) in audiences.services {
             let matchers = positions

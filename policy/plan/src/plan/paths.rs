@@ -17,7 +17,7 @@ const MAX_HOST: usize = 253;
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Paths {
     pub(super) text: String,
-    /// The root node of each host name in lower case, all in scope 0.
+    /// The root node of each host name in lower case, in the scope of its [`Tree`].
     pub(super) exact_hosts: LabelTable,
     /// The same for `*.` hosts, without the `*.`.
     pub(super) below_hosts: LabelTable,
@@ -33,6 +33,14 @@ pub(super) struct Paths {
     pub(super) ends: Vec<End>,
     /// The methods that routes name, by their numbers.
     pub(super) methods: Vec<String>,
+}
+
+/// Routes that compete for requests: those of one bound service, or of all other services.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Tree {
+    /// The scope of its hosts; 0 for the services that are not bound.
+    pub(super) scope: u32,
+    pub(super) any_host: u32,
 }
 
 /// The bit in a scope that marks folded segments.
@@ -72,10 +80,23 @@ pub(super) struct End {
 }
 
 impl Paths {
+    pub(super) const fn unbound(&self) -> Tree {
+        Tree {
+            scope: 0,
+            any_host: self.any_host,
+        }
+    }
+
     /// The most specific route: exact hosts before `*.` hosts before any, then segment by segment
     /// static text before patterns before parameters before rests, then named methods before any.
-    pub(super) fn find(&self, host: &[u8], path: &[&[u8]], method: AskedMethod) -> Option<u32> {
-        self.by_host(host, |root| self.walk(root, path, method))
+    pub(super) fn find(
+        &self,
+        tree: Tree,
+        host: &[u8],
+        path: &[&[u8]],
+        method: AskedMethod,
+    ) -> Option<u32> {
+        self.by_host(tree, host, |root| self.walk(root, path, method))
     }
 
     /// The set of this one method. It is empty when no route names it.
@@ -88,12 +109,17 @@ impl Paths {
     }
 
     /// What `walk` finds from the most specific host on.
-    fn by_host(&self, host: &[u8], walk: impl Fn(u32) -> Option<u32>) -> Option<u32> {
-        self.in_named_host(host, &walk)
-            .or_else(|| walk(self.any_host))
+    fn by_host(&self, tree: Tree, host: &[u8], walk: impl Fn(u32) -> Option<u32>) -> Option<u32> {
+        self.in_named_host(tree.scope, host, &walk)
+            .or_else(|| walk(tree.any_host))
     }
 
-    fn in_named_host(&self, authority: &[u8], walk: impl Fn(u32) -> Option<u32>) -> Option<u32> {
+    fn in_named_host(
+        &self,
+        scope: u32,
+        authority: &[u8],
+        walk: impl Fn(u32) -> Option<u32>,
+    ) -> Option<u32> {
         if self.exact_hosts.is_empty() && self.below_hosts.is_empty() {
             return None;
         }
@@ -103,18 +129,23 @@ impl Paths {
         // Envoy adds `-shadow` to the host of a request that it mirrors. Such a copy is decided like its original,
         // unless a route names its host.
         let copied = lower.strip_suffix(b"-shadow");
-        self.by_name(&lower, &walk)
-            .or_else(|| self.by_name(copied?, &walk))
+        self.by_name(scope, &lower, &walk)
+            .or_else(|| self.by_name(scope, copied?, &walk))
     }
 
-    fn by_name(&self, mut name: &[u8], walk: impl Fn(u32) -> Option<u32>) -> Option<u32> {
-        let exact = self.exact_hosts.find(&self.text, 0, name);
+    fn by_name(
+        &self,
+        scope: u32,
+        mut name: &[u8],
+        walk: impl Fn(u32) -> Option<u32>,
+    ) -> Option<u32> {
+        let exact = self.exact_hosts.find(&self.text, scope, name);
         if let Some(route) = exact.and_then(&walk) {
             return Some(route);
         }
         while let Some(dot) = name.iter().position(|byte| *byte == b'.') {
             name = name.get(dot.saturating_add(1)..).unwrap_or_default();
-            let root = self.below_hosts.find(&self.text, 0, name);
+            let root = self.below_hosts.find(&self.text, scope, name);
             if let Some(route) = root.and_then(&walk) {
                 return Some(route);
             }

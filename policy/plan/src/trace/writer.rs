@@ -134,7 +134,7 @@ impl Bytes {
         let choice = &routed.choice;
         self.number(2);
         self.text(&routed.service.name);
-        self.text(routed.plan.route_name(routed.route));
+        self.text(routed.route_name);
         self.text(&choice.serving.name);
         self.text(&choice.serving.cluster);
         self.reason(choice.reason);

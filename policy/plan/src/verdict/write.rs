@@ -83,7 +83,7 @@ impl Routed<'_> {
     fn write_decision(&mut self, edit: &mut impl FnMut(Edit<'_>)) {
         let choice = &self.choice;
         self.buffer.clear();
-        put(self.buffer, &["route=", self.plan.route_name(self.route)]);
+        put(self.buffer, &["route=", self.route_name]);
         let (version, reason) = (&choice.serving.name, choice.reason.name());
         put(self.buffer, &[";version=", version, ";reason=", reason]);
         if let Some(rule) = choice.rule {

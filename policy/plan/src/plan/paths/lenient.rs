@@ -1,18 +1,19 @@
 //! Finds the route that a server may see that ignores case, blanks, last dots and a last slash. It is slower than the
 //! walk for every request, and runs only while a route is disabled.
 
-use super::{AskedMethod, FOLDED, Paths, end};
+use super::{AskedMethod, FOLDED, Paths, Tree, end};
 use crate::path::folded;
 
 impl Paths {
     /// The most specific route; of two that differ only in what servers ignore, the one that is closer to the path.
     pub(in crate::plan) fn find_leniently(
         &self,
+        tree: Tree,
         host: &[u8],
         path: &[&[u8]],
         method: AskedMethod,
     ) -> Option<u32> {
-        self.by_host(host, |root| self.walk_leniently(root, path, method))
+        self.by_host(tree, host, |root| self.walk_leniently(root, path, method))
     }
 
     /// Visits every node at most once, as the other walk.
