@@ -9,6 +9,7 @@ mod elsewhere;
 mod entry;
 mod envoy_id;
 pub mod grpc_access;
+pub(crate) mod last_known;
 pub mod long_poll;
 mod pending_poll;
 mod poll_report;

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use ombre_kubernetes::client::Client;
 use ombre_kubernetes::settings::Settings;
+use ombre_listen::SocketFolder;
 use reqwest::Url;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -23,7 +24,7 @@ use crate::envoys::cluster_check::ClusterCheck;
 use crate::envoys::config_watch::ConfigWatch;
 use crate::envoys::grpc_access::GrpcAccess;
 use crate::envoys::xds::Xds;
-use crate::envoys::{Envoys, FilterCheck, long_poll};
+use crate::envoys::{Envoys, FilterCheck, last_known, long_poll};
 use crate::evidence::collector::Collector;
 use crate::evidence::guardrails::GuardrailStore;
 use crate::evidence::pushed::{PushedStatistics, Receiver};
@@ -61,6 +62,7 @@ pub(crate) struct Server {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) clients: Clients,
     pub(crate) http: HttpServers,
+    pub(crate) local_folder: SocketFolder,
     pub(crate) xds: Option<Xds>,
     pub(crate) sign_in: SignIn,
     pub(crate) access_file: Option<PathBuf>,
@@ -136,6 +138,8 @@ impl Server {
                 )
             }
         };
+        let publisher = Arc::clone(&app.publisher);
+        writers.spawn(last_known::keep(self.local_folder, publisher, stop.clone()));
         writers.spawn(peers::run(Arc::clone(&store), stop.clone()));
         writers.spawn(audit.run(Arc::clone(&store), stop.clone()));
         info!(address = %self.http.api.address()?, version = env!("CARGO_PKG_VERSION"), "listening");

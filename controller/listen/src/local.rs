@@ -2,12 +2,13 @@
 //! one, started by mistake, does not take over the sockets of the first.
 
 use std::fs::{self, DirBuilder, File, Permissions, TryLockError};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{DirBuilderExt, FileTypeExt, PermissionsExt, chown};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ombre_plan::routing::LAST_KNOWN_FILE;
 use tokio::net::{UnixListener, UnixSocket};
 
 /// The longest path of a socket in bytes. The system has no room for more.
@@ -18,6 +19,9 @@ const BACKLOG: u32 = 1024;
 const FOLDER_OF_GROUP: u32 = 0o750;
 const SOCKET_OF_GROUP: u32 = 0o660;
 const SOCKET_OF_OWNER: u32 = 0o600;
+const FILE_OF_GROUP: u32 = 0o640;
+/// The next [`LAST_KNOWN_FILE`], while it is written.
+const DRAFT: &str = "last-known.new";
 
 /// A folder for sockets, locked for this process.
 #[derive(Clone, Debug)]
@@ -78,8 +82,10 @@ impl SocketFolder {
         created.map_err(failed)?;
         // With other files in it, the folder may be one like `/tmp`, and its permissions are not ours to change.
         for entry in fs::read_dir(path).map_err(failed)? {
-            let kind = entry.and_then(|entry| entry.file_type()).map_err(failed)?;
-            if !kind.is_socket() {
+            let entry = entry.map_err(failed)?;
+            let (name, kind) = (entry.file_name(), entry.file_type().map_err(failed)?);
+            let is_own = kind.is_file() && (name == LAST_KNOWN_FILE || name == DRAFT);
+            if !kind.is_socket() && !is_own {
                 return Err(SocketError::Shared(path.to_owned()));
             }
         }
@@ -100,6 +106,34 @@ impl SocketFolder {
     /// When another process has a socket in it, and when the system refuses.
     pub fn for_owner(path: &Path) -> Result<Self, SocketError> {
         Self::locked(path, SOCKET_OF_OWNER, None)
+    }
+
+    /// Atomically replaces the file from which an Envoy starts while the controller is down.
+    ///
+    /// # Errors
+    /// When the system refuses. The file is then removed, because its documents may be long out of date.
+    pub fn replace_last_known(&self, documents: &[u8]) -> io::Result<()> {
+        let [draft, path] = [DRAFT, LAST_KNOWN_FILE].map(|name| self.0.path.join(name));
+        let write = || {
+            let _ = fs::remove_file(&draft);
+            let mut options = File::options();
+            let mut file = options
+                .write(true)
+                .create_new(true)
+                .mode(SOCKET_OF_OWNER)
+                .open(&draft)?;
+            if self.0.group.is_some() {
+                chown(&draft, None, self.0.group)?;
+            }
+            file.set_permissions(Permissions::from_mode(FILE_OF_GROUP))?;
+            file.write_all(documents)?;
+            // Without waiting for the disk: the documents have checksums, and a slow disk must not keep the old ones.
+            fs::rename(&draft, &path)
+        };
+        write().inspect_err(|_| {
+            let _ = fs::remove_file(&draft);
+            let _ = fs::remove_file(&path);
+        })
     }
 
     fn locked(path: &Path, mode: u32, group: Option<u32>) -> Result<Self, SocketError> {

@@ -120,7 +120,8 @@ fn open(args: ServeArgs, kubernetes: Option<(Client, Settings)>) -> anyhow::Resu
 
     let stored = publisher.start()?;
     // Under the lock of the store, so that a second controller, started by mistake, takes no socket of the first.
-    let (local, xds_listener) = args.local.open(xds.is_some())?;
+    let local_folder = args.local.lock()?;
+    let (local, xds_listener) = args.local.bind(&local_folder, xds.is_some())?;
     if let Some((xds, listener)) = xds.as_mut().zip(xds_listener) {
         xds.add_local(listener);
     }
@@ -132,6 +133,7 @@ fn open(args: ServeArgs, kubernetes: Option<(Client, Settings)>) -> anyhow::Resu
             local,
             admin: admin_socket(dir),
         },
+        local_folder,
         collector: collector(&args),
         experiments: args.store.experiments(),
         guardrails: args.guardrails.store(&clients)?,

@@ -16,7 +16,7 @@ const UNSERVED: &str = "--local-socket cannot be served";
 pub struct LocalSocketArgs {
     /// The Unix socket that delivers the policy, shares and overrides to local Envoys. It needs no token and serves
     /// nothing else. xDS is served on `xds.sock` in the same directory, which is created if missing and must hold only
-    /// these sockets.
+    /// these sockets and `last-known`, the file from which an Envoy starts while the controller is down.
     #[arg(
         long,
         value_name = "PATH",
@@ -44,17 +44,30 @@ impl LocalSocketArgs {
 
     /// Binds the socket for delivery, and the one for xDS if it is wanted.
     pub fn open(&self, with_xds: bool) -> anyhow::Result<(BoundListener, Option<BoundListener>)> {
+        self.bind(&self.lock()?, with_xds)
+    }
+
+    /// Locks the folder of the sockets.
+    pub(crate) fn lock(&self) -> anyhow::Result<SocketFolder> {
         let group = self
             .local_socket_group
             .as_deref()
             .map(group_id)
             .transpose()?;
+        SocketFolder::for_group(self.folder(), group).context(UNSERVED)
+    }
+
+    /// [`Self::open`] in the locked folder.
+    pub(crate) fn bind(
+        &self,
+        folder: &SocketFolder,
+        with_xds: bool,
+    ) -> anyhow::Result<(BoundListener, Option<BoundListener>)> {
         let name = self
             .local_socket
             .file_name()
             .context("--local-socket has no file name")?;
-        let folder = SocketFolder::for_group(self.folder(), group).context(UNSERVED)?;
-        let bind = |kind, name| BoundListener::local(kind, &folder, name).context(UNSERVED);
+        let bind = |kind, name| BoundListener::local(kind, folder, name).context(UNSERVED);
         let delivery = bind(ListenerKind::Delivery, name.as_ref())?;
         let xds = with_xds.then(|| bind(ListenerKind::Xds, XDS_SOCKET.as_ref()));
         Ok((delivery, xds.transpose()?))
