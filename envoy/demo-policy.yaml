@@ -5,12 +5,14 @@
 apiVersion: ombre/v1
 services:
   - name: shop
-    # Requests of this service. All others go to the stable cluster unchanged.
+    # The service takes every request that Envoy routes to this cluster.
+    bind: [demo_v1]
+    # Optional names for parts of the service: for `{version}` in the path, goals and switches.
     routes:
       - { name: shop-api, path: "/api/{version}/{*rest}" }
       - { name: shop-pages, path: "/shop/{*rest}" }
 
-    # The versions that can serve them. The clusters and their twin routes are in envoy/minimal.yaml.
+    # The versions that can serve them. Their clusters are in envoy/minimal.yaml.
     versions:
       - { name: v1, cluster: demo_v1, stage: prod, build_id: bld-9a3f2e1 }
       - { name: v2, cluster: demo_v2, stage: canary, build_id: bld-b71c004 }

@@ -141,7 +141,7 @@ impl Demo {
         let example = match (native, &several) {
             (true, _) => Example::Native,
             (false, Some(_)) => Example::Full,
-            (false, None) => Example::Entry,
+            (false, None) => Example::Specifier,
         };
         let config = match &xds {
             Some(_) => {

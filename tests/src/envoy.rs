@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use ombre_plan::filter_kind::FilterKind;
+use ombre_plan::routing::LAST_KNOWN_FILE;
 
 use crate::poll::{SOON, eventually};
 use crate::ports::Port;
@@ -74,10 +75,13 @@ pub enum Example {
     /// `envoy/eight-places.yaml`, to which a second cluster and the admin interface are added, as in the
     /// configuration of its users.
     EightPlaces,
-    /// `envoy/minimal.yaml` with a `node.id` and [`SECRET`].
+    /// `envoy/twins.yaml` with a `node.id` and [`SECRET`].
     Entry,
     /// The same with twins for any service. `OMBRE_TEST_FORM=entry` makes it the default of all tests.
     EntryForAll,
+    /// `envoy/minimal.yaml` with a `node.id` and [`SECRET`]. A stack binds the service `shop` to its clusters, if the policy
+    /// has no other. `OMBRE_TEST_FORM=specifier` makes it the default of all tests.
+    Specifier,
 }
 
 /// The ports of an Envoy. They are chosen before it starts, because the controller needs them too.
@@ -124,7 +128,9 @@ admin:
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
 ";
 
-/// The secret of twin routes.
+const NODE: &str = "node: { id: envoy-1, cluster: ombre }\n";
+
+/// The secret of cluster specifiers and twin routes.
 pub const SECRET: &str = "f3a1c97be2d04856a7b1";
 
 impl Example {
@@ -132,6 +138,7 @@ impl Example {
     pub fn of_environment() -> Self {
         match std::env::var("OMBRE_TEST_FORM").as_deref() {
             Ok("entry") => Self::EntryForAll,
+            Ok("specifier") => Self::Specifier,
             _ => Self::Full,
         }
     }
@@ -146,10 +153,8 @@ impl Example {
             Self::Native => ("envoy/native.yaml", ""),
             Self::Lifecycle => ("envoy/lifecycle.yaml", ""),
             Self::EightPlaces => ("envoy/eight-places.yaml", AROUND_EIGHT_PLACES),
-            Self::Entry | Self::EntryForAll => (
-                "envoy/minimal.yaml",
-                "node: { id: envoy-1, cluster: ombre }\n",
-            ),
+            Self::Entry | Self::EntryForAll => ("envoy/twins.yaml", NODE),
+            Self::Specifier => ("envoy/minimal.yaml", NODE),
         };
         let path = binaries::workspace().join(name);
         let text = std::fs::read_to_string(&path)
@@ -175,8 +180,8 @@ impl Example {
     /// The cluster that takes everything by default.
     pub const fn stable(self) -> &'static str {
         match self {
-            Self::Full | Self::Native | Self::Lifecycle | Self::Entry | Self::EntryForAll => STABLE,
             Self::EightPlaces => "my_service",
+            _ => STABLE,
         }
     }
 }
@@ -460,6 +465,11 @@ impl Config {
         };
         let port = |port: u16| format!("port_value: {port}");
         let wasm = binaries::wasm()?.display().to_string();
+        let last_known = match controller {
+            ControllerAddress::Local(socket) => socket.with_file_name(LAST_KNOWN_FILE),
+            ControllerAddress::Network(_) => PathBuf::new(),
+        };
+        let template = &template.replace("ombre-run/last-known", &last_known.display().to_string());
         let controller = match controller {
             ControllerAddress::Local(path) => format!("pipe: {{ path: {} }}", path.display()),
             ControllerAddress::Network(address) => format!(
@@ -476,6 +486,9 @@ impl Config {
             (port(9002), port(canary.port())),
         ];
         let mut text = match module::default_filter() {
+            FilterKind::Module if template.contains(r#""specifier": true"#) => {
+                module::in_place_of_entry(template)?
+            }
             FilterKind::Module if !template.contains(SECRET) => module::in_place_of_wasm(template)?,
             _ => template.replace("target/ombre.wasm", &wasm),
         };

@@ -40,6 +40,8 @@ pub enum Conduct {
     BrokenStream,
     /// Switches protocols, and keeps the connection open.
     Upgrade,
+    /// Redirects to `/shop/a`.
+    Redirect,
 }
 
 /// A running upstream. Dropping it closes its connections.
@@ -90,6 +92,9 @@ async fn serve(stream: TcpStream, conduct: impl Fn(&str) -> Conduct) -> Result<(
             Conduct::FailedCall => Some(
                 "200 OK\r\ncontent-type: application/grpc\r\ngrpc-status: 13\r\ncontent-length: 0\r\n\r\n",
             ),
+            Conduct::Redirect => {
+                Some("302 X\r\nlocation: http://shop.test/shop/a\r\ncontent-length: 0\r\n\r\n")
+            }
             Conduct::Reset | Conduct::Hang => None,
             Conduct::CutOff | Conduct::Stall => Some(ONE_BYTE),
             Conduct::OpenStream | Conduct::BrokenStream => Some(EVENT),
@@ -101,7 +106,7 @@ async fn serve(stream: TcpStream, conduct: impl Fn(&str) -> Conduct) -> Result<(
                 .await?;
         }
         match conduct {
-            Conduct::Status(_) | Conduct::FailedCall => {}
+            Conduct::Status(_) | Conduct::FailedCall | Conduct::Redirect => {}
             Conduct::Reset | Conduct::CutOff | Conduct::BrokenStream => return Ok(()),
             Conduct::Hang | Conduct::Stall | Conduct::OpenStream | Conduct::Upgrade => {
                 return Ok(copy(&mut stream, &mut sink()).await.map(drop)?);

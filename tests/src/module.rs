@@ -48,6 +48,25 @@ pub fn in_place_of_wasm(config: &str) -> Result<String> {
     Ok(changed)
 }
 
+/// `envoy/minimal.yaml` with the poller and the filter of `envoy/native.yaml` in place of its filter entry.
+///
+/// # Errors
+/// When that file cannot be read, or one of the two lacks its part.
+pub fn in_place_of_entry(config: &str) -> Result<String> {
+    let native = std::fs::read_to_string(binaries::workspace().join("envoy/native.yaml"))?;
+    let poller = item(&native, "envoy.bootstrap.dynamic_modules").context("no poller")?;
+    let node = between(config, " id: ", &['\n', ',', ' ']).unwrap_or_default();
+    let entry = item(config, "ombre").context("no filter entry")?;
+    let options = between(entry, r#""ombre_controller", "#, &['}']).context("no options")?;
+    let filter = item(&native, "ombre").context("no filter")?;
+    let filter = filter.replace(r#""routes_by_cluster_only": true"#, options);
+    let (config, poller) = (
+        config.replace(entry, &filter),
+        poller.replace("envoy-1", node),
+    );
+    Ok(format!("{config}\nbootstrap_extensions:\n  {poller}"))
+}
+
 /// The lines of the item of a YAML list that has this name.
 fn item<'a>(yaml: &'a str, name: &str) -> Option<&'a str> {
     let (before, item) = yaml.split_at(yaml.find(&format!("- name: {name}\n"))?);

@@ -517,6 +517,19 @@ fn template(
         edits.push((piece(TIMEOUT), piece(timeout)));
     }
     let mut template = example.template()?;
+    if example == Example::Specifier {
+        let indent = " ".repeat(24);
+        let route = "route:\n                            cluster_specifier_plugin: shop";
+        let routes = format!(
+            "  routes:\n{indent}- {{ match: {{ path: {PROBE} }}, direct_response: {{ status: 200 }} }}\n"
+        );
+        template = template
+            .replace(
+                route,
+                "route: { cluster_specifier_plugin: shop, timeout: 15s }",
+            )
+            .replace("  routes:\n", &routes);
+    }
     for (piece, other) in edits {
         ensure!(
             template.contains(&piece),
@@ -534,7 +547,17 @@ pub fn marked(policy: &str, edit: u64) -> String {
 }
 
 fn marked_for(example: Example, policy: &str, edit: u64) -> String {
-    let cluster = example.stable();
+    let (mut policy, mut cluster) = (policy.to_owned(), example.stable());
+    if example == Example::Specifier {
+        // No other service may have a cluster of a bound one.
+        cluster = "ombre_controller";
+        if policy.matches("\n  - name: ").count() == 1 && !policy.contains("bind:") {
+            policy = policy.replace(
+                "\n  - name: shop\n",
+                "\n  - name: shop\n    bind: [demo_v1]\n",
+            );
+        }
+    }
     let route = probe_route(edit);
     format!(
         "{}\n  - name: ombre-probe\n    routes: [{{ name: {route}, path: {PROBE} }}]\n    \

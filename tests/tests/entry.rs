@@ -1,11 +1,11 @@
-//! One filter entry with twin routes, as in `envoy/minimal.yaml`.
+//! One filter entry with twin routes, as in `envoy/twins.yaml`.
 
 #![expect(
     clippy::indexing_slicing,
     reason = "a test that cannot go on must stop"
 )]
 
-mod crashes;
+pub(crate) mod crashes;
 mod updates;
 
 use std::fs;
@@ -63,7 +63,7 @@ async fn all_follow(stack: &Stack) -> Result<()> {
 
 #[test]
 fn minimal_configuration_adds_at_most_forty_lines() -> Result<()> {
-    let text = fs::read_to_string(binaries::workspace().join("envoy/minimal.yaml"))?;
+    let text = fs::read_to_string(binaries::workspace().join("envoy/twins.yaml"))?;
     let places = text
         .split("    # [")
         .skip(1)

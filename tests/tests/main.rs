@@ -6,6 +6,7 @@ mod alerts;
 mod approvals;
 mod audiences;
 mod backup;
+mod bound;
 mod broken_policy;
 mod caches;
 mod cohorts;

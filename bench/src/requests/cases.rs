@@ -95,7 +95,7 @@ pub(crate) enum Frame {
     Full,
     /// The same without the headers of the response.
     Guard,
-    /// As in `envoy/minimal.yaml`.
+    /// As in `envoy/twins.yaml`.
     Twins,
 }
 

@@ -31,7 +31,7 @@ pub struct ExampleArgs {
 pub enum Example {
     /// An Envoy configuration without ombre, for trying `ombre init`.
     Plain,
-    /// An Envoy configuration with one filter entry and twin routes.
+    /// An Envoy configuration with one filter entry and a cluster specifier.
     Minimal,
     /// An Envoy configuration that routes by `cluster_header` and pushes its statistics.
     EightPlaces,
@@ -39,6 +39,8 @@ pub enum Example {
     ControllerOverTls,
     /// A policy for `ombre run`.
     RunPolicy,
+    /// An Envoy configuration with one filter entry and twin routes.
+    Twins,
 }
 
 /// The filter.
@@ -62,6 +64,7 @@ pub fn print_example(args: &ExampleArgs, output: OutputFormat) -> anyhow::Result
     let text = match args.name {
         Example::Plain => include_str!("../../../envoy/plain.yaml"),
         Example::Minimal => include_str!("../../../envoy/minimal.yaml"),
+        Example::Twins => include_str!("../../../envoy/twins.yaml"),
         Example::EightPlaces => include_str!("../../../envoy/eight-places.yaml"),
         Example::ControllerOverTls => include_str!("../../../envoy/controller-over-tls.yaml"),
         Example::RunPolicy => include_str!("../../../envoy/run-policy.yaml"),

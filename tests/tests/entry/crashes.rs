@@ -14,7 +14,7 @@ use super::{all_follow, forged, page, setup};
 use crate::promises::filter_crash::{DEADLY, write_mortal_filter};
 
 /// Restarts Envoy with a filter that crashes on one worker, and returns a connection to that worker.
-async fn crash(stack: &mut Stack) -> Result<Connection> {
+pub(crate) async fn crash(stack: &mut Stack) -> Result<Connection> {
     let mortal = stack.dir().join("mortal.wasm");
     write_mortal_filter(&mortal)?;
     let [filter, mortal] = [binaries::wasm()?, mortal].map(|it| it.display().to_string());

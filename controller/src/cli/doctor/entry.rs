@@ -48,7 +48,7 @@ pub(super) fn check(manager: &Value, dump: &Value, services: &[Service]) -> BTre
         let is_there = any(Some(dump), &|it| it["name"] == cluster && is_cluster(it));
         need(
             is_there,
-            format!("the cluster `{cluster}` is missing (place [4] in `ombre example minimal`)"),
+            format!("the cluster `{cluster}` is missing (place [4] in `ombre example twins`)"),
         );
     }
     let routes = route_config(manager, dump);
@@ -83,7 +83,7 @@ pub(super) fn check(manager: &Value, dump: &Value, services: &[Service]) -> BTre
     let routes = routes.unwrap_or(&Value::Null);
     let strips =
         |it: &Value| items(it, "request_headers_to_remove").any(|name| name == ROUTE_HEADER);
-    need(any(Some(routes), &|it| Twin::of(it).is_some()), "no route has twins: Envoy ignores the filter's routing decisions (place [3] in `ombre example minimal`)".to_owned());
+    need(any(Some(routes), &|it| Twin::of(it).is_some()), "no route has twins: Envoy ignores the filter's routing decisions (place [3] in `ombre example twins`)".to_owned());
     for host in items(routes, "virtual_hosts") {
         let mut twins = Vec::new();
         for route in items(host, "routes") {
@@ -97,7 +97,7 @@ pub(super) fn check(manager: &Value, dump: &Value, services: &[Service]) -> BTre
                 );
                 continue;
             };
-            need([routes, host, route].into_iter().any(strips), "upstreams get the secret of twin routes: remove `x-ombre-route` (place [2] in `ombre example minimal`)".to_owned());
+            need([routes, host, route].into_iter().any(strips), "upstreams get the secret of twin routes: remove `x-ombre-route` (place [2] in `ombre example twins`)".to_owned());
             let cluster = twin.cluster;
             need(
                 twin.secret == secret,

@@ -199,7 +199,7 @@ fn serving(name: &str, clusters: &[&str], reads_tag: bool) -> Service {
 #[test]
 fn each_mistake_of_a_filter_entry_is_named() {
     let entry =
-        include_str!("../../../../envoy/minimal.yaml").replace("replace-this-secret", "sesame");
+        include_str!("../../../../envoy/twins.yaml").replace("replace-this-secret", "sesame");
     let found = |configuration: &str, clusters: &[&str], reads_tag| {
         let services = vec![serving("shop", clusters, reads_tag)];
         check(
@@ -305,7 +305,7 @@ fn default_cluster_is_compared_with_default_versions() {
 #[test]
 fn listener_that_cannot_serve_an_audience_is_named() {
     let entry =
-        include_str!("../../../../envoy/minimal.yaml").replace("replace-this-secret", "sesame");
+        include_str!("../../../../envoy/twins.yaml").replace("replace-this-secret", "sesame");
     let [filters, router] = ["http_filters:", "- name: envoy.filters.http.router"];
     let jwt = "- { typed_config: { providers: { idp: { payload_in_metadata: payload } } } }";
     let remote = format!("use_remote_address: true\n{:16}{filters}", "");
