@@ -1,74 +1,48 @@
 //! `ombre init`: adds ombre to an Envoy's configuration or to a mesh's route, with a policy that moves no request.
 
-mod adoption;
-mod coverage;
-mod document;
-mod dump;
 mod files;
-mod http_route;
-mod insertions;
-mod manifest;
 mod mesh;
-mod mesh_adoption;
-mod mesh_args;
-mod mesh_route;
-#[cfg(test)]
-mod mesh_tests;
-mod paths;
-mod plugin;
-mod policy;
-mod releases;
-mod routes;
-mod services;
-mod tables;
-#[cfg(test)]
-mod tests;
-mod twins;
-mod virtual_service;
+mod report;
+mod source;
 
-use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf, absolute};
-use std::time::Duration;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, ensure};
 use clap::builder::ArgPredicate;
+use ombre_envoy::adoption::{Adoption, Existing};
+use ombre_envoy::installation::{Form, Installation};
+use ombre_envoy::model::Model;
+use ombre_language::load::load;
+pub use ombre_mesh::args::{Mesh, MeshArgs};
 use reqwest::Url;
-use serde_json::json;
-use similar::TextDiff;
 
-use super::controller_client::{TrustArgs, runtime};
-use super::embedded;
+use super::controller_client::TrustArgs;
 use super::output::OutputFormat;
 use super::values::address;
-use crate::envoys::config_dump;
-use crate::http_clients::address::shown;
-use adoption::Adoption;
-use document::Document;
-use files::{read_bytes, secret, write};
-pub use mesh_args::{Mesh, MeshArgs};
-use twins::Installation;
+use crate::files::Reader;
+use source::Source;
 
-/// How long the Envoy has to answer.
-const TIME_LIMIT: Duration = Duration::from_secs(5);
 const SOCKET: &str = "ombre-run/delivery.sock";
 
 /// `ombre init`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct InitArgs {
-    /// The Envoy configuration file to read, in YAML or JSON. It is not modified.
-    #[arg(long, value_name = "FILE", conflicts_with = "envoy_admin")]
+    /// The Envoy configuration file to read, in YAML or JSON. It is not modified, unless it is an earlier
+    /// run's `ombre-envoy.yaml`: that is brought up to date with the policy.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["envoy_admin", "mesh"])]
     pub envoy_config: Option<PathBuf>,
     /// Read the configuration from the running Envoy at this admin address instead. Envoy is not modified.
     #[arg(
         long = "envoy-admin",
         value_name = "URL",
         default_value = "http://127.0.0.1:9901",
-        value_parser = address
+        value_parser = address,
+        conflicts_with = "mesh"
     )]
     pub envoy_admin: Url,
-    /// The output directory for `policy.yaml`, `ombre-envoy.yaml` and `ombre.wasm`. Existing files are never
-    /// overwritten. With `--envoy-config`, defaults to that file's directory. With `--for`, pass the route's manifest
+    /// The output directory for `policy.yaml`, `ombre-envoy.yaml` and `ombre.wasm`. Only the files of an earlier
+    /// run are overwritten. With `--envoy-config`, defaults to that file's directory. With `--for`, pass the route's manifest
     /// file instead.
     #[arg(
         default_value = ".",
@@ -78,8 +52,25 @@ pub struct InitArgs {
     pub directory: Option<PathBuf>,
     /// The socket through which Envoy reaches the controller. Defaults to `ombre-run/delivery.sock` in the output
     /// directory.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", conflicts_with = "mesh")]
     pub local_socket: Option<PathBuf>,
+    /// Give each route a twin for every version, instead of a cluster specifier.
+    #[arg(long, conflicts_with_all = ["convert", "remove", "mesh"])]
+    pub twins: bool,
+    /// The clusters of one service, the stable one first, such as `shop,shop_canary`. May be repeated.
+    #[arg(long, value_name = "CLUSTERS", conflicts_with_all = ["convert", "remove", "policy", "mesh"])]
+    pub versions: Vec<String>,
+    /// Replace twin routes or `cluster_header` with cluster specifiers, and add `bind` to the policy where that moves no
+    /// request.
+    #[arg(long, conflicts_with_all = ["remove", "mesh"])]
+    pub convert: bool,
+    /// Write `plain-envoy.yaml`: the configuration without ombre, leading to today's stable versions.
+    #[arg(long, conflicts_with = "mesh")]
+    pub remove: bool,
+    /// An existing policy file. May be repeated. Defaults to `policy.yaml` in the output directory, if Envoy has ombre
+    /// already.
+    #[arg(long, value_name = "FILE", conflicts_with = "mesh")]
+    pub policy: Vec<PathBuf>,
     /// Trusted certificate authorities.
     #[command(flatten)]
     pub trust: TrustArgs,
@@ -93,115 +84,116 @@ pub fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
     if let Some(mesh) = args.meshes.mesh {
         return mesh::run(mesh, args.directory.as_deref(), &args.meshes, output);
     }
-    let (source, document) = read(args)?;
     let beside = args.envoy_config.as_deref().and_then(Path::parent);
     let directory = args
         .directory
         .as_deref()
         .or(beside)
         .unwrap_or(Path::new("."));
-    let [policy, envoy, filter, dynamic] = [
-        "policy.yaml",
-        "ombre-envoy.yaml",
-        "ombre.wasm",
-        "ombre-dynamic.yaml",
-    ]
-    .map(|name| directory.join(name));
-    let installation = Installation {
-        filter: absolute(&filter)?.display().to_string(),
-        socket: socket(args, directory)?.display().to_string(),
-        secret: secret()?,
-    };
-    let adoption = Adoption::of(&document, &installation)?;
-    let mut files = vec![
-        (&policy, adoption.policy.as_bytes()),
-        (&envoy, adoption.envoy.as_bytes()),
-    ];
-    files.extend(
-        adoption
-            .dynamic
+    let (source, previous) = Source::choose(args, &directory.join("ombre-envoy.yaml"))?;
+    let configuration = &source.configuration;
+    let models = Vec::from_iter(
+        previous
             .iter()
-            .map(|text| (&dynamic, text.as_bytes())),
+            .chain([&source])
+            .map(|source| Model::of(&source.configuration)),
     );
-    if fs::read(&filter).ok().as_deref() != Some(embedded::filter()?) {
-        files.push((&filter, embedded::filter()?));
-    }
-    write(&files)?;
+    let installation = installation(args, directory, &models)?;
 
-    let [policy, envoy, filter, dynamic] =
-        [policy, envoy, filter, dynamic].map(|it| it.display().to_string());
-    let difference = TextDiff::configure()
-        .timeout(TIME_LIMIT)
-        .diff_lines(&adoption.original, &adoption.envoy);
-    let difference = difference
-        .unified_diff()
-        .header(&source, &envoy)
-        .to_string();
-    let difference = difference
-        .replace(&installation.secret, "<secret>")
-        .replace('\r', "");
-    let mut text = format!("{difference}\nwrote `{envoy}`, `{policy}` and `{filter}`\n");
-    if adoption.dynamic.is_some() {
-        let _ = writeln!(
-            text,
-            "wrote `{dynamic}`: the listeners and routes that your control plane has to send"
-        );
-    }
-    for note in &adoption.notes {
-        let _ = writeln!(text, "note: {note}");
-    }
-    for route in &adoption.left {
-        let _ = writeln!(text, "left to Envoy: {route}");
-    }
-    let socket = installation.socket;
-    let option = match absolute(SOCKET)? == Path::new(&socket) {
-        true => String::new(),
-        false => format!(" --local-socket {socket}"),
+    let own = Some(directory.join("policy.yaml"))
+        .filter(|path| path.exists() && models.iter().any(Model::has_ombre));
+    let policies = if args.policy.is_empty() {
+        Vec::from_iter(own)
+    } else {
+        args.policy.clone()
     };
-    let _ = write!(
-        text,
-        "next: ombre serve --policy {policy}{option}\n      envoy -c {envoy}"
-    );
-    let answer = json!({
-        "policy": policy,
-        "envoy": envoy,
-        "filter": filter,
-        "dynamic": adoption.dynamic.map(|_| dynamic),
-        "local_socket": socket,
-        "difference": difference,
-        "notes": adoption.notes,
-        "left_to_envoy": adoption.left,
-    });
-    output.print(&answer, text)
-}
-
-/// The configuration, and where it is from.
-fn read(args: &InitArgs) -> anyhow::Result<(String, Document)> {
-    let Some(path) = &args.envoy_config else {
-        let admin = shown(&args.envoy_admin);
-        let client = args.trust.clients()?.direct(TIME_LIMIT)?;
-        let dump = runtime()?.block_on(config_dump::read(&client, &args.envoy_admin));
-        let dump =
-            dump.with_context(|| format!("nothing from {admin} (--envoy-config reads a file)"))?;
-        return Ok((admin, dump::document(&dump)));
+    let reader = Reader::default();
+    let files = reader.policies(&policies)?;
+    let loaded = (!files.is_empty())
+        .then(|| load(&files, &reader))
+        .transpose()?;
+    let path = installation.last_known();
+    let last_known = fs::read(source.locate(&path)).ok();
+    let existing = loaded
+        .as_ref()
+        .map(|loaded| Existing::new(&loaded.policy, &files, &path, last_known.as_deref()));
+    let adoption = match &existing {
+        _ if args.remove => Adoption::remove(configuration, existing.as_ref())?,
+        _ if args.convert => {
+            let existing = existing.as_ref().context(
+                "--convert needs the policy that this Envoy follows: name it with --policy",
+            )?;
+            Adoption::convert(configuration, &installation, existing)?
+        }
+        Some(existing) => {
+            ensure!(
+                args.versions.is_empty(),
+                "--versions is for the first policy: add the clusters to `versions` in yours, and leave the option out"
+            );
+            Adoption::update(configuration, &installation, existing)
+        }
+        None => {
+            let clusters =
+                |list: &String| list.split(',').map(|name| name.trim().to_owned()).collect();
+            Adoption::first(
+                configuration,
+                &installation,
+                &Vec::from_iter(args.versions.iter().map(clusters)),
+            )?
+        }
     };
-    let name = path.display().to_string();
-    let document = read_text(path).and_then(|text| Document::parse(&text));
-    let document = document.with_context(|| format!("cannot read `{name}`"))?;
-    Ok((name, document))
+    let run = report::Run {
+        args,
+        directory,
+        source: &source,
+        previous: previous.as_ref(),
+        installation: &installation,
+        secrets: models
+            .iter()
+            .flat_map(Model::secrets)
+            .chain([installation.secret.as_str()])
+            .collect(),
+        policies,
+    };
+    run.finish(adoption, output)
 }
 
-fn read_text(path: &Path) -> anyhow::Result<String> {
-    String::from_utf8(read_bytes(path)?)
-        .map_err(|_| anyhow!("it is not UTF-8: save it as UTF-8, in YAML or JSON"))
-}
-
-fn socket(args: &InitArgs, directory: &Path) -> anyhow::Result<PathBuf> {
+/// What an earlier run chose takes precedence over the defaults.
+fn installation(
+    args: &InitArgs,
+    directory: &Path,
+    models: &[Model<'_>],
+) -> anyhow::Result<Installation> {
     let socket = absolute(
         args.local_socket
             .clone()
             .unwrap_or_else(|| directory.join(SOCKET)),
     )?;
-    ombre_listen::check_path(&socket).context("name another socket with --local-socket")?;
-    Ok(socket)
+    let new = Installation {
+        filter: absolute(directory.join("ombre.wasm"))?
+            .display()
+            .to_string(),
+        socket: socket.display().to_string(),
+        secret: files::secret()?,
+        form: if args.twins {
+            Form::Twins
+        } else {
+            Form::Specifier
+        },
+    };
+    let kept = models.iter().fold(new, Installation::keeping);
+    ensure!(
+        !args.twins || kept.form == Form::Twins,
+        "the configuration has cluster specifiers already: for twins, start from the result of --remove"
+    );
+    if absolute(&kept.socket)? != socket {
+        ensure!(
+            args.local_socket.is_none(),
+            "the configuration has the socket `{}` already: leave --local-socket out, or edit the controller's cluster",
+            kept.socket
+        );
+    } else if !args.remove {
+        ombre_listen::check_path(&socket).context("name another socket with --local-socket")?;
+    }
+    Ok(kept)
 }

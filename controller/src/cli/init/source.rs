@@ -1,0 +1,120 @@
+//! Reads the configuration that `ombre init` starts from.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, anyhow};
+use ombre_envoy::configuration::Configuration;
+use ombre_envoy::model::Model;
+
+use super::InitArgs;
+use super::files::read_bytes;
+use crate::cli::controller_client::runtime;
+use crate::envoys::config_dump;
+use crate::http_clients::address::shown;
+
+/// How long the Envoy has to answer.
+const TIME_LIMIT: Duration = Duration::from_secs(5);
+
+pub(super) struct Source {
+    pub(super) name: String,
+    pub(super) configuration: Configuration,
+    /// The bootstrap, and the files that it names. Empty for a running Envoy.
+    pub(super) files: Vec<PathBuf>,
+}
+
+impl Source {
+    /// Also returns the earlier `output`, if the run replaces it. Of an original and its copy, the later edit counts.
+    pub(super) fn choose(args: &InitArgs, output: &Path) -> anyhow::Result<(Self, Option<Self>)> {
+        let Some(path) = &args.envoy_config else {
+            let name = shown(&args.envoy_admin);
+            let client = args.trust.clients()?.direct(TIME_LIMIT)?;
+            let dump = runtime()?.block_on(config_dump::read(&client, &args.envoy_admin));
+            let dump =
+                dump.with_context(|| format!("nothing from {name} (--envoy-config reads a file)"))?;
+            let configuration = Configuration::of_dump(&dump);
+            return Ok((
+                Self {
+                    name,
+                    configuration,
+                    files: Vec::new(),
+                },
+                None,
+            ));
+        };
+        let given = Self::read(path)?;
+        let original = Model::of(&given.configuration);
+        let is_copy = |copy: &Self| {
+            !given.has(output) && Model::of(&copy.configuration).may_stem_from(&original)
+        };
+        let Some(copy) = Self::read(output).ok().filter(is_copy) else {
+            return Ok((given, None));
+        };
+        let needs_ombre = args.remove || args.convert;
+        let uses_copy = if needs_ombre && !original.has_ombre() {
+            true
+        } else {
+            !args.remove && copy.edited(&given) > given.edited(&copy)
+        };
+        Ok(if uses_copy {
+            (copy, None)
+        } else {
+            (given, Some(copy))
+        })
+    }
+
+    fn read(path: &Path) -> anyhow::Result<Self> {
+        let text = |path: &Path| {
+            String::from_utf8(read_bytes(path)?)
+                .map_err(|_| anyhow!("it is not UTF-8: save it as UTF-8, in YAML or JSON"))
+        };
+        let name = path.display().to_string();
+        let configuration = text(path).and_then(|text| Ok(Configuration::parse(&text)?));
+        let configuration = configuration.with_context(|| format!("cannot read `{name}`"))?;
+        let mut source = Self {
+            name,
+            configuration,
+            files: vec![path.to_owned()],
+        };
+        while let Some(named) = source.configuration.missing_file() {
+            let path = source.locate(&named);
+            let context = format!(
+                "cannot read `{named}`, which `{}` refers to: run `ombre init` where Envoy runs, or use --envoy-admin",
+                source.name
+            );
+            text(&path)
+                .and_then(|text| Ok(source.configuration.add_file(named, text)?))
+                .context(context)?;
+            source.files.push(path);
+        }
+        Ok(source)
+    }
+
+    /// Envoy resolves a relative path from its working directory: this one, or else that of the bootstrap.
+    pub(super) fn locate(&self, named: &str) -> PathBuf {
+        let beside = self
+            .files
+            .first()
+            .map(|bootstrap| bootstrap.with_file_name(named));
+        beside
+            .filter(|_| !Path::new(named).exists())
+            .unwrap_or_else(|| named.into())
+    }
+
+    pub(super) fn has(&self, path: &Path) -> bool {
+        self.files.iter().any(|own| is_same(own, path))
+    }
+
+    /// When a file that the other does not have last changed.
+    fn edited(&self, other: &Self) -> Option<SystemTime> {
+        let own = self.files.iter().filter(|path| !other.has(path));
+        own.filter_map(|path| path.metadata().ok()?.modified().ok())
+            .max()
+    }
+}
+
+pub(super) fn is_same(first: &Path, second: &Path) -> bool {
+    first
+        .canonicalize()
+        .is_ok_and(|first| second.canonicalize().is_ok_and(|second| first == second))
+}

@@ -1,0 +1,161 @@
+//! Kubernetes objects in files, as people and `kubectl get` write them.
+
+use anyhow::{Context, anyhow, bail};
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+/// The fields of `metadata` that the API server sets.
+const OF_THE_SERVER: [&str; 6] = [
+    "creationTimestamp",
+    "generation",
+    "managedFields",
+    "resourceVersion",
+    "selfLink",
+    "uid",
+];
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+/// A kind of object, in any version.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Kind {
+    group: &'static str,
+    pub(crate) name: &'static str,
+}
+
+impl Kind {
+    pub(crate) const fn new(group: &'static str, name: &'static str) -> Self {
+        Self { group, name }
+    }
+
+    pub(crate) fn is_of(self, object: &Value) -> bool {
+        let group = text(object, "/apiVersion").and_then(|it| it.split('/').next());
+        group == Some(self.group) && text(object, "/kind") == Some(self.name)
+    }
+
+    /// The error for a file without such an object.
+    pub(crate) fn missing(self) -> anyhow::Error {
+        let Self { group, name } = self;
+        anyhow!("it has no object with `kind: {name}` and `apiVersion: {group}/..`")
+    }
+}
+
+/// All objects of a file with several documents or a `List`, without what the API server has added.
+pub(crate) fn objects(bytes: &[u8]) -> anyhow::Result<Vec<Value>> {
+    let source = ombre_language::text::decode(bytes)?;
+    // Without the lines around the error, which may have secrets.
+    let documents: Vec<Value> = serde_saphyr::from_multiple(&source)
+        .map_err(|error| anyhow!("{}", error.without_snippet()))?;
+    let objects = documents.into_iter().flat_map(|mut document| {
+        match document.get_mut("items").map(Value::take) {
+            Some(Value::Array(items)) => items,
+            _ => vec![document],
+        }
+    });
+    Ok(objects.map(as_applied).collect())
+}
+
+fn as_applied(mut object: Value) -> Value {
+    drop_nulls(&mut object);
+    remove(&mut object, "", "status");
+    remove(&mut object, "/metadata/annotations", LAST_APPLIED);
+    for field in OF_THE_SERVER {
+        remove(&mut object, "/metadata", field);
+    }
+    if object.pointer("/metadata/annotations") == Some(&Map::new().into()) {
+        remove(&mut object, "/metadata", "annotations");
+    }
+    object
+}
+
+/// Kubernetes reads a field without a value as a missing one.
+fn drop_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, it| !it.is_null());
+            fields.values_mut().for_each(drop_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(drop_nulls),
+        _ => {}
+    }
+}
+
+pub(crate) fn to_yaml(objects: &[Value]) -> anyhow::Result<String> {
+    // A long value stays on one line, where people search for it.
+    let options = || serde_saphyr::ser_options! { folded_wrap_chars: 1 << 20 };
+    let text = |object| serde_saphyr::to_string_with_options(object, options());
+    let texts = objects.iter().map(text);
+    Ok(texts.collect::<Result<Vec<_>, _>>()?.join("---\n"))
+}
+
+pub(crate) fn text<'v>(value: &'v Value, pointer: &str) -> Option<&'v str> {
+    value.pointer(pointer)?.as_str()
+}
+
+/// The items of a list, which may be missing.
+pub(crate) fn items<'v>(value: &'v Value, pointer: &str) -> &'v [Value] {
+    let items = value.pointer(pointer).and_then(Value::as_array);
+    items.map_or(&[], Vec::as_slice)
+}
+
+/// Reads each item of the list `name`, which may be missing. `place` is that of `parent`, for errors.
+pub(crate) fn list<T: DeserializeOwned>(
+    parent: &Value,
+    place: &str,
+    name: &str,
+) -> anyhow::Result<Vec<T>> {
+    let items = match parent.get(name) {
+        None => return Ok(Vec::new()),
+        Some(Value::Array(items)) => items,
+        Some(_) => bail!("{place}.{name}: write a list, with a `-` before each item"),
+    };
+    let read = |(at, item)| T::deserialize(item).with_context(|| format!("{place}.{name}[{at}]"));
+    items.iter().enumerate().map(read).collect()
+}
+
+pub(crate) fn remove(value: &mut Value, pointer: &str, field: &str) {
+    if let Some(Value::Object(fields)) = value.pointer_mut(pointer) {
+        fields.remove(field);
+    }
+}
+
+/// A field below a value. What is missing on the way is created; `None` if something else than a map is there.
+pub(crate) fn field<'v>(value: &'v mut Value, path: &[&str]) -> Option<&'v mut Value> {
+    path.iter().try_fold(value, |value, name| {
+        if value.is_null() {
+            *value = Map::new().into();
+        }
+        Some(value.as_object_mut()?.entry(*name).or_insert(Value::Null))
+    })
+}
+
+/// The same for a field that is a list.
+pub(crate) fn list_field<'v>(value: &'v mut Value, path: &[&str]) -> Option<&'v mut Vec<Value>> {
+    let list = field(value, path)?;
+    if list.is_null() {
+        *list = Value::Array(Vec::new());
+    }
+    list.as_array_mut()
+}
+
+/// Adds an item to such a list, unless it is there.
+pub(crate) fn append(value: &mut Value, path: &[&str], item: Value) -> Option<()> {
+    let list = list_field(value, path)?;
+    if !list.contains(&item) {
+        list.push(item);
+    }
+    Some(())
+}
+
+/// Whether a Service, a subset or a namespace may have this name.
+pub(crate) fn is_label(text: &str) -> bool {
+    text.len() <= 63 && !text.contains('.') && is_name(text)
+}
+
+/// Whether other objects may have this name.
+pub(crate) fn is_name(text: &str) -> bool {
+    let is_part = |part: &str| {
+        let is_allowed = |it: u8| it.is_ascii_lowercase() || it.is_ascii_digit() || it == b'-';
+        !part.is_empty() && part.trim_matches('-') == part && part.bytes().all(is_allowed)
+    };
+    text.len() <= 253 && text.split('.').all(is_part)
+}

@@ -1,0 +1,298 @@
+//! From a configuration, and the policy if there is one, to the texts that `ombre init` writes.
+
+mod existing;
+mod outputs;
+
+use ombre_language::load::{SourceFile, load_text};
+use ombre_language::problem::Problems;
+use serde_json::Value;
+
+use crate::changes::{Changes, Goal, Kind, obstacle};
+use crate::configuration::Configuration;
+use crate::edits::{Edit, applied};
+use crate::installation::{Form, Installation};
+use crate::model::{Model, Setup};
+use crate::policy::FirstPolicy;
+use crate::removal::{self, RemovalError};
+use crate::services::{Discovery, Service, VersionsError};
+use crate::target::Target;
+use crate::twins::differences;
+pub use existing::Existing;
+pub use outputs::Output;
+
+/// A configuration after `ombre init`.
+pub struct Adoption<'c> {
+    before: &'c Configuration,
+    after: Configuration,
+    /// The first policy, if there was none.
+    pub first_policy: Option<String>,
+    /// The policy files that gain `bind`.
+    pub edited_policies: Vec<SourceFile>,
+    /// The routes that stay Envoy's own.
+    pub left: Vec<String>,
+    /// What the operator should know.
+    pub notes: Vec<String>,
+}
+
+/// Why nothing is written.
+#[derive(Debug, thiserror::Error)]
+pub enum Refusal {
+    /// `--versions` does not fit the configuration.
+    #[error(transparent)]
+    Versions(#[from] VersionsError),
+    /// The first policy is not valid.
+    #[error("these routes exceed what one policy can have: run `ombre init` on a part of them")]
+    Policy(#[source] Problems),
+    /// A route has no single stable cluster.
+    #[error(transparent)]
+    Removal(#[from] RemovalError),
+    /// There is nothing to convert or to remove.
+    #[error(
+        "the configuration does not have ombre: name the one that Envoy runs, such as `ombre-envoy.yaml`"
+    )]
+    NoOmbre,
+    /// The controller owns the listener.
+    #[error("{0} comes from the controller by xDS: change `listeners` in the policy instead")]
+    Discovered(String),
+    /// A listener has the filter, and routes that cannot be read.
+    #[error(
+        "the routes of {0} are not in the configuration: use --envoy-admin, or name a bootstrap that has them"
+    )]
+    Unread(String),
+    /// Only `cluster_header` lets the filter rewrite paths.
+    #[error(
+        "{0} has a `rewrite` in the policy, which needs `cluster_header`: move it to Envoy's route first"
+    )]
+    Rewrite(String),
+    /// One route cannot do what the twins do.
+    #[error("{place} cannot become one route: {reason}")]
+    Twins {
+        /// The route.
+        place: String,
+        /// What it has, and the fix.
+        reason: String,
+    },
+}
+
+impl<'c> Adoption<'c> {
+    /// Adds ombre, with a first policy. `versions` are the clusters of some services, each with the stable one first.
+    ///
+    /// # Errors
+    /// When `versions` do not fit the configuration, or no policy can hold its services.
+    pub fn first(
+        configuration: &'c Configuration,
+        installation: &Installation,
+        versions: &[Vec<String>],
+    ) -> Result<Self, Refusal> {
+        let model = Model::of(configuration);
+        let discovery = Discovery::of(&model, installation.form, versions)?;
+        let (model, services) = (&model, discovery.services.as_slice());
+        let policy = FirstPolicy {
+            model,
+            services,
+            warnings: &[],
+        };
+        let warnings = &load_text(&policy.to_string())
+            .map_err(Refusal::Policy)?
+            .warnings;
+        let target = |service: &Service<'_>| Target {
+            name: service.name.clone(),
+            versions: service
+                .versions()
+                .map(|version| version.cluster.to_owned())
+                .collect(),
+            bind: vec![service.stable.cluster.to_owned()],
+            stable: service.stable.cluster.to_owned(),
+            edits_headers: false,
+        };
+        let targets = Vec::from_iter(services.iter().map(target));
+        let mut adoption = Self::changed(
+            configuration,
+            Changes::toward(Goal::Update, model, &targets, installation),
+        );
+        adoption.first_policy = Some(FirstPolicy { warnings, ..policy }.to_string());
+        adoption.notes.extend(discovery.notes(model));
+        Ok(adoption)
+    }
+
+    /// Adds what the configuration lacks for this policy.
+    pub fn update(
+        configuration: &'c Configuration,
+        installation: &Installation,
+        existing: &Existing<'_>,
+    ) -> Self {
+        let model = Model::of(configuration);
+        let (targets, notes) = existing.targets(&model);
+        let changes = Changes::toward(Goal::Update, &model, &targets, installation);
+        let mut adoption = Self::changed(configuration, changes);
+        adoption.notes.extend(notes);
+        adoption
+    }
+
+    /// Replaces twins and `cluster_header` by cluster specifiers, and binds the services for which that moves no request.
+    ///
+    /// # Errors
+    /// When one route cannot do what the set-up does.
+    pub fn convert(
+        configuration: &'c Configuration,
+        installation: &Installation,
+        existing: &Existing<'_>,
+    ) -> Result<Self, Refusal> {
+        let model = Model::of(configuration);
+        check_ownership(&model, Some(existing))?;
+        check_twins(&model)?;
+        let (mut targets, mut notes) = existing.targets(&model);
+        let edited_policies = existing.bind(&model, &mut targets, &mut notes);
+        let is_done = model.managers.iter().all(|manager| {
+            manager
+                .setup()
+                .is_none_or(|setup| setup == Setup::Specifier)
+        });
+        let goal = if is_done && edited_policies.is_empty() {
+            Goal::Update
+        } else {
+            Goal::Convert
+        };
+        let installation = Installation {
+            form: Form::Specifier,
+            ..installation.clone()
+        };
+        let mut adoption = Self::changed(
+            configuration,
+            Changes::toward(goal, &model, &targets, &installation),
+        );
+        if model
+            .own_filters()
+            .any(|filter| filter.kind == "dynamic_modules")
+        {
+            notes
+                .push("install the `libombre.so` of this release before Envoy restarts".to_owned());
+        }
+        adoption.notes.extend(notes);
+        adoption.edited_policies = edited_policies;
+        Ok(adoption)
+    }
+
+    /// Takes ombre out. Without a policy, routes lead to their fallbacks.
+    ///
+    /// # Errors
+    /// When a route has no single stable cluster.
+    pub fn remove(
+        configuration: &'c Configuration,
+        existing: Option<&Existing<'_>>,
+    ) -> Result<Self, Refusal> {
+        let model = Model::of(configuration);
+        check_ownership(&model, existing)?;
+        let targets = existing.map(Existing::served_today).unwrap_or_default();
+        let mut adoption = Self::edited(configuration, &removal::edits(&model, &targets)?);
+        adoption.notes.extend(existing.map_or_else(
+            || vec!["there is no policy, so routes lead to their fallbacks: if a release has changed a stable version since, pass --policy".to_owned()],
+            Existing::farewell,
+        ));
+        if adoption
+            .after
+            .documents
+            .to_string()
+            .to_ascii_lowercase()
+            .contains("x-ombre-")
+        {
+            adoption.notes.push("the configuration still mentions `x-ombre-` headers, which nothing sets or removes any longer".to_owned());
+        }
+        Ok(adoption)
+    }
+
+    fn changed(before: &'c Configuration, changes: Changes) -> Self {
+        let mut adoption =
+            Self::edited(before, changes.list.iter().flat_map(|change| &change.edits));
+        let open = changes
+            .list
+            .iter()
+            .filter(|change| !change.has_edit() && change.kind != Kind::Conversion);
+        adoption.notes.extend(
+            changes
+                .notes
+                .into_iter()
+                .chain(open.map(ToString::to_string)),
+        );
+        adoption.left = changes.left;
+        adoption
+    }
+
+    fn edited<'e>(before: &'c Configuration, edits: impl IntoIterator<Item = &'e Edit>) -> Self {
+        let documents: Value = applied(&before.documents, edits);
+        let is_redacted = documents.to_string().contains("[redacted]");
+        let redacted =
+            "Envoy does not show its secrets: replace each `[redacted]`, or use --envoy-config";
+        Self {
+            before,
+            after: Configuration {
+                documents,
+                files: before.files.clone(),
+            },
+            first_policy: None,
+            edited_policies: Vec::new(),
+            left: Vec::new(),
+            notes: Vec::from_iter(is_redacted.then(|| redacted.to_owned())),
+        }
+    }
+}
+
+/// Checks that the configuration has all that ombre does to its requests.
+fn check_ownership(model: &Model<'_>, existing: Option<&Existing<'_>>) -> Result<(), Refusal> {
+    if !model.has_ombre() {
+        return Err(Refusal::NoOmbre);
+    }
+    let controller = model.controller_name();
+    let sources = model
+        .bootstrap
+        .get("dynamic_resources")
+        .map(|sources| sources.descendants())
+        .unwrap_or_default();
+    if sources
+        .iter()
+        .any(|source| source.text("cluster_name") == Some(&controller))
+    {
+        return Err(Refusal::Discovered("the configuration".to_owned()));
+    }
+    for manager in &model.managers {
+        let rewriting = existing.and_then(Existing::rewriting);
+        match (manager.setup(), rewriting) {
+            (Some(Setup::Xds), _) => return Err(Refusal::Discovered(manager.place.clone())),
+            (Some(_), _) if manager.table.is_none() => {
+                return Err(Refusal::Unread(manager.place.clone()));
+            }
+            (Some(Setup::ClusterHeader), Some(service)) => {
+                return Err(Refusal::Rewrite(service.to_owned()));
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn check_twins(model: &Model<'_>) -> Result<(), Refusal> {
+    for table in &model.tables {
+        for (host, route) in table.routes() {
+            let reason = route.twins.iter().find_map(|twin| {
+                let fields = Vec::from_iter(differences(route, twin)).join("`, `");
+                let (service, cluster) = twin.key.map_or((None, None), |[_, service, cluster]| (Some(service), Some(cluster)));
+                if !fields.is_empty() {
+                    Some(format!("a twin differs from it in `{fields}`: make them equal"))
+                } else if twin.action.destinations().iter().any(|to| to.settings.is_some()) {
+                    Some("a twin has settings for its cluster: move them to the route or to the cluster".to_owned())
+                } else if !twin.action.split().into_keys().eq(cluster) {
+                    Some("a twin leads to another cluster than it matches: correct it".to_owned())
+                } else if service != route.twinned_service() {
+                    Some("its twins are for several services: give each service a route of its own".to_owned())
+                } else {
+                    obstacle(route, Form::Specifier).map(str::to_owned)
+                }
+            });
+            if let Some(reason) = reason {
+                let place = table.place_of(host, route);
+                return Err(Refusal::Twins { place, reason });
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,229 @@
+//! The policy that an installation has already, and what the controller has decided since.
+
+use ombre_language::compile::compile;
+use ombre_language::load::SourceFile;
+use ombre_language::policy::{Policy, SlotTables};
+use ombre_plan::decisions::DecisionTable;
+use serde_json::{Value, json};
+
+use crate::binding::Samples;
+use crate::document::{Part, parse};
+use crate::edits::{Edit, applied};
+use crate::model::Model;
+use crate::policy::activate;
+use crate::target::{Serving, Standing, Target};
+use crate::text::{block, rewritten};
+
+/// A valid policy with its files.
+pub struct Existing<'p> {
+    policy: &'p Policy,
+    files: &'p [SourceFile],
+    /// The list of the files' values.
+    values: Value,
+    written: Standing,
+    decided: Option<Standing>,
+    /// A sentence on where the stable versions are from.
+    source: String,
+}
+
+impl<'p> Existing<'p> {
+    /// `last_known` is the content of the controller's file at `path`, if it can be read.
+    pub fn new(
+        policy: &'p Policy,
+        files: &'p [SourceFile],
+        path: &str,
+        last_known: Option<&[u8]>,
+    ) -> Self {
+        let decided = last_known.map(Standing::of_file);
+        let advice = "so the stable versions are those of the policy: if a candidate was promoted, make it the `default` first";
+        Self {
+            policy,
+            files,
+            values: files
+                .iter()
+                .map(|file| parse(&file.text).unwrap_or_default())
+                .collect(),
+            written: Standing {
+                plan: compile(policy, &policy.slots(&SlotTables::default())),
+                decisions: DecisionTable::default(),
+            },
+            source: match &decided {
+                Some(Ok(_)) => format!(
+                    "the stable versions are those of `{path}`, the controller's last decisions"
+                ),
+                Some(Err(error)) => format!("`{path}` is unusable ({error}), {advice}"),
+                None => format!("`{path}` cannot be read, {advice}"),
+            },
+            decided: decided.and_then(Result::ok),
+        }
+    }
+
+    /// The items of `services` in all files.
+    fn services(&self) -> Vec<Part<'_>> {
+        let files = self.values.as_array().into_iter().flatten().enumerate();
+        files
+            .flat_map(|(at, value)| {
+                Part {
+                    value,
+                    pointer: format!("/{at}"),
+                }
+                .items("services")
+            })
+            .collect()
+    }
+
+    /// The decisions count while the policy has the cluster that they have made stable.
+    fn serving(&self, name: &str) -> Option<Serving<'_>> {
+        let is_version = |serving: &Serving<'_>| {
+            self.policy
+                .serving()
+                .any(|(service, _, cluster)| service == name && cluster == serving.stable)
+        };
+        let default = |standing: &Standing| {
+            let service = standing
+                .plan
+                .services()
+                .iter()
+                .find(|service| service.name == name)?;
+            Some(
+                service
+                    .versions
+                    .get(usize::from(service.default))?
+                    .cluster
+                    .clone(),
+            )
+        };
+        // After an edit of `default` the file is older than the policy.
+        let decided = self
+            .decided
+            .as_ref()
+            .filter(|decided| default(decided) == default(&self.written));
+        decided
+            .and_then(|decided| decided.serving(name))
+            .filter(is_version)
+            .or_else(|| self.written.serving(name))
+    }
+
+    /// The services with their default versions as fallbacks: a candidate that has all users can still be rolled back.
+    pub(super) fn targets(&self, model: &Model<'_>) -> (Vec<Target>, Vec<String>) {
+        let (mut targets, mut notes) = (self.served_today(), Vec::new());
+        for (target, service) in targets.iter_mut().zip(self.written.plan.services()) {
+            let Some(default) = service.versions.get(usize::from(service.default)) else {
+                continue;
+            };
+            if default.cluster != target.stable && model.may_have(&default.cluster) {
+                notes.push(format!(
+                    "`{}` has all users of {}, and routes still fall back to `{}`: once it is there to stay, make it the `default` and run `ombre init` again",
+                    target.stable, target.name, default.cluster
+                ));
+                target.stable.clone_from(&default.cluster);
+            }
+        }
+        (targets, notes)
+    }
+
+    /// The services with the clusters that have their users today.
+    pub(super) fn served_today(&self) -> Vec<Target> {
+        let written = self.services();
+        let targets = self.written.plan.services().iter().filter_map(|service| {
+            let own = written
+                .iter()
+                .find(|own| own.text("name") == Some(&service.name));
+            Some(Target {
+                name: service.name.clone(),
+                versions: service
+                    .versions
+                    .iter()
+                    .map(|version| version.cluster.clone())
+                    .collect(),
+                bind: own
+                    .iter()
+                    .flat_map(|own| own.texts("bind"))
+                    .map(str::to_owned)
+                    .collect(),
+                stable: self.serving(&service.name)?.stable.to_owned(),
+                edits_headers: own.is_some_and(|own| own.text("headers.send") != Some("routing")),
+            })
+        });
+        targets.collect()
+    }
+
+    /// The name of a service that rewrites paths.
+    pub(super) fn rewriting(&self) -> Option<&str> {
+        let rewrites = |service: &Part<'_>| {
+            ["routes", "versions"]
+                .iter()
+                .flat_map(|list| service.items(list))
+                .any(|item| item.has("rewrite"))
+        };
+        self.services().into_iter().find(rewrites)?.text("name")
+    }
+
+    /// Binds the services for which that is safe, and returns the files that change.
+    pub(super) fn bind(
+        &self,
+        model: &Model<'_>,
+        targets: &mut [Target],
+        notes: &mut Vec<String>,
+    ) -> Vec<SourceFile> {
+        let (services, before) = (self.services(), targets.to_vec());
+        let (samples, mut plan) = (Samples::of(model, &services), activate(self.policy));
+        let mut edits = Vec::new();
+        for target in targets.iter_mut().filter(|target| !target.is_bound()) {
+            let name = &target.name;
+            let own = services.iter().find(|own| own.text("name") == Some(name));
+            match (own, samples.obstacle(model, &before, target, &mut plan)) {
+                (Some(own), None) => {
+                    notes.push(format!("{name} now has `bind: [{}]`: every Envoy of this policy gives it all requests for its clusters", target.stable));
+                    edits.push(Edit::set(own, &["bind"], json!([target.stable])));
+                    target.bind.push(target.stable.clone());
+                }
+                (_, reason) => notes.push(format!(
+                    "{name} keeps matching by its `routes`, because {}",
+                    reason.as_deref().unwrap_or("its file cannot be edited")
+                )),
+            }
+        }
+        let edited = applied(&self.values, &edits);
+        let files = self
+            .files
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| edited.get(at) != self.values.get(at));
+        let files = files.filter_map(|(at, file)| {
+            let value = edited.get(at)?;
+            let text = rewritten(&file.text, value).unwrap_or_else(|| block(value) + "\n");
+            Some(SourceFile {
+                name: file.name.clone(),
+                text,
+            })
+        });
+        files.collect()
+    }
+
+    /// What users notice when ombre is gone.
+    pub(super) fn farewell(&self) -> Vec<String> {
+        let mut notes = vec![self.source.clone()];
+        for service in self.written.plan.services() {
+            let name = &service.name;
+            let Some(Serving {
+                stable,
+                candidate,
+                has_experiments,
+            }) = self.serving(name)
+            else {
+                continue;
+            };
+            notes.extend(candidate.map(|candidate| {
+                format!("{name} has a release in progress, which ends: the users of `{candidate}` return to `{stable}`")
+            }));
+            notes.extend(
+                has_experiments.then(|| {
+                    format!("the experiments of {name} end: all their users get `{stable}`")
+                }),
+            );
+        }
+        notes.push("rules, requested versions and disabled routes no longer apply".to_owned());
+        notes
+    }
+}

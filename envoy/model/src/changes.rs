@@ -1,0 +1,363 @@
+//! What separates an Envoy's configuration from a policy. `ombre init` applies these changes, and `ombre doctor` prints
+//! them. No sentence has the secret.
+
+mod filters;
+mod routes;
+mod specifiers;
+mod twin_routes;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use ombre_plan::routing::ROUTE_HEADER;
+use serde_json::json;
+
+use crate::document::Part;
+use crate::edits::Edit;
+use crate::installation::{Form, Installation, add_last_known};
+use crate::model::{Manager, Model, Setup, Table};
+use crate::placement::edited_match;
+use crate::routes::{Action, Route, Split};
+use crate::target::Target;
+
+/// What `ombre init` would do, and what it cannot.
+#[derive(Debug, Default)]
+pub struct Changes {
+    /// In the order of the configuration.
+    pub list: Vec<Change>,
+    /// The routes that stay Envoy's own, each with its reason.
+    pub left: Vec<String>,
+    /// Where the filter stands, and what else the operator should know.
+    pub notes: Vec<String>,
+}
+
+/// One difference.
+#[derive(Debug)]
+pub struct Change {
+    /// What is wrong.
+    pub kind: Kind,
+    /// The listener, the route or the cluster.
+    pub place: String,
+    /// What is wrong there, and what follows from that.
+    pub sentence: String,
+    /// Empty if only the operator can resolve it.
+    pub(crate) edits: Vec<Edit>,
+}
+
+/// The kinds of differences.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// A route to a service's cluster does not follow the filter.
+    Route,
+    /// A route that has to stay Envoy's own does not switch the filter off.
+    Exemption,
+    /// A version has no key in a specifier, or no twin.
+    MissingVersion,
+    /// A version's cluster does not exist. There is no edit.
+    MissingCluster,
+    /// A key or a twin serves no version.
+    StaleVersion,
+    /// A fallback is not the stable cluster.
+    Fallback,
+    /// A twin differs from its route.
+    TwinDiffers,
+    /// A twin has other rewrites than its route, perhaps on purpose. There is no edit.
+    TwinRewrites,
+    /// Upstreams get the secret.
+    SecretForwarded,
+    /// A filter chain lacks the filter.
+    MissingFilter,
+    /// Selecting the route again at the filter's position can change it.
+    FilterTooLate,
+    /// The wasm filter may read the route that a request had before a rewrite.
+    MissingSelection,
+    /// The filter could see more of the request. There is no edit, because users may change their version.
+    FilterEarly,
+    /// The filter's `secret`, `specifier` or `originals` do not fit the routes.
+    FilterSettings,
+    /// The controller's cluster is missing.
+    MissingController,
+    /// A starting Envoy cannot read the last policy while the controller is down.
+    LastKnown,
+    /// A part of another set-up, which only `--convert` removes.
+    Conversion,
+}
+
+/// Whether the set-up of a listener stays.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Goal {
+    Update,
+    Convert,
+}
+
+/// The state of one comparison.
+struct Comparison<'c, 'v> {
+    model: &'c Model<'v>,
+    targets: &'c [Target],
+    installation: &'c Installation,
+    goal: Goal,
+    /// For each service without an adopted route: the weights that its policy takes over, if a route has any.
+    new: BTreeMap<&'c str, Option<Split<'v>>>,
+    /// The fallback clusters of all adopted routes.
+    originals: BTreeSet<&'c str>,
+    changes: Changes,
+}
+
+/// A route table, and how its routes follow the filter.
+struct Scope<'c, 'v> {
+    table: &'c Table<'v>,
+    form: Form,
+    secret: &'c str,
+}
+
+impl Change {
+    /// Whether `ombre init` can make it.
+    pub const fn has_edit(&self) -> bool {
+        !self.edits.is_empty()
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.place, self.sentence)
+    }
+}
+
+impl Changes {
+    /// Compares a configuration with the services of a policy. Listeners that route by `cluster_header` or come from the
+    /// controller have no changes.
+    pub fn of(model: &Model<'_>, targets: &[Target]) -> Self {
+        Self::toward(
+            Goal::Update,
+            model,
+            targets,
+            &Installation::default().keeping(model),
+        )
+    }
+
+    pub(crate) fn toward(
+        goal: Goal,
+        model: &Model<'_>,
+        targets: &[Target],
+        installation: &Installation,
+    ) -> Self {
+        let mut comparison = Comparison {
+            model,
+            targets,
+            installation,
+            goal,
+            new: BTreeMap::new(),
+            originals: BTreeSet::new(),
+            changes: Self {
+                left: model.unread.clone(),
+                ..Self::default()
+            },
+        };
+        comparison.find_new();
+        let scopes = Vec::from_iter(
+            model
+                .tables
+                .iter()
+                .filter_map(|table| comparison.scope(table)),
+        );
+        let adopted = Vec::from_iter(scopes.iter().filter(|scope| comparison.routes(scope)));
+        for scope in &adopted {
+            comparison.strip_secret(scope.table);
+        }
+        comparison.filters(&scopes, &adopted);
+        comparison.controller();
+        comparison.changes
+    }
+}
+
+impl<'c, 'v> Comparison<'c, 'v> {
+    fn push(&mut self, kind: Kind, place: &str, sentence: String, edits: Vec<Edit>) {
+        let place = place.to_owned();
+        self.changes.list.push(Change {
+            kind,
+            place,
+            sentence,
+            edits,
+        });
+    }
+
+    fn target(&self, name: &str) -> Option<&'c Target> {
+        self.targets.iter().find(|target| target.name == name)
+    }
+
+    fn find_new(&mut self) {
+        let tables = self.model.tables.iter();
+        let followers =
+            tables.flat_map(|table| table.routes().map(move |(_, route)| (table, route)));
+        let followers =
+            Vec::from_iter(followers.filter(|(table, route)| table.follows_filter(route)));
+        let splits = weighted_splits(self.model, self.installation.form);
+        for target in self.targets {
+            let is_followed =
+                followers
+                    .iter()
+                    .any(|(table, route)| match table.specifier_of(route) {
+                        Some(specifier) => self
+                            .served(specifier)
+                            .iter()
+                            .any(|served| served.name == target.name),
+                        None => route
+                            .twinned_service()
+                            .is_none_or(|name| name == target.name),
+                    });
+            let leading = splits
+                .iter()
+                .find(|split| split.keys().all(|cluster| target.has(cluster)));
+            self.new
+                .extend((!is_followed).then(|| (target.name.as_str(), leading.cloned())));
+        }
+    }
+
+    fn scope(&mut self, table: &'c Table<'v>) -> Option<Scope<'c, 'v>> {
+        let manager = self
+            .model
+            .managers_of(table)
+            .find(|manager| manager.ombre().is_some());
+        let has_specifier = table
+            .routes()
+            .any(|(_, route)| table.specifier_of(route).is_some());
+        let has_twins = table
+            .routes()
+            .any(|(_, route)| route.twinned_service().is_some());
+        let form = match manager.and_then(Manager::setup) {
+            Some(Setup::Xds) => return None,
+            _ if self.goal == Goal::Convert => Form::Specifier,
+            _ if has_specifier != has_twins => {
+                if has_twins {
+                    Form::Twins
+                } else {
+                    Form::Specifier
+                }
+            }
+            Some(Setup::Specifier) => Form::Specifier,
+            Some(Setup::Twins) => Form::Twins,
+            Some(Setup::ClusterHeader) => {
+                let note = format!(
+                    "{} routes by `cluster_header`, and is unchanged: --convert gives it cluster specifiers",
+                    table.place
+                );
+                self.changes.notes.push(note);
+                return None;
+            }
+            None => self.installation.form,
+        };
+        let secret = manager.and_then(|manager| manager.ombre()?.secret());
+        Some(Scope {
+            table,
+            form,
+            secret: secret.unwrap_or(&self.installation.secret),
+        })
+    }
+
+    fn strip_secret(&mut self, table: &Table<'v>) {
+        let strips = |level: &Part<'_>| {
+            level
+                .texts("request_headers_to_remove")
+                .contains(&ROUTE_HEADER)
+        };
+        let is_stripped = strips(&table.part)
+            || table.routes().all(|(host, route)| {
+                strips(&host.part)
+                    || strips(&route.part) && route.twins.iter().all(|twin| strips(&twin.part))
+            });
+        if !is_stripped {
+            let edit = Edit::append(
+                &table.part,
+                "request_headers_to_remove",
+                json!(ROUTE_HEADER),
+            );
+            let sentence = format!(
+                "upstreams get the filter's secret, because `request_headers_to_remove` lacks `{ROUTE_HEADER}`"
+            );
+            self.push(Kind::SecretForwarded, &table.place, sentence, vec![edit]);
+        }
+    }
+
+    fn controller(&mut self) {
+        let (model, name) = (self.model, self.model.controller_name());
+        let place = format!("cluster `{name}`");
+        let is_discovered = model
+            .managers
+            .iter()
+            .any(|manager| manager.setup() == Some(Setup::Xds));
+        match model.controller() {
+            None if is_discovered => {}
+            None => {
+                let cluster = self.installation.controller(&name);
+                let edit = Edit::append(&model.bootstrap, "static_resources.clusters", cluster);
+                let sentence = "it is missing, so the filter gets no policy".to_owned();
+                self.push(Kind::MissingController, &place, sentence, vec![edit]);
+            }
+            Some(cluster) => {
+                if let Some(edit) = add_last_known(cluster).filter(|_| !self.originals.is_empty()) {
+                    let sentence = "it lacks the upstream filter `ombre_last_known`, so Envoy has no policy when it starts while the controller is down";
+                    self.push(Kind::LastKnown, &place, sentence.to_owned(), vec![edit]);
+                }
+            }
+        }
+    }
+}
+
+/// Why no route of a table can be adopted: the filter would take a header from clients that routes match on.
+pub(crate) fn table_obstacle(model: &Model<'_>, table: &Table<'_>) -> Option<String> {
+    let has_ombre = model
+        .managers_of(table)
+        .any(|manager| manager.ombre().is_some());
+    let header = edited_match(table, false).filter(|_| !has_ombre)?;
+    Some(format!(
+        "routes beside it match on `{header}`, which the filter would overwrite"
+    ))
+}
+
+/// Why a route cannot be adopted in this form.
+pub(crate) fn obstacle(route: &Route<'_>, form: Form) -> Option<&'static str> {
+    let has_settings = route
+        .action
+        .destinations()
+        .iter()
+        .any(|to| to.settings.is_some());
+    route.obstacle.or(match form {
+        Form::Specifier if has_settings => {
+            Some("its weighted clusters have settings of their own, which only --twins keeps")
+        }
+        Form::Twins if route.part.has("@type") => {
+            Some("a single route of a `matcher` cannot have twins")
+        }
+        _ => None,
+    })
+}
+
+/// The routes that lead to clusters by name, and that can be adopted.
+pub(crate) fn adoptable<'m, 'v>(
+    model: &'m Model<'v>,
+    form: Form,
+) -> impl Iterator<Item = &'m Route<'v>> {
+    let tables = model
+        .tables
+        .iter()
+        .filter(|table| table_obstacle(model, table).is_none());
+    let routes = tables.flat_map(|table| table.routes().map(|(_, route)| route));
+    routes.filter(move |route| {
+        matches!(route.action, Action::Forward(_))
+            && !route.is_exempt
+            && obstacle(route, form).is_none()
+    })
+}
+
+/// The splits over several clusters. Those that routes without conditions have come first, and then the most common.
+pub(crate) fn weighted_splits<'v>(model: &Model<'v>, form: Form) -> Vec<Split<'v>> {
+    let mut counts = BTreeMap::<Split<'v>, [isize; 3]>::new();
+    for (at, route) in (0..).zip(adoptable(model, form)) {
+        let [plain, all, _] = counts.entry(route.action.split()).or_insert([0, 0, at]);
+        *plain -= isize::from(!route.is_conditional);
+        *all -= 1;
+    }
+    let mut splits = Vec::from_iter(counts.into_iter().filter(|(split, _)| split.len() > 1));
+    splits.sort_by_key(|(_, rank)| *rank);
+    splits.into_iter().map(|(split, _)| split).collect()
+}

@@ -1,0 +1,274 @@
+//! Puts the filter in its place in every chain of an adopted route table, with settings that fit the routes.
+
+use ombre_plan::filter_kind::FilterKind;
+use serde_json::{Value, json};
+
+use super::{Comparison, Goal, Kind, Scope};
+use crate::edits::{Edit, applied_within};
+use crate::filters::{Chain, Delivery, Filter, Ombre, SELECT_ROUTE};
+use crate::installation::{Form, select_route, string_value};
+use crate::placement::{Placement, edited_match, may_clear, unseen, unselected};
+use crate::removal::{header_routing, poller};
+use crate::target::Target;
+
+impl<'c, 'v> Comparison<'c, 'v> {
+    pub(super) fn filters(&mut self, scopes: &[Scope<'c, 'v>], adopted: &[&Scope<'c, 'v>]) {
+        let (model, mut last) = (self.model, Vec::new());
+        let editor = self.targets.iter().find(|target| target.edits_headers);
+        for scope in scopes {
+            let is_adopted = adopted.iter().any(|other| std::ptr::eq(*other, scope));
+            let chains = model
+                .managers_of(scope.table)
+                .flat_map(|manager| &manager.chains);
+            for chain in chains.filter(|chain| is_adopted || chain.ombre().is_some()) {
+                let placement = Placement::of(chain, scope.table, editor.is_some());
+                let at = self.chain(scope, chain, &placement);
+                last.extend(
+                    self.describe(chain, &placement, at)
+                        .then_some(chain.place.as_str()),
+                );
+            }
+            let header = edited_match(scope.table, true)
+                .filter(|header| is_adopted && !header.starts_with("x-ombre-"));
+            if let Some((header, target)) = header.zip(editor) {
+                let (place, name) = (&scope.table.place, &target.name);
+                self.changes.notes.push(format!(
+                    "routes of {place} match on `{header}`, which the filter edits for {name}: set `headers: {{ send: routing }}` there, or requests may change their route"
+                ));
+            }
+        }
+        if !last.is_empty() {
+            self.changes.notes.push(format!(
+                "the filter is last in {}: it sees the final path and user, and responses before any bridge",
+                last.join(", ")
+            ));
+        }
+        if self.goal == Goal::Convert {
+            let mut edits = header_routing(model);
+            edits.extend(
+                poller(model)
+                    .filter(|_| {
+                        model
+                            .poller
+                            .as_ref()
+                            .is_some_and(|poller| poller.ombre.kind == FilterKind::Wasm)
+                    })
+                    .into_iter()
+                    .flatten(),
+            );
+            self.push(
+                Kind::Conversion,
+                "the bootstrap",
+                "it has parts of the `cluster_header` set-up".to_owned(),
+                edits,
+            );
+        }
+    }
+
+    /// Returns the position of the first filter after ombre's.
+    fn chain(&mut self, scope: &Scope<'c, 'v>, chain: &Chain<'v>, placement: &Placement) -> usize {
+        let Some(next) = chain.filters.get(placement.before) else {
+            return placement.before;
+        };
+        let unselected = |at: usize| unselected(chain.filters.get(..at).unwrap_or_default());
+        let insertion = |entry: Value| {
+            // A move takes the earlier `select_route` away.
+            let earlier = chain
+                .filters
+                .iter()
+                .take(placement.before)
+                .filter(|filter| filter.name != SELECT_ROUTE);
+            let before = earlier.into_iter().any(may_clear).then(select_route);
+            let after = placement.reason.as_ref().map(|_| select_route());
+            Edit::insert_before(
+                &next.part,
+                before.into_iter().chain([entry]).chain(after).collect(),
+            )
+        };
+        let own = chain
+            .filters
+            .iter()
+            .enumerate()
+            .find(|(_, filter)| filter.ombre.is_some());
+        let Some((at, own)) = own else {
+            let sentence =
+                "it lacks ombre's filter, so its routes lead to their fallbacks".to_owned();
+            self.push(
+                Kind::MissingFilter,
+                &chain.place,
+                sentence,
+                vec![insertion(self.entry(scope))],
+            );
+            return placement.before;
+        };
+        let (wrong, edits) = self.settings(scope, own);
+        if let Some(reason) = placement.reason.as_ref().filter(|_| at > placement.before) {
+            let moved = insertion(applied_within(&own.part, &edits));
+            let edits = chain
+                .own_filters()
+                .map(|filter| Edit::remove(&filter.part))
+                .chain([moved])
+                .collect();
+            let sentence = format!(
+                "{reason}, so ombre's filter after it can move a request to a route whose checks it did not pass: the filter belongs before `{}`",
+                next.name
+            );
+            self.push(Kind::FilterTooLate, &chain.place, sentence, edits);
+            return placement.before;
+        }
+        if !edits.is_empty() {
+            let sentence = format!(
+                "the filter's `{}` does not fit the routes",
+                wrong.join("`, `")
+            );
+            self.push(Kind::FilterSettings, &chain.place, sentence, edits);
+        }
+        let reads_route = own.kind == "wasm" && self.targets.iter().any(Target::is_bound);
+        if let Some(name) = unselected(at).filter(|_| reads_route) {
+            let sentence = format!(
+                "`{name}` can clear the route cache, and ombre's filter then reads the request's earlier route: `{SELECT_ROUTE}` belongs directly before the filter"
+            );
+            let edit = Edit::insert_before(&own.part, vec![select_route()]);
+            self.push(Kind::MissingSelection, &chain.place, sentence, vec![edit]);
+        }
+        let missed = unseen(chain.filters.get(at..=placement.before).unwrap_or_default());
+        if !missed.is_empty() {
+            let sentence = format!(
+                "{}: move ombre's filter directly before `{}`, between releases",
+                missed.join("; "),
+                next.name
+            );
+            self.push(Kind::FilterEarly, &chain.place, sentence, Vec::new());
+        }
+        at + 1
+    }
+
+    /// Notes what follows from the filter's position. Returns whether it sees the final request.
+    fn describe(&mut self, chain: &Chain<'v>, placement: &Placement, next: usize) -> bool {
+        let place = &chain.place;
+        let missed = unseen(chain.filters.get(next..).unwrap_or_default());
+        if let Some((reason, filter)) = placement
+            .reason
+            .as_ref()
+            .zip(chain.filters.get(placement.before))
+        {
+            let follows = String::from_iter(missed.iter().map(|sentence| format!("; {sentence}")));
+            self.changes.notes.push(format!(
+                "in {place} the filter stands before `{}`, because {reason}{follows}",
+                filter.name
+            ));
+        }
+        if let Some(name) = placement
+            .trusted
+            .as_ref()
+            .filter(|_| next >= placement.before)
+        {
+            self.changes.notes.push(format!(
+                "in {place} the filter follows `{name}`: if its server rewrites the path or the host, requests now change their route, so move the filter before it"
+            ));
+        }
+        placement.reason.is_none() && missed.is_empty()
+    }
+
+    /// The filter for a chain without one: like that of another chain, if there is one.
+    fn entry(&self, scope: &Scope<'c, 'v>) -> Value {
+        if let Some(known) = self.model.own_filters().next() {
+            return applied_within(&known.part, &self.settings(scope, known).1);
+        }
+        let mut settings = json!({ "cluster": self.model.controller_name(), "secret": scope.secret, "originals": self.originals });
+        if let Some(fields) = settings
+            .as_object_mut()
+            .filter(|_| scope.form == Form::Specifier)
+        {
+            fields.insert("specifier".to_owned(), true.into());
+        }
+        self.installation.entry(self.model.filter_name, &settings)
+    }
+
+    /// The settings that are wrong, and the edits that correct them.
+    fn settings(
+        &self,
+        scope: &Scope<'c, 'v>,
+        filter: &Filter<'v>,
+    ) -> (Vec<&'static str>, Vec<Edit>) {
+        let (Some(ombre), Some((config, path))) = (&filter.ombre, filter.settings_part()) else {
+            return Default::default();
+        };
+        let is_wasm = ombre.kind == FilterKind::Wasm;
+        let is_worker = is_wasm && ombre.delivery == Delivery::Poller;
+        let source = self
+            .model
+            .poller
+            .as_ref()
+            .filter(|_| is_worker)
+            .map_or(ombre, |poller| &poller.ombre);
+        let mut settings = source.settings.as_object().cloned().unwrap_or_default();
+        let (mut wrong, mut edits) = (Vec::new(), Vec::new());
+        let wants_specifier = scope.form == Form::Specifier;
+        for (name, is_wrong, value) in [
+            (
+                "secret",
+                ombre.secret() != Some(scope.secret),
+                Some(json!(scope.secret)),
+            ),
+            (
+                "specifier",
+                ombre.has_specifier() != wants_specifier,
+                wants_specifier.then_some(json!(true)),
+            ),
+            (
+                "originals",
+                is_wasm && self.lacks_originals(ombre),
+                Some(json!(self.originals)),
+            ),
+        ] {
+            if is_wrong {
+                wrong.push(name);
+                settings.remove(name);
+                settings.extend(value.map(|value| (name.to_owned(), value)));
+            }
+        }
+        if wrong.is_empty() {
+            return Default::default();
+        }
+        // It promises that no route matches on a header of the filter.
+        settings.remove("routes_by_cluster_only");
+        edits.push(Edit::set(config, path, string_value(&settings.into())));
+        if is_worker {
+            let fields = [
+                "config.name",
+                "config.root_id",
+                "config.reload_config",
+                "config.fail_open",
+            ];
+            edits.extend(
+                fields
+                    .iter()
+                    .filter_map(|field| config.get(field))
+                    .map(|part| Edit::remove(&part)),
+            );
+            edits.push(Edit::set(
+                config,
+                &["config", "failure_policy"],
+                "FAIL_OPEN",
+            ));
+        }
+        // The filter of an earlier release does not know `specifier`.
+        let code = config
+            .get("config.vm_config.code.local.filename")
+            .filter(|_| self.goal == Goal::Convert);
+        edits.extend(code.map(|code| Edit::replace(&code, self.installation.filter.as_str())));
+        (wrong, edits)
+    }
+
+    /// Without the list every cluster counts.
+    fn lacks_originals(&self, ombre: &Ombre) -> bool {
+        match ombre.settings.get("originals").and_then(Value::as_array) {
+            Some(listed) => !self
+                .originals
+                .iter()
+                .all(|cluster| listed.iter().any(|name| name == cluster)),
+            None => self.goal == Goal::Convert && !ombre.has_specifier(),
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Decides for each route whether it follows a service's release, or stays Envoy's own.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::specifiers::Wanted;
+use super::{Comparison, Goal, Kind, Scope, obstacle, table_obstacle};
+use crate::edits::Edit;
+use crate::installation::Form;
+use crate::routes::{Action, Route};
+use crate::target::{Target, owner};
+use crate::twins::{action_with, set_action};
+
+enum Verdict<'c> {
+    /// It needs nothing.
+    Settled,
+    Adopt(&'c Target),
+    /// It takes its cluster from `x-ombre-cluster`, with this default.
+    AdoptShared(&'c str),
+    Leave(String),
+}
+
+impl<'c, 'v> Comparison<'c, 'v> {
+    /// Returns whether a route of the table follows the filter afterwards.
+    pub(super) fn routes(&mut self, scope: &Scope<'c, 'v>) -> bool {
+        let table = scope.table;
+        let blocked = table_obstacle(self.model, table);
+        let (mut added, mut kept) = (BTreeSet::new(), Vec::new());
+        let mut is_adopted = table.routes().any(|(_, route)| table.follows_filter(route));
+        for (host, route) in table.routes() {
+            let place = table.place_of(host, route);
+            let verdict = match &blocked {
+                Some(reason) if !matches!(route.action, Action::Answer) => {
+                    Verdict::Leave(reason.clone())
+                }
+                _ => self.verdict(scope, route),
+            };
+            is_adopted |= matches!(verdict, Verdict::Adopt(_));
+            let wanted = match verdict {
+                Verdict::Settled => continue,
+                Verdict::Leave(reason) => {
+                    self.changes.left.push(format!("{place}: {reason}"));
+                    kept.push((place, route));
+                    continue;
+                }
+                Verdict::Adopt(target) if scope.form == Form::Twins => {
+                    self.twins(scope, route, &place, target);
+                    continue;
+                }
+                Verdict::Adopt(target) => Wanted::of(target),
+                Verdict::AdoptShared(default) => self.shared(default),
+            };
+            let name = self.specifier_name(scope, &wanted);
+            let mut edits = set_action(
+                route,
+                action_with(&route.part, "cluster_specifier_plugin", json!(name)),
+            );
+            edits.extend(route.twins.iter().map(|twin| Edit::remove(&twin.part)));
+            edits.extend(self.add_specifier(scope, &name, &wanted, &mut added));
+            let sentence = format!(
+                "it does not name the cluster specifier `{name}`, so releases and rollbacks do not reach it"
+            );
+            self.push(Kind::Route, &place, sentence, edits);
+        }
+        self.specifiers(scope);
+        let has_filter = is_adopted
+            || self
+                .model
+                .managers_of(table)
+                .any(|manager| manager.ombre().is_some());
+        for (place, route) in kept {
+            // Without a filter the exemption only keeps the next run from adopting the route.
+            if has_filter || blocked.is_none() && obstacle(route, scope.form).is_none() {
+                self.exempt(route, &place);
+            }
+        }
+        is_adopted
+    }
+
+    fn verdict(&self, scope: &Scope<'c, 'v>, route: &'c Route<'v>) -> Verdict<'c> {
+        let is_converted = self.goal == Goal::Convert;
+        let split = route.action.split();
+        match route.action {
+            Action::Answer => return Verdict::Settled,
+            _ if route.is_exempt => {
+                return Verdict::Leave(format!(
+                    "its `typed_per_filter_config` disables `{}`",
+                    self.model.filter_name
+                ));
+            }
+            _ if scope.table.specifier_of(route).is_some() => return Verdict::Settled,
+            Action::ClusterHeader if is_converted => {
+                let default = self
+                    .model
+                    .managers_of(scope.table)
+                    .find_map(|manager| manager.default_cluster());
+                let only = self.targets.first().map(|target| target.stable.as_str());
+                return default
+                    .or(only)
+                    .map_or(Verdict::Settled, Verdict::AdoptShared);
+            }
+            Action::ClusterHeader => return Verdict::Settled,
+            _ => {}
+        }
+        if let Some(reason) = obstacle(route, scope.form) {
+            return Verdict::Leave(reason.to_owned());
+        }
+        let clusters = Vec::from_iter(split.keys().copied()).join("`, `");
+        match (
+            route.twinned_service(),
+            route.twins.is_empty(),
+            split.keys().next(),
+        ) {
+            (Some(name), ..) => {
+                let missing = || {
+                    Verdict::Leave(format!(
+                        "its twins are for {name}, which is not a service of the policy"
+                    ))
+                };
+                return self.target(name).map_or_else(missing, Verdict::Adopt);
+            }
+            (None, false, Some(default)) if is_converted => return Verdict::AdoptShared(default),
+            (None, false, _) => return Verdict::Settled,
+            _ => {}
+        }
+        let Some(target) = split
+            .keys()
+            .find_map(|cluster| owner(self.targets, cluster))
+        else {
+            return Verdict::Leave(format!(
+                "no service of the policy has `{clusters}`: add one with `bind`, and run `ombre init` again"
+            ));
+        };
+        let (name, new) = (&target.name, self.new.get(target.name.as_str()));
+        let is_home = |cluster: &&str| {
+            *cluster == target.stable || target.bind.iter().any(|bound| bound == cluster)
+        };
+        let reason = match new {
+            _ if is_converted => format!("it did not follow the release of {name} before"),
+            None if !target.is_bound() => {
+                format!("{name} has no `bind`, and the route has never followed its release")
+            }
+            Some(Some(leading)) if *leading == split => return Verdict::Adopt(target),
+            _ if split.len() > 1 => {
+                format!("its weights are not those of {name}, so a rollback does not reach it")
+            }
+            _ if !split.keys().all(is_home) => {
+                format!("it pins its requests to `{clusters}`, a version of {name}")
+            }
+            Some(Some(_)) => format!(
+                "all its requests go to `{clusters}`, and other routes of {name} have weights"
+            ),
+            _ => return Verdict::Adopt(target),
+        };
+        Verdict::Leave(reason)
+    }
+
+    /// Switches the filter off for a route to a bound cluster. The filter would take its requests for the service's.
+    fn exempt(&mut self, route: &Route<'v>, place: &str) {
+        let mut clusters = BTreeSet::from_iter(route.action.split().into_keys());
+        if !matches!(route.action, Action::Forward(_)) {
+            // A header or the user's specifier may name any cluster.
+            clusters.extend(self.targets.iter().map(|target| target.stable.as_str()));
+        }
+        let mut owners = clusters
+            .into_iter()
+            .filter_map(|cluster| owner(self.targets, cluster));
+        if route.is_exempt || !route.twins.is_empty() || !owners.any(Target::is_bound) {
+            return;
+        }
+        let disabled = json!({ "@type": "type.googleapis.com/envoy.config.route.v3.FilterConfig", "disabled": true });
+        let path = ["typed_per_filter_config", self.model.filter_name];
+        let parts = [&route.part].into_iter().chain(&route.fraction);
+        let edits = parts
+            .map(|part| Edit::set(part, &path, disabled.clone()))
+            .collect();
+        let sentence = "it can lead to a service's cluster without following the filter, so its requests count as misrouted unless it disables the filter";
+        self.push(Kind::Exemption, place, sentence.to_owned(), edits);
+    }
+}

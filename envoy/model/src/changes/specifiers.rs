@@ -1,0 +1,225 @@
+//! Gives each cluster specifier a key for every version, and the stable cluster as its fallback.
+
+use std::collections::BTreeSet;
+
+use super::{Comparison, Kind, Scope};
+use crate::edits::Edit;
+use crate::specifier::{self, SHARED, Specifier};
+use crate::target::{Target, owner};
+
+/// What a specifier should be.
+pub(super) struct Wanted<'c> {
+    name: String,
+    services: Vec<&'c Target>,
+    fallback: &'c str,
+}
+
+impl<'c> Wanted<'c> {
+    pub(super) fn of(target: &'c Target) -> Self {
+        Self {
+            name: target.name.clone(),
+            services: vec![target],
+            fallback: &target.stable,
+        }
+    }
+}
+
+impl<'c, 'v> Comparison<'c, 'v> {
+    /// The specifier in place of `cluster_header`, which can lead to any service that matches by `routes`.
+    pub(super) fn shared(&self, default: &'c str) -> Wanted<'c> {
+        let own = owner(self.targets, default);
+        let services = self
+            .targets
+            .iter()
+            .filter(|target| !target.is_bound() || Some(*target) == own);
+        match (Vec::from_iter(services), own) {
+            (services, Some(own)) if services.len() == 1 => Wanted::of(own),
+            (services, _) => Wanted {
+                name: format!("{}{SHARED}", own.map_or(default, |own| &own.name)),
+                services,
+                fallback: own.map_or(default, |own| &own.stable),
+            },
+        }
+    }
+
+    /// `None` if the policy no longer has its service.
+    fn wanted(&self, specifier: &Specifier<'v>) -> Option<Wanted<'c>> {
+        let named = self.target(specifier.name);
+        match specifier
+            .name
+            .strip_suffix(SHARED)
+            .filter(|_| named.is_none())
+        {
+            Some(name) => Some(
+                self.shared(
+                    self.target(name)
+                        .map(|own| own.stable.as_str())
+                        .or(specifier.fallback)?,
+                ),
+            ),
+            None => {
+                let mut clusters = specifier
+                    .fallback
+                    .into_iter()
+                    .chain(specifier.keys.iter().map(|key| key.cluster));
+                let named = named.filter(|target| {
+                    !target.is_bound() || clusters.clone().any(|cluster| target.has(cluster))
+                });
+                let found =
+                    named.or_else(|| clusters.find_map(|cluster| owner(self.targets, cluster)));
+                found.or(self.target(specifier.name)).map(Wanted::of)
+            }
+        }
+    }
+
+    pub(super) fn served(&self, specifier: &Specifier<'v>) -> Vec<&'c Target> {
+        self.wanted(specifier)
+            .map(|wanted| wanted.services)
+            .unwrap_or_default()
+    }
+
+    /// The name of the table's specifier for these services, or else a free one.
+    pub(super) fn specifier_name(&self, scope: &Scope<'c, 'v>, wanted: &Wanted<'c>) -> String {
+        let mut own = scope
+            .table
+            .specifiers
+            .iter()
+            .filter(|specifier| !specifier.is_inline);
+        if let Some(known) = own.find(|known| {
+            self.wanted(known)
+                .is_some_and(|known| known.name == wanted.name)
+        }) {
+            return known.name.to_owned();
+        }
+        let plugins = scope.table.part.items("cluster_specifier_plugins");
+        let mut name = wanted.name.clone();
+        while plugins
+            .iter()
+            .any(|plugin| plugin.text("extension.name") == Some(&name))
+        {
+            name.insert_str(0, "ombre-");
+        }
+        name
+    }
+
+    pub(super) fn add_specifier(
+        &mut self,
+        scope: &Scope<'c, 'v>,
+        name: &str,
+        wanted: &Wanted<'c>,
+        added: &mut BTreeSet<String>,
+    ) -> Option<Edit> {
+        if scope
+            .table
+            .specifiers
+            .iter()
+            .any(|known| known.name == name)
+            || !added.insert(name.to_owned())
+        {
+            return None;
+        }
+        self.originals.insert(wanted.fallback);
+        let mut clusters = self.existing(&wanted.services);
+        // Envoy refuses an empty map.
+        clusters.extend(clusters.is_empty().then_some(wanted.fallback));
+        let plugin = specifier::plugin(name, scope.secret, &clusters, wanted.fallback);
+        Some(Edit::append(
+            &scope.table.part,
+            "cluster_specifier_plugins",
+            plugin,
+        ))
+    }
+
+    /// The clusters of the versions that Envoy has. A request for another one is better served by the fallback.
+    pub(super) fn existing(&mut self, services: &[&'c Target]) -> Vec<&'c str> {
+        let mut found = Vec::new();
+        for target in services {
+            for cluster in &target.versions {
+                let place = format!("cluster `{cluster}`");
+                if self.model.may_have(cluster) {
+                    found.extend((!found.contains(&cluster.as_str())).then_some(cluster.as_str()));
+                } else if !self.changes.list.iter().any(|change| change.place == place) {
+                    let sentence = format!(
+                        "it serves a version of {} and is missing, so no route can lead to it: add it, and run `ombre init` again",
+                        target.name
+                    );
+                    self.push(Kind::MissingCluster, &place, sentence, Vec::new());
+                }
+            }
+        }
+        found
+    }
+
+    pub(super) fn specifiers(&mut self, scope: &Scope<'c, 'v>) {
+        for specifier in &scope.table.specifiers {
+            let place = format!(
+                "the cluster specifier `{}` of {}",
+                specifier.name, scope.table.place
+            );
+            let Some(wanted) = self.wanted(specifier) else {
+                self.originals.extend(specifier.fallback);
+                self.changes.left.push(format!("{place}: no service of the policy has its clusters, so its routes lead to its fallback"));
+                continue;
+            };
+            let clusters = self.existing(&wanted.services);
+            for cluster in &clusters {
+                let value = specifier::key(scope.secret, cluster);
+                if !specifier
+                    .keys
+                    .iter()
+                    .any(|key| key.value == value && key.cluster == *cluster)
+                {
+                    let sentence = format!(
+                        "it has no key for `{cluster}` with the filter's secret, so that version's requests go to the fallback"
+                    );
+                    self.push(
+                        Kind::MissingVersion,
+                        &place,
+                        sentence,
+                        vec![specifier.set_key(scope.secret, cluster)],
+                    );
+                }
+            }
+            let versions =
+                Vec::from_iter(wanted.services.iter().flat_map(|target| &target.versions));
+            for key in specifier.keys.iter().filter(|_| !clusters.is_empty()) {
+                if !versions
+                    .iter()
+                    .any(|cluster| key.value == specifier::key(scope.secret, cluster))
+                {
+                    let sentence = format!(
+                        "its key for `{}` matches no version of the policy",
+                        key.cluster
+                    );
+                    self.push(
+                        Kind::StaleVersion,
+                        &place,
+                        sentence,
+                        vec![Edit::remove(&key.part)],
+                    );
+                }
+            }
+            let fallback = specifier
+                .fallback
+                .filter(|_| !self.model.may_have(wanted.fallback))
+                .unwrap_or(wanted.fallback);
+            self.originals.insert(fallback);
+            if specifier.fallback != Some(fallback) {
+                let sentence = wrong_fallback(specifier.fallback.as_slice(), fallback);
+                self.push(
+                    Kind::Fallback,
+                    &place,
+                    sentence,
+                    vec![specifier.set_fallback(fallback)],
+                );
+            }
+        }
+    }
+}
+
+pub(super) fn wrong_fallback(clusters: &[&str], stable: &str) -> String {
+    let clusters = clusters.join("`, `");
+    format!(
+        "it falls back to `{clusters}`, and the stable cluster is `{stable}`: requests go there when Envoy has no policy"
+    )
+}

@@ -1,0 +1,32 @@
+//! An Envoy's configuration: what it has of ombre, and how to add, update, convert and remove it.
+//!
+//! A [`configuration::Configuration`] holds the documents, and a [`model::Model`] reads them. [`changes::Changes`] lists
+//! what separates the model from a policy: `ombre init` applies that list, and `ombre doctor` prints it. Nothing here
+//! knows files, clocks or sockets.
+
+pub mod adoption;
+mod binding;
+pub mod changes;
+pub mod configuration;
+pub mod document;
+mod edits;
+pub mod filters;
+pub mod installation;
+pub mod model;
+pub mod paths;
+pub mod placement;
+pub mod policy;
+pub mod removal;
+pub mod routes;
+pub mod services;
+pub mod specifier;
+pub mod target;
+#[cfg(test)]
+mod tests;
+mod text;
+mod twins;
+
+/// Where the filter writes the cluster of a request in the `cluster_header` set-up.
+pub const CLUSTER_HEADER: &str = "x-ombre-cluster";
+/// The usual name of the controller's cluster.
+pub const CONTROLLER: &str = "ombre_controller";

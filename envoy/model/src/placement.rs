@@ -1,0 +1,198 @@
+//! Where ombre's filter belongs. Its header edits make Envoy select the route again. That gives the same route, unless an
+//! earlier filter has changed something that routes match on, and has not cleared the route cache. So the filter stands
+//! before the first such filter, and otherwise last.
+
+mod effects;
+mod inputs;
+
+use std::collections::BTreeSet;
+
+use ombre_plan::filter_kind::FilterKind;
+
+use crate::document::Part;
+use crate::filters::{Chain, Filter, SELECT_ROUTE};
+use crate::model::Table;
+pub(crate) use effects::may_clear;
+use effects::{READ_ONLY, Settings};
+use inputs::Input;
+
+/// The request headers that the filter edits beside its own, unless the policy has `headers: { send: routing }`.
+pub const EDITED: [&str; 3] = ["cookie", "baggage", "x-envoy-traffic-color"];
+
+/// The latest safe position of ombre's filter in a chain.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Placement {
+    /// The position of the filter that follows it.
+    pub before: usize,
+    /// Why it cannot be last.
+    pub reason: Option<String>,
+    /// The name of an earlier authorization filter whose server is trusted not to rewrite the path or the host.
+    pub trusted: Option<String>,
+}
+
+impl Placement {
+    /// `edits_headers` says whether the policy lets the filter edit the headers of [`EDITED`].
+    pub fn of(chain: &Chain<'_>, table: &Table<'_>, edits_headers: bool) -> Self {
+        let inputs = Input::of(table);
+        let maps = table.part.descendants();
+        let overrides = Vec::from_iter(
+            maps.iter()
+                .flat_map(|map| map.entries("typed_per_filter_config")),
+        );
+        let own = Vec::from_iter(chain.own_filters().map(|filter| filter.name));
+        let others = chain
+            .filters
+            .iter()
+            .enumerate()
+            .filter(|(_, filter)| !own.contains(&filter.name));
+        let mut others = Vec::from_iter(others);
+        let mut before = others.pop().map_or(0, |(at, _)| at);
+        // It counts calls under the cluster that the route has at that time.
+        while let Some((at, _)) = others.pop_if(|(_, filter)| filter.kind == "grpc_stats") {
+            before = at;
+        }
+        // The module asks only the specifier again, and keeps the route.
+        if chain
+            .ombre()
+            .is_some_and(|(_, own)| own.kind == FilterKind::Module && own.has_specifier())
+        {
+            others.clear();
+        }
+        let is_checked = |name: &str| overrides.iter().any(|(key, _)| *key == name);
+        let is_strict = others.iter().any(|(_, filter)| is_checked(filter.name));
+        let edited = edited_inputs(&inputs, edits_headers).next();
+        let mut trusted = None;
+        for (before, filter) in others {
+            let name = filter.name;
+            let own = overrides
+                .iter()
+                .filter(|(key, _)| *key == name)
+                .map(|(_, config)| config);
+            let settings = Settings {
+                kind: filter.kind,
+                parts: filter
+                    .config
+                    .iter()
+                    .chain(own)
+                    .flat_map(Part::descendants)
+                    .collect(),
+                config: filter.config.clone(),
+                is_strict,
+            };
+            let effects = if filter.part.has("config_discovery") {
+                Input::everything()
+            } else {
+                settings.effects()
+            };
+            let changed = inputs
+                .iter()
+                .find(|input| effects.iter().any(|effect| effect.overlaps(input)));
+            let reason = match (changed, edited.filter(|_| is_checked(name))) {
+                (Some(input), _) => format!(
+                    "`{name}` can change {input}, which routes match on, without clearing the route cache"
+                ),
+                (None, Some(header)) => format!(
+                    "routes have their own settings for `{name}`, and match on `{header}`, which ombre edits"
+                ),
+                (None, None) => {
+                    let is_trusted = settings.may_rewrite_unseen() && inputs.contains(&Input::Path);
+                    trusted = trusted.or(is_trusted.then(|| name.to_owned()));
+                    continue;
+                }
+            };
+            return Self {
+                before,
+                reason: Some(reason),
+                trusted,
+            };
+        }
+        Self {
+            before,
+            reason: None,
+            trusted,
+        }
+    }
+}
+
+/// The headers that routes match on and that ombre edits.
+fn edited_inputs(inputs: &BTreeSet<Input>, edits_headers: bool) -> impl Iterator<Item = &str> {
+    let names = inputs.iter().filter_map(|input| match input {
+        Input::Header(name) => name.as_deref(),
+        _ => None,
+    });
+    names.filter(move |name| name.starts_with("x-ombre-") || edits_headers && EDITED.contains(name))
+}
+
+/// A header that routes of this table match on, and that the filter would edit.
+pub(crate) fn edited_match(table: &Table<'_>, edits_headers: bool) -> Option<String> {
+    edited_inputs(&Input::of(table), edits_headers)
+        .next()
+        .map(str::to_owned)
+}
+
+/// The filter among these that may clear the route cache, unless `select_route` follows it. The wasm filter reads the
+/// cluster of the route that was selected last, and cannot ask Envoy to select one.
+pub(crate) fn unselected<'v>(earlier: &[Filter<'v>]) -> Option<&'v str> {
+    let mut last = earlier
+        .iter()
+        .rev()
+        .take_while(|filter| filter.name != SELECT_ROUTE);
+    last.find(|filter| may_clear(filter))
+        .map(|filter| filter.name)
+}
+
+/// What ombre misses of these filters when it stands before them.
+pub(crate) fn unseen(later: &[Filter<'_>]) -> Vec<String> {
+    let filters = later
+        .split_last()
+        .map(|(_, filters)| filters)
+        .unwrap_or_default()
+        .iter();
+    let editing =
+        filters.filter(|filter| filter.ombre.is_none() && !READ_ONLY.contains(&filter.kind));
+    let missed = |filter: &Filter<'_>| {
+        let name = filter.name;
+        match filter.kind {
+            "jwt_authn" | "ext_authz" | "oauth2" | "basic_auth" | "api_key_auth" => {
+                format!("units and rules do not see the user that `{name}` identifies")
+            }
+            "grpc_web" | "grpc_http1_bridge" | "connect_grpc_bridge" => {
+                format!("failed gRPC calls through `{name}` may count as good ones")
+            }
+            "grpc_json_transcoder" => {
+                format!("calls that `{name}` moves to another route bypass the release")
+            }
+            _ => format!(
+                "rules do not see the edits of `{name}`, and requests that it moves to another route bypass the release"
+            ),
+        }
+    };
+    editing.map(missed).collect()
+}
+
+/// Whether a configuration reads one of the headers of [`EDITED`]: to match, to hash, to limit or in a format.
+pub(crate) fn reads_edited(part: &Part<'_>) -> bool {
+    let is_edited = |name: &str| {
+        EDITED
+            .iter()
+            .any(|edited| edited.eq_ignore_ascii_case(name))
+    };
+    part.descendants().iter().any(|map| {
+        let headers = [map.items("headers"), map.items("header")].concat();
+        let named = headers
+            .iter()
+            .filter_map(|header| header.text("name").or(header.value.as_str()));
+        let mut named = named.chain(
+            ["header_name", "cluster_header"]
+                .into_iter()
+                .filter_map(|path| map.text(path)),
+        );
+        let formats = map.text("value").unwrap_or_default().to_ascii_lowercase();
+        named.any(is_edited)
+            || map.has("cookies")
+            || EDITED
+                .iter()
+                .any(|name| formats.contains(&format!("%req({name}")))
+            || map.has("cookie")
+    })
+}

@@ -1,0 +1,293 @@
+//! Writes the first policy.
+
+use std::fmt::{self, Write as _};
+
+use ombre_language::compile::compile;
+use ombre_language::policy::{Policy, SlotTables};
+use ombre_language::problem::Problem;
+use ombre_language::raw::Hint;
+use ombre_plan::active::ActivePlan;
+use ombre_plan::decisions::DecisionTable;
+use ombre_plan::document::Revision;
+
+use crate::document::Part;
+use crate::model::Model;
+use crate::placement::{Placement, reads_edited};
+use crate::routes::ALL;
+use crate::services::{Service, Version};
+
+const HEAD: &str = "# Written by `ombre init`: every request goes where Envoy sent it before. `ombre validate` checks your edits.
+apiVersion: ombre/v1
+services:
+";
+const EXAMPLE: &str = "  # This Envoy has no route that a policy can take over: this is an example.
+  - name: my-service
+    bind: [my_service]
+    versions: [{ name: v1, cluster: my_service }]
+    default: v1
+";
+/// The header that identifies users where the configuration names none.
+pub const USER_HEADER: &str = "x-user-id";
+/// The claims that identify a user, the best first.
+const USER_CLAIMS: [&str; 7] = [
+    "sub",
+    "user_id",
+    "uid",
+    "oid",
+    "email",
+    "preferred_username",
+    "username",
+];
+/// The last lines of a service.
+pub const DEGRADE: &str = "    # With `degrade`, ombre raises the share while the candidate is healthy, and fails back when it is not.
+    # degrade: {}
+";
+/// The lines of a service whose requests keep their cookies, baggage and colors.
+pub const KEEPS_HEADERS: &str =
+    "    # Envoy reads cookies or colors itself, so requests keep theirs.
+    headers: { send: routing }
+";
+
+/// What the policy is made from.
+pub(crate) struct FirstPolicy<'p, 'v> {
+    pub(crate) model: &'p Model<'v>,
+    pub(crate) services: &'p [Service<'v>],
+    /// The warnings that it would have. They are about Envoy's own routes, and so they are silenced.
+    pub(crate) warnings: &'p [Problem],
+}
+
+/// What the listeners of a service say about its requests.
+#[derive(Default)]
+struct Surroundings {
+    /// The headers in which filters before ombre's name the user.
+    units: Vec<String>,
+    /// Whether Envoy reads headers that the filter would edit.
+    keeps_headers: bool,
+}
+
+impl fmt::Display for FirstPolicy<'_, '_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(HEAD)?;
+        if self.services.is_empty() {
+            return f.write_str(EXAMPLE);
+        }
+        let tables = self.surroundings();
+        for (at, service) in self.services.iter().enumerate() {
+            let (name, stable) = (plain(&service.name), plain(service.stable.cluster));
+            writeln!(
+                f,
+                "  - name: {name}\n    # The service has every request whose Envoy route leads to this cluster."
+            )?;
+            writeln!(
+                f,
+                "    bind: [{stable}]\n    # After you add a version, run `ombre init` again.\n    versions:"
+            )?;
+            for Version {
+                number, cluster, ..
+            } in service.versions()
+            {
+                writeln!(
+                    f,
+                    "      - {{ name: v{number}, cluster: {} }}",
+                    plain(cluster)
+                )?;
+            }
+            let is_routed = |at: usize| {
+                let mut routes = self
+                    .model
+                    .tables
+                    .get(at)
+                    .into_iter()
+                    .flat_map(|table| table.routes().map(move |(_, route)| (table, route)));
+                routes.any(|(table, route)| {
+                    let fallback = table
+                        .specifier_of(route)
+                        .and_then(|specifier| specifier.fallback);
+                    let mut clusters = route
+                        .action
+                        .destinations()
+                        .iter()
+                        .map(|to| to.cluster)
+                        .chain(fallback);
+                    clusters.any(|cluster| cluster == service.stable.cluster)
+                })
+            };
+            let own = Vec::from_iter(
+                tables
+                    .iter()
+                    .enumerate()
+                    .filter_map(|(at, table)| is_routed(at).then_some(table)),
+            );
+            let mut units = Vec::new();
+            for header in own.iter().flat_map(|table| &table.units) {
+                units.extend((!units.contains(&header.as_str())).then_some(header.as_str()));
+            }
+            units.extend(units.is_empty().then_some(USER_HEADER));
+            write!(
+                f,
+                "    default: v{}\n{}",
+                service.stable.number,
+                users(&units)
+            )?;
+            if own.iter().any(|table| table.keeps_headers) {
+                f.write_str(KEEPS_HEADERS)?;
+            }
+            let (place, hint) = (format!("services[{at}]"), Hint::UnreachableVersion.name());
+            if self
+                .warnings
+                .iter()
+                .any(|warning| warning.path.starts_with(&place) && warning.message.contains(hint))
+            {
+                writeln!(f, "    allow: [{hint}]")?;
+            }
+            f.write_str(&release(service))?;
+        }
+        Ok(())
+    }
+}
+
+impl FirstPolicy<'_, '_> {
+    /// In the order of the tables.
+    fn surroundings(&self) -> Vec<Surroundings> {
+        let of_table = |table| {
+            let mut found = Surroundings::default();
+            for chain in self
+                .model
+                .managers_of(table)
+                .flat_map(|manager| &manager.chains)
+            {
+                let at = chain
+                    .ombre()
+                    .map_or_else(|| Placement::of(chain, table, false).before, |(at, _)| at);
+                let (earlier, later) = chain.filters.split_at_checked(at).unwrap_or_default();
+                found.keeps_headers |= later.iter().any(|filter| reads_edited(&filter.part))
+                    || reads_edited(&table.part);
+                for config in earlier.iter().filter_map(|filter| filter.config.as_ref()) {
+                    let user = |(_, provider)| user_header(&provider);
+                    let headers = config.entries("providers").into_iter().filter_map(user);
+                    found.units.extend(
+                        headers
+                            .chain(config.text("forward_username_header"))
+                            .map(str::to_ascii_lowercase),
+                    );
+                }
+            }
+            found
+        };
+        self.model.tables.iter().map(of_table).collect()
+    }
+}
+
+/// The header to which a JWT provider copies the user.
+fn user_header<'v>(provider: &Part<'v>) -> Option<&'v str> {
+    let copies = provider.items("claim_to_headers");
+    let copy = |claim: &&str| {
+        copies
+            .iter()
+            .find(|copy| copy.text("claim_name") == Some(claim))
+    };
+    USER_CLAIMS.iter().find_map(copy)?.text("header_name")
+}
+
+/// The lines of a service that say who its users are.
+pub fn users(headers: &[&str]) -> String {
+    let units = String::from_iter(
+        headers
+            .iter()
+            .map(|header| format!("{{ header: {} }}, ", plain(header))),
+    );
+    format!(
+        "    # Where a request can ask for a version, such as `[header]`.
+    detect: []
+    # What identifies a user. A client that sends neither this header nor ombre's cookie may change its version with
+    # every request.
+    unit: [{units}mint]
+"
+    )
+}
+
+/// A policy as a filter runs it before any decision.
+pub fn activate(policy: &Policy) -> ActivePlan {
+    let mut active = ActivePlan::default();
+    let plan = compile(policy, &policy.slots(&SlotTables::default()));
+    active.replace(plan, Revision::new(1), DecisionTable::default());
+    active
+}
+
+/// The split of a service, or how to begin one.
+fn release(service: &Service<'_>) -> String {
+    let Some((candidate, others)) = service.others.split_last().filter(|_| service.is_split())
+    else {
+        let (next, first) = match service.others.last() {
+            Some(next) => (next.number, ""),
+            None => (service.stable.number + 1, "add it to `versions`, and "),
+        };
+        return format!(
+            "    # To release v{next}, {first}uncomment this line:\n    # rollout: {{ candidate: v{next}, weight: 1 }}\n{DEGRADE}"
+        );
+    };
+    let mut text = String::new();
+    let others = Vec::from_iter(others.iter().filter(|it| it.share > 0));
+    let rest = ALL
+        .saturating_sub(others.iter().map(|it| it.share).sum())
+        .max(1);
+    if !others.is_empty() {
+        text += "    # The further clusters of the weighted route. The rollout splits the group `rest`.\n";
+        let _ = writeln!(
+            text,
+            "    experiment:\n      experiment: weights\n      groups:"
+        );
+        let _ = writeln!(
+            text,
+            "        - {{ name: rest, weight: {} }}",
+            percent(rest)
+        );
+        for Version { number, share, .. } in others {
+            let weight = percent(*share);
+            let _ = writeln!(
+                text,
+                "        - {{ name: v{number}, weight: {weight}, version: v{number} }}"
+            );
+        }
+    }
+    let (number, weight) = (
+        candidate.number,
+        percent(((candidate.share * ALL + rest / 2) / rest).min(ALL)),
+    );
+    format!("{text}    rollout: {{ candidate: v{number}, weight: {weight} }}\n{DEGRADE}")
+}
+
+/// A share of [`ALL`] as a policy has it.
+pub fn percent(share: u64) -> String {
+    let text = format!("{}.{:03}", share / 1000, share % 1000);
+    text.trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
+/// A name, in quotes if YAML would read it as something else.
+pub fn plain(name: &str) -> String {
+    let is_word = name
+        .bytes()
+        .all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
+    let read = serde_saphyr::from_str::<serde_json::Value>(name);
+    match is_word && read.is_ok_and(|read| read == name) {
+        true => name.to_owned(),
+        false => Quoted(name).to_string(),
+    }
+}
+
+/// A text in double quotes, escaped for YAML.
+pub struct Quoted<'a>(pub &'a str);
+
+impl fmt::Display for Quoted<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("\"")?;
+        for character in self.0.chars() {
+            match character {
+                '"' | '\\' => write!(f, "\\{character}")?,
+                ' '..='~' => write!(f, "{character}")?,
+                _ => write!(f, "\\U{:08x}", u32::from(character))?,
+            }
+        }
+        f.write_str("\"")
+    }
+}

@@ -1,0 +1,113 @@
+//! The cluster specifier of a service: it maps the filter's choice to a cluster, and has a fallback for all other requests.
+
+use ombre_plan::routing::{ROUTE_HEADER, specifier_value};
+use serde_json::{Map, Value, json};
+
+use crate::document::Part;
+use crate::edits::Edit;
+
+const PACKAGE: &str = "type.googleapis.com/envoy.extensions.router.cluster_specifiers.matcher.v3";
+const KEYS: &str = "matcher_tree.exact_match_map.map";
+/// The end of the name of a specifier whose routes serve every service without `bind`, as `cluster_header` does.
+pub(crate) const SHARED: &str = ".shared";
+
+/// A matcher cluster specifier that reads `x-ombre-route`.
+pub struct Specifier<'v> {
+    /// Its item of `cluster_specifier_plugins`, or the route's `inline_cluster_specifier_plugin`.
+    pub part: Part<'v>,
+    /// The name by which routes refer to it.
+    pub name: &'v str,
+    /// The values of the header that choose a cluster.
+    pub keys: Vec<Key<'v>>,
+    /// The cluster of requests that the filter has not decided.
+    pub fallback: Option<&'v str>,
+    /// Whether it belongs to one route.
+    pub is_inline: bool,
+    matcher: Part<'v>,
+}
+
+/// An entry of a specifier's map.
+pub struct Key<'v> {
+    /// Its action.
+    pub part: Part<'v>,
+    /// `SECRET/CLUSTER`.
+    pub value: &'v str,
+    /// The cluster that it chooses.
+    pub cluster: &'v str,
+}
+
+impl<'v> Specifier<'v> {
+    pub(crate) fn of(part: Part<'v>, is_inline: bool) -> Option<Self> {
+        let matcher = part
+            .get("extension")?
+            .config("MatcherClusterSpecifier")?
+            .get("cluster_matcher")?;
+        let input = matcher
+            .get("matcher_tree.input")?
+            .config("HttpRequestHeaderMatchInput")?;
+        if !input
+            .text("header_name")?
+            .eq_ignore_ascii_case(ROUTE_HEADER)
+        {
+            return None;
+        }
+        let cluster = |on_match: &Part<'v>| {
+            on_match
+                .get("action")?
+                .config("ClusterAction")?
+                .text("cluster")
+        };
+        let key = |(value, part)| Key {
+            cluster: cluster(&part).unwrap_or_default(),
+            part,
+            value,
+        };
+        Some(Self {
+            name: part.text("extension.name")?,
+            keys: matcher.entries(KEYS).into_iter().map(key).collect(),
+            fallback: matcher.get("on_no_match").as_ref().and_then(cluster),
+            part,
+            is_inline,
+            matcher,
+        })
+    }
+
+    pub(crate) fn set_key(&self, secret: &str, cluster: &str) -> Edit {
+        let key = key(secret, cluster);
+        let path = Vec::from_iter(KEYS.split('.').chain([key.as_str()]));
+        Edit::set(&self.matcher, &path, action(cluster))
+    }
+
+    pub(crate) fn set_fallback(&self, cluster: &str) -> Edit {
+        Edit::set(&self.matcher, &["on_no_match"], action(cluster))
+    }
+}
+
+pub(crate) fn key(secret: &str, cluster: &str) -> String {
+    specifier_value(secret, cluster).concat()
+}
+
+fn action(cluster: &str) -> Value {
+    let config = json!({ "@type": format!("{PACKAGE}.ClusterAction"), "cluster": cluster });
+    json!({ "action": { "name": cluster, "typed_config": config } })
+}
+
+/// An item of `cluster_specifier_plugins`.
+pub(crate) fn plugin(name: &str, secret: &str, clusters: &[&str], fallback: &str) -> Value {
+    let keys = Map::from_iter(
+        clusters
+            .iter()
+            .map(|cluster| (key(secret, cluster), action(cluster))),
+    );
+    let input = json!({ "name": ROUTE_HEADER, "typed_config": {
+        "@type": "type.googleapis.com/envoy.type.matcher.v3.HttpRequestHeaderMatchInput",
+        "header_name": ROUTE_HEADER,
+    } });
+    json!({ "extension": { "name": name, "typed_config": {
+        "@type": format!("{PACKAGE}.MatcherClusterSpecifier"),
+        "cluster_matcher": {
+            "matcher_tree": { "input": input, "exact_match_map": { "map": keys } },
+            "on_no_match": action(fallback),
+        },
+    } } })
+}

@@ -1,0 +1,336 @@
+use ombre_language::compile::compile;
+use ombre_language::policy::SlotTables;
+use ombre_plan::decisions::{DecisionTable, ServiceDecision};
+use ombre_plan::document::{Kind, Revision, join, seal};
+use ombre_plan::share::Share;
+
+use super::*;
+
+const TWINS: &str = include_str!("../../../twins.yaml");
+const EIGHT_PLACES: &str = include_str!("../../../eight-places.yaml");
+const DEMO: &str = include_str!("../../../envoy.yaml");
+const NATIVE: &str = include_str!("../../../native.yaml");
+const ALL_PATHS: &str = r#"routes: [{ name: all, path: "/{*rest}" }]"#;
+
+/// The service `shop`, whose first cluster is the default.
+fn policy(clusters: &[&str], rest: &str) -> String {
+    let versions = (1..)
+        .zip(clusters)
+        .map(|(number, cluster)| format!("{{ name: v{number}, cluster: {cluster} }}"));
+    let versions = Vec::from_iter(versions).join(", ");
+    format!(
+        "apiVersion: ombre/v1\nservices:\n  - name: shop # ours\n    versions: [{versions}]\n    default: v1\n    {rest}\n"
+    )
+}
+
+fn last_known(policy: &str, decision: ServiceDecision) -> Vec<u8> {
+    let policy = load_text(policy).unwrap().policy;
+    let (plan, revision) = (
+        compile(&policy, &policy.slots(&SlotTables::default())),
+        Revision::new(7),
+    );
+    let decisions = DecisionTable {
+        services: vec![decision],
+    };
+    join(
+        &seal(
+            Kind::Policy,
+            revision,
+            revision,
+            &plan.encode(&DecisionTable::default()),
+        ),
+        &seal(Kind::Decisions, revision, revision, &decisions.encode()),
+    )
+}
+
+#[test]
+fn second_run_follows_the_policy() {
+    let original = envoy(&["b", "c"], &json!([route("/", "shop")]));
+    for (form, prefix) in [(Form::Specifier, ""), (Form::Twins, "twins:")] {
+        let first = adopt_as(form, &original, &[]).envoy;
+        for (name, clusters, expected, note) in [
+            (
+                "new version",
+                &["shop", "c"][..],
+                if prefix.is_empty() {
+                    "c,shop>shop"
+                } else {
+                    "shop,c>shop"
+                },
+                "",
+            ),
+            ("retired version", &["b", "c"], "b,c>b", ""),
+            (
+                "missing cluster",
+                &["shop", "d"],
+                "shop>shop",
+                "cluster `d`: it serves a version of shop and is missing",
+            ),
+        ] {
+            let policy = policy(clusters, "bind: [shop]");
+            let found = run(Command::Update, &first, &policy).unwrap();
+            assert_eq!(
+                routes(&found.envoy),
+                format!("{prefix}{expected}"),
+                "{name}"
+            );
+            assert!(found.notes.contains(note), "{name}: {}", found.notes);
+            assert!(
+                found
+                    .envoy
+                    .contains(&format!(r#""originals":["{}"]"#, clusters[0])),
+                "{name}"
+            );
+            assert_eq!(
+                run(Command::Update, &found.envoy, &policy).unwrap().envoy,
+                found.envoy,
+                "{name}"
+            );
+        }
+    }
+}
+
+#[test]
+fn second_run_adopts_new_routes_and_names_new_clusters() {
+    let first = adopt(PLAIN);
+    let (old, indent) = ("- match: { prefix: / }\n", " ".repeat(24));
+    let added = ["checkout_v1", "checkout_v2", "other"]
+        .map(|cluster| format!("- {}\n{indent}", route("/new", cluster)));
+    let found = run(
+        Command::Update,
+        &first.envoy.replace(old, &(added.concat() + old)),
+        &first.policy,
+    )
+    .unwrap();
+    let adopted = routes(&first.envoy);
+    assert_eq!(
+        routes(&found.envoy),
+        format!("{adopted} checkout_v2! other {adopted}")
+    );
+    assert!(
+        found.left.contains("no service of the policy has `other`"),
+        "{}",
+        found.left
+    );
+}
+
+#[test]
+fn twins_follow_edits_of_their_route() {
+    let edited = TWINS.replace("- match:\n                            prefix: /\n                          route:", "- request_headers_to_remove: [authorization]\n                          match: { prefix: / }\n                          route:");
+    let edited = edited.replacen(
+        "cluster: demo_v2",
+        "cluster: demo_v2\n                            prefix_rewrite: /two/",
+        1,
+    );
+    let found = run(
+        Command::Update,
+        &edited,
+        &policy(&["demo_v1", "demo_v2"], ALL_PATHS),
+    )
+    .unwrap();
+    assert_eq!(
+        [
+            found.envoy.matches("[authorization]").count(),
+            found.envoy.matches("/two/").count()
+        ],
+        [3, 1]
+    );
+    assert!(
+        found.notes.contains("differs in `route.prefix_rewrite`"),
+        "{}",
+        found.notes
+    );
+}
+
+#[test]
+fn older_setups_are_converted_and_removed() {
+    let second = r#"  - { name: pay, routes: [{ name: pay, path: /pay }], versions: [{ name: v1, cluster: demo_v2 }], default: v1 }"#;
+    let both = ["demo_v1", "demo_v2"];
+    let some_paths = r#"routes: [{ name: api, path: "/api/{*rest}" }]"#;
+    let some_methods = r#"routes: [{ name: api, path: "/{*rest}", methods: [GET, POST] }]"#;
+    for (name, text, policy, expected, is_bound) in [
+        (
+            "twins",
+            TWINS,
+            policy(&both, ALL_PATHS),
+            "demo_v1,demo_v2>demo_v1",
+            true,
+        ),
+        (
+            "twins of some paths",
+            TWINS,
+            policy(&both, some_paths),
+            "demo_v1,demo_v2>demo_v1",
+            false,
+        ),
+        (
+            "twins of some methods",
+            TWINS,
+            policy(&both, some_methods),
+            "demo_v1,demo_v2>demo_v1",
+            false,
+        ),
+        (
+            "eight places",
+            EIGHT_PLACES,
+            policy(&["my_service"], ALL_PATHS),
+            "my_service>my_service",
+            true,
+        ),
+        (
+            "demo",
+            DEMO,
+            policy(&both, ALL_PATHS),
+            "demo_v1,demo_v2>demo_v1",
+            true,
+        ),
+        (
+            "module",
+            NATIVE,
+            policy(&both, ALL_PATHS),
+            "demo_v1,demo_v2>demo_v1",
+            true,
+        ),
+        (
+            "two services",
+            DEMO,
+            policy(&["demo_v1"], ALL_PATHS) + second,
+            "demo_v1,demo_v2>demo_v1",
+            false,
+        ),
+    ] {
+        let found = run(Command::Convert, text, &policy).unwrap();
+        assert_eq!(routes(&found.envoy), expected, "{name}");
+        assert_eq!(
+            found.policy.contains("bind: ["),
+            is_bound,
+            "{name}: {}",
+            found.notes
+        );
+        assert!(
+            found.policy.contains("# ours") && !found.notes.contains("anew"),
+            "{name}: {}",
+            found.notes
+        );
+        assert!(
+            found.envoy.contains(r#""specifier":true"#) && found.envoy.contains("ombre_last_known"),
+            "{name}"
+        );
+        assert!(
+            !found.envoy.contains("root_id: ") && !found.envoy.contains("key: x-ombre-"),
+            "{name}: {}",
+            found.envoy
+        );
+        for again in [Command::Update, Command::Convert] {
+            assert_eq!(
+                run(again, &found.envoy, &found.policy).unwrap().envoy,
+                found.envoy,
+                "{name}"
+            );
+        }
+        for text in [text, &found.envoy] {
+            match run(Command::Remove, text, &found.policy) {
+                Ok(plain) => {
+                    assert_eq!(
+                        routes(&plain.envoy),
+                        expected.rsplit('>').next().unwrap(),
+                        "{name}"
+                    );
+                    assert!(
+                        !Model::of(&Configuration::parse(&plain.envoy).unwrap()).has_ombre()
+                            && !plain.envoy.contains("name: ombre"),
+                        "{name}"
+                    );
+                }
+                Err(error) => assert!(
+                    name == "two services" && error.to_string().contains("several services"),
+                    "{name}: {error}"
+                ),
+            }
+        }
+    }
+}
+
+#[test]
+fn conversion_refuses_what_one_route_cannot_do() {
+    let slow = TWINS.replacen(
+        "cluster: demo_v2",
+        "cluster: demo_v2\n                            timeout: 9s",
+        1,
+    );
+    let rewriting = r#"routes: [{ name: all, path: "/{*rest}", rewrite: "/a{path}" }]"#;
+    for (text, rest, expected) in [
+        (slow.as_str(), ALL_PATHS, "`route.timeout`"),
+        (DEMO, rewriting, "`rewrite`"),
+        (PLAIN, ALL_PATHS, "does not have ombre"),
+    ] {
+        let error = run(
+            Command::Convert,
+            text,
+            &policy(&["demo_v1", "demo_v2"], rest),
+        )
+        .unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn removal_leads_to_the_version_that_has_the_users() {
+    let first = adopt(&envoy(
+        &[],
+        &json!([weighted(&[("shop_v1", 7), ("shop_v2", 3)])]),
+    ));
+    let decided = |share, degraded| {
+        Some(last_known(
+            &first.policy,
+            ServiceDecision {
+                share: Some(share),
+                degraded,
+                ..ServiceDecision::default()
+            },
+        ))
+    };
+    for (name, file, expected, note) in [
+        ("no file", None, "shop_v1", "cannot be read"),
+        (
+            "in progress",
+            None,
+            "shop_v1",
+            "the users of `shop_v2` return to `shop_v1`",
+        ),
+        ("damaged", Some(b"OMB2".to_vec()), "shop_v1", "is unusable"),
+        (
+            "promoted",
+            decided(Share::FULL, Vec::new()),
+            "shop_v2",
+            "last decisions",
+        ),
+        (
+            "failed back",
+            decided(Share::FULL, vec![(1, 0)]),
+            "shop_v1",
+            "last decisions",
+        ),
+    ] {
+        let found = run_after(
+            Command::Remove,
+            &first.envoy,
+            &first.policy,
+            file.as_deref(),
+        )
+        .unwrap();
+        assert_eq!(routes(&found.envoy), expected, "{name}");
+        assert!(found.notes.contains(note), "{name}: {}", found.notes);
+        let updated = run_after(
+            Command::Update,
+            &first.envoy,
+            &first.policy,
+            file.as_deref(),
+        )
+        .unwrap();
+        assert_eq!(
+            updated.envoy, first.envoy,
+            "{name}: a candidate is no fallback"
+        );
+    }
+}
