@@ -183,7 +183,11 @@ async fn service_follows_a_rewrite_by_an_earlier_filter() -> Result<()> {
     }});
     let route = "{ match: { prefix: /other }, route: { cluster: other } }";
     let setup = setup(&format!("{SHOP}{ALL_ON_V2}"), &[route]);
-    let setup = setup.edit("# [1]", &format!("- {lua}\n{:18}# [1]", ""));
+    // Wasm sees the cluster of the route that was last selected, and RBAC selects it.
+    let select = json!({ "name": "select_route", "typed_config": {
+        "@type": "type.googleapis.com/envoy.extensions.filters.http.rbac.v3.RBAC",
+    }});
+    let setup = setup.edit("# [1]", &format!("- {lua}\n{0:18}- {select}\n{0:18}# [1]", ""));
     setup
         .run(async |stack| {
             is_from(

@@ -5,6 +5,7 @@ mod agreement;
 mod allocations;
 mod assign;
 mod audiences;
+mod bound;
 mod docs;
 mod files;
 mod fixtures;

@@ -27,7 +27,7 @@ async fn decide(stack: &Stack) -> Result<()> {
     hold(stack).await?;
     command(stack, json!("promote")).await?;
     command(stack, json!("promote")).await?;
-    phase(stack, "promoted").await?;
+    phase(stack, "stable").await?;
     stack
         .override_shop(json!({ "disabled_routes": { "admin": true } }))
         .await?;
