@@ -187,7 +187,10 @@ async fn service_follows_a_rewrite_by_an_earlier_filter() -> Result<()> {
     let select = json!({ "name": "select_route", "typed_config": {
         "@type": "type.googleapis.com/envoy.extensions.filters.http.rbac.v3.RBAC",
     }});
-    let setup = setup.edit("# [1]", &format!("- {lua}\n{0:18}- {select}\n{0:18}# [1]", ""));
+    let setup = setup.edit(
+        "# [1]",
+        &format!("- {lua}\n{0:18}- {select}\n{0:18}# [1]", ""),
+    );
     setup
         .run(async |stack| {
             is_from(

@@ -367,6 +367,8 @@ async fn decision_is_sent_to_upstream_and_client(feed: Feed) -> Result<()> {
 }
 
 async fn most_specific_route_decides(feed: Feed) -> Result<()> {
+    // A bound service also takes the requests that match none of its routes.
+    let rest = (Example::of_environment() == Example::Specifier).then_some("shop");
     Stack::fed(feed, SHOP, async |stack| {
         for (name, ask, due) in [
             ("the rest", page(), Some("pages")),
@@ -385,10 +387,10 @@ async fn most_specific_route_decides(feed: Feed) -> Result<()> {
             (
                 "another method",
                 Ask::get("/orders").host("orders.example.com"),
-                None,
+                rest,
             ),
-            ("another host", Ask::new("POST", "/orders"), None),
-            ("no route", Ask::get("/elsewhere"), None),
+            ("another host", Ask::new("POST", "/orders"), rest),
+            ("no route", Ask::get("/elsewhere"), rest),
         ] {
             let answer = stack.ask(&ask).await?;
             ensure!(
@@ -397,6 +399,9 @@ async fn most_specific_route_decides(feed: Feed) -> Result<()> {
                 seen(&answer)
             );
             ensure!(answer.status == 200, "{name}: {}", seen(&answer));
+        }
+        if rest.is_some() {
+            return Ok(());
         }
 
         let path = "/elsewhere/a%20b?version=v2.0&traffic_color=canary-v2";

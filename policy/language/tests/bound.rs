@@ -16,16 +16,21 @@ const HEAD: &str = "apiVersion: ombre/v1\nservices:\n";
 
 /// A service whose versions have the clusters `NAME_v1` and `NAME_v2`.
 fn service(name: &str, more: &str) -> String {
-    let versions = format!("[{{ name: v1, cluster: {name}_v1 }}, {{ name: v2, cluster: {name}_v2 }}]");
+    let versions =
+        format!("[{{ name: v1, cluster: {name}_v1 }}, {{ name: v2, cluster: {name}_v2 }}]");
     format!("  - {{ name: {name}, versions: {versions}, default: v1, {more} }}\n")
 }
 
 /// As a filter has it: decoded from a document.
 fn active(services: &[String]) -> ActivePlan {
-    let policy = load_text(&format!("{HEAD}{}", services.concat())).expect("valid").policy;
+    let policy = load_text(&format!("{HEAD}{}", services.concat()))
+        .expect("valid")
+        .policy;
     let body = compile(&policy, &SlotTables::default()).encode(&DecisionTable::default());
     let (mut active, revision) = (ActivePlan::default(), Revision::new(2));
-    active.apply(&seal(Kind::Policy, revision, revision, &body)).expect("a document");
+    active
+        .apply(&seal(Kind::Policy, revision, revision, &body))
+        .expect("a document");
     active
 }
 
@@ -37,15 +42,26 @@ fn explain(active: &ActivePlan, cluster: Option<&str>, host: &str, path: &str) -
         target: path.to_owned(),
         headers: Vec::new(),
     };
-    explain_routed(active.snapshot(), &question, KnownClient::ANONYMOUS, cluster)
+    explain_routed(
+        active.snapshot(),
+        &question,
+        KnownClient::ANONYMOUS,
+        cluster,
+    )
 }
 
 #[test]
 fn cluster_of_the_route_selects_the_service() {
     let active = active(&[
         service("old", "routes: [{ name: everything, path: '/{*rest}' }]"),
-        service("shop", "bind: [retired], routes: [{ name: shop, path: /cart }]"),
-        service("mail", "bind: [mail_v1], routes: [{ name: inbox, path: /cart }]"),
+        service(
+            "shop",
+            "bind: [retired], routes: [{ name: shop, path: /cart }]",
+        ),
+        service(
+            "mail",
+            "bind: [mail_v1], routes: [{ name: inbox, path: /cart }]",
+        ),
     ]);
     for (cluster, path, service, route) in [
         ("retired", "/cart", "shop", "shop"),
@@ -66,9 +82,16 @@ fn cluster_of_the_route_selects_the_service() {
 fn explanation_assumes_a_cluster_only_for_a_single_service() {
     let [shop, mail] = ["shop", "mail"].map(|name| service(name, &format!("bind: [{name}_v1]")));
     let one = explain(&active(std::slice::from_ref(&shop)), None, "a.test", "/");
-    assert!(one.to_string().contains("assumed: Envoy's route leads to shop_v1"), "{one}");
+    assert!(
+        one.to_string()
+            .contains("assumed: Envoy's route leads to shop_v1"),
+        "{one}"
+    );
     let two = explain(&active(&[shop, mail]), None, "a.test", "/");
-    assert!(two.service.is_none() && two.summary.contains("--cluster"), "{two}");
+    assert!(
+        two.service.is_none() && two.summary.contains("--cluster"),
+        "{two}"
+    );
 }
 
 #[test]
@@ -77,27 +100,62 @@ fn mistakes_are_refused_with_their_place() {
     let twice = "bind: [shop_v1], routes: [{ name: a, path: /a }, { name: b, path: /a }]";
     let unbound = service("mail", "routes: [{ name: a, path: /a }]").replace("mail_v2", "shop_v2");
     for (services, expected) in [
-        (service("shop", "detect: []"), "services[0].routes: is empty"),
-        (service("shop", "bind: []"), "services[0].bind: has 0 clusters"),
+        (
+            service("shop", "detect: []"),
+            "services[0].routes: is empty",
+        ),
+        (
+            service("shop", "bind: []"),
+            "services[0].bind: has 0 clusters",
+        ),
         (service("shop", "bind: ['']"), "services[0].bind[0]: "),
-        (service("shop", twice), "services[0].routes[1].path: collides with route `a`"),
-        (shop.replace("shop_v2", "shop_v2, rewrite: /a"), "versions[1].rewrite: cannot be used with `bind`"),
-        (shop.clone() + &service("mail", "bind: [shop_v2]"), "services[1].bind[0]: `shop_v2` is bound to service `shop`"),
-        (unbound + &shop, "services[0].versions[1].cluster: `shop_v2` is bound to service `shop`"),
+        (
+            service("shop", twice),
+            "services[0].routes[1].path: collides with route `a`",
+        ),
+        (
+            shop.replace("shop_v2", "shop_v2, rewrite: /a"),
+            "versions[1].rewrite: cannot be used with `bind`",
+        ),
+        (
+            shop.clone() + &service("mail", "bind: [shop_v2]"),
+            "services[1].bind[0]: `shop_v2` is bound to service `shop`",
+        ),
+        (
+            unbound + &shop,
+            "services[0].versions[1].cluster: `shop_v2` is bound to service `shop`",
+        ),
     ] {
-        let problems = load_text(&format!("{HEAD}{services}")).expect_err(expected).to_string();
+        let problems = load_text(&format!("{HEAD}{services}"))
+            .expect_err(expected)
+            .to_string();
         assert!(problems.contains(expected), "{problems}");
     }
 }
 
 /// The `routes` of a service, named `NAME0`, `NAME1` and so on.
 fn routes(name: &'static str) -> impl Strategy<Value = String> {
-    let paths = ["/", "/a", "/a/{id}", "/a/{id:[0-9]+}", "/a/{*rest}", "/{*rest}"];
+    let paths = [
+        "/",
+        "/a",
+        "/a/{id}",
+        "/a/{id:[0-9]+}",
+        "/a/{*rest}",
+        "/{*rest}",
+    ];
     let hosts = ["", "a.test", "'*.test'"];
-    let all = Vec::from_iter(hosts.into_iter().flat_map(|host| paths.map(|path| (host, path))));
+    let all = Vec::from_iter(
+        hosts
+            .into_iter()
+            .flat_map(|host| paths.map(|path| (host, path))),
+    );
     subsequence(all, 1..6).prop_map(move |routes| {
-        let route = |(at, (host, path))| format!("{{ name: {name}{at}, hosts: [{host}], path: '{path}' }}");
-        format!("routes: [{}]", Vec::from_iter(routes.into_iter().enumerate().map(route)).join(", "))
+        let route =
+            |(at, (host, path))| format!("{{ name: {name}{at}, hosts: [{host}], path: '{path}' }}");
+        format!(
+            "routes: [{}]",
+            Vec::from_iter(routes.into_iter().enumerate().map(route)).join(", ")
+        )
     })
 }
 
