@@ -1,9 +1,12 @@
-//! Envoy configurations with random route tables.
+//! Envoy configurations with random filter chains and route tables.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use xxhash_rust::xxh64::xxh64;
+
+use super::Form;
+use super::dice::Dice;
+use super::filters::{self, Filter, Kind};
 
 pub(super) const CLUSTERS: [&str; 7] = [
     "shop_v1",
@@ -14,11 +17,11 @@ pub(super) const CLUSTERS: [&str; 7] = [
     "images",
     "api",
 ];
-/// Tells the upstream which route a request took.
+/// The response headers with the route that a request took, and the cluster that it reached.
 pub(super) const ROUTE: &str = "x-route";
-const RBAC: &str = "type.googleapis.com/envoy.extensions.filters.http.rbac.v3.RBAC";
+pub(super) const CLUSTER: &str = "x-cluster";
 
-/// Clusters with their weights. The last one is the candidate.
+/// Clusters with their weights. The first one is stable, and the last one is the candidate.
 pub(super) type Split = &'static [(&'static str, u64)];
 
 const SPLITS: [Split; 4] = [
@@ -29,27 +32,32 @@ const SPLITS: [Split; 4] = [
 ];
 
 pub(super) struct Tables {
-    seed: u64,
-    drawn: u64,
+    dice: Dice,
+    form: Form,
+    has_splits: bool,
     /// The routes with weights, by the words with which `init` names them.
     pub(super) splits: BTreeMap<String, Split>,
+    /// The filters of each listener.
+    pub(super) chains: Vec<Vec<Filter>>,
 }
 
 impl Tables {
-    pub(super) const fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64, form: Form) -> Self {
         Self {
-            seed,
-            drawn: 0,
+            dice: Dice::new(seed),
+            form,
+            // `init` leaves many routes to Envoy where weights differ, so half of the tables have none.
+            has_splits: form == Form::Twins || seed.is_multiple_of(2),
             splits: BTreeMap::new(),
+            chains: Vec::new(),
         }
     }
 
-    fn pick<T: Clone>(&mut self, among: &[T]) -> T {
-        self.drawn += 1;
-        among[xxh64(&self.drawn.to_le_bytes(), self.seed) as usize % among.len()].clone()
-    }
-
     pub(super) fn listener(&mut self, name: &str, port: u16) -> Value {
+        let chain = match self.form {
+            Form::Specifier => filters::chain(&mut self.dice),
+            Form::Twins => filters::chain_for_twins(&mut self.dice),
+        };
         let mut hosts = Vec::new();
         for domains in [
             &["a.example.com", "a.example.com:8443"][..],
@@ -57,66 +65,49 @@ impl Tables {
             &["shop.*"],
             &["*"],
         ] {
-            if domains == ["*"] || self.pick(&[true, false]) {
+            if domains == ["*"] || self.dice.one_in(2) {
                 let place = format!("of listener `{name}` (hosts {})", domains.join(", "));
-                hosts.push(json!({ "name": domains[0], "domains": domains, "routes": self.routes(&place) }));
+                hosts.push(json!({ "name": domains[0], "domains": domains, "routes": self.routes(&place, &chain) }));
             }
         }
-        // Its edit must select no other route, and it puts ombre before the authorization.
-        let edits = json!({ "name": "edits", "typed_config": {
-            "@type": "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation",
-            "mutations": { "request_mutations": [{ "append": { "header": { "key": "x-beta", "value": "yes" } } }] },
-        } });
-        let mut filters = self.pick(&[vec![], vec![edits]]);
-        filters.push(json!({ "name": "rbac", "typed_config": { "@type": RBAC } }));
+        let mut filters = Vec::from_iter(chain.iter().map(Filter::entry));
         filters.push(json!({ "name": "router", "typed_config": { "@type": "type.googleapis.com/envoy.extensions.filters.http.router.v3.Router" } }));
+        self.chains.push(chain);
         json!({ "name": name, "address": address(port), "filter_chains": [{ "filters": [{ "name": "http", "typed_config": {
             "@type": "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
             "stat_prefix": name,
-            "normalize_path": self.pick(&[true, false]),
+            "normalize_path": self.dice.one_in(2),
             "http_filters": filters,
             "route_config": { "virtual_hosts": hosts },
         } }] }] })
     }
 
-    fn routes(&mut self, place: &str) -> Vec<Value> {
+    fn routes(&mut self, place: &str, chain: &[Filter]) -> Vec<Value> {
         let mut routes = Vec::new();
-        for left in (0..self.pick(&[1, 3, 5, 7])).rev() {
-            let (kind, path) = self.pick(&[
-                ("prefix", "/api"),
-                ("prefix", "/api/"),
-                ("prefix", "/api/v2/"),
-                ("prefix", "/apis"),
-                ("prefix", "/hello."),
-                ("path", "/api"),
-                ("path", "/api/v2/a"),
-                ("path_separated_prefix", "/shop"),
-                ("safe_regex", r".*\.png"),
-            ]);
-            let (kind, path) = if left == 0 {
-                self.pick(&[("prefix", "/"), ("prefix", "/"), (kind, path)])
-            } else {
-                (kind, path)
-            };
-            let mut matched = json!({ kind: if kind == "safe_regex" { json!({ "regex": path }) } else { json!(path) } });
-            match self.pick(&[0, 0, 0, 0, 1, 2]) {
-                1 => matched["headers"] = json!([{ "name": "x-beta", "present_match": true }]),
-                2 => {
-                    matched["query_parameters"] =
-                        json!([{ "name": "debug", "present_match": true }])
-                }
-                _ => {}
-            }
+        for left in (0..self.dice.pick(&[1, 3, 5, 7])).rev() {
+            let (path, matched) = self.matched(left == 0);
             let name = format!("route {} `{path}` {place}", routes.len() + 1);
-            let mut route = json!({ "match": matched, "request_headers_to_add": [{ "header": { "key": ROUTE, "value": name } }] });
-            if self.pick(&[true, false, false]) {
-                let staff = json!({ "permissions": [{ "any": true }], "principals": [{ "header": { "name": "x-staff", "present_match": true } }] });
-                route["typed_per_filter_config"] = json!({ "rbac": { "@type": format!("{RBAC}PerRoute"), "rbac": { "rules": { "policies": { "staff": staff } } } } });
+            let mut route = json!({ "match": matched, "response_headers_to_add": [
+                { "header": { "key": ROUTE, "value": name } },
+                { "header": { "key": CLUSTER, "value": "%UPSTREAM_CLUSTER%" } },
+            ] });
+            let mut has_bucket = false;
+            for filter in chain {
+                if let Some(config) = filter.per_route().filter(|_| self.dice.one_in(3)) {
+                    route["typed_per_filter_config"][&filter.name] = config;
+                    has_bucket |= filter.is(Kind::RateLimit);
+                }
             }
-            match (self.pick(&[0, 0, 0, 1, 1, 2, 3]), self.pick(&SPLITS)) {
-                (0, _) => route["route"] = json!({ "cluster": self.pick(&CLUSTERS) }),
+            let actions: &[u8] = if self.has_splits {
+                &[0, 0, 0, 1, 1, 2, 3]
+            } else {
+                &[0, 0, 0, 0, 0, 3]
+            };
+            match (self.dice.pick(actions), self.dice.pick(&SPLITS)) {
+                (0, _) => route["route"] = json!({ "cluster": self.dice.pick(&CLUSTERS) }),
                 (3, _) => route["direct_response"] = json!({ "status": 410 }),
-                (2, split @ [(stable, most), (candidate, some)]) => {
+                // Two routes would have two buckets, and deny at random.
+                (2, split @ [(stable, most), (candidate, some)]) if !has_bucket => {
                     let mut first = route.clone();
                     first["match"]["runtime_fraction"] =
                         json!({ "default_value": { "numerator": some * 100 / (some + most) } });
@@ -140,6 +131,39 @@ impl Tables {
             routes.push(route);
         }
         routes
+    }
+
+    /// A route's `match`, after the path in it.
+    fn matched(&mut self, is_last: bool) -> (&'static str, Value) {
+        let (kind, path) = self.dice.pick(&[
+            ("prefix", "/api"),
+            ("prefix", "/api/"),
+            ("prefix", "/api/v2/"),
+            ("prefix", "/apis"),
+            ("prefix", "/hello."),
+            ("path", "/api"),
+            ("path", "/api/v2/a"),
+            ("path_separated_prefix", "/shop"),
+            ("safe_regex", r".*\.png"),
+            ("safe_regex", "/(api/v[0-9]+/.*|items)"),
+        ]);
+        let (kind, path) = if is_last {
+            self.dice
+                .pick(&[("prefix", "/"), ("prefix", "/"), (kind, path)])
+        } else {
+            (kind, path)
+        };
+        let mut matched = json!({ kind: if kind == "safe_regex" { json!({ "regex": path }) } else { json!(path) } });
+        match self.dice.pick(&[0, 0, 0, 0, 0, 0, 0, 1, 1, 2, 2, 3]) {
+            1 => matched["headers"] = json!([{ "name": "x-beta", "present_match": true }]),
+            2 => matched["query_parameters"] = json!([{ "name": "debug", "present_match": true }]),
+            3 => {
+                matched["headers"] =
+                    json!([{ "name": ":method", "string_match": { "exact": "POST" } }]);
+            }
+            _ => {}
+        }
+        (path, matched)
     }
 }
 
