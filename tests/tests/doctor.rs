@@ -1,5 +1,7 @@
 //! `ombre doctor` names what is missing in the configuration of a real Envoy, and what a release needs beside it.
 
+mod findings;
+
 use std::fs;
 use std::process::Command;
 
@@ -71,7 +73,7 @@ async fn doctor_names_every_missing_place() -> Result<()> {
                 ("normalize_path: true", "normalize_path: false", "(place [3]"),
                 ("{ prefix: x-ombre-,", "{ prefix: y-ombre-,", "(place [4]"),
                 ("cluster_header: x-ombre-cluster", "cluster: my_service", "(place [6]"),
-                ("ombre_controller", "another", "(place [7]"),
+                (r#""ombre_controller""#, r#""another""#, "(place [7]"),
                 ("stats_config:\n", excluded, "no statistics upstream_rq_completed"),
                 (clusters, &format!("{clusters}{old}"), "ended.pem` has expired"),
             ] {

@@ -163,6 +163,12 @@ pub struct Service {
     /// Whether an audience tests a claim.
     #[serde(default)]
     pub reads_claims: bool,
+    /// The claims that audiences test, each as `PAYLOAD.NAME`.
+    #[serde(default)]
+    pub claims: Vec<String>,
+    /// Whether it needs Envoy's statistics, even where the filter reports outcomes. Earlier releases omit it.
+    #[serde(default)]
+    pub reads_statistics: Option<bool>,
     /// Its rules, and the limits of its rollout and experiments, in sentences.
     #[serde(default)]
     pub audiences: Vec<String>,

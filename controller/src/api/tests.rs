@@ -328,6 +328,8 @@ async fn status_shows_active_policy_and_last_error() {
         "reads_tag": false,
         "reads_address": false,
         "reads_claims": false,
+        "claims": [],
+        "reads_statistics": false,
         "audiences": [],
         "lanes": [],
         "experiments": [],

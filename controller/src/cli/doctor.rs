@@ -1,19 +1,15 @@
 //! `ombre doctor`: checks an installation from end to end, and says what to mend. The controller answers for itself and its
 //! Envoys, and each Envoy shows its configuration, statistics and certificates at its admin address.
 
-mod audiences;
 mod clock;
-mod configuration;
-mod entry;
 mod envoy;
-mod module;
-mod statistics;
-#[cfg(test)]
-mod tests;
 
 use std::time::Duration;
 
-use ombre_api::views::{Presence, Release};
+use ombre_api::messages::Service;
+use ombre_api::views::{Presence, Release, Services};
+use ombre_envoy::check::{self, Evidence, Known};
+use ombre_envoy::target::Target;
 use reqwest::Url;
 use serde::Serialize;
 
@@ -23,7 +19,6 @@ use super::output::OutputFormat;
 use super::values::address;
 use crate::http_clients::address::shown;
 use crate::terminal::escaped;
-use configuration::Known;
 
 /// How long an Envoy has to answer.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
@@ -55,6 +50,8 @@ struct Checkup {
     mend: Vec<String>,
     /// What was not checked.
     skipped: Vec<String>,
+    /// What may be intended, and has consequences.
+    notes: Vec<String>,
 }
 
 /// Checks everything that answers.
@@ -71,13 +68,14 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     for admin in &args.envoy_admins {
         let found = runtime.block_on(envoy::check(&client, admin, &known));
         let admin = shown(admin);
-        if found.is_empty() {
+        if found.faults.is_empty() {
             checkup
                 .fine
                 .push(format!("the Envoy at {admin} has all that ombre needs"));
         }
-        for text in found {
-            let text = format!("the Envoy at {admin}: {text}");
+        let located = |text: &String| format!("the Envoy at {admin}: {}", escaped(text));
+        checkup.notes.extend(found.notes.iter().map(located));
+        for text in found.faults.iter().map(located) {
             // The controller may have said it.
             if !checkup.mend.contains(&text) {
                 checkup.mend.push(text);
@@ -99,7 +97,9 @@ fn text(checkup: &Checkup) -> String {
         .skipped
         .iter()
         .map(|text| format!("not checked: {text}"));
+    let notes = checkup.notes.iter().map(|text| format!("note: {text}"));
     fine.chain(skipped)
+        .chain(notes)
         .chain(mend)
         .collect::<Vec<_>>()
         .join("\n")
@@ -143,18 +143,61 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
         ));
         checkup.fine.extend(super::status::controllers(&status));
     }
-    let is_guarded = |it: &Release| it.guarded.unwrap_or(it.judgement.is_some());
     let read = status.envoys.iter().filter(|envoy| envoy.has_statistics);
-    let mut states = services.services.iter().flat_map(|it| &it.state);
-    Known {
-        has_shadow: states.any(|state| state.phase.shadow > 0.0),
-        serving: services
-            .clusters
+    let read = read.map(|envoy| envoy.name.clone()).collect();
+    let policy = status.view.policy.map(|policy| policy.services);
+    known(policy.unwrap_or_default(), &services, read)
+}
+
+fn known(services: Vec<Service>, releases: &Services, read: Vec<String>) -> Known {
+    let is_guarded = |release: &Release| release.guarded.unwrap_or(release.judgement.is_some());
+    let is_judged = releases.services.iter().any(is_guarded);
+    // An earlier controller does not say where its evidence is from.
+    let reads_statistics = |service: &Service| service.reads_statistics.unwrap_or(is_judged);
+    let evidence = if services.iter().any(reads_statistics) {
+        Evidence::Statistics
+    } else if is_judged {
+        Evidence::Reports
+    } else {
+        Evidence::Nothing
+    };
+    let checked = |service: Service| {
+        let release = releases
+            .services
             .iter()
-            .map(|it| it.cluster_name.clone())
-            .collect(),
-        is_unguarded: !services.services.iter().any(is_guarded),
-        read: read.map(|envoy| envoy.name.clone()).collect(),
-        services: status.view.policy.map_or_else(Vec::new, |it| it.services),
+            .find(|release| release.service == service.name);
+        let mut versions = service.versions.iter().zip(&service.clusters);
+        let candidate =
+            release.and_then(|release| versions.find(|(name, _)| **name == release.candidate));
+        // A version that differs only in its metadata may share the stable cluster.
+        let candidate = candidate
+            .map(|(_, cluster)| cluster.clone())
+            .filter(|cluster| *cluster != service.default_cluster);
+        check::Service {
+            candidate,
+            target: Target {
+                name: service.name,
+                versions: service.clusters,
+                bind: service.bind,
+                stable: service.default_cluster,
+                ..Target::default()
+            },
+            reads_tag: service.reads_tag,
+            reads_address: service.reads_address,
+            reads_claims: service.reads_claims,
+            claims: service.claims,
+        }
+    };
+    let mut states = releases.services.iter().flat_map(|release| &release.state);
+    let serving = releases
+        .clusters
+        .iter()
+        .map(|breaker| breaker.cluster_name.clone());
+    Known {
+        services: services.into_iter().map(checked).collect(),
+        serving: serving.collect(),
+        evidence,
+        has_shadow: states.any(|state| state.phase.shadow > 0.0),
+        read,
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ombre_envoy::check::Summary;
 use ombre_language::policy::{Policy, SlotTables};
 use ombre_language::problem::{Problem, Problems};
 use reqwest::Url;
@@ -15,7 +16,7 @@ use super::output::OutputFormat;
 use super::values::address;
 use crate::access::raw;
 use crate::envoys::cluster_check::ClusterCheck;
-use crate::envoys::config_dump::{self, ConfigSummary};
+use crate::envoys::config_dump;
 use crate::http_clients::address::shown;
 use crate::policies::automation::by_itself;
 use crate::policies::compiled::Compiled;
@@ -121,10 +122,9 @@ fn ask_envoys(args: &ValidateArgs, policy: &Policy, file: &str) -> anyhow::Resul
     runtime.block_on(check.check(policy))?;
     // The Envoys that send all requests to a cluster without a version when they start without the controller.
     let client = clients.direct(TIME_LIMIT)?;
-    let serving = Vec::from_iter(policy.serving().map(|(.., cluster)| cluster.to_owned()));
     for admin in &args.envoy_admins {
         let dump = runtime.block_on(config_dump::read(&client, admin));
-        for text in ConfigSummary::of(&dump.unwrap_or_default()).unknown_defaults(&serving) {
+        for text in Summary::of_dump(&dump.unwrap_or_default()).unknown_fallbacks(policy) {
             let text = format!("the Envoy at {}: {text}", shown(admin));
             found.push(Problem::of_file(file, text));
         }

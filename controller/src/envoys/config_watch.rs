@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ombre_envoy::check::Summary;
+use ombre_language::policy::Policy;
 use parking_lot::Mutex;
 use reqwest::{Client, Url};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::config_dump::{self, ConfigSummary};
+use super::config_dump;
 use crate::http_clients::Clients;
 use crate::http_clients::address::{admin_endpoint, shown};
 use crate::http_clients::body::get;
@@ -26,7 +28,7 @@ const SIZE_LIMIT: usize = 4 << 20;
 
 /// What was read last, by admin address.
 #[derive(Clone, Debug, Default)]
-pub struct ConfigWatch(Arc<Mutex<BTreeMap<String, ConfigSummary>>>);
+pub struct ConfigWatch(Arc<Mutex<BTreeMap<String, Summary>>>);
 
 impl ConfigWatch {
     /// Follows these Envoys as long as the runtime lives.
@@ -42,13 +44,24 @@ impl ConfigWatch {
     }
 
     /// Admin addresses, each with something to mend there. `serving` are the clusters of the policy's versions.
+    #[deprecated = "use `problems_with`, which knows whose statistics are needed"]
     pub fn problems(&self, serving: &[String]) -> Vec<(String, String)> {
+        self.each(|summary| {
+            let defaults = summary.unknown_defaults(serving).into_iter();
+            defaults.chain(summary.uncounted_grpc(serving)).collect()
+        })
+    }
+
+    /// Admin addresses, each with something there that does not fit this policy.
+    pub fn problems_with(&self, policy: &Policy) -> Vec<(String, String)> {
+        self.each(|summary| summary.problems(policy))
+    }
+
+    fn each(&self, problems: impl Fn(&Summary) -> Vec<String>) -> Vec<(String, String)> {
         let summaries = self.0.lock();
         let problems = summaries.iter().flat_map(|(admin, summary)| {
-            let texts = summary.unknown_defaults(serving).into_iter();
-            texts
-                .chain(summary.uncounted_grpc(serving))
-                .map(|text| (admin.clone(), text))
+            let texts = problems(summary).into_iter();
+            texts.map(|text| (admin.clone(), text))
         });
         problems.collect()
     }
@@ -67,7 +80,7 @@ impl ConfigWatch {
             }
             read_at = Some(Instant::now());
             let dump = config_dump::read(&client, &admin).await.unwrap_or_default();
-            let summary = ConfigSummary::of(&dump);
+            let summary = Summary::of_dump(&dump);
             self.0.lock().insert(shown(&admin), summary);
         }
     }

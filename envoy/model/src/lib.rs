@@ -6,7 +6,9 @@
 
 pub mod adoption;
 mod binding;
+pub mod bootstrap;
 pub mod changes;
+pub mod check;
 pub mod configuration;
 pub mod document;
 mod edits;
@@ -19,6 +21,7 @@ pub mod policy;
 pub mod removal;
 pub mod routes;
 pub mod services;
+pub mod setups;
 pub mod specifier;
 pub mod target;
 #[cfg(test)]

@@ -23,16 +23,15 @@ pub(super) fn all(app: &App, active: Option<&ActivePolicy>) -> Vec<Attention> {
     found.dedup();
     found.extend(app.access.problem().map(of_controller));
     found.extend(app.store.controllers().iter().filter_map(gone));
-    let policy = active.map(|active| &active.compiled.policy);
-    let serving = policy.iter().flat_map(|policy| policy.serving());
-    let serving: Vec<String> = serving.map(|(.., cluster)| cluster.to_owned()).collect();
-    for (admin, text) in app.configurations.problems(&serving) {
+    let Some(policy) = active.map(|active| &active.compiled.policy) else {
+        return found;
+    };
+    for (admin, text) in app.configurations.problems_with(policy) {
         found.push(Attention::new(
             &admin,
             format!("the Envoy at {admin}: {text}"),
         ));
     }
-    let Some(policy) = policy else { return found };
     for problem in app.envoys.refused_rewrites(policy) {
         let text = format!("{problem} (until then it sends these requests to the original route)");
         found.push(Attention::new(&problem.file, text));

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use ombre_envoy::bootstrap::ControllerAddress;
 use ombre_language::policy::{AddressError, host_and_port, socket_address};
 use ombre_listen::{SocketError, check_path};
 use ombre_plan::filter_kind::FilterKind;
@@ -54,15 +55,6 @@ pub struct BootstrapArgs {
     /// The name to expect in the controller's certificate. Defaults to the host of `--controller`.
     #[arg(long, value_name = "NAME", requires = "ca", value_parser = plain_text)]
     pub san: Option<String>,
-}
-
-/// Where a controller serves xDS.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ControllerAddress {
-    /// A Unix socket.
-    Socket(String),
-    /// An IP address or a DNS name, and the port.
-    Network(String, u16),
 }
 
 /// Why an address is rejected.

@@ -1,10 +1,10 @@
 //! What one Envoy says at its admin address.
 
+use ombre_envoy::check::{Findings, Known};
 use reqwest::{Client, Url};
 use serde_json::Value;
 
 use super::clock;
-use super::configuration::{self, Known};
 use crate::cli::table::{field, items};
 use crate::envoys::config_dump;
 use crate::evidence::scrape::stat_name;
@@ -21,28 +21,34 @@ const REQUESTS: &str = "upstream_rq_completed";
 const LATENCY: &str = "upstream_rq_time";
 const CLASSES: &str = "upstream_rq_2xx to upstream_rq_5xx for some of its answers";
 
-/// What to mend.
-pub(super) async fn check(client: &Client, admin: &Url, known: &Known) -> Vec<String> {
+pub(super) async fn check(client: &Client, admin: &Url, known: &Known) -> Findings {
     let ask = async |path: &str| get(client, admin_endpoint(admin, path), SIZE_LIMIT).await;
     let dump = match config_dump::read(client, admin).await {
         Ok(dump) => dump,
-        Err(error) => return vec![format!("{error:#}")],
+        Err(error) => {
+            return Findings {
+                faults: vec![format!("{error:#}")],
+                ..Findings::default()
+            };
+        }
     };
-    let mut found = configuration::check(&dump, known);
-    if let Ok(statistics) = ask("/stats").await {
+    let mut found = Findings::of_dump(&dump, known);
+    if found.needs_statistics
+        && let Ok(statistics) = ask("/stats").await
+    {
         let text = String::from_utf8_lossy(&statistics);
-        found.extend(excluded(&text, &known.serving));
+        found.faults.extend(excluded(&text, &known.serving));
     }
     if let Ok(certificates) = ask("/certs").await {
         let certificates = serde_json::from_slice(&certificates).unwrap_or_default();
-        found.extend(ending(&certificates));
+        found.faults.extend(ending(&certificates));
     }
-    found.extend(clock::of_envoy(client, admin).await);
+    found.faults.extend(clock::of_envoy(client, admin).await);
     found
 }
 
 /// The clusters whose statistics `stats_config` leaves out.
-pub(super) fn excluded(statistics: &str, serving: &[String]) -> Vec<String> {
+fn excluded(statistics: &str, serving: &[String]) -> Vec<String> {
     let clusters = serving.iter().filter_map(|cluster| {
         let read = read(statistics, cluster);
         // Without any the cluster itself is missing, or all of its statistics are.
@@ -81,7 +87,7 @@ fn read(statistics: &str, cluster: &str) -> ClusterReader {
 }
 
 /// The certificates that have ended, or end soon.
-pub(super) fn ending(certificates: &Value) -> Vec<String> {
+fn ending(certificates: &Value) -> Vec<String> {
     let entries = items(certificates, "certificates");
     let all = entries.flat_map(|entry| items(entry, "cert_chain").chain(items(entry, "ca_cert")));
     let ending = all.filter_map(|certificate| {
@@ -103,4 +109,53 @@ pub(super) fn ending(certificates: &Value) -> Vec<String> {
         }
     });
     ending.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn classes_of_statuses_must_add_up() {
+        for (classes, expected) in [
+            ("2xx: 500", 0),
+            ("2xx: 498", 0),
+            ("2xx: 350", 1),
+            ("200: 500", 1),
+        ] {
+            let lines = ["completed: 500", classes, "time: P0(1,1)"];
+            let text = lines.map(|line| format!("cluster.dns_a.upstream_rq_{line}\n"));
+            let found = excluded(&text.concat(), &["dns://a".to_owned()]);
+            assert_eq!(found.len(), expected, "{classes}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn excluded_statistics_are_named() {
+        let text = "cluster.a.upstream_rq_completed: 0\ncluster.b.upstream_rq_completed: 7\ncluster.b.upstream_rq_5xx: 2\ncluster.c.upstream_rq_completed: 7\ncluster.c.upstream_rq_5xx: 7\n";
+        let found = excluded(text, &["a", "b", "c"].map(str::to_owned));
+        assert!(
+            found.len() == 1
+                && found[0].contains("`cluster.b` has no statistics upstream_rq_time:"),
+            "{found:?}"
+        );
+    }
+
+    #[test]
+    fn ended_certificates_are_named() {
+        let certificate = |path: &str, days: &str| json!({ "path": path, "days_until_expiration": days, "expiration_time": "2026-01-01T00:00:00Z" });
+        let answer = json!({ "certificates": [
+        { "cert_chain": [certificate("own.pem", "0")], "ca_cert": [certificate("ca.pem", "400")] },
+        { "cert_chain": [certificate("next.pem", "3")] },
+    ] });
+        let found = ending(&answer);
+        assert_eq!(found.len(), 2, "{found:?}");
+        assert!(found[0].contains("`own.pem` has expired"), "{found:?}");
+        assert!(
+            found[1].contains("`next.pem` expires in 3 days"),
+            "{found:?}"
+        );
+    }
 }

@@ -1,9 +1,16 @@
 //! What a service needs of an Envoy's own configuration.
 
+use std::collections::BTreeSet;
+
+use ombre_plan::targeting::{Condition, Input};
 use ombre_plan::vocabulary::ColorSource;
+use ombre_release::settings::EvidenceSource;
 
 use super::Policy;
+use super::rollout::Rollout;
+use super::service::Service;
 use crate::problem::Problem;
+use crate::raw::OnNoHosts;
 use crate::report::Place;
 
 /// The needs of one service.
@@ -19,6 +26,35 @@ pub struct EnvoyNeeds<'p> {
     pub reads_address: bool,
     /// Whether a condition reads a claim, which a filter before ombre must verify.
     pub reads_claims: bool,
+    /// The claims that conditions read, each as `PAYLOAD.NAME`.
+    pub claims: Vec<&'p str>,
+    /// Whether it needs Envoy's statistics, even where the filter reports outcomes.
+    pub reads_statistics: bool,
+}
+
+impl Service {
+    fn claims(&self) -> Vec<&str> {
+        let conditions = self.audiences.targeting.conditions.iter();
+        let claims = conditions.filter_map(|condition| match condition {
+            Condition::Check(check) => match &check.input {
+                Input::Claim(path) => Some(path.as_str()),
+                _ => None,
+            },
+            _ => None,
+        });
+        Vec::from_iter(BTreeSet::from_iter(claims))
+    }
+
+    fn reads_statistics(&self) -> bool {
+        let degrade = self.degrade.as_ref();
+        let source = degrade.map(|degrade| degrade.settings.evidence.source);
+        let judges = |rollout: &Rollout| {
+            rollout.shadow.is_some() || source == Some(EvidenceSource::Statistics)
+        };
+        let mut versions = self.versions.iter();
+        self.rollout.as_ref().is_some_and(judges)
+            || versions.any(|version| version.on_no_hosts == OnNoHosts::Default)
+    }
 }
 
 impl Policy {
@@ -33,6 +69,8 @@ impl Policy {
                 reads_tag: service.color_sources.contains(&ColorSource::Tag),
                 reads_address: service.audiences.targeting.reads_address,
                 reads_claims: service.audiences.targeting.reads_claims,
+                claims: service.claims(),
+                reads_statistics: service.reads_statistics(),
             }
         })
     }

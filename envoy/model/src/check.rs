@@ -1,0 +1,303 @@
+//! What `ombre doctor` finds in the configuration of a running Envoy: the [changes](crate::changes) that `ombre init` would
+//! make, and the faults that `init` cannot see or fix. No sentence has the secret.
+
+mod audiences;
+mod cluster_header;
+mod fallbacks;
+mod module;
+mod statistics;
+mod summary;
+#[cfg(test)]
+mod tests;
+
+use ombre_plan::filter_kind::FilterKind;
+use serde_json::Value;
+
+use crate::changes::{Changes, Kind};
+use crate::configuration::Configuration;
+use crate::document::Part;
+use crate::filters::{Delivery, Ombre};
+use crate::model::{Manager, Model, Setup, Table};
+use crate::target::Target;
+use cluster_header::EARLY;
+pub use summary::Summary;
+
+const EXAMPLE_SECRET: &str = "replace-this-secret";
+
+/// What the controller says, as far as it matters for Envoys.
+#[derive(Debug, Default)]
+pub struct Known {
+    /// The services of the policy. Empty if the controller does not answer.
+    pub services: Vec<Service>,
+    /// The clusters that serve versions of the policy.
+    pub serving: Vec<String>,
+    /// Where releases get their evidence.
+    pub evidence: Evidence,
+    /// Whether a release is in the shadow.
+    pub has_shadow: bool,
+    /// The `node.id` of each Envoy whose statistics the controller has, by whatever way.
+    pub read: Vec<String>,
+}
+
+/// What the services need to know about requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Evidence {
+    /// No release is judged.
+    #[default]
+    Nothing,
+    /// The filter's reports, or statistics where it cannot report.
+    Reports,
+    /// Envoy's statistics.
+    Statistics,
+}
+
+/// A service of the policy.
+#[derive(Clone, Debug, Default)]
+pub struct Service {
+    /// Its name and its clusters.
+    pub target: Target,
+    /// The cluster of its candidate.
+    pub candidate: Option<String>,
+    /// Whether `tag` is one of its color sources.
+    pub reads_tag: bool,
+    /// Whether an audience tests the client's address.
+    pub reads_address: bool,
+    /// Whether an audience tests a claim.
+    pub reads_claims: bool,
+    /// Those claims as `PAYLOAD.NAME`, if they are known.
+    pub claims: Vec<String>,
+}
+
+/// The result of a check. No sentence is repeated.
+#[derive(Debug, Default)]
+pub struct Findings {
+    /// What has to be fixed.
+    pub faults: Vec<String>,
+    /// What may be intended, and has consequences.
+    pub notes: Vec<String>,
+    /// Whether a release depends on this Envoy's statistics.
+    pub needs_statistics: bool,
+}
+
+impl Findings {
+    /// Checks the answer of `/config_dump`.
+    pub fn of_dump(dump: &Value, known: &Known) -> Self {
+        let configuration = Configuration::of_dump(dump);
+        let (model, mut found) = (Model::of(&configuration), Self::default());
+        found.needs_statistics = match known.evidence {
+            Evidence::Nothing => false,
+            Evidence::Reports => !can_report(&model, dump),
+            Evidence::Statistics => true,
+        };
+        found.check_delivery(&model);
+        for manager in &model.managers {
+            found.check_manager(&model, manager, known);
+        }
+        found.check_changes(&model, known);
+        fallbacks::check(&model, known, &mut found);
+        module::check(&model, &mut found);
+        let summary = Summary::of(&model);
+        found
+            .faults
+            .extend(summary.unknown_defaults(&known.serving));
+        if found.needs_statistics {
+            statistics::check(&model, known, &summary, &mut found);
+        }
+        if known.has_shadow {
+            statistics::check_mirror(&model, &mut found);
+        }
+        for part in &model.unread {
+            found.note(format!("cannot check {part}"));
+        }
+        found
+    }
+
+    fn fault(&mut self, text: impl Into<String>) {
+        add(&mut self.faults, text.into());
+    }
+
+    fn note(&mut self, text: String) {
+        add(&mut self.notes, text);
+    }
+
+    /// Checks that a filter exists and gets policies.
+    fn check_delivery(&mut self, model: &Model<'_>) {
+        let filters = Vec::from_iter(model.managers.iter().filter_map(Manager::ombre));
+        let has = |delivery| filters.iter().any(|ombre| ombre.delivery == delivery);
+        let (controller, is_served) = (model.controller_name(), is_served(model));
+        if filters.is_empty() && !is_served {
+            let text = "no listener has the filter `ombre.wasm` with the `root_id` worker, or the module with the `filter_name` ombre_worker";
+            self.fault(match model.poller {
+                Some(_) => eight_places(5, text),
+                None => "no listener has the filter `ombre.wasm` or the module: `ombre init --envoy-config` adds it".to_owned(),
+            });
+        }
+        if has(Delivery::Poller) && model.poller.is_none() {
+            self.fault(eight_places(
+                2,
+                "the poller is missing: the filter gets no policy",
+            ));
+        }
+        // A filter entry draws a name for itself.
+        let needs_node = has(Delivery::Poller) || model.poller.is_some() || is_served;
+        if needs_node && model.bootstrap.text("node.id").is_none_or(str::is_empty) {
+            self.fault(eight_places(
+                1,
+                "`node.id` is missing: no release waits for this Envoy",
+            ));
+        }
+        if model.controller().is_none() && (needs_node || has(Delivery::Entry)) {
+            let text = format!("the cluster `{controller}` is missing");
+            self.fault(match model.poller {
+                Some(_) => eight_places(7, &text),
+                None => format!("{text}: `ombre init --envoy-config` adds it"),
+            });
+        }
+    }
+
+    fn check_manager(&mut self, model: &Model<'_>, manager: &Manager<'_>, known: &Known) {
+        let (setup, table) = (manager.setup(), model.table_of(manager));
+        match setup {
+            None | Some(Setup::Xds) => return,
+            Some(Setup::ClusterHeader) => cluster_header::check(model, manager, known, self),
+            Some(Setup::Specifier | Setup::Twins) => {
+                if table.is_some_and(|table| {
+                    !table.routes().any(|(_, route)| table.follows_filter(route))
+                }) {
+                    self.fault(format!(
+                        "no route has twins or ombre's cluster specifier in {}: Envoy ignores the filter's routing decisions until `ombre init --envoy-config` adds them",
+                        manager.place
+                    ));
+                }
+            }
+        }
+        if manager.ombre().and_then(Ombre::secret) == Some(EXAMPLE_SECRET) {
+            self.fault("the filter has the `secret` of the example: replace it, also in the cluster specifiers or twin routes");
+        }
+        let is_guarded = setup == Some(Setup::ClusterHeader)
+            && manager
+                .ombre()
+                .is_some_and(|ombre| ombre.delivery == Delivery::Poller);
+        if !is_guarded
+            && table.map_or(0, cluster_header::routes_by_header) > 0
+            && !cluster_header::removes_forged(manager)
+        {
+            self.fault(format!(
+                "with `cluster_header`, clients can name any cluster while the filter is down: {EARLY}"
+            ));
+        }
+        let services = known.services.iter();
+        let services = Vec::from_iter(
+            services.filter(|service| table.is_none_or(|table| may_serve(table, &service.target))),
+        );
+        let mutations = manager.early_mutations();
+        let removes_tag = mutations
+            .iter()
+            .any(|mutation| mutation.text("remove") == Some("x-traffic-tag"));
+        if let Some(service) = services
+            .iter()
+            .find(|service| service.reads_tag && !removes_tag)
+        {
+            let name = &service.target.name;
+            self.fault(format!(
+                "{name} has the color source `tag`, and clients can set `x-traffic-tag`: {EARLY}"
+            ));
+        }
+        audiences::check(manager, &services, self);
+    }
+
+    /// Sorts what `ombre init` would change into faults and notes.
+    fn check_changes(&mut self, model: &Model<'_>, known: &Known) {
+        if model.own_filters().next().is_none() {
+            return;
+        }
+        let mut targets =
+            Vec::from_iter(known.services.iter().map(|service| service.target.clone()));
+        if targets.is_empty() {
+            targets = fallbacks::implied_targets(model);
+        }
+        // Earlier releases let the operator choose the routes of a service, and the filter's position.
+        let is_strict = has_specifier(model) || targets.iter().any(Target::is_bound);
+        for change in Changes::of(model, &targets).list {
+            let is_fault = match change.kind {
+                // These have checks of their own, which know more.
+                Kind::Fallback | Kind::LastKnown | Kind::MissingController | Kind::Conversion => {
+                    continue;
+                }
+                Kind::MissingVersion
+                | Kind::MissingCluster
+                | Kind::TwinDiffers
+                | Kind::SecretForwarded
+                | Kind::FilterSettings => true,
+                Kind::Route | Kind::Exemption | Kind::MissingFilter | Kind::FilterTooLate => {
+                    is_strict
+                }
+                Kind::StaleVersion | Kind::TwinRewrites | Kind::FilterEarly => false,
+            };
+            let fix = if change.has_edit() { FIX } else { "" };
+            let list = if is_fault {
+                &mut self.faults
+            } else {
+                &mut self.notes
+            };
+            add(list, format!("{change}{fix}"));
+        }
+    }
+}
+
+/// The end of a finding that `init` resolves.
+const FIX: &str = "; `ombre init --envoy-config` fixes this";
+
+fn add(list: &mut Vec<String>, text: String) {
+    if !list.contains(&text) {
+        list.push(text);
+    }
+}
+
+fn eight_places(place: u8, text: &str) -> String {
+    format!("{text} (place [{place}] in `ombre example eight-places`)")
+}
+
+fn has_specifier(model: &Model<'_>) -> bool {
+    model
+        .managers
+        .iter()
+        .any(|manager| manager.setup() == Some(Setup::Specifier))
+}
+
+/// Whether the controller sends the listeners. They may not have arrived yet.
+fn is_served(model: &Model<'_>) -> bool {
+    let services = model
+        .bootstrap
+        .items("dynamic_resources.ads_config.grpc_services");
+    let controller = model.controller_name();
+    services
+        .iter()
+        .any(|service| service.text("envoy_grpc.cluster_name") == Some(&controller))
+        || model
+            .managers
+            .iter()
+            .any(|manager| manager.setup() == Some(Setup::Xds))
+}
+
+/// A service without `bind` takes its requests on any route.
+fn may_serve(table: &Table<'_>, target: &Target) -> bool {
+    !target.is_bound()
+        || table.routes().any(|(_, route)| {
+            let fallback = table
+                .specifier_of(route)
+                .and_then(|specifier| specifier.fallback);
+            let mut clusters = route.action.split().into_keys().chain(fallback);
+            clusters.any(|cluster| target.has(cluster))
+        })
+        || cluster_header::routes_by_header(table) > 0
+}
+
+/// The module cannot report outcomes on Envoy 1.38.
+fn can_report(model: &Model<'_>, dump: &Value) -> bool {
+    let configs = Part::root(dump).items("configs");
+    let minor = "bootstrap.node.user_agent_build_version.version.minor_number";
+    let mut filters = model.managers.iter().filter_map(Manager::ombre);
+    configs.iter().find_map(|config| config.number(minor)) != Some(38)
+        || !filters.any(|ombre| ombre.kind == FilterKind::Module)
+}

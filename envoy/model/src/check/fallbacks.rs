@@ -1,0 +1,213 @@
+//! Where requests go that the filter does not decide: when it has crashed, or when Envoy starts without the controller.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{FIX, Findings, Known, Service, has_specifier, is_served};
+use crate::installation::{add_last_known, socket_of};
+use crate::model::{Manager, Model};
+use crate::target::Target;
+
+/// The `on_no_match` of a cluster specifier, or the original of twin routes.
+pub(super) struct Fallback<'v> {
+    place: String,
+    /// The name of the specifier, or the service that the twins match.
+    pub(super) service: &'v str,
+    pub(super) clusters: Vec<&'v str>,
+    /// The clusters that the filter can choose.
+    versions: Vec<&'v str>,
+}
+
+pub(super) fn all<'v>(model: &Model<'v>) -> Vec<Fallback<'v>> {
+    let mut found = Vec::new();
+    for table in &model.tables {
+        found.extend(table.specifiers.iter().map(|specifier| Fallback {
+            place: format!(
+                "the cluster specifier `{}` of {}",
+                specifier.name, table.place
+            ),
+            service: specifier.name,
+            clusters: Vec::from_iter(specifier.fallback),
+            versions: specifier.keys.iter().map(|key| key.cluster).collect(),
+        }));
+        found.extend(table.routes().filter_map(|(host, route)| {
+            Some(Fallback {
+                service: route.twinned_service()?,
+                place: table.place_of(host, route),
+                clusters: route.action.split().into_keys().collect(),
+                versions: route
+                    .twins
+                    .iter()
+                    .filter_map(|twin| Some(twin.key?[2]))
+                    .collect(),
+            })
+        }));
+    }
+    found
+}
+
+/// The services that a configuration implies, for a check without the policy.
+pub(super) fn implied_targets(model: &Model<'_>) -> Vec<Target> {
+    let mut targets = BTreeMap::<&str, Target>::new();
+    for fallback in all(model) {
+        let target = targets.entry(fallback.service).or_insert_with(|| Target {
+            name: fallback.service.to_owned(),
+            stable: fallback
+                .clusters
+                .first()
+                .copied()
+                .unwrap_or_default()
+                .to_owned(),
+            ..Target::default()
+        });
+        for cluster in fallback.versions {
+            if !target.has(cluster) {
+                target.versions.push(cluster.to_owned());
+            }
+        }
+    }
+    targets.into_values().collect()
+}
+
+pub(super) fn check(model: &Model<'_>, known: &Known, found: &mut Findings) {
+    let fallbacks = all(model);
+    for fallback in &fallbacks {
+        if fallback.clusters.is_empty() {
+            found.fault(format!(
+                "{}: it falls back to no cluster, so requests fail while the filter has no policy{FIX}",
+                fallback.place
+            ));
+        }
+        for cluster in &fallback.clusters {
+            check_cluster(model, fallback, cluster, known, found);
+        }
+    }
+    check_pinned(model, known, found);
+    let defaults = model.managers.iter().filter_map(Manager::default_cluster);
+    let clusters = fallbacks
+        .iter()
+        .flat_map(|fallback| fallback.clusters.iter().copied());
+    check_start(model, &clusters.chain(defaults).collect(), found);
+}
+
+fn check_cluster(
+    model: &Model<'_>,
+    fallback: &Fallback<'_>,
+    cluster: &str,
+    known: &Known,
+    found: &mut Findings,
+) {
+    let start = format!("{}: it falls back to `{cluster}`", fallback.place);
+    if !model.may_have(cluster) {
+        return found.fault(format!(
+            "{start}, which Envoy lacks, so its requests fail while the filter has no policy: name the stable cluster"
+        ));
+    }
+    let named = known
+        .services
+        .iter()
+        .find(|service| service.target.name == fallback.service);
+    let owners = || {
+        known
+            .services
+            .iter()
+            .filter(|service| service.target.has(cluster))
+    };
+    let is_stable = |service: &&Service| service.target.stable == cluster;
+    let owner = named.filter(|service| service.target.has(cluster));
+    let Some(service) = owner.or_else(|| owners().find(is_stable).or_else(|| owners().next()))
+    else {
+        if let Some(Target { name, stable, .. }) = named.map(|service| &service.target) {
+            found.fault(foreign(name, cluster, stable));
+        } else if !known.services.is_empty() {
+            found.note(format!(
+                "{start}, which no service of the policy has, so all its requests go there"
+            ));
+        }
+        return;
+    };
+    let Target {
+        name, stable, bind, ..
+    } = &service.target;
+    let when = "when the filter has crashed, or Envoy starts without a policy";
+    if service.candidate.as_deref() == Some(cluster) {
+        found.fault(format!(
+            "{start}, the candidate of {name}, which gets requests even after a rollback {when}: lead it only to `{stable}`{FIX}"
+        ));
+    } else if stable != cluster {
+        let text = format!(
+            "{start}, which gets requests of {name} {when}, and does not lead to `{stable}`, the cluster of its default version{FIX}"
+        );
+        if bind.iter().any(|bound| bound == cluster) {
+            found.note(text);
+        } else {
+            found.fault(text);
+        }
+    }
+}
+
+/// The sentence for a fallback outside its service.
+pub(super) fn foreign(service: &str, cluster: &str, stable: &str) -> String {
+    format!(
+        "routes of {service} fall back to `{cluster}`, which is not a cluster of {service}, so they may ignore its releases and lead there without a policy: lead them to `{stable}`{FIX}"
+    )
+}
+
+/// Names the routes that reach a candidate without the filter.
+fn check_pinned(model: &Model<'_>, known: &Known, found: &mut Findings) {
+    for table in &model.tables {
+        for (host, route) in table
+            .routes()
+            .filter(|(_, route)| !table.follows_filter(route))
+        {
+            let split = route.action.split();
+            for service in &known.services {
+                if let Some(cluster) = service
+                    .candidate
+                    .as_deref()
+                    .filter(|cluster| split.contains_key(cluster))
+                {
+                    found.note(format!(
+                        "{}: it leads to `{cluster}`, the candidate of {}, and rollbacks do not reach it",
+                        table.place_of(host, route),
+                        service.target.name
+                    ));
+                }
+            }
+        }
+    }
+}
+
+/// Says what this Envoy does when it starts while the controller is down.
+fn check_start(model: &Model<'_>, clusters: &BTreeSet<&str>, found: &mut Findings) {
+    let Some(controller) = model.controller() else {
+        return;
+    };
+    let start = "if it starts while the controller is down";
+    if is_served(model) {
+        return found.note(format!(
+            "{start}, it has no listeners until the controller returns"
+        ));
+    }
+    if clusters.is_empty() {
+        return;
+    }
+    let clusters = Vec::from_iter(clusters.iter().copied()).join("`, `");
+    let effect = format!(
+        "{start}, it sends requests to `{clusters}`, and ignores releases, rules and disabled routes"
+    );
+    if socket_of(controller).is_none() {
+        found.note(format!(
+            "{effect}: only an Envoy on the controller's machine can read the last policy"
+        ));
+    } else if add_last_known(controller).is_some() {
+        let text = format!(
+            "{effect}: add the upstream filter `ombre_last_known` to the cluster `{}` (place [5] in `ombre example minimal`)",
+            model.controller_name()
+        );
+        if has_specifier(model) {
+            found.fault(text);
+        } else {
+            found.note(text);
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! The parts of a configuration that the status compares with each new policy.
+
+use std::collections::BTreeSet;
+
+use ombre_language::policy::Policy;
+use serde_json::Value;
+
+use super::{eight_places, fallbacks, statistics};
+use crate::configuration::Configuration;
+use crate::document::Part;
+use crate::model::{Manager, Model, Setup};
+
+/// What remains of a [`Model`] after its configuration is dropped.
+#[derive(Debug, Default)]
+pub struct Summary {
+    /// The default clusters of `cluster_header` listeners.
+    defaults: BTreeSet<String>,
+    /// The fallbacks of cluster specifiers and twins.
+    fallbacks: BTreeSet<OwnedFallback>,
+    /// The clusters that may serve gRPC behind a listener that does not count its statuses.
+    uncounted: BTreeSet<String>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct OwnedFallback {
+    service: String,
+    cluster: String,
+}
+
+impl Summary {
+    /// Summarizes the answer of `/config_dump`.
+    pub fn of_dump(dump: &Value) -> Self {
+        Self::of(&Model::of(&Configuration::of_dump(dump)))
+    }
+
+    /// A sentence for each part that does not fit this policy.
+    pub fn problems(&self, policy: &Policy) -> Vec<String> {
+        let judged = policy.needs().filter(|needs| needs.reads_statistics);
+        let judged = Vec::from_iter(judged.flat_map(|needs| needs.clusters).map(str::to_owned));
+        let mut found = self.unknown_fallbacks(policy);
+        found.extend(self.uncounted_grpc(&judged));
+        found
+    }
+
+    /// A sentence for each fallback or default cluster that its service does not have.
+    pub fn unknown_fallbacks(&self, policy: &Policy) -> Vec<String> {
+        let serving = Vec::from_iter(policy.serving().map(|(.., cluster)| cluster.to_owned()));
+        let mut found = self.unknown_defaults(&serving);
+        for OwnedFallback { service, cluster } in &self.fallbacks {
+            let is_bound = policy.bindings().any(|(_, bind)| bind.contains(cluster));
+            let mut services = policy.services().zip(policy.needs());
+            if let Some((_, needs)) = services.find(|((name, _), _)| name == service)
+                && !is_bound
+                && !serving.contains(cluster)
+            {
+                found.push(fallbacks::foreign(service, cluster, needs.default_cluster));
+            }
+        }
+        found
+    }
+
+    pub(super) fn of(model: &Model<'_>) -> Self {
+        let defaults = model.managers.iter().filter_map(Manager::default_cluster);
+        let mut own = model
+            .managers
+            .iter()
+            .filter(|manager| manager.setup().is_some_and(|setup| setup != Setup::Xds));
+        let is_counted = own.all(statistics::counts_grpc);
+        let is_http2 = |cluster: &Part<'_>| {
+            let parts = cluster.descendants();
+            parts.iter().any(|part| part.has("http2_protocol_options"))
+        };
+        let uncounted = model
+            .clusters
+            .iter()
+            .filter(|(_, cluster)| !is_counted && is_http2(cluster));
+        let fallbacks = fallbacks::all(model).into_iter().flat_map(|fallback| {
+            fallback.clusters.into_iter().map(|cluster| OwnedFallback {
+                service: fallback.service.to_owned(),
+                cluster: cluster.to_owned(),
+            })
+        });
+        Self {
+            fallbacks: fallbacks.collect(),
+            defaults: defaults.map(str::to_owned).collect(),
+            uncounted: uncounted.map(|(name, _)| (*name).to_owned()).collect(),
+        }
+    }
+
+    /// A sentence for each default cluster that is none of those which serve versions.
+    pub fn unknown_defaults(&self, serving: &[String]) -> Vec<String> {
+        let is_unknown = |cluster: &&String| !serving.is_empty() && !serving.contains(cluster);
+        let sentence = |cluster| {
+            eight_places(
+                4,
+                &format!(
+                    "its default cluster `{cluster}` serves no version of the policy, and gets all requests when Envoy starts without the controller: name that of the stable version"
+                ),
+            )
+        };
+        self.defaults
+            .iter()
+            .filter(is_unknown)
+            .map(sentence)
+            .collect()
+    }
+
+    /// A sentence if failed gRPC calls to one of these clusters would count as good ones.
+    pub fn uncounted_grpc(&self, judged: &[String]) -> Option<String> {
+        let cluster = judged
+            .iter()
+            .find(|cluster| self.uncounted.contains(*cluster))?;
+        Some(eight_places(
+            5,
+            &format!(
+                "`{cluster}` speaks HTTP/2, and its statistics count failed gRPC calls as good ones: add the filter `envoy.filters.http.grpc_stats` behind ombre"
+            ),
+        ))
+    }
+}
