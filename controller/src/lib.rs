@@ -4,7 +4,7 @@
 //! Folders import in one direction:
 //!
 //! ```text
-//! cli -> server -> api -> ha, kubernetes -> releases -> experiments -> evidence, notify -> envoys -> access, policies -> audit, files -> store
+//! cli -> client, server -> api -> ha, kubernetes -> releases -> experiments -> evidence, notify -> envoys -> access, policies -> audit, files -> store
 //! ```
 //!
 //! The files beside them (`clock`, `http_clients`, `logging`, `metrics`, `terminal`, `timestamp`) may be imported by all
@@ -14,6 +14,7 @@ pub mod access;
 pub mod api;
 pub mod audit;
 pub mod cli;
+mod client;
 pub mod clock;
 pub mod envoys;
 pub mod evidence;

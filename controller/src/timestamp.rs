@@ -14,6 +14,17 @@ pub fn text(time: SystemTime) -> String {
     humantime::format_rfc3339_millis(time).to_string()
 }
 
+/// A time of the system's clock. `None` before 1970.
+pub(crate) fn moment_of(time: SystemTime) -> Option<Moment> {
+    let millis = time.duration_since(UNIX_EPOCH).ok()?.as_millis();
+    millis.try_into().ok().map(Moment::from_unix_millis)
+}
+
+/// Reads a time in RFC 3339.
+pub(crate) fn moment(text: &str) -> Option<Moment> {
+    moment_of(humantime::parse_rfc3339(text).ok()?)
+}
+
 /// Formats a time for people.
 pub fn short(moment: Moment) -> String {
     let time = UNIX_EPOCH.checked_add(Duration::from_millis(moment.unix_millis()));

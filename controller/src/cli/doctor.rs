@@ -1,9 +1,6 @@
 //! `ombre doctor`: checks an installation from end to end, and says what to mend. The controller answers for itself and its
 //! Envoys, and each Envoy shows its configuration, statistics and certificates at its admin address.
 
-mod clock;
-mod envoy;
-
 use std::time::Duration;
 
 use ombre_api::messages::Service;
@@ -17,6 +14,7 @@ use super::controller_client::{ControllerArgs, ControllerClient, runtime};
 use super::exit::Ended;
 use super::output::OutputFormat;
 use super::values::address;
+use crate::client::{checkup, clocks};
 use crate::http_clients::address::shown;
 use crate::terminal::escaped;
 
@@ -66,7 +64,7 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let client = args.at.trust.clients()?.direct(TIME_LIMIT)?;
     let runtime = runtime()?;
     for admin in &args.envoy_admins {
-        let found = runtime.block_on(envoy::check(&client, admin, &known));
+        let found = runtime.block_on(checkup::check(&client, admin, &known));
         let admin = shown(admin);
         if found.faults.is_empty() {
             checkup
@@ -135,7 +133,7 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
     {
         checkup.mend.push("no Envoy is connected to the controller: each needs the filter and the cluster `ombre_controller`, which `ombre init` adds".to_owned());
     }
-    checkup.mend.extend(clock::of_controller(&status));
+    checkup.mend.extend(clocks::of_controller(&status));
     if checkup.mend.len() == before {
         let version = escaped(&status.version);
         checkup.fine.push(format!(

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use ombre_release::duration::Moment;
 use serde_json::Value;
 
-use super::values::moment_of;
 use crate::terminal::escaped;
+pub(super) use crate::timestamp::moment;
 use crate::timestamp::span;
 
 /// Stands for a value that is absent.
@@ -51,11 +51,6 @@ pub(super) fn plain(value: &Value) -> String {
 /// A value that may be missing.
 pub(super) fn optional(value: Option<impl ToString>) -> String {
     value.map_or_else(|| NOTHING.to_owned(), |value| value.to_string())
-}
-
-/// A time in RFC 3339.
-pub(super) fn moment(text: &str) -> Option<Moment> {
-    moment_of(humantime::parse_rfc3339(text).ok()?)
 }
 
 /// How long ago something was.

@@ -1,13 +1,11 @@
 //! Values in the forms that people write: addresses, times and shares.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use reqwest::Url;
 
 use crate::clock::wall;
-use crate::timestamp::short;
+use crate::timestamp::{moment_of, short};
 
 const DAY: Millis = Millis::from_secs(24 * 60 * 60);
 
@@ -64,12 +62,6 @@ pub(super) fn until(text: &str) -> Result<Moment, String> {
         false if found.is_of_day => Ok(found.at.after(DAY)),
         false => Err("it is in the past".to_owned()),
     }
-}
-
-/// A time of the system's clock. `None` before 1970.
-pub(super) fn moment_of(time: SystemTime) -> Option<Moment> {
-    let millis = time.duration_since(UNIX_EPOCH).ok()?.as_millis();
-    millis.try_into().ok().map(Moment::from_unix_millis)
 }
 
 /// A date with a time, or a time of today.

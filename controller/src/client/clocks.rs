@@ -5,17 +5,15 @@ use ombre_release::duration::{Millis, Moment};
 use reqwest::header::DATE;
 use reqwest::{Client, Url};
 
-use crate::cli::table::moment;
-use crate::cli::values::moment_of;
 use crate::clock::wall;
 use crate::http_clients::address::admin_endpoint;
-use crate::timestamp::span;
+use crate::timestamp::{moment, moment_of, span};
 
 /// Clocks that differ by more move the ends of overrides.
 const TOLERANCE: Millis = Millis::from_secs(5);
 
 /// What to mend, by the controller's status.
-pub(super) fn of_controller(status: &Status) -> Option<String> {
+pub(crate) fn of_controller(status: &Status) -> Option<String> {
     let started = moment(&status.started_at)?;
     compare(
         "the clock of the controller",
@@ -24,7 +22,7 @@ pub(super) fn of_controller(status: &Status) -> Option<String> {
 }
 
 /// What to mend, by the date of an answer of this Envoy.
-pub(super) async fn of_envoy(client: &Client, admin: &Url) -> Option<String> {
+pub(crate) async fn of_envoy(client: &Client, admin: &Url) -> Option<String> {
     let answer = client
         .get(admin_endpoint(admin, "/ready"))
         .send()

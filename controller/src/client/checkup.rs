@@ -1,11 +1,11 @@
 //! What one Envoy says at its admin address.
 
 use ombre_envoy::check::{Findings, Known};
+use ombre_envoy::document::Part;
 use reqwest::{Client, Url};
 use serde_json::Value;
 
-use super::clock;
-use crate::cli::table::{field, items};
+use super::clocks;
 use crate::envoys::config_dump;
 use crate::evidence::scrape::stat_name;
 use crate::evidence::{ClusterReader, Statistic};
@@ -21,7 +21,7 @@ const REQUESTS: &str = "upstream_rq_completed";
 const LATENCY: &str = "upstream_rq_time";
 const CLASSES: &str = "upstream_rq_2xx to upstream_rq_5xx for some of its answers";
 
-pub(super) async fn check(client: &Client, admin: &Url, known: &Known) -> Findings {
+pub(crate) async fn check(client: &Client, admin: &Url, known: &Known) -> Findings {
     let ask = async |path: &str| get(client, admin_endpoint(admin, path), SIZE_LIMIT).await;
     let dump = match config_dump::read(client, admin).await {
         Ok(dump) => dump,
@@ -43,7 +43,7 @@ pub(super) async fn check(client: &Client, admin: &Url, known: &Known) -> Findin
         let certificates = serde_json::from_slice(&certificates).unwrap_or_default();
         found.faults.extend(ending(&certificates));
     }
-    found.faults.extend(clock::of_envoy(client, admin).await);
+    found.faults.extend(clocks::of_envoy(client, admin).await);
     found
 }
 
@@ -88,15 +88,14 @@ fn read(statistics: &str, cluster: &str) -> ClusterReader {
 
 /// The certificates that have ended, or end soon.
 fn ending(certificates: &Value) -> Vec<String> {
-    let entries = items(certificates, "certificates");
-    let all = entries.flat_map(|entry| items(entry, "cert_chain").chain(items(entry, "ca_cert")));
+    let entries = Part::root(certificates).items("certificates").into_iter();
+    let all =
+        entries.flat_map(|entry| [entry.items("cert_chain"), entry.items("ca_cert")].concat());
     let ending = all.filter_map(|certificate| {
-        let days = field(certificate, "/days_until_expiration")
-            .parse()
-            .unwrap_or(0);
+        let days = certificate.number("days_until_expiration").unwrap_or(0);
         let (path, end) = (
-            field(certificate, "/path"),
-            field(certificate, "/expiration_time"),
+            certificate.text("path").unwrap_or("-"),
+            certificate.text("expiration_time").unwrap_or("-"),
         );
         match days {
             0 => Some(format!(

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use ombre_api::views::{Envoy, Envoys, Presence};
 use serde_json::Value;
 
-use super::controller_client::ControllerClient;
+use super::ControllerClient;
 use crate::terminal::escaped;
 
 /// The longest time, for everything that one command line does together.
@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Looks again and again until it is done, or the time is up.
-pub(super) fn wait_until(mut is_done: impl FnMut() -> bool) {
+pub(crate) fn wait_until(mut is_done: impl FnMut() -> bool) {
     let started = Instant::now();
     while !is_done() && started.elapsed() < PATIENCE {
         sleep(PAUSE);
@@ -24,7 +24,7 @@ pub(super) fn wait_until(mut is_done: impl FnMut() -> bool) {
 
 /// What Envoys do with the newest decisions.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Followers {
+pub(crate) enum Followers {
     /// None is connected.
     None,
     /// All run them.
@@ -37,7 +37,7 @@ pub(super) enum Followers {
 
 impl Followers {
     /// Waits a moment for the Envoys that are connected.
-    pub(super) fn wait(client: &ControllerClient) -> Self {
+    pub(crate) fn wait(client: &ControllerClient) -> Self {
         let mut found = Self::Unknown;
         wait_until(|| {
             let answer = client.envoys();
@@ -74,7 +74,7 @@ impl Followers {
     }
 
     /// The names of those that do not follow. `null` when that is not known.
-    pub(super) fn behind(&self) -> Value {
+    pub(crate) fn behind(&self) -> Value {
         match self {
             Self::AllBut(names) => names.as_slice().into(),
             Self::None | Self::All => Value::Array(Vec::new()),
@@ -83,7 +83,7 @@ impl Followers {
     }
 
     /// The same for people.
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         match self {
             Self::None => "no Envoy is connected to apply it".to_owned(),
             Self::All => "every Envoy has applied it".to_owned(),

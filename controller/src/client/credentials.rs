@@ -28,7 +28,7 @@ pub struct CredentialArgs {
 
 /// What was found.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Credential {
+pub(crate) enum Credential {
     /// A token.
     Token {
         /// The secret.
@@ -44,7 +44,7 @@ pub(super) enum Credential {
 
 impl Credential {
     /// Finds it for this controller. `state_dir` is that of the command line, and `env` reads an environment variable.
-    pub(super) fn find(
+    pub(crate) fn find(
         args: &CredentialArgs,
         controller: &Url,
         state_dir: Option<&Path>,
@@ -93,7 +93,7 @@ impl Credential {
     }
 
     /// What to do when the controller does not accept it.
-    pub(super) fn hint(&self) -> String {
+    pub(crate) fn hint(&self) -> String {
         match self {
             Self::Token { source, .. } => format!("the token was read from {source}"),
             Self::AdminSocket(path) => format!("asked over `{}`", path.display()),
