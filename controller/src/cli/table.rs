@@ -12,18 +12,6 @@ use crate::timestamp::span;
 /// Stands for a value that is absent.
 pub(super) const NOTHING: &str = "-";
 
-/// The items of an array in an object; none when it is absent.
-pub(super) fn items<'a>(value: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
-    let array = value.get(name).and_then(Value::as_array);
-    array.into_iter().flatten()
-}
-
-/// The value at a JSON pointer as text.
-pub(super) fn field(value: &Value, pointer: &str) -> String {
-    let found = value.pointer(pointer);
-    found.map_or_else(|| NOTHING.to_owned(), plain)
-}
-
 /// JSON without its punctuation: `fired: outage` for `{"fired":"outage"}`.
 pub(super) fn plain(value: &Value) -> String {
     match value {

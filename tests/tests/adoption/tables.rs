@@ -108,6 +108,9 @@ impl Tables {
                 (3, _) => route["direct_response"] = json!({ "status": 410 }),
                 // Two routes would have two buckets, and deny at random.
                 (2, split @ [(stable, most), (candidate, some)]) if !has_bucket => {
+                    // `init` names the pair after its second route.
+                    let name = format!("route {} `{path}` {place}", routes.len() + 2);
+                    route["response_headers_to_add"][0]["header"]["value"] = json!(name);
                     let mut first = route.clone();
                     first["match"]["runtime_fraction"] =
                         json!({ "default_value": { "numerator": some * 100 / (some + most) } });

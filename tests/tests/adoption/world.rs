@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use super::Form;
 use super::clients::{Clients, Outcome, Request};
-use super::tables::{Tables, address};
+use super::tables::{Split, Tables, address};
 
 /// Clusters without a route, whose names suggest no service. Each service gets one as its candidate.
 pub(super) const SPARE_CLUSTERS: [&str; 7] = ["ash", "birch", "cedar", "elm", "fir", "oak", "yew"];
@@ -84,11 +84,6 @@ impl World {
         }
         arguments.extend((self.form == Form::Twins).then_some("--twins"));
         self.report = self.init(&arguments)?;
-        let notes = &self.report["notes"];
-        ensure!(
-            self.form == Form::Specifier || *notes == json!([]),
-            "{notes}"
-        );
         self.restart().await
     }
 
@@ -116,7 +111,6 @@ impl World {
             if let Some(split) = split.filter(|_| !was.cluster.is_empty()) {
                 // Without a policy, the routes of a service lead to its stable version only.
                 let keeps_weights = controller.is_some() && !rerouting.contains(&request.listener)
-                    || self.form == Form::Twins
                     || self.is_left(was);
                 let possible = if keeps_weights || controller.is_some() {
                     split
@@ -238,25 +232,34 @@ impl World {
 
     /// Leads the adopted routes with weights to their stable cluster, and returns their number.
     fn settle_weights(&self, value: &mut Value) -> usize {
-        let name = &value["response_headers_to_add"][0]["header"]["value"];
-        let name = name.as_str().unwrap_or_default();
-        if let Some(split) = self
-            .tables
-            .splits
-            .get(name)
-            .filter(|_| !self.is_named(name))
-        {
+        if let Some(split) = self.adopted_split(value) {
             value["route"] = json!({ "cluster": split[0].0 });
             return 1;
         }
-        match value {
-            Value::Array(items) => items.iter_mut().map(|item| self.settle_weights(item)).sum(),
-            Value::Object(fields) => fields
-                .values_mut()
-                .map(|field| self.settle_weights(field))
-                .sum(),
-            _ => 0,
-        }
+        let inner = match value {
+            Value::Array(items) => {
+                items.retain(|route| {
+                    self.adopted_split(route).is_none()
+                        || route["match"]["runtime_fraction"].is_null()
+                });
+                Vec::from_iter(items)
+            }
+            Value::Object(fields) => Vec::from_iter(fields.values_mut()),
+            _ => Vec::new(),
+        };
+        inner
+            .into_iter()
+            .map(|inner| self.settle_weights(inner))
+            .sum()
+    }
+
+    fn adopted_split(&self, route: &Value) -> Option<Split> {
+        let name = route["response_headers_to_add"][0]["header"]["value"].as_str()?;
+        self.tables
+            .splits
+            .get(name)
+            .copied()
+            .filter(|_| !self.is_named(name))
     }
 
     /// Whether `init` has left the route of this outcome to Envoy.
@@ -276,10 +279,11 @@ impl World {
             let listener = &adopted["static_resources"]["listeners"][number];
             let filters =
                 &listener["filter_chains"][0]["filters"][0]["typed_config"]["http_filters"];
-            let mut filters = filters.as_array().context("no filters")?.iter();
+            let filters = filters.as_array().context("no filters")?.iter();
+            let mut filters = filters.filter(|filter| filter["name"] != "select_route");
             let place = filters.position(|filter| filter["name"] == "ombre");
             let later = &chain[place.unwrap_or(chain.len())..];
-            let Some(next) = later.first().filter(|_| self.form == Form::Specifier) else {
+            let Some(next) = later.first() else {
                 continue;
             };
             let names = [LISTENERS[number], &next.name].map(|name| format!("`{name}`"));
