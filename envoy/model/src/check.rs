@@ -226,6 +226,7 @@ impl Findings {
                 }
                 Kind::MissingVersion
                 | Kind::MissingCluster
+                | Kind::MissingSelection
                 | Kind::TwinDiffers
                 | Kind::SecretForwarded
                 | Kind::FilterSettings => true,
