@@ -13,7 +13,7 @@ use crate::document::Part;
 use crate::filters::{Chain, Filter, SELECT_ROUTE};
 use crate::model::Table;
 pub(crate) use effects::may_clear;
-use effects::{READ_ONLY, Settings};
+use effects::{READ_ONLY, SELECT_FIRST, Settings};
 use inputs::Input;
 
 /// The request headers that the filter edits beside its own, unless the policy has `headers: { send: routing }`.
@@ -100,8 +100,16 @@ impl Placement {
                     continue;
                 }
             };
+            let earlier = earlier_place(chain, before);
+            let reason = match chain.filters.get(earlier).filter(|_| earlier < before) {
+                Some(first) => format!(
+                    "{reason}, and that edit counts for the route if `{}` has cleared the cache",
+                    first.name
+                ),
+                None => reason,
+            };
             return Self {
-                before,
+                before: earlier,
                 reason: Some(reason),
                 trusted,
             };
@@ -112,6 +120,26 @@ impl Placement {
             trusted,
         }
     }
+}
+
+/// The latest position up to `at` where selecting the route changes nothing. After a filter has cleared the cache, Envoy
+/// selects the route only when the next one asks for it, with all edits made until then.
+fn earlier_place(chain: &Chain<'_>, at: usize) -> usize {
+    let selects = |filter: &Filter<'_>| SELECT_FIRST.contains(&filter.kind);
+    let mut place = at;
+    if chain.filters.get(at).is_some_and(selects) {
+        return place;
+    }
+    let earlier = chain.filters.iter().enumerate().take(at).rev();
+    for (position, filter) in earlier.filter(|(_, filter)| filter.ombre.is_none()) {
+        if may_clear(filter) {
+            place = position;
+        }
+        if selects(filter) {
+            break;
+        }
+    }
+    place
 }
 
 /// The headers that routes match on and that ombre edits.

@@ -47,6 +47,18 @@ const KEEP_ROUTE: [&str; 15] = [
     "set_metadata",
 ];
 
+/// Filters that look up their settings for the route before they do anything else, and so select it.
+pub(super) const SELECT_FIRST: [&str; 8] = [
+    "cors",
+    "ext_authz",
+    "ext_proc",
+    "grpc_json_transcoder",
+    "jwt_authn",
+    "local_ratelimit",
+    "lua",
+    "rbac",
+];
+
 /// Whether a filter may leave a request without a selected route.
 pub(crate) fn may_clear(filter: &Filter<'_>) -> bool {
     let keeps = KEEP_ROUTE.contains(&filter.kind)
