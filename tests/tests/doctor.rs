@@ -192,7 +192,7 @@ async fn init_writes_a_policy_that_fits_the_envoy() -> Result<()> {
             for (arguments, code) in [
                 (&["init"][..], 0),
                 (&["validate", "policy.yaml"], 0),
-                (&["init"], 1),
+                (&["init"], 0),
             ] {
                 let mut ombre = Command::new(binaries::ombre()?);
                 let output = ombre

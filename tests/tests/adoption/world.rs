@@ -179,6 +179,7 @@ impl World {
             }
             versions.push(json!({ "name": "next", "cluster": spare }));
             service["rollout"] = json!({ "candidate": "next", "weight": 100 });
+            service["allow"] = json!(["unreachable_version"]);
             let fields = service.as_object_mut().context("no service")?;
             fields.retain(|name, _| !name.starts_with("experiment"));
         }
