@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
 
+use crate::requests::Selection;
 use crate::requests::cases::Build;
 
 /// Measures ombre with a real Envoy.
@@ -44,9 +45,8 @@ pub(crate) enum Part {
         /// `name=path.wasm,path/to/ombre`.
         #[arg(long, value_parser = build)]
         build: Vec<Build>,
-        /// Only cases whose names contain this text.
-        #[arg(long)]
-        only: Vec<String>,
+        #[command(flatten)]
+        selection: Selection,
     },
     /// The filter's own time for a request, in Node's V8.
     Node,

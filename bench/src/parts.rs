@@ -39,10 +39,10 @@ pub(crate) async fn all(effort: Effort) -> Result<()> {
 impl Part {
     /// All benchmarks with their names.
     fn all() -> [(&'static str, Self); 14] {
-        let (build, only) = (Vec::new(), Vec::new());
+        let (build, selection) = (Vec::new(), requests::Selection::default());
         let (clients, routes) = (None, None);
         [
-            ("requests", Self::Requests { build, only }),
+            ("requests", Self::Requests { build, selection }),
             ("node", Self::Node),
             ("counts", Self::Counts),
             ("memory", Self::Memory),
@@ -61,7 +61,7 @@ impl Part {
 
     pub(crate) async fn measure(self, effort: Effort) -> Result<()> {
         match self {
-            Self::Requests { build, only } => requests::run(effort, &build, &only),
+            Self::Requests { build, selection } => requests::run(effort, &build, &selection),
             Self::Node => requests::node::measure(effort),
             Self::Memory => requests::memory::measure(),
             Self::Changes { against } => {

@@ -13,7 +13,9 @@ mod mix;
 pub(crate) mod node;
 pub(crate) mod policies;
 pub(crate) mod processor;
+mod routes;
 mod setup;
+mod targets;
 mod upstream;
 
 use std::time::Duration;
@@ -26,6 +28,7 @@ use crate::{cpu, machine, plot, report};
 use cases::{Build, Case, Kind};
 use load::Connections;
 use setup::{Answers, Setup};
+use targets::{Cost, TARGETS, Target};
 
 /// Requests of one burst.
 const BURST: usize = 1000;
@@ -37,6 +40,17 @@ const WARM_UP: usize = 2400;
 pub(crate) enum Effort {
     Quick,
     Full,
+}
+
+/// The cases of a run.
+#[derive(clap::Args, Default)]
+pub(crate) struct Selection {
+    /// Only cases whose names contain this text.
+    #[arg(long)]
+    only: Vec<String>,
+    /// Only the cases that have a target, and only with an upstream. Other builds run with the cluster specifier.
+    #[arg(long)]
+    targets: bool,
 }
 
 /// The cost of one case, in microseconds per request.
@@ -72,13 +86,33 @@ impl Effort {
     }
 }
 
-/// Measures all cases, or those whose names contain a text in `only`, with a local upstream and without
-/// one.
-pub(crate) fn run(effort: Effort, builds: &[Build], only: &[String]) -> Result<()> {
-    let wanted = |case: &Case| only.is_empty() || only.iter().any(|part| case.name.contains(part));
-    let cases: Vec<Case> = cases::all(builds).into_iter().filter(wanted).collect();
+/// Measures the selected cases, with a local upstream and without one.
+pub(crate) fn run(effort: Effort, builds: &[Build], selection: &Selection) -> Result<()> {
+    let Selection { only, targets } = selection;
+    let (mut cases, setups, rounds) = if *targets {
+        (
+            targets::cases(builds),
+            &[Answers::Upstream][..],
+            effort.of(6, 10),
+        )
+    } else {
+        let mut cases = cases::all(builds);
+        let is_shared =
+            |case: &Case| [cases::NONE, cases::LUA_COUNTED].contains(&case.name.as_str());
+        cases.extend(
+            targets::cases(&[])
+                .into_iter()
+                .filter(|case| !is_shared(case)),
+        );
+        (
+            cases,
+            &[Answers::Envoy, Answers::Upstream][..],
+            effort.of(20, 12),
+        )
+    };
+    cases.retain(|case| only.is_empty() || only.iter().any(|part| case.name.contains(part)));
     let (mut text, mut all) = (String::new(), serde_json::Map::new());
-    for answers in [Answers::Envoy, Answers::Upstream] {
+    for &answers in setups {
         let load_before = machine::load();
         let mut measured: Vec<Measured<'_>> = cases.iter().map(Measured::nothing).collect();
         for start in 0..effort.of(10, 2) {
@@ -86,10 +120,20 @@ pub(crate) fn run(effort: Effort, builds: &[Build], only: &[String]) -> Result<(
             if start == 0 && answers == Answers::Upstream {
                 text.push_str(&agreement::check(&setup, &cases)?);
             }
-            bursts(&setup, &mut measured, effort.of(20, 12))?;
+            bursts(&setup, &mut measured, rounds)?;
         }
         let load_after = machine::load();
-        let table = table(&measured, answers, &load_before, &load_after);
+        let mut table = table(&measured, answers, &load_before, &load_after);
+        if answers == Answers::Upstream {
+            table.push_str(
+                "| CPU time | compared | µs | ratio | target |\n| --- | --- | --- | --- | --- |\n",
+            );
+            table.extend(
+                TARGETS
+                    .iter()
+                    .filter_map(|target| figure(&measured, target)),
+            );
+        }
         println!("{table}");
         text.push_str(&table);
         all.insert(
@@ -105,7 +149,7 @@ pub(crate) fn run(effort: Effort, builds: &[Build], only: &[String]) -> Result<(
             &format!("requests-{}.svg", answers.key()),
             &plot::bars(&title, "µs", &bars),
         )?;
-        if answers == Answers::Upstream {
+        if answers == Answers::Upstream && !targets {
             report::file("overview.svg", &overview(&measured))?;
         }
     }
@@ -125,6 +169,35 @@ fn overview(measured: &[Measured<'_>]) -> String {
 fn added(measured: &[Measured<'_>], name: &str) -> Option<Estimate> {
     let (case, none) = (find(measured, name)?, find(measured, cases::NONE)?);
     Some(paired(case, none, |of, to| of - to).0)
+}
+
+/// The row of a target, if its cases were measured.
+fn figure(measured: &[Measured<'_>], target: &Target) -> Option<String> {
+    let Target { cost, of, to, most } = *target;
+    let rows = [find(measured, of)?, find(measured, to)?];
+    let (cost, costs, ratio) = match cost {
+        Cost::Total => {
+            let (ratio, _) = paired(rows[0], rows[1], |of, to| of / to);
+            (
+                "total",
+                rows.map(|row| Estimate::of(&row.rounds())),
+                ratio.median,
+            )
+        }
+        Cost::Added => {
+            let costs = [added(measured, of)?, added(measured, to)?];
+            ("added", costs, costs[0].median / costs[1].median)
+        }
+    };
+    let costs = costs.map(bracketed).join(" / ");
+    let result = if (0.0..=most).contains(&ratio) {
+        "met"
+    } else {
+        "missed"
+    };
+    Some(format!(
+        "| {cost} | {of} / {to} | {costs} | {ratio:.2} | at most {most}: {result} |\n"
+    ))
 }
 
 fn bursts(setup: &Setup, measured: &mut [Measured<'_>], rounds: usize) -> Result<()> {
@@ -184,9 +257,14 @@ fn paired(
 fn compared<'m>(measured: &'m [Measured<'_>]) -> Vec<(&'m str, &'m str)> {
     let all = measured.iter().map(|row| row.case);
     let builds = all.filter(|case| case.name.starts_with(cases::BUILD));
-    let builds = builds.map(|build| match build.kind {
-        Kind::Module { .. } => (cases::MODULE, build.name.as_str()),
-        _ => (cases::DEMO, build.name.as_str()),
+    let builds = builds.map(|build| {
+        let own = match (&build.kind, build.frame.has_specifier()) {
+            (Kind::Module { .. }, true) => targets::MODULE_BOUND,
+            (Kind::Module { .. }, false) => cases::MODULE,
+            (_, true) => targets::BOUND,
+            (_, false) => cases::DEMO,
+        };
+        (own, build.name.as_str())
     });
     cases::COMPARED.into_iter().chain(builds).collect()
 }

@@ -1,18 +1,28 @@
-//! Checks that the compared cases decide the same before anything is timed. Sends 1,000 requests to ombre,
+//! Checks that the compared cases decide and count the same before anything is timed. Sends 1,000 requests to ombre,
 //! to the Lua scripts and to the external processor, and compares everything that the upstream receives.
 
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
 use super::cases::{self, Build, Case, Frame, Kind, Policy};
+use super::delivery::Successes;
 use super::load::{connect, read};
 use super::mix;
 use super::setup::Setup;
 
 const REQUESTS: usize = 1000;
+const REPORTED: Duration = Duration::from_secs(20);
+/// The request headers by which the filter talks to a listener. An entry needs none of them.
+const FOR_LISTENER: [&str; 3] = [
+    "x-ombre-cluster:",
+    "x-ombre-vary:",
+    "x-ombre-cache-control:",
+];
 
 /// Compares the cases and returns the result as text.
 ///
@@ -21,21 +31,46 @@ const REQUESTS: usize = 1000;
 pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
     let place = |case: &Case| cases.iter().position(|other| other.name == case.name);
     let listener = |case: &Case| setup.listeners().nth(place(case)?);
-    let Some(ombre) = cases
-        .iter()
-        .find(|case| case.name == cases::DEMO)
-        .and_then(listener)
-    else {
+    let named = |name| cases.iter().find(|case| case.name == name);
+    let Some(reference) = named(cases::DEMO).or_else(|| named(cases::LUA_COUNTED)) else {
         return Ok(String::new());
     };
+    let ombre = listener(reference).context("a case without a listener")?;
     let requests = mix::drawn(REQUESTS);
     let due = received(ombre, &requests)?;
+    let decided = due.iter().filter(|lines| is_decided(lines)).count() as u64;
     let mut text = String::new();
-    for case in cases {
+    for (case, successes) in cases.iter().zip(&setup.successes) {
         let address = listener(case).context("a case without a listener")?;
         let same = |other: &&(BTreeSet<String>, &BTreeSet<String>)| other.0 == *other.1;
         match case.kind {
-            _ if matches!(case.frame, Frame::Guard | Frame::Twins) => {
+            _ if case.frame == Frame::NoService => {
+                let got = received(address, &requests)?;
+                ensure!(!got.iter().any(is_decided), "`{}` decides", case.name);
+            }
+            Kind::Ombre(Policy::Counted | Policy::Bound, _)
+            | Kind::Module {
+                policy: Policy::Counted | Policy::Bound,
+                ..
+            } => {
+                let is_own = |line: &String| FOR_LISTENER.iter().any(|name| line.starts_with(name));
+                for (got, due) in received(address, &requests)?.iter().zip(&due) {
+                    let is_same = got.symmetric_difference(due).all(is_own);
+                    ensure!(
+                        is_same,
+                        "`{}` differs from {due:#?}\nby {got:#?}",
+                        case.name
+                    );
+                }
+                // The request that showed it to be ready counts too.
+                wait_for(successes, decided + 1)
+                    .with_context(|| format!("case `{}`", case.name))?;
+                text.push_str(&format!(
+                    "`{}`: decided as `{}`, and reported all {decided} requests of the service.\n\n",
+                    case.name, reference.name
+                ));
+            }
+            _ if matches!(case.frame, Frame::Guard | Frame::Twins(_)) => {
                 let upstream = |lines: &BTreeSet<String>| {
                     lines.iter().find(|it| it.starts_with("demo_v")).cloned()
                 };
@@ -46,6 +81,7 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
                     .all(|(got, due)| upstream(got).is_some() && upstream(got) == upstream(due));
                 ensure!(is_same, "`{}` chooses other versions", case.name);
             }
+            Kind::CountingLua if case.name == reference.name => {}
             // A build with its own controller is of another release, and may decide by other rules.
             Kind::Ombre(
                 _,
@@ -74,7 +110,7 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
                 text.push_str(&format!(
                     "`{}`: for all {REQUESTS} requests the upstream received the same as from `{}`.\n\n",
                     case.name,
-                    cases::DEMO
+                    reference.name
                 ));
             }
             Kind::Lua { own_hash: true } => {
@@ -103,9 +139,40 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
             }
             _ => {}
         }
+        if case.kind == Kind::CountingLua {
+            let (mut stream, mut answer) = (connect(address)?, Vec::new());
+            stream.write_all(b"GET /health/ HTTP/1.1\r\nhost: a\r\n\r\n")?;
+            read(&mut stream, &mut answer)?;
+            let answer = String::from_utf8_lossy(&answer);
+            let header = format!("x-bench-counted: {}\r\n", decided + 1);
+            ensure!(
+                answer.contains(&header),
+                "`{}` lacks {header}{answer}",
+                case.name
+            );
+        }
     }
     print!("{text}");
     Ok(text)
+}
+
+fn is_decided(received: &BTreeSet<String>) -> bool {
+    received
+        .iter()
+        .any(|line| line.starts_with("x-ombre-decision:"))
+}
+
+fn wait_for(successes: &Successes, due: u64) -> Result<()> {
+    let start = Instant::now();
+    while successes.get() != due {
+        ensure!(
+            start.elapsed() < REPORTED,
+            "{} successes were reported, not {due}",
+            successes.get()
+        );
+        thread::sleep(Duration::from_millis(20));
+    }
+    Ok(())
 }
 
 /// What the upstream received for each request: its name, and the header lines in any order.

@@ -23,7 +23,7 @@ pub(crate) const COUNTED: &str = "ombre wasm, counted";
 pub(crate) const MODULE_COUNTED: &str = "ombre module, counted";
 const EXPERIMENT: &str = "ombre wasm, experiment with goals";
 const MODULE_EXPERIMENT: &str = "ombre module, experiment with goals";
-const LUA_COUNTED: &str = "Lua, counted";
+pub(crate) const LUA_COUNTED: &str = "Lua, counted";
 const RULES: &str = "ombre wasm, ten rules";
 const MODULE_RULES: &str = "ombre module, ten rules";
 const SHORT_LIST: &str = "ombre wasm, list of 10 ids";
@@ -32,8 +32,8 @@ const LONG_LIST: &str = "ombre wasm, list of 100,000 ids";
 pub(crate) const BUILD: &str = "ombre, build ";
 const LUA_OWN: &str = "Lua, own 32-bit hash";
 const EXT_PROC: &str = "ext_proc, same decisions";
-/// The secret of twin routes, as long as that of `ombre init`.
-const SECRET: &str = "6f1d0c7a9b3e42d58a7c1e90b4f2d365";
+/// The secret of twin routes and of the specifier, as long as that of `ombre init`.
+pub(crate) const SECRET: &str = "6f1d0c7a9b3e42d58a7c1e90b4f2d365";
 
 /// The cluster of the external processor.
 pub(crate) const PROCESSOR: &str = "processor";
@@ -95,8 +95,23 @@ pub(crate) enum Frame {
     Full,
     /// The same without the headers of the response.
     Guard,
-    /// As in `envoy/twins.yaml`.
-    Twins,
+    /// So many routes to the service, each with a twin for each version, as in `envoy/twins.yaml`.
+    Twins(usize),
+    /// So many routes that name the service's cluster specifier, as in `envoy/minimal.yaml`.
+    Specifier(usize),
+    /// The same, but the requests take a route to a cluster of no service.
+    NoService,
+}
+
+impl Frame {
+    /// Whether the filter is one entry, which polls, and writes `x-ombre-route`.
+    pub(crate) const fn is_entry(self) -> bool {
+        matches!(self, Self::Twins(_)) || self.has_specifier()
+    }
+
+    pub(crate) const fn has_specifier(self) -> bool {
+        matches!(self, Self::Specifier(_) | Self::NoService)
+    }
 }
 
 /// Another build of ombre.
@@ -143,7 +158,9 @@ pub(crate) enum Policy {
     Demo,
     /// The demo policy with `degrade`.
     Counted,
-    /// The same with the demo's experiment.
+    /// The same, bound to its cluster.
+    Bound,
+    /// The demo policy with `degrade` and the demo's experiment.
     Experiment,
     /// The demo policy with the routing header alone.
     Routing,
@@ -189,18 +206,12 @@ pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
         (LONG_LIST, Kind::Ombre(Policy::List(100_000), None)),
     ];
     let fixed = fixed.map(|(name, kind)| (name.to_owned(), kind));
-    let builds = builds.iter().map(|build| {
-        let kind = match build.filter.extension().is_some_and(|it| it == "so") {
-            true => module(Policy::Demo, true, Some(build.filter.clone())),
-            false => Kind::Ombre(Policy::Demo, Some(build.clone())),
-        };
-        (format!("{BUILD}{}", build.name), kind)
-    });
+    let builds = builds.iter().map(|build| build.case(Policy::Demo));
     let all = fixed.into_iter().chain(builds);
     let frame = |name: &str| match name {
         NONE | NATIVE => Frame::None,
         MODULE_ROUTING => Frame::Guard,
-        ENTRY | MODULE_TWINS => Frame::Twins,
+        ENTRY | MODULE_TWINS => Frame::Twins(1),
         _ => Frame::Full,
     };
     all.map(|(name, kind)| Case {
@@ -209,6 +220,26 @@ pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
         kind,
     })
     .collect()
+}
+
+impl Build {
+    /// The name and the kind of its case.
+    pub(crate) fn case(&self, policy: Policy) -> (String, Kind) {
+        let kind = if self
+            .filter
+            .extension()
+            .is_some_and(|extension| extension == "so")
+        {
+            Kind::Module {
+                policy,
+                routes_by_cluster_only: true,
+                file: Some(self.filter.clone()),
+            }
+        } else {
+            Kind::Ombre(policy, Some(self.clone()))
+        };
+        (format!("{BUILD}{}", self.name), kind)
+    }
 }
 
 /// Files that the cases need.
@@ -232,9 +263,14 @@ impl Case {
         format!("controller-{}", self.vm_id())
     }
 
-    /// The secret of its twin routes.
-    fn secret(&self) -> Option<&'static str> {
-        (self.frame == Frame::Twins).then_some(SECRET)
+    /// The options of a filter entry, beside those in `own`.
+    fn entry(&self, mut own: Value) -> Option<Value> {
+        let options = own.as_object_mut().filter(|_| self.frame.is_entry())?;
+        options.insert("secret".to_owned(), SECRET.into());
+        if self.frame.has_specifier() {
+            options.insert("specifier".to_owned(), true.into());
+        }
+        Some(own)
     }
 
     /// The wasm VM of this case, if it has one.
@@ -276,10 +312,9 @@ impl Case {
             ..
         } = self.kind
         {
-            let options = match self.secret() {
-                Some(secret) => json!({ "secret": secret }),
-                None => json!({ "routes_by_cluster_only": routes_by_cluster_only }),
-            };
+            let options = self.entry(json!({}));
+            let options = options
+                .unwrap_or_else(|| json!({ "routes_by_cluster_only": routes_by_cluster_only }));
             return Some(json!({ "name": "module", "typed_config": {
                 "@type": "type.googleapis.com/envoy.extensions.filters.http.dynamic_modules.v3.DynamicModuleFilter",
                 "dynamic_module_config": { "name": self.vm_id() },
@@ -287,36 +322,17 @@ impl Case {
             }}));
         }
         let vm = self.vm(files)?;
-        let entry =
-            |secret| string_value(&json!({ "cluster": self.controller(), "secret": secret }));
+        let entry = self.entry(json!({ "cluster": self.controller() }));
         Some(json!({ "name": "wasm", "typed_config": {
             "@type": "type.googleapis.com/envoy.extensions.filters.http.wasm.v3.Wasm",
             "config": {
                 "name": self.vm_id(),
                 "root_id": "worker",
-                "configuration": self.secret().map(entry),
+                "configuration": entry.as_ref().map(string_value),
                 "vm_config": vm,
                 "failure_policy": "FAIL_RELOAD",
             },
         }}))
-    }
-
-    /// The routes of its only virtual host.
-    pub(crate) fn routes(&self) -> Value {
-        match self.kind {
-            Kind::Nothing => json!([{ "match": { "prefix": "/" }, "route": to("demo_v1") }]),
-            Kind::Native => native_routes(),
-            _ if self.frame == Frame::Twins => {
-                let twin = |cluster| {
-                    let header = json!({ "name": "x-ombre-route", "string_match": { "exact": format!("{SECRET}/shop/{cluster}") } });
-                    json!({ "match": { "prefix": "/", "headers": [header] }, "route": to(cluster) })
-                };
-                json!([twin("demo_v1"), twin("demo_v2"), { "match": { "prefix": "/" }, "route": to("demo_v1") }])
-            }
-            _ => {
-                json!([{ "match": { "prefix": "/" }, "route": { "cluster_header": "x-ombre-cluster", "timeout": "15s" } }])
-            }
-        }
     }
 }
 
@@ -344,69 +360,4 @@ fn processor() -> Value {
         // The color's header begins with `x-envoy-`.
         "mutation_rules": { "allow_envoy": true },
     }})
-}
-
-fn to(cluster: &str) -> Value {
-    json!({ "cluster": cluster, "timeout": "15s" })
-}
-
-/// The part of the demo policy that Envoy's routes can express. They cannot negotiate by weight, let a release decide
-/// within a major, drop invalid colors, pass the color on in baggage, give users an identity, or report a reason. Envoy splits
-/// by its own hash of the user, so other users are in the 20 %.
-fn native_routes() -> Value {
-    let header = |name: &str, matches: Value| json!({ "name": name, "string_match": matches });
-    let query =
-        |name: &str, value: &str| json!({ "name": name, "string_match": { "exact": value } });
-    let mut routes = Vec::new();
-    for prefix in ["/api/", "/shop/"] {
-        for (cluster, major) in [("demo_v2", "2"), ("demo_v1", "1")] {
-            let asks = format!("application/vnd\\.(api|shop)[.+]v{major}([.+;, ].*)?");
-            let mut matches = vec![
-                json!({ "prefix": prefix, "headers": [header("accept", json!({ "safe_regex": { "regex": format!(".*{asks}") } }))] }),
-                json!({ "prefix": prefix, "headers": [header("x-api-version", json!({ "exact": major }))] }),
-                json!({ "prefix": prefix, "query_parameters": [query("version", &format!("v{major}"))] }),
-            ];
-            if prefix == "/api/" {
-                matches.insert(1, json!({ "prefix": format!("/api/v{major}/") }));
-            }
-            routes.extend(matches.into_iter().map(|matches| (matches, cluster)));
-        }
-        let colors = [
-            json!({ "prefix": prefix, "headers": [header("x-envoy-traffic-color", json!({ "exact": "canary-v2" }))] }),
-            json!({ "prefix": prefix, "headers": [header("cookie", json!({ "contains": "traffic_color=canary-v2" }))] }),
-        ];
-        routes.extend(colors.map(|matches| (matches, "demo_v2")));
-    }
-    let mut routes: Vec<Value> = routes
-        .into_iter()
-        .map(|(matches, cluster)| json!({ "match": matches, "route": to(cluster), "request_headers_to_add": metadata(cluster) }))
-        .collect();
-    let weighted = |cluster: &str, weight: u32| json!({ "name": cluster, "weight": weight, "request_headers_to_add": metadata(cluster) });
-    for prefix in ["/api/", "/shop/"] {
-        routes.push(json!({ "match": { "prefix": prefix }, "route": {
-            "weighted_clusters": { "clusters": [weighted("demo_v1", 80), weighted("demo_v2", 20)], "use_hash_policy": true },
-            "hash_policy": [{ "header": { "header_name": "x-user-id" } }],
-            "timeout": "15s",
-        }}));
-    }
-    routes.push(json!({ "match": { "prefix": "/" }, "route": to("demo_v1") }));
-    Value::Array(routes)
-}
-
-/// The headers that describe the version to the upstream.
-fn metadata(cluster: &str) -> Value {
-    let values = match cluster {
-        "demo_v2" => [
-            ("x-api-version", "v2.0"),
-            ("x-env-stage", "canary"),
-            ("x-ombre-build-id", "bld-b71c004"),
-        ],
-        _ => [
-            ("x-api-version", "v1.0"),
-            ("x-env-stage", "prod"),
-            ("x-ombre-build-id", "bld-9a3f2e1"),
-        ],
-    };
-    let set = |(key, value)| json!({ "header": { "key": key, "value": value }, "append_action": "OVERWRITE_IF_EXISTS_OR_ADD" });
-    values.map(set).into_iter().collect()
 }

@@ -7,6 +7,8 @@ use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -17,14 +19,35 @@ use ombre_language::policy::SlotTables;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{Kind, Revision, seal};
 use ombre_plan::experiments::UnitKey;
+use ombre_plan::outcomes::{Ending, Report};
 use ombre_tests::process::{Group, Process};
 
 use super::load::read;
-use super::upstream::serve;
+use super::upstream::{body, serve};
 
 /// How long another release may take to serve its first document.
 const SOON: Duration = Duration::from_secs(20);
 const HOLD: Duration = Duration::from_secs(30);
+
+/// The requests of the demo's service that a filter has reported as answered by the version that it chose.
+#[derive(Clone, Default)]
+pub(crate) struct Successes(Arc<AtomicU64>);
+
+impl Successes {
+    pub(crate) fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    fn add(&self, report: &Report) {
+        let outcomes = report
+            .batch
+            .service("shop")
+            .flat_map(|(.., tally)| tally.outcomes());
+        for (_, count) in outcomes.filter(|(outcome, _)| outcome.ending == Ending::Ok) {
+            self.0.fetch_add(count, Ordering::Relaxed);
+        }
+    }
+}
 
 /// The sealed document of a policy.
 pub(crate) fn sealed(text: String) -> Result<Vec<u8>> {
@@ -78,8 +101,11 @@ fn first_document(socket: &Path) -> Result<Vec<u8>> {
 }
 
 /// Serves the document.
-pub(crate) fn start(sealed: Vec<u8>) -> Result<SocketAddr> {
+pub(crate) fn start(sealed: Vec<u8>, successes: Successes) -> Result<SocketAddr> {
     serve(move |stream, request| {
+        if let Some(Ok(report)) = body(request).map(Report::decode) {
+            successes.add(&report);
+        }
         if request.starts_with(b"POST /v1/delivery/outcomes ")
             || request.starts_with(b"POST /v1/delivery/observations ")
         {

@@ -8,8 +8,13 @@ use ombre_tests::binaries;
 const ROUTES: usize = 10_000;
 const EXPERIMENTS: usize = 20;
 
-/// `envoy/demo-policy.yaml`.
+/// `envoy/demo-policy.yaml` without `bind`, so that its `routes` say which requests it takes.
 pub(crate) fn demo() -> Result<String> {
+    Ok(bound()?.replace("    bind: [demo_v1]\n", ""))
+}
+
+/// `envoy/demo-policy.yaml`.
+pub(crate) fn bound() -> Result<String> {
     let path = binaries::workspace().join("envoy/demo-policy.yaml");
     std::fs::read_to_string(&path).with_context(|| format!("`{}` cannot be read", path.display()))
 }

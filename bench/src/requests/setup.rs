@@ -16,6 +16,7 @@ use ombre_tests::{binaries, module};
 use tempfile::TempDir;
 
 use super::cases::{Case, Kind, Policy};
+use super::delivery::Successes;
 use super::{load, processor};
 
 const SOON: Duration = Duration::from_secs(60);
@@ -37,6 +38,8 @@ pub(crate) struct Setup {
     /// The external processor, if a case has one.
     processor: Option<(Process, Port)>,
     listeners: Vec<Port>,
+    /// In the order of the cases.
+    pub(super) successes: Vec<Successes>,
     answers: Answers,
     _dir: TempDir,
 }
@@ -77,7 +80,8 @@ impl Setup {
         let processor = processed.then(|| processor::start(dir.path()));
         let processor = processor.transpose()?;
         let host = processor.as_ref().map(|(_, port)| port.address());
-        let config = config::of(cases, &listeners, answers, host, dir.path())?;
+        let successes: Vec<_> = cases.iter().map(|_| Successes::default()).collect();
+        let config = config::of(cases, &listeners, &successes, answers, host, dir.path())?;
         let path = dir.path().join("envoy.json");
         fs::write(&path, serde_json::to_string_pretty(&config)?)?;
         let mut command = Command::new(binaries::envoy()?);
@@ -96,6 +100,7 @@ impl Setup {
             process,
             processor,
             listeners,
+            successes,
             answers,
             _dir: dir,
         };

@@ -65,10 +65,17 @@ fn is_complete(request: &[u8]) -> bool {
         return request.ends_with(b"\r\n\r\n");
     }
     let text = String::from_utf8_lossy(request);
-    let Some((head, body)) = text.split_once("\r\n\r\n") else {
-        return false;
-    };
-    let mut lines = head.lines();
+    let mut lines = text.lines().take_while(|line| !line.is_empty());
     let length = lines.find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
-    body.len() >= length.unwrap_or(0)
+    body(request).is_some_and(|body| body.len() >= length.unwrap_or(0))
+}
+
+/// What follows the head of a request.
+pub(crate) fn body(request: &[u8]) -> Option<&[u8]> {
+    request.get(
+        request
+            .windows(4)
+            .position(|window| window == b"\r\n\r\n")?
+            + 4..,
+    )
 }

@@ -12,12 +12,14 @@ use serde_json::{Value, json};
 
 use super::Answers;
 use crate::requests::cases::{Case, Files, Frame, Kind, PROCESSOR, Policy, string_value};
-use crate::requests::{delivery, policies, upstream};
+use crate::requests::delivery::{self, Successes};
+use crate::requests::{policies, routes, upstream};
 
 /// The configuration for all cases, which listen on these ports.
 pub(super) fn of(
     cases: &[Case],
     ports: &[Port],
+    successes: &[Successes],
     answers: Answers,
     processor: Option<SocketAddr>,
     dir: &Path,
@@ -53,15 +55,20 @@ pub(super) fn of(
     };
 
     let mut clusters = Vec::new();
-    for name in ["demo_v1", "demo_v2"] {
+    // Requests of no service reach `demo_v1` in the cases that have one route.
+    for (name, upstream) in [
+        ("demo_v1", "demo_v1"),
+        ("demo_v2", "demo_v2"),
+        (routes::OTHER, "demo_v1"),
+    ] {
         clusters.push(match answers {
-            Answers::Upstream => cluster(name, Some(upstream::start(name)?)),
+            Answers::Upstream => cluster(name, Some(upstream::start(upstream)?)),
             Answers::Envoy => cluster(name, None),
         });
     }
     clusters.extend(processor.map(grpc_cluster));
     let mut pollers = Vec::new();
-    for case in cases {
+    for (case, successes) in cases.iter().zip(successes) {
         let (policy, build) = match &case.kind {
             Kind::Ombre(policy, build) => (policy, build),
             Kind::Module { policy, file, .. } => {
@@ -77,6 +84,7 @@ pub(super) fn of(
             Policy::Demo => policies::demo()?,
             Policy::Experiment => policies::measured()?,
             Policy::Counted => policies::demo()? + "    degrade: {}\n",
+            Policy::Bound => policies::bound()? + "    degrade: {}\n",
             Policy::Routing => policies::routing()?,
             Policy::Large => policies::large()?,
             Policy::Rules => policies::rules()?,
@@ -88,9 +96,12 @@ pub(super) fn of(
             None => delivery::sealed(text)?,
         };
         let name = case.controller();
-        clusters.push(cluster(&name, Some(delivery::start(document)?)));
+        clusters.push(cluster(
+            &name,
+            Some(delivery::start(document, successes.clone())?),
+        ));
         pollers.push(match case.vm(&files) {
-            Some(_) if case.frame == Frame::Twins => continue,
+            Some(_) if case.frame.is_entry() => continue,
             Some(vm) => wasm_poller(&name, &vm),
             None => module_poller(&name, &case.vm_id()),
         });
@@ -174,7 +185,9 @@ fn listener(case: &Case, port: &Port, files: &Files<'_>) -> Value {
         Frame::None => (json!([]), json!([]), json!([])),
         Frame::Full => (header_mutation, response_headers, json!([])),
         Frame::Guard => (header_mutation, json!([]), json!([])),
-        Frame::Twins => (json!([]), json!([]), json!(["x-ombre-route"])),
+        Frame::Twins(_) | Frame::Specifier(_) | Frame::NoService => {
+            (json!([]), json!([]), json!(["x-ombre-route"]))
+        }
     };
     let router = json!({ "name": "router", "typed_config": { "@type": "type.googleapis.com/envoy.extensions.filters.http.router.v3.Router" } });
     let filters: Vec<Value> = case.filter(files).into_iter().chain([router]).collect();
@@ -194,7 +207,8 @@ fn listener(case: &Case, port: &Port, files: &Files<'_>) -> Value {
             "http_filters": filters,
             "route_config": {
                 "name": case.name,
-                "virtual_hosts": [{ "name": "all", "domains": ["*"], "routes": case.routes() }],
+                "virtual_hosts": [{ "name": "all", "domains": ["*"], "routes": routes::of(case) }],
+                "cluster_specifier_plugins": routes::specifiers(),
                 "request_headers_to_remove": removed,
                 "response_headers_to_add": response_headers,
             },

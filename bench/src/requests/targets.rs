@@ -1,0 +1,77 @@
+//! The cases of a service that is bound to its cluster, and the targets for their cost. All of them count outcomes.
+
+use super::cases::{Build, Case, Frame, Kind, LUA_COUNTED, NONE, Policy};
+
+pub(super) const BOUND: &str = "ombre wasm, specifier, 3 routes";
+pub(super) const MODULE_BOUND: &str = "ombre module, specifier, 3 routes";
+const TWINS: &str = "ombre wasm, twins, 3 routes";
+const MANY_BOUND: &str = "ombre wasm, specifier, 500 routes";
+const MANY_TWINS: &str = "ombre wasm, twins, 500 routes";
+const NO_SERVICE: &str = "ombre wasm, request of no service";
+const EMPTY: &str = "no-op wasm, SDK, request of no service";
+
+pub(super) const TARGETS: [Target; 5] = [
+    Target::new(Cost::Total, BOUND, TWINS, 1.08),
+    Target::new(Cost::Total, MANY_BOUND, MANY_TWINS, 0.8),
+    Target::new(Cost::Added, NO_SERVICE, EMPTY, 1.5),
+    Target::new(Cost::Added, BOUND, LUA_COUNTED, 0.7),
+    Target::new(Cost::Added, MODULE_BOUND, LUA_COUNTED, 0.35),
+];
+
+/// The highest acceptable ratio of the costs of two cases.
+pub(super) struct Target {
+    pub(super) cost: Cost,
+    pub(super) of: &'static str,
+    pub(super) to: &'static str,
+    pub(super) most: f64,
+}
+
+/// Which CPU time is compared.
+#[derive(Clone, Copy)]
+pub(super) enum Cost {
+    /// That of the whole request.
+    Total,
+    /// What a case takes more than no filter.
+    Added,
+}
+
+impl Target {
+    const fn new(cost: Cost, of: &'static str, to: &'static str, most: f64) -> Self {
+        Self { cost, of, to, most }
+    }
+}
+
+/// The cases that the targets compare, and other builds of the filter with three routes.
+pub(super) fn cases(builds: &[Build]) -> Vec<Case> {
+    let wasm = |policy| Kind::Ombre(policy, None);
+    let module = Kind::Module {
+        policy: Policy::Bound,
+        routes_by_cluster_only: false,
+        file: None,
+    };
+    let fixed = [
+        (NONE, Kind::Nothing, Frame::None),
+        (EMPTY, Kind::SdkNoop, Frame::NoService),
+        (NO_SERVICE, wasm(Policy::Bound), Frame::NoService),
+        (MODULE_BOUND, module, Frame::Specifier(3)),
+        (LUA_COUNTED, Kind::CountingLua, Frame::Full),
+        (BOUND, wasm(Policy::Bound), Frame::Specifier(3)),
+        (TWINS, wasm(Policy::Counted), Frame::Twins(3)),
+        (MANY_BOUND, wasm(Policy::Bound), Frame::Specifier(500)),
+        (MANY_TWINS, wasm(Policy::Counted), Frame::Twins(500)),
+    ];
+    let fixed = fixed.map(|(name, kind, frame)| Case {
+        name: name.to_owned(),
+        kind,
+        frame,
+    });
+    let builds = builds.iter().map(|build| {
+        let (name, kind) = build.case(Policy::Bound);
+        Case {
+            name,
+            kind,
+            frame: Frame::Specifier(3),
+        }
+    });
+    fixed.into_iter().chain(builds).collect()
+}
