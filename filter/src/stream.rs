@@ -98,9 +98,15 @@ pub fn decide_in(
         return Flow::Continue(Edited::Nothing);
     }
     host.request_headers(&mut buffers.headers);
+    let has_specifier = matches!(form, Form::Specifier(_));
     let mut edited = Edited::Nothing;
     if !is_foreign && form.remove_forged(host, buffers.headers()) {
-        edited = Edited::Headers;
+        // The specifier may have followed a forged header.
+        edited = if has_specifier {
+            Edited::Destination
+        } else {
+            Edited::Headers
+        };
         host.request_headers(&mut buffers.headers);
     }
     if buffers.headers.is_empty() {
@@ -125,6 +131,7 @@ pub fn decide_in(
     let mut writer = Writer {
         host,
         form,
+        fallback: (has_specifier && edited == Edited::Nothing).then_some(cluster),
         trace: is_traced.then(|| TraceWriter::new(&verdict)),
         route: &mut buffers.route,
         response: &mut buffers.response,
@@ -177,6 +184,8 @@ impl<H: HttpStream> Client for HostClient<'_, H> {
 struct Writer<'w, H> {
     host: &'w H,
     form: &'w Form,
+    /// The cluster that the specifier chooses without a header, if it is known.
+    fallback: Option<&'w [u8]>,
     trace: Option<TraceWriter>,
     route: &'w mut Vec<u8>,
     response: &'w mut ResponseHeaders,
@@ -190,6 +199,7 @@ impl<H: HttpStream> Writer<'_, H> {
                 trace.header(edit);
             }
             match edit {
+                Edit::Set("x-ombre-cluster", cluster) if self.fallback == Some(cluster) => {}
                 Edit::Set(name, value) => {
                     if DESTINATION.contains(&name) {
                         edited = Edited::Destination;

@@ -108,9 +108,10 @@ impl ModuleFilter {
             flow
         });
         self.panics.update(host);
+        let has_specifier = matches!(self.form, Form::Specifier(_));
         let may_have_other_route = match flow {
             Flow::Continue(Edited::Destination) => true,
-            Flow::Continue(Edited::Headers) => !self.routes_by_cluster_only,
+            Flow::Continue(Edited::Headers) => !self.routes_by_cluster_only && !has_specifier,
             Flow::Continue(Edited::Nothing) | Flow::Answered => false,
         };
         match self.form {

@@ -3,7 +3,9 @@ use ombre_plan::document::Revision;
 use ombre_plan::switches::Switches;
 
 use super::*;
+use crate::host::ExchangeText;
 use crate::host::fake::FakeHost;
+use crate::stream::{Edited, Flow};
 use crate::worker::Worker;
 use crate::worker::tests::plan;
 
@@ -107,4 +109,35 @@ fn service_can_ask_for_the_routing_header_alone() {
         2,
         "only those of the upstream"
     );
+}
+
+#[test]
+fn specifier_gets_a_header_only_to_leave_its_fallback() {
+    let policy = POLICY.replace(", rewrite: /plain", "") + "    bind: [shop_v1]\n";
+    let form = Form::Specifier(Token("secret".to_owned()));
+    let (user, forged) = (("x-user-id", "7"), ("x-ombre-route", "secret/shop_v1"));
+    let written = Some(Some("secret/shop_v1".to_owned()));
+    for (name, cluster, sent, route, edited) in [
+        ("fallback", "shop_v1", user, None, Edited::Headers),
+        (
+            "other version",
+            "shop_v2",
+            user,
+            written.clone(),
+            Edited::Destination,
+        ),
+        ("forged", "shop_v1", forged, written, Edited::Destination),
+    ] {
+        let host = FakeHost::with_request(&[(":method", "POST"), (":path", "/plain"), user, sent]);
+        host.texts.replace(vec![(ExchangeText::Cluster, cluster)]);
+        let mut worker = Worker::new(host, Switches::default());
+        let active = &mut worker.documents.active;
+        active.replace(plan(&policy), Revision::new(1), DecisionTable::default());
+        assert_eq!(
+            worker.on_request_headers_in(&form),
+            Flow::Continue(edited),
+            "{name}"
+        );
+        assert_eq!(last_edit(&worker.host, "x-ombre-route"), route, "{name}");
+    }
 }

@@ -5,6 +5,7 @@
 mod callbacks;
 mod header_buffer;
 
+use std::cell::RefCell;
 use std::time::{Duration, UNIX_EPOCH};
 
 use proxy_wasm::hostcalls;
@@ -171,9 +172,11 @@ impl Exchange for WasmHost {
             ExchangeNumber::ResponseFlags => "response\0flags",
             ExchangeNumber::Attempts => "upstream\0request_attempt_count",
         };
-        let mut bytes = Vec::with_capacity(size_of::<u64>());
-        read_property(path, &mut bytes);
-        bytes.try_into().map_or(0, u64::from_le_bytes)
+        thread_local!(static BYTES: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
+        BYTES.with_borrow_mut(|bytes| {
+            read_property(path, bytes);
+            bytes.as_slice().try_into().map_or(0, u64::from_le_bytes)
+        })
     }
 }
 

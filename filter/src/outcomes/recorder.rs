@@ -76,7 +76,11 @@ impl Recorder {
         };
         let buffer = &mut self.buffer;
         let status = number(host, ExchangeText::Header(":status"), buffer);
-        host.text(ExchangeText::Header("content-type"), buffer);
+        buffer.clear();
+        // Only a 200 can be a stream or a gRPC call.
+        if status == Some(200) {
+            host.text(ExchangeText::Header("content-type"), buffer);
+        }
         let mut head = Head::new(status.unwrap_or_default(), buffer);
         read_grpc_status(host, ExchangeText::Header, buffer, &mut head);
         open.response = Some(Response {
