@@ -1,3 +1,5 @@
+use ombre_plan::routing::LAST_KNOWN_PATH;
+
 use super::*;
 use crate::host::fake::FakeHost;
 
@@ -23,7 +25,13 @@ fn one_candidate_polls_while_it_renews_its_lease() {
         host.advance(250);
     }
     assert_eq!(all.map(|it| it.poller.is_some()), [true, false]);
-    let sent = host.sent.borrow();
+    let path = (":path".to_owned(), LAST_KNOWN_PATH.to_owned());
+    let (last_known, sent): (Vec<_>, Vec<_>) = host
+        .sent
+        .take()
+        .into_iter()
+        .partition(|call| call.headers.contains(&path));
+    assert_eq!(last_known.len(), 1, "the controller does not answer");
     assert_eq!(sent.len(), 2, "one poll for each document");
     let by_match = ("x-ombre-routing".to_owned(), "match".to_owned());
     assert!(sent.iter().all(|poll| poll.headers.contains(&by_match)));

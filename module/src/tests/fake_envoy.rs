@@ -317,7 +317,8 @@ export! {
     bootstrap_extension_http_callout: fn(
         _: Opaque, id: &mut u64, _: Bytes, headers: *const [Bytes; 2], count: usize, body: Bytes, _: u64
     ) -> u32 {
-        assert!(copy(body).starts_with(b"{") || copy(body).starts_with(b"OMBO"));
+        // The call for the last-known documents has no body.
+        assert!(matches!(&copy(body)[..], [] | [b'{', ..] | [b'O', b'M', b'B', b'O', ..]));
         *id = envoy(|it| it.calls.len() as u64);
         if envoy(|it| it.refuses) {
             respond(envoy(|it| it.poller), *id, b"503", b"no healthy upstream");
