@@ -10,6 +10,7 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
+use ombre_language::policy::OWN_CLUSTER;
 use ombre_plan::filter_kind::FilterKind;
 use serde_json::Value;
 
@@ -146,7 +147,8 @@ impl Findings {
                 "`node.id` is missing: no release waits for this Envoy",
             ));
         }
-        if model.controller().is_none() && (needs_node || has(Delivery::Entry)) {
+        let polls = model.poller.is_some() || has(Delivery::Entry);
+        if polls && model.controller().is_none() {
             let text = format!("the cluster `{controller}` is missing");
             self.fault(match model.poller {
                 Some(_) => eight_places(7, &text),
@@ -268,17 +270,7 @@ fn has_specifier(model: &Model<'_>) -> bool {
 
 /// Whether the controller sends the listeners. They may not have arrived yet.
 fn is_served(model: &Model<'_>) -> bool {
-    let services = model
-        .bootstrap
-        .items("dynamic_resources.ads_config.grpc_services");
-    let controller = model.controller_name();
-    services
-        .iter()
-        .any(|service| service.text("envoy_grpc.cluster_name") == Some(&controller))
-        || model
-            .managers
-            .iter()
-            .any(|manager| manager.setup() == Some(Setup::Xds))
+    model.clusters.contains_key(OWN_CLUSTER)
 }
 
 /// A service without `bind` takes its requests on any route.

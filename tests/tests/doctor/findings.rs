@@ -9,6 +9,7 @@
 use anyhow::{Result, ensure};
 use ombre_tests::client::Ask;
 use ombre_tests::envoy::{Example, SECRET};
+use ombre_tests::feed::Feed;
 use ombre_tests::poll::eventually;
 use ombre_tests::release::LONG;
 use ombre_tests::stack::{Setup, Stack};
@@ -288,6 +289,17 @@ async fn statistics_are_demanded_only_where_a_release_uses_them() -> Result<()> 
             Ok(())
         })
         .await
+    });
+    run.await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn envoy_that_the_controller_configures_has_no_fault() -> Result<()> {
+    let policy = format!("{SHOP}    degrade: {{ evidence: {{ source: statistics }} }}\n");
+    let run = Setup::new(&policy).feed(Feed::Sotw).run(async |stack| {
+        let report = Report::of(stack)?;
+        report.fails_with(&[])?;
+        report.notes("it has no listeners until the controller returns")
     });
     run.await
 }

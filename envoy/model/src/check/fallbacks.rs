@@ -179,18 +179,15 @@ fn check_pinned(model: &Model<'_>, known: &Known, found: &mut Findings) {
 
 /// Says what this Envoy does when it starts while the controller is down.
 fn check_start(model: &Model<'_>, clusters: &BTreeSet<&str>, found: &mut Findings) {
-    let Some(controller) = model.controller() else {
-        return;
-    };
     let start = "if it starts while the controller is down";
     if is_served(model) {
         return found.note(format!(
             "{start}, it has no listeners until the controller returns"
         ));
     }
-    if clusters.is_empty() {
+    let Some(controller) = model.controller().filter(|_| !clusters.is_empty()) else {
         return;
-    }
+    };
     let clusters = Vec::from_iter(clusters.iter().copied()).join("`, `");
     let effect = format!(
         "{start}, it sends requests to `{clusters}`, and ignores releases, rules and disabled routes"
@@ -201,7 +198,7 @@ fn check_start(model: &Model<'_>, clusters: &BTreeSet<&str>, found: &mut Finding
         ));
     } else if add_last_known(controller).is_some() {
         let text = format!(
-            "{effect}: add the upstream filter `ombre_last_known` to the cluster `{}` (place [5] in `ombre example minimal`)",
+            "{effect}: add the upstream filter `ombre_last_known` to the cluster `{}`, as in `ombre example minimal`",
             model.controller_name()
         );
         if has_specifier(model) {

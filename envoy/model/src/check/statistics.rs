@@ -1,5 +1,6 @@
 //! The options of an Envoy that hide requests from its statistics, or the statistics from the controller.
 
+use ombre_language::policy::OWN_CLUSTER;
 use serde_json::Value;
 
 use super::{Findings, Known, Summary, eight_places};
@@ -103,10 +104,13 @@ fn options(manager: &Manager<'_>) -> Vec<&'static str> {
 /// The sinks that push to the controller.
 fn sinks<'v>(model: &Model<'v>) -> Vec<Part<'v>> {
     let controller = model.controller_name();
+    let names = [controller.as_str(), OWN_CLUSTER];
     let sinks = model.bootstrap.items("stats_sinks").into_iter();
     let configs = sinks.filter_map(|sink| Some(sink.get("typed_config")?.typed().1));
-    let own = configs
-        .filter(|sink| sink.text("grpc_service.envoy_grpc.cluster_name") == Some(&controller));
+    let own = configs.filter(|sink| {
+        sink.text("grpc_service.envoy_grpc.cluster_name")
+            .is_some_and(|name| names.contains(&name))
+    });
     own.collect()
 }
 

@@ -1,8 +1,11 @@
 //! Each finding, set up by changing an example.
 
+mod audiences;
+
+use ombre_language::load::load_text;
 use serde_json::{Value, json};
 
-use super::{Evidence, Findings, Known, Service};
+use super::{Evidence, Findings, Known, Service, Summary};
 use crate::target::Target;
 
 const EIGHT_PLACES: &str = include_str!("../../../eight-places.yaml");
@@ -12,10 +15,14 @@ const NAMES: &str = "use_tag_extracted_name: false";
 const SINK: &str = "envoy_grpc: { cluster_name: ombre_controller }";
 const OTHER_SINK: &str = "envoy_grpc: { cluster_name: other }";
 
-fn check(configuration: &str, known: &Known) -> Findings {
+fn dump(configuration: &str) -> Value {
     let text = configuration.replace("the-example", "replace-this-secret");
     let bootstrap: Value = serde_saphyr::from_str(&text).expect("YAML");
-    Findings::of_dump(&json!({ "configs": [{ "bootstrap": bootstrap }] }), known)
+    json!({ "configs": [{ "bootstrap": bootstrap }] })
+}
+
+fn check(configuration: &str, known: &Known) -> Findings {
+    Findings::of_dump(&dump(configuration), known)
 }
 
 /// Asserts that a list has a sentence with `expected`, or is empty if that is.
@@ -353,78 +360,30 @@ fn default_cluster_is_compared_with_default_versions() {
 }
 
 #[test]
-fn address_must_not_come_from_the_client() {
-    let known = policy(&[Service {
-        reads_address: true,
-        ..shop()
-    }]);
-    let detection = |kind: &str, field: &str| {
-        format!(
-            "original_ip_detection_extensions: [{{ typed_config: {{ '@type': v3.{kind}, {field} }} }}]"
-        )
-    };
-    for (setting, expected) in [
-        ("", "clients can choose their address"),
-        ("use_remote_address: true", ""),
-        (
-            "use_remote_address: false",
-            "clients can choose their address",
-        ),
-        ("xff_num_trusted_hops: 1", "entry 2 from its end"),
-        (
-            &detection("XffConfig", "xff_num_trusted_hops: 1"),
-            "`xff_trusted_cidrs`",
-        ),
-        (
-            &detection("XffConfig", "xff_trusted_cidrs: { cidrs: [] }"),
-            "",
-        ),
-        (
-            &detection("CustomHeaderConfig", "header_name: x-real-ip"),
-            "",
-        ),
+fn status_names_foreign_fallbacks_and_uncounted_grpc() {
+    let http2 = "- name: demo_v2\n      http2_protocol_options: {}\n      load";
+    let example = edited(SPECIFIER, "- name: demo_v2\n      load", http2);
+    let summary = Summary::of_dump(&dump(&example));
+    for (bind, source, expected) in [
+        ("demo_v1", "filter", ""),
+        ("demo_v2", "filter", "fall back to `demo_v1`"),
+        ("demo_v1", "statistics", "`demo_v2` speaks HTTP/2"),
     ] {
-        let changed = edited(
-            TWINS,
-            "http_filters:",
-            &format!("{setting}\n{:16}http_filters:", ""),
+        let text = format!(
+            "apiVersion: ombre/v1
+services:
+  - name: shop
+    bind: [{bind}]
+    versions: [{{ name: v2, cluster: demo_v2 }}, {{ name: v3, cluster: demo_v3 }}]
+    default: v2
+    unit: [mint]
+    rollout: {{ candidate: v3, weight: 1 }}
+    degrade: {{ evidence: {{ source: {source} }} }}
+"
         );
-        has(&check(&changed, &known).faults, expected);
-        has(&check(&changed, &policy(&[shop()])).faults, "");
-    }
-}
-
-#[test]
-fn claims_must_be_stored_under_their_name() {
-    let [filters, router] = ["http_filters:", "- name: envoy.filters.http.router"];
-    let jwt = "- { typed_config: { providers: { idp: { payload_in_metadata: idp.token } } } }";
-    let (before, behind) = (
-        format!("{filters}\n{:18}{jwt}", ""),
-        format!("{jwt}\n{:18}{router}", ""),
-    );
-    for (from, to, claim, expected) in [
-        (filters, filters, "idp.token.sub", "no `jwt_authn` filter"),
-        (router, &behind, "idp.token.sub", "no `jwt_authn` filter"),
-        (filters, &before, "idp.token.sub", ""),
-        (
-            filters,
-            &before,
-            "payload.sub",
-            "stores tokens as `idp.token`",
-        ),
-        (
-            filters,
-            &before,
-            "idp.tokens.sub",
-            "no request has `idp.tokens.sub`",
-        ),
-    ] {
-        let claims = vec![claim.to_owned()];
-        let known = policy(&[Service {
-            reads_claims: true,
-            claims,
-            ..shop()
-        }]);
-        has(&check(&edited(TWINS, from, to), &known).faults, expected);
+        has(
+            &summary.problems(&load_text(&text).unwrap().policy),
+            expected,
+        );
     }
 }

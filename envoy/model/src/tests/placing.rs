@@ -335,3 +335,28 @@ fn checks_of_routes_follow_a_filter_that_edits_cookies() {
     .unwrap();
     assert_eq!(filters(&editing.envoy), "ombre select_route rbac router");
 }
+
+#[test]
+fn route_that_is_selected_after_an_edit_keeps_it() {
+    let by_role = with(
+        route("/", "a"),
+        "match.headers",
+        json!([{ "name": "x-role" }]),
+    );
+    let table = json!([by_role, route("/", "b")]);
+    let [lua, rbac] = ["lua", "rbac"].map(|kind| filter(kind, json!({})));
+    let edits = filter("header_mutation", mutation("x-role"));
+    for (earlier, expected) in [
+        (
+            vec![lua.clone(), edits.clone()],
+            "ombre select_route lua header_mutation router",
+        ),
+        (
+            vec![lua, rbac, edits],
+            "lua rbac select_route ombre select_route header_mutation router",
+        ),
+    ] {
+        let found = adopt(&envoy_of(&[], &[manager(&earlier, &table)]));
+        assert_eq!(filters(&found.envoy), expected);
+    }
+}
