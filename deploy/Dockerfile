@@ -1,10 +1,11 @@
 # The image of the Helm chart. From the root of the repository:
-#   docker build --file deploy/Dockerfile --tag ombre:0.2.0 .
+#   docker build --file deploy/Dockerfile --build-arg OMBRE_COMMIT=$(git rev-parse HEAD) --tag ombre:0.2.0 .
 FROM rust:1.95.0-bookworm AS build
 WORKDIR /src
 COPY rust-toolchain.toml .
 RUN rustup toolchain install && rustup target add wasm32-wasip1
 COPY . .
+ARG OMBRE_COMMIT
 RUN cargo build --locked --release -p ombre-controller --bin ombre && strip target/release/ombre
 
 # Not distroless: the gateway's init container redirects the output of `ombre bootstrap` with a shell.

@@ -67,7 +67,7 @@ const EMERGENCY: &str = "In an emergency:
 
 /// Gray release behind Envoy.
 #[derive(Debug, Parser)]
-#[command(name = "ombre", version, about, propagate_version = true, after_help = EMERGENCY)]
+#[command(name = "ombre", version, long_version = crate::version::long(), about, propagate_version = true, after_help = EMERGENCY)]
 pub struct Cli {
     /// The format of results (standard output) and errors (standard error).
     #[arg(long, short, value_enum, default_value_t = OutputFormat::Text, global = true)]

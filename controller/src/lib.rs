@@ -34,5 +34,6 @@ pub mod terminal;
 #[cfg(test)]
 mod testing;
 pub mod timestamp;
+pub mod version;
 
 pub use ombre_api::schemas;

@@ -142,7 +142,7 @@ impl Server {
         writers.spawn(last_known::keep(self.local_folder, publisher, stop.clone()));
         writers.spawn(peers::run(Arc::clone(&store), stop.clone()));
         writers.spawn(audit.run(Arc::clone(&store), stop.clone()));
-        info!(address = %self.http.api.address()?, version = env!("CARGO_PKG_VERSION"), "listening");
+        info!(address = %self.http.api.address()?, version = crate::version::NUMBER, commit = crate::version::commit(), "listening");
         let servers = start_servers(&app, self.http, self.xds, &pushed, &clock);
         let elector = Elector {
             publisher: Arc::clone(&app.publisher),

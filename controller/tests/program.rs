@@ -186,6 +186,22 @@ impl Drop for Serving {
 }
 
 #[test]
+fn version_names_the_commit() {
+    let dir = dir_with(&[]);
+    let printed = |flag| text(&run(dir.path(), &[flag]).stdout);
+    let number = concat!("ombre ", env!("CARGO_PKG_VERSION"));
+    assert_eq!(printed("-V").trim(), number);
+    let long = printed("--version");
+    assert!(long.starts_with(number), "{long}");
+    let git = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.git");
+    if git.exists() && option_env!("OMBRE_COMMIT").is_none() {
+        let mut head = Command::new("git");
+        let head = text(&head.args(["rev-parse", "HEAD"]).output().unwrap().stdout);
+        assert_eq!(long.trim(), format!("{number} ({head:.7})"));
+    }
+}
+
+#[test]
 fn validate_says_what_is_in_a_good_policy() {
     let dir = dir_with(&[("policy.yaml", POLICY)]);
     let output = run(dir.path(), &["validate", "policy.yaml"]);

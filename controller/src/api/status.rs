@@ -22,11 +22,14 @@ use crate::policies::publish::{ActivePolicy, RejectedFile};
 use crate::releases::ReleaseSnapshot;
 use crate::schemas;
 use crate::timestamp;
+use crate::version;
 
 /// The controller as a whole.
 #[derive(Serialize, ToSchema)]
 pub struct Status {
     version: &'static str,
+    /// The abbreviated commit that the controller was built from. `null` if the build did not know it.
+    commit: Option<&'static str>,
     started_at: String,
     uptime_seconds: u64,
     ready: bool,
@@ -81,7 +84,8 @@ pub async fn status(
     let (status, snapshot) = (app.publisher.status(), app.releases.snapshot());
     let envoys = EnvoyView::all(&app, &principal);
     Json(Status {
-        version: env!("CARGO_PKG_VERSION"),
+        version: version::NUMBER,
+        commit: version::commit(),
         started_at: timestamp::text_of(app.started),
         uptime_seconds: app.started.elapsed().as_secs(),
         ready: status.active.is_some() && app.store.problem().is_none(),
