@@ -1,4 +1,5 @@
-# The policy of scenario.txt: a guarded release with an experiment, one that fails, and one without guards.
+# The policy of scenario.txt: a guarded release with an experiment, one that fails, one without guards, and an
+# experiment with goals.
 apiVersion: ombre/v1
 services:
   - name: shop
@@ -24,3 +25,17 @@ services:
     default: v1
     unit: [{ header: x-user-id }]
     rollout: { candidate: v2, weight: 5 }
+  - name: trial
+    routes: [{ name: trial, path: "/trial/{*rest}" }, { name: buy, path: /buy }]
+    versions: [{ name: v1, cluster: demo_v1 }]
+    default: v1
+    unit: [{ header: x-user-id }]
+    experiment:
+      experiment: price
+      groups:
+        - { name: control, weight: 40, features: { discount: "0" } }
+        - { name: low, weight: 40, features: { discount: "10" } }
+        - { name: high, weight: 20, features: { discount: "20" } }
+      goals:
+        - { name: purchase, route: buy }
+        - { name: revenue, event: order, value: sum }

@@ -1,6 +1,7 @@
 //! The compatibility gate: what a release offered still works, and what it stored opens whole. It uses only the program,
 //! HTTP, Envoy and PostgreSQL. `tests/compat/README.md` describes the fixtures.
 
+mod adoption;
 mod aliases;
 mod facts;
 mod fixtures;

@@ -21,6 +21,9 @@ use super::fixtures::{DUMP, output};
 /// Where the Envoys of 2df4c3a poll. `docs/upgrading.md` has them replace it with the socket.
 const API: &str = "socket_address: { address: 127.0.0.1, port_value: 8600 }";
 
+/// The filter in a release's configurations.
+pub(super) const WASM: &str = "target/ombre.wasm";
+
 pub(super) struct Installation {
     /// The controller, and commands that run beside the steps.
     pub(super) processes: Vec<Process>,
@@ -36,6 +39,16 @@ pub(super) struct Installation {
 impl Installation {
     /// Starts with the policy, state directory or dump in `dir`, and with a release's configuration of Envoy.
     pub(super) async fn start(dir: TempDir, config: &Path) -> Result<Self> {
+        Self::start_with(dir, fs::read_to_string(config)?, &binaries::wasm()?, "shop").await
+    }
+
+    /// The same with this filter, and with another name for the service of `/shop/a`.
+    pub(super) async fn start_with(
+        dir: TempDir,
+        config: String,
+        filter: &Path,
+        service: &str,
+    ) -> Result<Self> {
         let upstream = |version| Upstream::start(version, ([127, 0, 0, 1], 0).into());
         let upstreams = [
             upstream("v1").await?,
@@ -48,7 +61,7 @@ impl Installation {
             ..Faults::default()
         });
         let (api, listeners) = (Port::free()?, Listeners::free()?);
-        let mut config = completed(fs::read_to_string(config)?);
+        let mut config = completed(config);
         if serve_takes("--local-socket")? {
             config = config.replace(API, CONTROLLER);
         }
@@ -61,11 +74,14 @@ impl Installation {
             (9003, upstreams[0].address()),
             (9004, upstreams[2].address()),
         ] {
-            let [from, to] = [example, address.port()].map(|port| format!("port_value: {port} "));
-            config = config.replace(&from, &to);
+            for end in [' ', '\n'] {
+                let [from, to] =
+                    [example, address.port()].map(|port| format!("port_value: {port}{end}"));
+                config = config.replace(&from, &to);
+            }
         }
         let config = config
-            .replace("target/ombre.wasm", &binaries::wasm()?.to_string_lossy())
+            .replace(WASM, &filter.to_string_lossy())
             .replace("ombre-run", &dir.path().join("ombre-run").to_string_lossy());
         let mut started = Self {
             processes: Vec::new(),
@@ -77,12 +93,12 @@ impl Installation {
             dir,
         };
         started.envoy.ready().await?;
-        started.serve().await?;
+        started.serve(service).await?;
         Ok(started)
     }
 
     /// Starts the controller, and waits until Envoy runs its policy.
-    async fn serve(&mut self) -> Result<()> {
+    async fn serve(&mut self, service: &str) -> Result<()> {
         let (api, admin) = (self.api.address(), self.envoy.admin());
         let mut serve = format!(
             "serve --policy policy.yaml --state-dir state --listen {api} --envoy-admin http://{admin}"
@@ -95,7 +111,10 @@ impl Installation {
         self.spawn(&serve)?;
         eventually(SOON, "Envoy runs the policy", async || {
             self.processes.iter_mut().try_for_each(Process::check)?;
-            let release = self.request("GET /v1/services/shop")?.send().await?;
+            let release = self
+                .request(&format!("GET /v1/services/{service}"))?
+                .send()
+                .await?;
             release.error_for_status()?;
             let answer = self.ask("GET /shop/a").await?;
             ensure!(

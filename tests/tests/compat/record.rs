@@ -7,6 +7,7 @@ use std::{env, fs};
 use anyhow::Result;
 use ombre_tests::binaries;
 
+use super::adoption;
 use super::facts::EMPTY;
 use super::fixtures::{self, DUMP, TRANSCRIPT, Transcript, output};
 use super::installation::{Installation, serve_takes};
@@ -39,6 +40,7 @@ async fn record() -> Result<()> {
         transcript(&mut installation, "scenario.txt").await?;
         store(installation, &release.join("state-postgres.tar.gz")).await?;
     }
+    adoption::record(&release).await?;
     for earlier in fixtures::releases()?.iter().filter(|it| **it != release) {
         let dir = fixtures::unpack(&earlier.join("state.tar.gz"))?;
         let archive = release.join(format!("state-from-{}.tar.gz", fixtures::name(earlier)));
@@ -72,7 +74,10 @@ async fn store(mut installation: Installation, archive: &Path) -> Result<()> {
         let mut pg_dump = Command::new(binaries::postgres()?.with_file_name("pg_dump"));
         let dump = output(pg_dump.args(["--no-owner", &postgres.url()]))?;
         let host = output(Command::new("uname").arg("-n"))?;
-        let dump = dump.replace(&format!("\t{}:", host.trim()), "\tcontroller:");
+        let dump = ['\t', '\n'].iter().fold(dump, |dump, before| {
+            let name = format!("{before}{}:", host.trim());
+            dump.replace(&name, &format!("{before}controller:"))
+        });
         // These lines depend on the version of PostgreSQL.
         let versioned = [
             "--",
@@ -89,7 +94,14 @@ async fn store(mut installation: Installation, archive: &Path) -> Result<()> {
 
 fn pack(dir: &Path, transcript: &Transcript, archive: &Path) -> Result<()> {
     fs::write(dir.join(TRANSCRIPT), serde_json::to_vec_pretty(transcript)?)?;
-    let left_out = ["logs", "ombre-run", "admin-token", "*reserve*", "*-shm"];
+    let left_out = [
+        "logs",
+        "ombre-run",
+        "admin-token",
+        "*reserve*",
+        "*-shm",
+        "*.wasm",
+    ];
     let mut tar = Command::new("tar");
     tar.args(left_out.map(|name| format!("--exclude={name}")));
     tar.args(["--numeric-owner", "--owner=0", "--group=0", "-czf"]);

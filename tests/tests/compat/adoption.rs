@@ -1,0 +1,79 @@
+//! What a release's `ombre init` wrote keeps routing, with this build's filter and with the release's own.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use ombre_tests::{binaries, previous};
+
+use super::fixtures::{self, TRANSCRIPT, Transcript, output};
+use super::installation::{Installation, WASM};
+
+const FOLDER: &str = "init";
+const CONFIG: &str = "ombre-envoy.yaml";
+const POLICY: &str = "policy.yaml";
+/// The service that `init` makes of the weighted route.
+const SERVICE: &str = "demo";
+const STEPS: [&str; 2] = ["USERS /shop/a", "ASK GET /mail/a | status"];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn adopted_configurations_move_no_user() -> Result<()> {
+    let releases = fixtures::releases()?;
+    let adopted = releases.iter().filter(|path| path.join(FOLDER).exists());
+    let adopted: Vec<_> = adopted.collect();
+    ensure!(!adopted.is_empty(), "no release has the folder `{FOLDER}`");
+    for release in adopted {
+        let (folder, unpacked) = (release.join(FOLDER), tempfile::tempdir()?);
+        let released = unpacked.path().join("ombre.wasm");
+        previous::gunzip(&release.join("ombre.wasm.gz"), &released)?;
+        let recorded: Transcript = serde_json::from_slice(&fs::read(folder.join(TRANSCRIPT))?)?;
+        for filter in [binaries::wasm()?, released] {
+            let place = format!("{} with {}", folder.display(), filter.display());
+            let mut installation = start(&folder, &filter).await.context(place.clone())?;
+            for (step, facts) in &recorded {
+                let found = installation.step(step).await?.facts;
+                let missing = facts.difference(&found).next();
+                ensure!(missing.is_none(), "{place}: `{step}` lacks {missing:?}");
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Lets the release adopt `plain.yaml`, and records where each user goes.
+pub(super) async fn record(release: &Path) -> Result<()> {
+    let (folder, dir) = (release.join(FOLDER), tempfile::tempdir()?);
+    fs::copy(
+        fixtures::root().join("plain.yaml"),
+        dir.path().join("plain.yaml"),
+    )?;
+    let mut init = Command::new(binaries::ombre()?);
+    output(
+        init.args(["init", "--envoy-config", "plain.yaml"])
+            .current_dir(&dir),
+    )?;
+    fs::create_dir(&folder)?;
+    let absolute = format!("{}/", dir.path().canonicalize()?.display());
+    for name in [CONFIG, POLICY] {
+        let text = fs::read_to_string(dir.path().join(name))?;
+        let text = text.replace(&format!("{absolute}ombre.wasm"), WASM);
+        fs::write(folder.join(name), text.replace(&absolute, ""))?;
+    }
+    let mut installation = start(&folder, &binaries::wasm()?).await?;
+    let mut transcript = Transcript::new();
+    for step in STEPS {
+        transcript.push((step.to_owned(), installation.step(step).await?.facts));
+    }
+    Ok(fs::write(
+        folder.join(TRANSCRIPT),
+        serde_json::to_vec(&transcript)?,
+    )?)
+}
+
+async fn start(folder: &Path, filter: &Path) -> Result<Installation> {
+    let dir = tempfile::tempdir()?;
+    fs::copy(folder.join(POLICY), dir.path().join(POLICY))?;
+    let config = fs::read_to_string(folder.join(CONFIG))?;
+    Installation::start_with(dir, config, filter, SERVICE).await
+}
