@@ -15,7 +15,7 @@ use anyhow::{Context, Result, ensure};
 use generated::{FILTER, GATEWAY, Generated, ISTIO, example, init};
 use ombre_tests::client::Ask;
 use ombre_tests::upstream::Faults;
-use serde_json::{Value, json};
+use serde_json::json;
 use world::{BETA, CANDIDATE, SERVICE, STABLE, Setup, World};
 
 const USERS: usize = 100;
@@ -40,7 +40,7 @@ macro_rules! in_both_meshes {
 in_both_meshes!(
     routes_by_share_and_fails_open,
     ramps_and_fails_back,
-    missing_twin_holds_and_is_named,
+    missing_twin_fails_back_and_is_named,
     second_route_reuses_the_plugin
 );
 
@@ -154,28 +154,18 @@ async fn ramps_and_fails_back(mesh: &'static str) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the ramp has had its first share for longer than two steps take, and returns what `ombre status` prints.
-async fn held_status(world: &World) -> Result<String> {
+/// Waits until the candidate has lost its share, and returns what `ombre status` prints.
+async fn withdrawn_status(world: &World) -> Result<String> {
     let _load = world.load(&pages())?;
-    let misrouted = |release: &Value| {
-        let routes = release["judgement"]["breakdown"]["misrouted"].as_object();
-        routes
-            .into_iter()
-            .flatten()
-            .filter_map(|(_, count)| count.as_u64())
-            .sum::<u64>()
-    };
-    // A quarter of 200 requests a second.
-    let release = world
-        .release("many requests are misrouted", |it| misrouted(it) > 250)
+    world
+        .release("it fails back", |release| release["phase"] == "failed_back")
         .await?;
-    ensure!(release["share"] == 50, "{release:#}");
     Ok(String::from_utf8(
         world.controller.cli(&["status", SERVICE])?.output()?.stdout,
     )?)
 }
 
-async fn missing_twin_holds_and_is_named(mesh: &'static str) -> Result<()> {
+async fn missing_twin_fails_back_and_is_named(mesh: &'static str) -> Result<()> {
     let mut setup = judged(mesh)?;
     let routes = setup.generated.release["spec"]["routes"].as_array();
     let route = routes
@@ -191,7 +181,7 @@ async fn missing_twin_holds_and_is_named(mesh: &'static str) -> Result<()> {
             .iter()
             .all(|it| rule.to_string().contains(it))
     });
-    let status = held_status(&setup.start().await?).await?;
+    let status = withdrawn_status(&setup.start().await?).await?;
     let named = format!(
         "on the route {SERVICE}.{route}; where routes have twins, add the twin for candidate"
     );
@@ -200,11 +190,11 @@ async fn missing_twin_holds_and_is_named(mesh: &'static str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn new_gateway_rule_without_twins_holds() -> Result<()> {
+async fn new_gateway_rule_without_twins_fails_back() -> Result<()> {
     let mut setup = judged(GATEWAY)?;
     let rule = json!({ "matches": [{ "path": { "value": "/cart" } }], "backendRefs": [{ "name": STABLE, "port": 80 }] });
     setup.generated.rules()?.push(rule);
-    let status = held_status(&setup.start().await?).await?;
+    let status = withdrawn_status(&setup.start().await?).await?;
     ensure!(status.contains("add the twin for candidate"), "{status}");
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 mod counting;
 mod judging;
+mod unrouted;
 
 use ombre_tests::stack::{NO_PUSHES, Setup};
 

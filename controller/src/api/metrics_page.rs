@@ -209,7 +209,7 @@ impl MetricsPage {
         )?;
         out.counters(
             "release_trips",
-            "Automatic fail-backs, by trigger: outage, drift, sustained, score or guardrail",
+            "Automatic fail-backs, by trigger: outage, drift, sustained, score, guardrail or misrouted",
             for_each(all, "trigger", Trigger::VARIANTS, |release, trigger| {
                 count(&release.metrics.trips, trigger)
             }),

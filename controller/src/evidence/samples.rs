@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, RouteSamples};
+use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, RouteSamples, Samples};
 use ombre_release::samples::{CoverageMerge, Outcomes, Row, Sample};
 use ombre_release::settings::{EvidenceSource, Settings};
 
@@ -27,6 +27,7 @@ pub(crate) struct ReleaseCounters {
     routes: BTreeMap<String, CounterDeltas>,
     /// What filters have reported since the last tick.
     tallies: ReleaseTallies,
+    elsewhere: ReleaseTallies,
     copies: Copies,
     due: Moment,
 }
@@ -38,37 +39,49 @@ pub(crate) struct ClusterSamples {
 }
 
 impl ReleaseCounters {
-    /// The samples of a whole tick; `None` when the release is judged less often. An `early` look leaves the counters as
-    /// they are, so that the next tick has its requests too.
+    /// Adds the samples of a release to a tick, unless it is judged less often. An early look leaves the counters as they
+    /// are, so that the next tick has its requests too.
     pub(crate) fn tick(
         &mut self,
         (service, member): (&str, &Member),
         (scrapes, reported): (&Scrapes, Option<&Reported>),
-        early: bool,
+        all: &mut Samples,
         now: Moment,
-    ) -> Option<(ReleaseSamples, Option<Outcomes>)> {
+    ) {
         let spec = &member.spec;
         // Copies of requests never pass the filter.
         let shadow = member.release.decision().shadow;
-        let is_counted =
-            member.is_judged() && spec.settings.evidence.source == EvidenceSource::Filter;
-        let reported = reported.filter(|_| is_counted && shadow == Share::ZERO);
-        match reported {
-            Some(reported) => self.tallies.add(service, spec, reported),
-            None => self.tallies = ReleaseTallies::default(),
+        let reported = reported.filter(|_| member.is_judged() && shadow == Share::ZERO);
+        if let Some(reported) = reported {
+            self.tallies.add(service, spec, reported);
+            self.elsewhere.add_elsewhere(service, spec, reported);
+        } else {
+            (self.tallies, self.elsewhere) = Default::default();
         }
-        if early {
-            let look = || self.clone().since_last(spec, scrapes, reported);
-            return member.is_judged().then(look);
-        }
-        let interval = spec.settings.evidence.interval;
-        if now.after(Millis::new(interval.get() / EARLY)) < self.due {
-            return None;
-        }
-        self.due = now.after(interval);
-        let (samples, outcomes) = self.since_last(spec, scrapes, reported);
-        self.copies = self.copies.after(shadow, &samples, scrapes);
-        Some((samples, outcomes))
+        let evidence = &spec.settings.evidence;
+        let judged = reported.filter(|_| evidence.source == EvidenceSource::Filter);
+        let is_due = now.after(Millis::new(evidence.interval.get() / EARLY)) >= self.due;
+        let (samples, outcomes) = if all.early && member.is_judged() {
+            self.clone().since_last(spec, scrapes, judged)
+        } else if !all.early && is_due {
+            self.due = now.after(evidence.interval);
+            let (samples, outcomes) = self.since_last(spec, scrapes, judged);
+            self.copies = self.copies.after(shadow, &samples, scrapes);
+            if reported.is_some() && judged.is_none() {
+                let unjudged = std::mem::take(&mut self.tallies).into_outcomes(spec);
+                all.unjudged.insert(service.to_owned(), unjudged);
+            }
+            let elsewhere = std::mem::take(&mut self.elsewhere).into_outcomes(spec);
+            if elsewhere != Outcomes::default() {
+                all.elsewhere.insert(service.to_owned(), elsewhere);
+            }
+            (samples, outcomes)
+        } else {
+            return;
+        };
+        all.releases.insert(service.to_owned(), samples);
+        all.outcomes
+            .extend(outcomes.map(|outcomes| (service.to_owned(), outcomes)));
     }
 
     /// What Envoy's statistics cannot show of the release, and how to change that.

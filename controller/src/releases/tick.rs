@@ -7,14 +7,14 @@ use ombre_plan::document::Revision;
 use ombre_release::breaker::ClusterChange;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Member, Samples};
-use ombre_release::settings::{Evidence, Settings};
+use ombre_release::settings::{Evidence, EvidenceSource, Settings};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tracing::info;
 
 use super::{BusEvent, Engine, confirmations};
 use crate::clock::wall;
-use crate::evidence::collector::Collected;
+use crate::evidence::collector::{Collected, FILTER};
 use crate::evidence::outcomes::Reported;
 use crate::evidence::samples::by_cluster;
 use crate::evidence::scrape::{ScrapeRequest, Scrapes};
@@ -32,6 +32,12 @@ impl Engine {
     pub(super) async fn tick(&mut self, collected: Collected) -> Duration {
         let is_early = self.sampler.answered();
         self.sources = collected.sources;
+        // Reports that only show how Envoy routes are no source of evidence.
+        let reads_reports = self.fleet.members().any(|(_, member)| {
+            member.is_judged() && member.spec.settings.evidence.source == EvidenceSource::Filter
+        });
+        self.sources
+            .retain(|source| reads_reports || source.url != FILTER);
         // Before anything is judged, so that no step is taken without a look at every Envoy.
         let envoys = self.envoys.list();
         let reported = collected.reported.as_ref();
@@ -109,14 +115,7 @@ impl Engine {
             let confirmed = confirmed.map(|share| (service.to_owned(), share));
             samples.confirmed.extend(confirmed);
             let counters = &mut runtime.counters;
-            if let Some((totals, outcomes)) =
-                counters.tick((service, member), (scrapes, reported), early, now)
-            {
-                samples.releases.insert(service.to_owned(), totals);
-                samples
-                    .outcomes
-                    .extend(outcomes.map(|it| (service.to_owned(), it)));
-            }
+            counters.tick((service, member), (scrapes, reported), &mut samples, now);
         }
         if !early {
             let mut settings = Settings::default();

@@ -44,7 +44,8 @@ impl ClusterNaming {
             {
                 Destination::NoBackend
             }
-            (None, _) | (_, 0) => Destination::Elsewhere,
+            (_, 0) => Destination::Nowhere,
+            (None, _) => Destination::Elsewhere,
             (Some(false), _) => Destination::OtherVersion,
             (Some(true), 1) => Destination::Chosen,
             (Some(true), _) => Destination::Retried,

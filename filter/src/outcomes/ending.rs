@@ -37,8 +37,17 @@ pub(super) enum Destination {
     NoBackend,
     /// To another version of the service, or by a route that does not name its version.
     OtherVersion,
-    /// To no version: another filter answered, or Envoy has a route of its own for it.
+    /// To a cluster of no version: by a route of Envoy's own, or by one that still names a retired version.
     Elsewhere,
+    /// To no cluster that answered the client: Envoy or another filter did, or Envoy followed an internal redirect.
+    Nowhere,
+}
+
+impl Destination {
+    /// Whether the route led outside the service, which includes a cluster that Envoy does not have.
+    pub(super) fn is_outside(self, flags: u64) -> bool {
+        self == Self::Elsewhere || flags & NO_CLUSTER != 0
+    }
 }
 
 /// The head of a response.
@@ -112,7 +121,7 @@ pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -
     match destination {
         _ if has(NO_CLUSTER) => return Some(Ending::Unreachable),
         Destination::NoBackend => return Some(Ending::Unreachable),
-        Destination::Elsewhere => return None,
+        Destination::Elsewhere | Destination::Nowhere => return None,
         Destination::OtherVersion => return Some(Ending::Misrouted),
         Destination::Chosen | Destination::Retried => {}
     }
@@ -135,7 +144,7 @@ pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -
 
 #[cfg(test)]
 mod tests {
-    use Destination::{Chosen, Elsewhere, OtherVersion, Retried};
+    use Destination::{Chosen, Elsewhere, Nowhere, OtherVersion, Retried};
     use Ending::{Abandoned, Broken, Misrouted, NotFound, Ok, ServerError, TimedOut, Unreachable};
 
     use super::*;
@@ -175,8 +184,9 @@ mod tests {
             (Retried, page(200), 0, Some(Ending::Retried)),
             (Retried, page(503), refused, Some(Unreachable)),
             (OtherVersion, page(200), 0, Some(Misrouted)),
-            (Elsewhere, page(403), 0, None),
-            (Elsewhere, page(503), 0x100_0000, Some(Unreachable)),
+            (Elsewhere, page(500), 0, None),
+            (Nowhere, page(403), 0, None),
+            (Nowhere, page(503), 0x100_0000, Some(Unreachable)),
         ] {
             assert_eq!(
                 ending(destination, head, flags),

@@ -104,10 +104,17 @@ impl Recorder {
             return;
         };
         let flags = host.number(ExchangeNumber::ResponseFlags);
-        let ending = match open.response {
-            Some(response) => ending(response.destination, Some(response.head), flags),
-            None => ending(open.destination(host, None, &mut self.buffer), None, flags),
+        let destination = match open.response {
+            Some(response) => response.destination,
+            // An internal redirect: the cluster is already that of the new stream, which is counted by itself.
+            None if flags == 0 => Destination::Nowhere,
+            None => open.destination(host, None, &mut self.buffer),
         };
+        let head = open.response.map(|response| response.head);
+        let ending = ending(destination, head, flags);
+        if destination.is_outside(flags) {
+            open.request.count_elsewhere(&mut self.ended, ending);
+        }
         let is_news = |it: &Ending| !open.is_counted || it.is_failure() && *it != Ending::Retried;
         if let Some(ending) = ending.filter(is_news) {
             open.count(&mut self.ended, &mut self.observer, ending, host.now_us());

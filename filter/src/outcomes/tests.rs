@@ -1,6 +1,6 @@
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
-use ombre_plan::outcomes::{Batch, CountedRequest, Ending, Report};
+use ombre_plan::outcomes::{Batch, CountedRequest, Ending, Report, elsewhere_of};
 use ombre_plan::switches::Switches;
 
 use super::*;
@@ -22,6 +22,7 @@ services:
     degrade: {}
 ";
 const PERIOD: Option<Duration> = Some(Duration::from_millis(500));
+const CLIENT_GONE: u64 = 0x4000;
 const CUT_OFF: u64 = 0x80_0000;
 
 /// A request with these headers under a policy, if it is counted.
@@ -53,7 +54,9 @@ fn answer(recorder: &mut Recorder, host: &FakeHost, status: &'static str, kind: 
 
 /// The ending of each request, with the lower edge of its latency in milliseconds.
 fn endings(batch: &Batch) -> Vec<(Ending, Option<u64>)> {
-    let outcomes = batch.service("shop").flat_map(|(.., it)| it.outcomes());
+    let versions = batch.service("shop");
+    let versions = versions.filter(|(name, ..)| ["v1", "v2", "v3"].contains(name));
+    let outcomes = versions.flat_map(|(.., tally)| tally.outcomes());
     let each = outcomes.flat_map(|(outcome, count)| {
         let latency = outcome.latency.map(|it| it.range(800_000).start / 1000);
         std::iter::repeat_n((outcome.ending, latency), count as usize)
@@ -67,7 +70,7 @@ fn only_judged_services_are_counted() {
     let unjudged = POLICY.replace("degrade: {}", "");
     let counted = [POLICY, &by_statistics, &unjudged]
         .map(|policy| begin(policy, &[], &mut Recorder::default(), &FakeHost::default()));
-    assert_eq!(counted, [true, false, false]);
+    assert_eq!(counted, [true, true, false]);
 }
 
 #[test]
@@ -122,12 +125,37 @@ fn backend_header_stands_for_the_cluster() {
             (ExchangeText::Header("x-ombre-backend"), backend),
             (ExchangeText::Cluster, cluster),
         ]);
-        if !status.is_empty() {
+        if status.is_empty() {
+            host.flags.set(CLIENT_GONE);
+        } else {
             recorder.on_response_headers(&host, 1);
         }
         recorder.on_end(&host, 1);
         let found = endings(&recorder.take(0));
         assert_eq!(found.first().map(|it| it.0), expected, "{name}");
+    }
+}
+
+#[test]
+fn requests_that_leave_the_service_are_noted_apart() {
+    let (version, apart, no_cluster) = ("v1", &*elsewhere_of("v1"), 0x100_0000);
+    for (name, cluster, attempts, flags, expected) in [
+        ("its version", "shop_v1", 1, CLIENT_GONE, &[version][..]),
+        ("another version", "shop_v2", 1, CLIENT_GONE, &[version]),
+        ("no version", "retired", 1, CLIENT_GONE, &[apart]),
+        ("not forwarded", "retired", 0, CLIENT_GONE, &[]),
+        ("internal redirect", "retired", 1, 0, &[]),
+        ("missing cluster", "", 0, no_cluster, &[version, apart]),
+    ] {
+        let (mut recorder, host) = (Recorder::default(), FakeHost::default());
+        begin(POLICY, &[], &mut recorder, &host);
+        host.attempts.set(Some(attempts));
+        host.flags.set(flags);
+        host.texts.replace(vec![(ExchangeText::Cluster, cluster)]);
+        recorder.on_end(&host, 1);
+        let batch = recorder.take(0);
+        let found: Vec<_> = batch.service("shop").map(|(name, ..)| name).collect();
+        assert_eq!(found, expected, "{name}");
     }
 }
 

@@ -11,7 +11,7 @@ mod tally;
 
 pub use batch::Batch;
 pub(crate) use counted::CountingPlan;
-pub use counted::{CountedRequest, CountedService, CountedVersion, build_tag};
+pub use counted::{CountedRequest, CountedService, CountedVersion, build_tag, elsewhere_of};
 pub use ending::Ending;
 pub use latency::Latency;
 pub use outcome::{Fingerprint, Outcome};

@@ -264,7 +264,7 @@ impl EvidenceStage {
                 .routes
                 .checks(settings, self.service.is_settled(Side::Candidate, now)),
             outliers: self.units.outliers(),
-            misrouted: self.routes.misrouted(),
+            misrouted: BTreeMap::new(),
         })
     }
 

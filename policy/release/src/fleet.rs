@@ -11,6 +11,7 @@ mod judging;
 mod member;
 mod permits;
 mod reconcile;
+mod routing;
 mod samples;
 
 use std::collections::BTreeMap;
@@ -278,6 +279,7 @@ impl Fleet {
             unseen: circumstances.unseen,
             outside: Outside {
                 hosts: member.hosts.evidence(self.hosts.get(service).copied()),
+                routing: member.routing.routing(),
                 ..member.outside(circumstances.outside, circumstances.now)
             },
         };

@@ -251,7 +251,7 @@ impl Judge {
     }
 
     /// A judgement with the windows' counts, before any trigger is checked.
-    fn account(&self, at: Moment, outage_tick: Option<OutageCheck>) -> Judgement {
+    pub(crate) fn account(&self, at: Moment, outage_tick: Option<OutageCheck>) -> Judgement {
         let evidence = &self.settings.evidence;
         let (span, candidate) =
             self.candidate

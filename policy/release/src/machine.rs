@@ -44,7 +44,7 @@ pub use hold::{Hold, HoldContext};
 pub use phase::{
     AbortReason, Cause, FailBack, Origin, Phase, PhaseName, ResumeTo, Turn, WriteOwner,
 };
-pub use reach::{Blame, Contact, HostEvidence, HostStatus, MissingHosts, Reach};
+pub use reach::{Blame, Contact, HostEvidence, HostStatus, MissingHosts, Reach, Routing};
 pub(crate) use restart::OLDEST_EVIDENCE;
 pub use rules::{MovePolicy, Ramp, RolloutQuorum, ShadowStep};
 pub use state::{Pause, PendingEdit, Release, StableFailed, StepTime, Unconfirmed};

@@ -27,6 +27,8 @@ pub enum Trigger {
     Score,
     /// A value that another system measures is beyond its limit.
     Guardrail,
+    /// Envoy sends the candidate's requests to another cluster.
+    Misrouted,
 }
 
 #[cfg(test)]

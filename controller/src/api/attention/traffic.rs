@@ -57,7 +57,7 @@ impl<'s> ServiceRequests<'s> {
         });
         let VersionTraffic { version, share, .. } = skipped?;
         let text = format!(
-            "{service}: {version} has {share} of the users and got none of {requests} requests in the last minute: perhaps no route matches them; `ombre explain URL` shows where a request goes"
+            "{service}: {version} has {share} of the users and got none of {requests} requests in the last minute: perhaps Envoy does not route to it (run `ombre init` again, and reload Envoy), or no route of the policy matches them (`ombre explain URL` shows where a request goes)"
         );
         Some(Attention::new(service, text))
     }

@@ -1,6 +1,6 @@
 //! From the tallies of all Envoys to the rows by which a release is judged.
 
-use ombre_plan::outcomes::{Fingerprint, NamedUnits, Outcome, Tally, build_tag};
+use ombre_plan::outcomes::{Fingerprint, NamedUnits, Outcome, Tally, build_tag, elsewhere_of};
 use ombre_release::fleet::ReleaseSpec;
 use ombre_release::samples::{Bin, Outcomes, Row};
 
@@ -19,13 +19,32 @@ pub(in crate::evidence) struct ReleaseTallies {
 impl ReleaseTallies {
     /// Adds the requests of this service. Those of an earlier build of the candidate say nothing about this one.
     pub(in crate::evidence) fn add(&mut self, service: &str, spec: &ReleaseSpec, new: &Reported) {
+        self.add_named(service, spec, new, str::to_owned);
+    }
+
+    /// The same for the requests that Envoy routed outside the service.
+    pub(in crate::evidence) fn add_elsewhere(
+        &mut self,
+        service: &str,
+        spec: &ReleaseSpec,
+        new: &Reported,
+    ) {
+        self.add_named(service, spec, new, elsewhere_of);
+    }
+
+    fn add_named(
+        &mut self,
+        service: &str,
+        spec: &ReleaseSpec,
+        new: &Reported,
+        name: fn(&str) -> String,
+    ) {
         let attempt = &spec.attempt;
+        let (candidate, stable) = (name(&attempt.candidate), name(&attempt.stable));
         for (version, build, tally) in new.batch.service(service) {
-            if version == attempt.stable {
+            if version == stable {
                 self.stable.merge(tally);
-            } else if version == attempt.candidate
-                && build == build_tag(attempt.build_id.as_deref())
-            {
+            } else if version == candidate && build == build_tag(attempt.build_id.as_deref()) {
                 self.candidate.merge(tally);
             }
         }

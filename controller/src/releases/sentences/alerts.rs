@@ -3,7 +3,7 @@
 use ombre_release::evidence::Concern;
 use ombre_release::fleet::{Attempt, Member};
 use ombre_release::judge::{Assessment, Judgement};
-use ombre_release::machine::{AbortReason, Alert, Phase};
+use ombre_release::machine::{AbortReason, Alert, Phase, Routing};
 
 use super::{command, details};
 
@@ -71,7 +71,7 @@ pub(in crate::releases) fn alert(
             "a route is clearly worse with {candidate}, so its ramp is on hold: {promote} if that is intended, or {rollback}"
         ),
         Alert::Concern(Concern::Misrouted) => format!(
-            "{candidate} does not get all of its requests, so its ramp is on hold: make Envoy's routes follow the filter's decision"
+            "{candidate} does not get all of its requests, so its ramp is on hold and it cannot be promoted: make Envoy's routes follow the filter's decision"
         ),
         Alert::FaultFollowed => format!(
             "the fault followed its users to {stable}, so {candidate} did not cause it, and the fail-back does not count as a trip: {promote} tries {candidate} again now"
@@ -117,9 +117,25 @@ pub(in crate::releases) fn concerns(service: &str, member: &Member) -> Vec<Strin
         member.judgement.as_ref(),
     );
     let alerts = member.concerns().map(Alert::Concern);
-    alerts
-        .map(|it| alert_in_full(it, service, release, judgement))
-        .collect()
+    let alerts = alerts.map(|alert| alert_in_full(alert, service, release, judgement));
+    alerts.chain(unrouted(service, member)).collect()
+}
+
+/// Why a candidate cannot be promoted, where no concern says so.
+fn unrouted(service: &str, member: &Member) -> Option<String> {
+    let (candidate, cluster) = (&member.attempt.candidate, &member.spec.candidate_cluster);
+    let fix = details::missing_route(candidate);
+    match (member.release.reach.routing, &member.release.phase) {
+        _ if !member.is_judged() => None,
+        (Routing::Misrouted, Phase::FailedBack { .. } | Phase::Suspect { .. }) => Some(format!(
+            "Envoy does not route the requests for {candidate} to `{cluster}`; {fix}. Then {} tries {candidate} again",
+            command("promote", service)
+        )),
+        (Routing::Silent, _) => Some(format!(
+            "`{cluster}` has had none of the requests that the share of {candidate} should bring, so {candidate} cannot be promoted. Unless too few users send requests, Envoy does not route to it; {fix}"
+        )),
+        (Routing::Follows | Routing::Misrouted, _) => None,
+    }
 }
 
 /// Why a fail-back was aborted, after `because`.

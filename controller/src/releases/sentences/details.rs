@@ -195,13 +195,22 @@ fn outlier(outlier: &Outlier, attempt: &Attempt) -> String {
     )
 }
 
-fn misrouted(breakdown: &Breakdown, attempt: &Attempt) -> Option<String> {
+/// What Envoy lacks when it does not route to a candidate, and the fix.
+pub(super) fn missing_route(candidate: &str) -> String {
+    format!(
+        "where routes have twins, add the twin for {candidate}, and otherwise its key in the cluster specifier or its cluster: run `ombre init` again, and reload Envoy"
+    )
+}
+
+pub(super) fn misrouted(breakdown: &Breakdown, attempt: &Attempt) -> Option<String> {
     let routes = breakdown.misrouted.iter();
     let routes = routes.map(|(route, count)| format!("{count} {}", on_route(route)));
     let routes = routes.collect::<Vec<_>>().join(", ");
     let candidate = &attempt.candidate;
-    (!routes.is_empty())
-        .then(|| format!("requests for {candidate} were misrouted to another cluster: {routes}; where routes have twins, add the twin for {candidate}"))
+    (!routes.is_empty()).then(|| {
+        let fix = missing_route(candidate);
+        format!("requests for {candidate} were misrouted to another cluster: {routes}; {fix}")
+    })
 }
 
 fn undecided(breakdown: &Breakdown, attempt: &Attempt) -> Option<String> {

@@ -36,6 +36,7 @@ impl Evidence<'_> {
             (Trigger::Drift, self.drift()),
             (Trigger::Score, self.score()),
             (Trigger::Guardrail, self.guardrail()),
+            (Trigger::Misrouted, self.misrouted()),
         ];
         let fired = self.judgement.fired.map(|(trigger, _)| trigger);
         let mut clauses = clauses.into_iter();
@@ -78,7 +79,13 @@ impl Evidence<'_> {
     /// What to add to a count of errors.
     fn kinds(self) -> String {
         let kinds = self.judgement.breakdown.as_ref().and_then(details::kinds);
-        kinds.map_or_else(String::new, |kinds| format!("; {kinds}"))
+        // Requests for a cluster that Envoy lacks fail as unreachable.
+        let clauses = kinds.into_iter().chain(self.misrouted());
+        clauses.map(|clause| format!("; {clause}")).collect()
+    }
+
+    fn misrouted(self) -> Option<String> {
+        details::misrouted(self.judgement.breakdown.as_ref()?, self.attempt)
     }
 
     fn outage(self) -> Option<String> {

@@ -17,6 +17,12 @@ pub(super) fn lack(release: &Release) -> Option<&'static str> {
 pub(super) fn held(service: &str, member: &Member) -> String {
     let (candidate, cluster) = (&member.attempt.candidate, &member.spec.candidate_cluster);
     let lack = lack(&member.release).unwrap_or("it has no healthy host");
+    let status = member.release.reach.missing.map(|missing| missing.status);
+    if status == Some(HostStatus::NoCluster) {
+        return format!(
+            "{candidate} gets no higher share, because {lack}. This ends by itself when `{cluster}` has a healthy host: add the cluster, run `ombre init` again, and reload Envoy"
+        );
+    }
     format!(
         "{candidate} gets no higher share, because {lack}. This ends by itself when `{cluster}` has a healthy host; `ombre set-weight {service} PERCENT --reason WHY` overrules it"
     )

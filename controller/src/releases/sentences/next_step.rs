@@ -230,7 +230,7 @@ fn held_step(member: &Member, holds: &[Hold], around: &Surroundings<'_>) -> Opti
                 "when the statistics of every Envoy are read, or by `ombre promote`"
             }
             Hold::Evidence => match member.concerns().next()? {
-                Concern::Misrouted => "when no requests are misrouted, or by `ombre promote`",
+                Concern::Misrouted => "when no requests are misrouted",
                 Concern::Route => "when all of its routes do well, or by `ombre promote`",
                 Concern::Users => "when all of its users do well, or by `ombre promote`",
             },

@@ -1,22 +1,21 @@
-//! Which services the filter counts: those that are judged by it.
+//! Which services the filter counts: those that are judged. Where statistics are the evidence, only the filter can tell
+//! that Envoy does not route to the candidate.
 
 use std::time::Duration;
 
 use ombre_plan::outcomes::{CountedService, CountedVersion, build_tag};
 use ombre_plan::plan::PlanBuilder;
-use ombre_release::settings::EvidenceSource;
 
 use crate::policy::Service;
 
 /// The longest time between two reports, in milliseconds.
 const RAREST: u64 = 500;
 
-/// Lets filters count this service, if it is judged by them. Call it before the service is added.
+/// Lets filters count this service, if it is judged. Call it before the service is added.
 pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
     // Between releases `degrade` has nothing to judge.
     let degrade = service.rollout.as_ref().and(service.degrade.as_ref());
-    let settings = degrade.map(|degrade| &degrade.settings);
-    let Some(settings) = settings.filter(|it| it.evidence.source == EvidenceSource::Filter) else {
+    let Some(settings) = degrade.map(|degrade| &degrade.settings) else {
         return;
     };
     let versions = service.versions.iter().map(|version| CountedVersion {

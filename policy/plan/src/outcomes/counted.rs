@@ -58,6 +58,12 @@ pub fn build_tag(build_id: Option<&str>) -> u32 {
     build_id.map_or(0, |id| xxh64(id.as_bytes(), 0) as u32)
 }
 
+/// The name under which a report has the requests for a version that Envoy routed outside its service. No version has
+/// such a name, so earlier controllers skip these requests, whereas they reject a report with an unknown [`Ending`].
+pub fn elsewhere_of(version: &str) -> String {
+    [version, " elsewhere"].concat()
+}
+
 impl CountingPlan {
     pub(crate) fn add(&mut self, number: usize, service: CountedService, period: Duration) {
         self.services.resize(number, None);
@@ -111,6 +117,23 @@ impl CountedRequest {
             latency: is_answer.then(|| Latency::new(micros, service.limit)),
         };
         batch.add((&service.name, &version.name, version.build), &outcome);
+    }
+
+    /// Notes that Envoy routed it to a cluster of no version, apart from the version's requests. `ending` is how it
+    /// counts among those, if it does: a request for a cluster that Envoy lacks is unreachable.
+    pub fn count_elsewhere(&self, batch: &mut Batch, ending: Option<Ending>) {
+        let Some((service, version)) = self.service.as_ref().zip(self.version()) else {
+            return;
+        };
+        let outcome = Outcome {
+            route: &self.route,
+            decided: self.decided,
+            unit: self.unit,
+            ending: ending.unwrap_or(Ending::Misrouted),
+            latency: None,
+        };
+        let name = elsewhere_of(&version.name);
+        batch.add((&service.name, &name, version.build), &outcome);
     }
 
     fn version(&self) -> Option<&CountedVersion> {

@@ -34,7 +34,7 @@ pub enum Ending {
     Unreachable,
     /// The client gave up, or is still waiting after a long time. Clients do that to healthy versions too.
     Abandoned,
-    /// Envoy sent it to the cluster of another version than the chosen one. It counts for neither.
+    /// Envoy sent it to another cluster than that of the chosen version. It counts for no version.
     Misrouted,
 }
 

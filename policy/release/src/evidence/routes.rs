@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::hits::{Hits, Symptom, fading};
 use super::tick::{Side, Sides, TickRows};
 use crate::duration::{Millis, Moment};
-use crate::samples::{Ending, Row};
+use crate::samples::Row;
 use crate::settings::Settings;
 use crate::triggers::relative::is_lower;
 use crate::wilson;
@@ -51,8 +51,6 @@ pub(super) struct Routes {
 #[derive(Debug, Clone, Default)]
 struct Route {
     hits: Sides<[Hits; 2]>,
-    /// When a request for the candidate last went to another cluster, and how many have since there was a pause.
-    misrouted: Option<(Moment, u64)>,
 }
 
 impl Routes {
@@ -74,11 +72,6 @@ impl Routes {
                     let hits = Hits::of(row).warming(tick.is_warming(side));
                     route.hits[side] = route.hits[side].map(|sum| sum + hits);
                 }
-                let misrouted = row.count(|it| it == Ending::Misrouted);
-                if side == Side::Candidate && misrouted > 0 {
-                    let before = route.misrouted.map_or(0, |(_, count)| count);
-                    route.misrouted = Some((tick.now, before.saturating_add(misrouted)));
-                }
             }
         }
     }
@@ -97,11 +90,8 @@ impl Routes {
                     *hits = *hits * (kept / hits.requests).max(quickly).min(slowly);
                 }
             }
-            route
-                .misrouted
-                .take_if(|it| now.since(it.0) >= evidence.longest);
             let requests = route.hits.candidate[1].requests + route.hits.stable[1].requests;
-            requests > 0.1 || route.misrouted.is_some()
+            requests > 0.1
         });
     }
 
@@ -124,17 +114,9 @@ impl Routes {
         checks
     }
 
-    /// By route, the requests for the candidate that went to another cluster lately.
-    pub(super) fn misrouted(&self) -> BTreeMap<String, u64> {
-        let routes = self.routes.iter();
-        let found = routes.filter_map(|(name, route)| Some((route.misrouted?.1, name)));
-        let found = found.take(MOST.1);
-        found.map(|(count, name)| (name.clone(), count)).collect()
-    }
-
     pub(super) fn forget_candidate(&mut self) {
         for route in self.routes.values_mut() {
-            (route.hits.candidate, route.misrouted) = Default::default();
+            route.hits.candidate = Default::default();
         }
     }
 }

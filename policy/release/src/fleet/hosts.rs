@@ -108,7 +108,8 @@ impl HostCounts {
         let is_reason = match trigger {
             Trigger::Outage => self.failed > 0,
             Trigger::Sustained | Trigger::Score => failed > allowed,
-            _ => false,
+            Trigger::Misrouted => return Blame::Routing,
+            Trigger::Drift | Trigger::Guardrail => false,
         };
         match is_reason && is_most {
             true => Blame::Unreachable,

@@ -27,9 +27,12 @@ impl Member {
             stable: it.stable.as_slice(),
         });
         let rows = rows.unwrap_or_default();
-        let mut judgement = match all.early {
-            true => self.judge_early(totals(samples), rows, now)?,
-            false => self.judge_tick(samples, rows, all, now)?,
+        let mut judgement = if all.early {
+            self.judge_early(totals(samples), rows, now)?
+        } else {
+            self.routing
+                .observe(service, all, &self.release, &self.spec, now);
+            self.judge_tick(samples, rows, all, now)?
         };
         self.explain(&mut judgement);
         let assessment = judgement.assessment;
@@ -89,6 +92,10 @@ impl Member {
         let settings = &self.spec.settings;
         self.critical
             .judge(critical, &self.stage, settings, now, trial);
+        if self.routing.fires() {
+            let judgement = of_all.unwrap_or_else(|| self.judge.account(now, None));
+            of_all = Some(judgement.fired_by(Trigger::Misrouted, settings.limits.errors));
+        }
         let fired = self.guardrails.fired(&self.spec.rules.guardrails, now);
         let fired = fired.filter(|_| self.release.phase.share() > Share::ZERO);
         // A guardrail speaks with the evidence of all requests: a critical route may say something more urgent.
@@ -141,6 +148,10 @@ impl Member {
         let (at, settings) = (self.ticked, &self.spec.settings);
         let route = judgement.route.as_deref();
         judgement.breakdown = self.stage.breakdown(route, (at, judgement.span), settings);
+        let misrouted = self.routing.misrouted();
+        if !misrouted.is_empty() {
+            judgement.breakdown.get_or_insert_default().misrouted = misrouted;
+        }
         let is_held = judgement.concerns().next().is_some();
         match &mut judgement.assessment {
             Assessment::Quiet(confidence) if is_held => *confidence = Confidence::Open,
@@ -166,6 +177,7 @@ impl Member {
         self.judge.forget();
         self.whole.forget();
         self.stage.forget_candidate();
+        self.routing.forget_candidate();
         self.critical = CriticalRoutes::default();
         self.judgement = None;
     }

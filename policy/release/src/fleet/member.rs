@@ -7,6 +7,7 @@ use ombre_plan::share::Share;
 use super::concerns::ConcernAlerts;
 use super::critical::CriticalRoutes;
 use super::hosts::HostWatch;
+use super::routing::RoutingWatch;
 use super::{Attempt, ReleaseSpec};
 use crate::breaker::Watched;
 use crate::duration::Moment;
@@ -40,6 +41,7 @@ pub struct Member {
     pub(super) guardrails: Guardrails,
     pub(super) ticked: Moment,
     pub(super) hosts: HostWatch,
+    pub(super) routing: RoutingWatch,
     /// Whether the stable version had requests when all of them were judged last.
     pub(super) stable_serves: bool,
     /// Why it does not fail back although a trigger fired.
@@ -68,6 +70,7 @@ impl Member {
             judgement: None,
             ticked: now,
             hosts: HostWatch::default(),
+            routing: RoutingWatch::default(),
             stable_serves: false,
             deferred: None,
         }

@@ -20,6 +20,13 @@ pub struct Samples {
     /// By service, the details of those requests that filters counted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub outcomes: BTreeMap<String, Outcomes>,
+    /// The same for services that statistics judge. These requests only show how Envoy routes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unjudged: BTreeMap<String, Outcomes>,
+    /// By service, the requests that Envoy routed to a cluster of no version. Only the unreachable ones, whose cluster Envoy
+    /// lacks, are also in the totals.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub elsewhere: BTreeMap<String, Outcomes>,
     /// By service, what is known of the hosts of its candidate.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hosts: BTreeMap<String, HostStatus>,

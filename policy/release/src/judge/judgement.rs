@@ -98,9 +98,19 @@ impl Judgement {
         self.breakdown.iter().flat_map(Breakdown::concerns)
     }
 
-    /// Lets a guardrail ask for a fail-back, unless the requests themselves say more: that the candidate fails, or that the
-    /// stable version does, with more errors than the limit allows.
+    /// Lets a guardrail ask for a fail-back.
     pub(crate) fn broken_by(self, guardrail: &GuardrailStatus, limit: f64) -> Self {
+        let judgement = self.fired_by(Trigger::Guardrail, limit);
+        let has_fired = judgement.assessment == Assessment::Fired(Trigger::Guardrail);
+        Self {
+            guardrail: has_fired.then(|| guardrail.clone()),
+            ..judgement
+        }
+    }
+
+    /// Lets a trigger that reads no window ask for a fail-back, unless the requests themselves say more: that the candidate
+    /// fails, or that the stable version does, with more errors than the limit allows.
+    pub(crate) fn fired_by(self, trigger: Trigger, limit: f64) -> Self {
         let (candidate, stable) = (self.candidate.error_counts(), self.stable.error_counts());
         let stable_fails = stable.0 as f64 > limit * stable.1 as f64;
         let says_less = matches!(
@@ -111,9 +121,8 @@ impl Judgement {
             return self;
         }
         Self {
-            assessment: Assessment::Fired(Trigger::Guardrail),
-            fired: Some((Trigger::Guardrail, Comparison::Worse)),
-            guardrail: Some(guardrail.clone()),
+            assessment: Assessment::Fired(trigger),
+            fired: Some((trigger, Comparison::Worse)),
             ..self
         }
     }
@@ -123,7 +132,7 @@ impl Judgement {
     #[must_use]
     pub fn is_certain(&self, is_probed: bool) -> bool {
         match self.fired {
-            Some((Trigger::Outage, Comparison::Worse)) => true,
+            Some((Trigger::Outage | Trigger::Misrouted, Comparison::Worse)) => true,
             Some((Trigger::Outage, Comparison::Thin)) => is_probed,
             _ => false,
         }

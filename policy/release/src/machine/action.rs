@@ -129,6 +129,10 @@ pub enum CommandRefusal {
         "the release is {phase} at {share} now, and the command was given for another state; look at it again"
     )]
     Changed { phase: PhaseName, share: Share },
+    #[error(
+        "Envoy does not route the candidate's requests to its cluster; run `ombre init` again and reload Envoy, then keep a share below 100% until requests reach the candidate"
+    )]
+    Unrouted,
 }
 
 /// A change of a release's phase or share.

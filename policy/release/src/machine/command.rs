@@ -95,7 +95,7 @@ impl Step<'_> {
         }
         let was_stable = matches!(self.release.phase, Phase::Stable { .. });
         let followed = match request.command {
-            Command::Promote => self.promote(),
+            Command::Promote => self.if_routed(Self::promote),
             Command::Approve => match &request.gate {
                 Some(name) => self.open_gate(name, request),
                 None => self.approve(request),
@@ -104,8 +104,8 @@ impl Step<'_> {
             Command::Unguard(span) => self.unguard(request, span),
             Command::Resume => self.resume(),
             Command::Rollback { force } => self.rollback(request, force),
-            Command::SetWeight(share) => self.set_weight(share),
-            Command::FollowPolicy => self.follow_policy(),
+            Command::SetWeight(share) => self.if_routed(|step| step.set_weight(share)),
+            Command::FollowPolicy => self.if_routed(Self::follow_policy),
             Command::Unlock => self.unlock(),
         };
         if let Err(refusal) = followed {
@@ -123,6 +123,21 @@ impl Step<'_> {
             Command::FollowPolicy => self.overrule_policy(MovedBy::Policy),
             Command::Approve | Command::Pause | Command::Unguard(_) | Command::Unlock => {}
         }
+    }
+
+    /// Follows a command, unless it gives all users to a candidate that Envoy does not route to.
+    fn if_routed(
+        &mut self,
+        command: impl FnOnce(&mut Self) -> Result<(), CommandRefusal>,
+    ) -> Result<(), CommandRefusal> {
+        let (before, actions) = (self.release.clone(), self.actions.len());
+        command(self)?;
+        if self.release.phase.share() == Share::FULL && !before.promoted && self.is_unrouted() {
+            self.release = before;
+            self.actions.truncate(actions);
+            return Err(CommandRefusal::Unrouted);
+        }
+        Ok(())
     }
 
     /// A person decided the share: this overrules the policy's weight and ends a pending edit.

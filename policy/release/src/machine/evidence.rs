@@ -188,8 +188,10 @@ impl Step<'_> {
         let now = self.context.now;
         if let Phase::Lowering { .. } = self.release.phase {
             // A candidate that fails most users does not wait for the next step.
-            if matches!(trigger, Trigger::Outage | Trigger::Drift)
-                && self.release.is_guarded(now, trigger)
+            if matches!(
+                trigger,
+                Trigger::Outage | Trigger::Drift | Trigger::Misrouted
+            ) && self.release.is_guarded(now, trigger)
             {
                 self.note_blame();
                 self.trip(Cause::Trigger(trigger));

@@ -26,7 +26,7 @@ impl Step<'_> {
 
     pub(super) fn count_trip(&mut self) {
         let now = self.context.now;
-        if self.release.reach.blame == Blame::Unreachable {
+        if self.release.reach.blame != Blame::Version {
             let fail_backs = &mut self.release.reach.fail_backs;
             fail_backs.retain(|at| now.since(*at) < DAY);
             return fail_backs.push(now);

@@ -7,7 +7,7 @@ use super::Step;
 use super::action::Action;
 use super::decision::MovedBy;
 use super::phase::{Phase, ResumeTo};
-use super::reach::{Contact, HostStatus};
+use super::reach::{Contact, HostStatus, Routing};
 use super::rules::{MovePolicy, Ramp};
 use super::state::Release;
 use crate::duration::Millis;
@@ -36,11 +36,21 @@ impl Step<'_> {
         self.release.reach.missing.is_some()
     }
 
+    /// Whether Envoy is known to miss the candidate, which then must not get all users.
+    pub(super) fn is_unrouted(&self) -> bool {
+        let reach = &self.release.reach;
+        let status = reach.missing.map(|missing| missing.status);
+        let is_missed = reach.routing != Routing::Follows || status == Some(HostStatus::NoCluster);
+        // Without `degrade` nothing could confirm a fix.
+        is_missed && self.context.policy.ramp != Ramp::Unguarded
+    }
+
     /// Notes what the tick showed. A candidate that got its share before anything was known of it waits after all.
     pub(super) fn watch_hosts(&mut self) {
         let (hosts, now) = (self.context.outside.hosts, self.context.now);
         let reach = &mut self.release.reach;
         reach.note(hosts.status, now);
+        reach.routing = self.context.outside.routing.unwrap_or(reach.routing);
         if hosts.is_reached && reach.contact != Contact::Reached {
             reach.contact = Contact::Reached;
             reach.fail_backs.clear();

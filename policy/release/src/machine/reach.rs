@@ -41,6 +41,21 @@ pub enum Blame {
     Version,
     /// Nearly all of the failed requests reached no host.
     Unreachable,
+    /// Envoy sent its requests to another cluster.
+    Routing,
+}
+
+/// Whether Envoy routes a candidate's requests to it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Routing {
+    /// It does, as far as is known.
+    #[default]
+    Follows,
+    /// Filters have reported requests that went to another cluster.
+    Misrouted,
+    /// No filter reports, and by Envoy's statistics the candidate gets none of the requests that its share should bring.
+    Silent,
 }
 
 /// The strongest sign of life of a candidate so far.
@@ -77,8 +92,11 @@ pub struct Reach {
     pub missing: Option<MissingHosts>,
     /// What the fail-back under way, or else the last one, came from.
     pub blame: Blame,
-    /// Fail-backs of the last day that came from unreachable hosts. They lengthen cool-downs, and lock nothing.
+    /// Fail-backs of the last day that came from unreachable hosts or from Envoy's routing. They lengthen cool-downs, and
+    /// lock nothing.
     pub fail_backs: Vec<Moment>,
+    /// Kept until requests reach the candidate: neither a fail-back nor a restart lets it be promoted.
+    pub routing: Routing,
 }
 
 impl HostStatus {

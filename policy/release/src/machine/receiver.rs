@@ -58,7 +58,8 @@ impl Step<'_> {
     /// has none, and neither has a person's command.
     fn lower(&mut self, cause: Cause) {
         let next = match cause {
-            Cause::Trigger(Trigger::Outage | Trigger::Drift) | Cause::Command => None,
+            Cause::Trigger(Trigger::Outage | Trigger::Drift | Trigger::Misrouted)
+            | Cause::Command => None,
             Cause::Trigger(_) => {
                 let share = self.release.phase.share();
                 self.context.policy.fail_back.below(share)

@@ -367,7 +367,8 @@ impl Release {
 
     /// Whether this trigger may act. A pause and a lock hold the ramp and not the guard.
     pub(super) fn is_guarded(&self, now: Moment, trigger: Trigger) -> bool {
-        self.fails_back_by_itself(now) && (trigger == Trigger::Outage || !self.is_observing(now))
+        let is_plain = matches!(trigger, Trigger::Outage | Trigger::Misrouted);
+        self.fails_back_by_itself(now) && (is_plain || !self.is_observing(now))
     }
 
     pub(super) fn is_observing(&self, now: Moment) -> bool {

@@ -8,7 +8,7 @@ use super::action::{Alert, CommandRefusal};
 use super::approval::Approval;
 use super::command::CommandRequest;
 use super::phase::{PhaseName, ResumeTo};
-use super::reach::HostEvidence;
+use super::reach::{HostEvidence, Routing};
 use super::rules::{MovePolicy, Ramp};
 use super::state::Release;
 use crate::calendar::Closed;
@@ -31,6 +31,9 @@ pub struct Outside {
     /// What is known of the hosts of the release's candidate.
     #[serde(skip)]
     pub hosts: HostEvidence,
+    /// What the newest tick showed of how Envoy routes to it.
+    #[serde(skip)]
+    pub routing: Option<Routing>,
 }
 
 /// What holds the next step.

@@ -71,6 +71,9 @@ impl Step<'_> {
             Phase::Stable { share } if by_policy && weight > share && is_held => {
                 self.release.pending_edit = Some(pending(true));
             }
+            _ if weight == Share::FULL && self.is_unrouted() => {
+                self.release.pending_edit = Some(pending(false));
+            }
             // A lower share would move writes that are not drained.
             Phase::Stable { share }
                 if by_policy && !(self.context.policy.sync_log && weight < share) =>

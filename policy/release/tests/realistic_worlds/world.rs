@@ -29,6 +29,8 @@ pub(super) struct World {
     pub(super) critical: Option<&'static str>,
     /// Whether filters report. Otherwise there are only totals.
     pub(super) has_outcomes: bool,
+    /// Whether misrouted requests go to a cluster of no version.
+    pub(super) leaves: bool,
     pub(super) second: u64,
     pub(super) alerts: Vec<Alert>,
     /// The lowest share that the candidate has had.
@@ -66,6 +68,7 @@ impl World {
             services: vec![Traffic::new(seed, clients)],
             critical: None,
             has_outcomes: true,
+            leaves: false,
             second: 0,
             alerts: Vec::new(),
             lowest: f64::from(weight),
@@ -82,6 +85,11 @@ impl World {
     pub(super) fn reported(mut self, has_outcomes: bool) -> Self {
         self.has_outcomes = has_outcomes;
         self.services[0].is_coarse = !has_outcomes;
+        self
+    }
+
+    pub(super) const fn leaving(mut self, leaves: bool) -> Self {
+        self.leaves = leaves;
         self
     }
 
@@ -194,7 +202,12 @@ impl World {
             count(|it| it.is_failure() || it == Ending::Abandoned),
             count(|_| true),
         );
-        for (number, [candidate, stable]) in seconds.into_iter().enumerate() {
+        for (number, [mut candidate, mut stable]) in seconds.into_iter().enumerate() {
+            if self.leaves {
+                let [candidate, stable] = [&mut candidate, &mut stable].map(take_misrouted);
+                let elsewhere = Outcomes { candidate, stable };
+                samples.elsewhere.insert(number.to_string(), elsewhere);
+            }
             let total = |rows: &[Row], route: Option<&str>| {
                 let rows = rows
                     .iter()
@@ -220,4 +233,19 @@ impl World {
         }
         samples
     }
+}
+
+fn take_misrouted(rows: &mut Vec<Row>) -> Vec<Row> {
+    let taken = rows.iter_mut().filter_map(|row| {
+        Some(Row {
+            route: row.route.clone(),
+            decided: row.decided,
+            unit: row.unit,
+            endings: [row.endings.remove_entry(&Ending::Misrouted)?].into(),
+            ..Row::default()
+        })
+    });
+    let taken = taken.collect();
+    rows.retain(|row| !row.endings.is_empty());
+    taken
 }
