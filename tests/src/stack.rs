@@ -391,7 +391,7 @@ impl Stack {
     async fn start(setup: Setup) -> Result<Self> {
         let Setup {
             policy,
-            example,
+            mut example,
             feed,
             timeout,
             environment,
@@ -439,6 +439,7 @@ impl Stack {
                 example == Example::of_environment() && edits.is_empty(),
                 "there is no file to take or to edit"
             );
+            example = Example::Full;
             arguments.extend(feed::serving()?);
             let clusters = [(envoy::STABLE, v1.address()), (envoy::CANARY, v2.address())];
             sections = feed::clusters(&clusters)
