@@ -97,20 +97,38 @@ static_resources:
           http_filters:
             - name: ombre_last_known
               typed_config:
-                "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
-                default_source_code:
-                  inline_string: |
-                    function envoy_on_request(call)
-                      local headers = call:headers()
-                      if headers:get(":path") ~= "/v1/delivery/last-known" then return end
-                      -- Envoy drops an immediate response to a filter's call, so answer the retry.
-                      if not headers:get("x-ombre-retry") then return headers:add("x-ombre-retry", "1") end
-                      local file = io.open("ombre-run/last-known", "rb")
-                      if not file then return end
-                      local documents = file:read("*a")
-                      file:close()
-                      call:respond({ [":status"] = "200" }, documents)
-                    end
+                "@type": type.googleapis.com/envoy.extensions.common.matching.v3.ExtensionWithMatcher
+                # Other calls must skip the script: Envoy crashes at its shutdown if a pending poll has passed it.
+                xds_matcher:
+                  matcher_list:
+                    matchers:
+                      - predicate:
+                          not_matcher:
+                            single_predicate:
+                              input:
+                                name: path
+                                typed_config: { "@type": type.googleapis.com/envoy.type.matcher.v3.HttpRequestHeaderMatchInput, header_name: ":path" }
+                              value_match: { exact: /v1/delivery/last-known }
+                        on_match:
+                          action:
+                            name: skip
+                            typed_config: { "@type": type.googleapis.com/envoy.extensions.filters.common.matcher.action.v3.SkipFilter }
+                extension_config:
+                  name: lua
+                  typed_config:
+                    "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+                    default_source_code:
+                      inline_string: |
+                        function envoy_on_request(call)
+                          local headers = call:headers()
+                          -- Envoy drops an immediate response to a filter's call, so answer the retry.
+                          if not headers:get("x-ombre-retry") then return headers:add("x-ombre-retry", "1") end
+                          local file = io.open("ombre-run/last-known", "rb")
+                          if not file then return end
+                          local documents = file:read("*a")
+                          file:close()
+                          call:respond({ [":status"] = "200" }, documents)
+                        end
             - name: envoy.filters.http.upstream_codec
               typed_config:
                 "@type": type.googleapis.com/envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec

@@ -98,7 +98,7 @@ impl Configuration {
         let paths = self
             .references()
             .into_iter()
-            .filter_map(|source| Some(path_of(&source)?.value.as_str()?));
+            .filter_map(|source| path_of(&source)?.value.as_str());
         let mut missing = paths.filter(|path| self.file(path).is_none());
         missing.next().map(str::to_owned)
     }

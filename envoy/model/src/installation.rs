@@ -168,7 +168,6 @@ fn upstream_filters(socket: &str) -> [Value; 2] {
     let code = format!(
         r#"function envoy_on_request(call)
   local headers = call:headers()
-  if headers:get(":path") ~= "{LAST_KNOWN_PATH}" then return end
   -- Envoy drops an immediate response to a filter's call, so answer the retry.
   if not headers:get("x-ombre-retry") then return headers:add("x-ombre-retry", "1") end
   local file = io.open("{path}", "rb")
@@ -179,10 +178,27 @@ fn upstream_filters(socket: &str) -> [Value; 2] {
 end
 "#
     );
+    // Envoy crashes at its shutdown if a pending poll has passed the Lua filter, so other calls skip it.
+    let path = json!({ "name": "path", "typed_config": {
+        "@type": "type.googleapis.com/envoy.type.matcher.v3.HttpRequestHeaderMatchInput",
+        "header_name": ":path",
+    } });
+    let skip = json!({ "name": "skip", "typed_config": {
+        "@type": "type.googleapis.com/envoy.extensions.filters.common.matcher.action.v3.SkipFilter",
+    } });
+    let is_read = json!({ "input": path, "value_match": { "exact": LAST_KNOWN_PATH } });
+    let skips_others = json!({
+        "predicate": { "not_matcher": { "single_predicate": is_read } },
+        "on_match": { "action": skip },
+    });
     [
         json!({ "name": LAST_KNOWN_FILTER, "typed_config": {
-            "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua",
-            "default_source_code": { "inline_string": code },
+            "@type": "type.googleapis.com/envoy.extensions.common.matching.v3.ExtensionWithMatcher",
+            "extension_config": { "name": "lua", "typed_config": {
+                "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua",
+                "default_source_code": { "inline_string": code },
+            } },
+            "xds_matcher": { "matcher_list": { "matchers": [skips_others] } },
         } }),
         json!({ "name": "envoy.filters.http.upstream_codec", "typed_config": {
             "@type": "type.googleapis.com/envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec",
