@@ -273,10 +273,16 @@ impl World {
         left.any(|text| text.starts_with(route))
     }
 
-    /// The listeners in which ombre stands before a filter that can select another route. `init` must have said so.
+    /// The listeners in which a filter can select another route after ombre has run, or was disabled. `init` must have
+    /// said so.
     fn rerouting_listeners(&self) -> Result<Vec<usize>> {
         let (adopted, mut found) = (self.parsed(ADOPTED)?, Vec::new());
         for (number, chain) in self.tables.chains.iter().enumerate() {
+            let start = format!("in listener `{}` some routes disable", LISTENERS[number]);
+            let is_named = texts(&self.report["notes"]).any(|note| note.starts_with(&start));
+            if is_named && chain.iter().any(|filter| filter.clears_route_cache) {
+                found.push(number);
+            }
             let listener = &adopted["static_resources"]["listeners"][number];
             let filters =
                 &listener["filter_chains"][0]["filters"][0]["typed_config"]["http_filters"];

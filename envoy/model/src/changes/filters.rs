@@ -1,5 +1,7 @@
 //! Puts the filter in its place in every chain of an adopted route table, with settings that fit the routes.
 
+use std::collections::BTreeSet;
+
 use ombre_plan::filter_kind::FilterKind;
 use serde_json::{Value, json};
 
@@ -23,6 +25,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
             for chain in chains.filter(|chain| is_adopted || chain.ombre().is_some()) {
                 let placement = Placement::of(chain, scope.table, editor.is_some());
                 let at = self.chain(scope, chain, &placement);
+                self.describe_exemptions(scope, chain);
                 last.extend(
                     self.describe(chain, &placement, at)
                         .then_some(chain.place.as_str()),
@@ -141,6 +144,29 @@ impl<'c, 'v> Comparison<'c, 'v> {
             self.push(Kind::FilterEarly, &chain.place, sentence, Vec::new());
         }
         at + 1
+    }
+
+    /// Envoy decides by a request's first route whether the filter runs.
+    fn describe_exemptions(&mut self, scope: &Scope<'c, 'v>, chain: &Chain<'v>) {
+        let exempted = self
+            .changes
+            .list
+            .iter()
+            .filter(|change| change.kind == Kind::Exemption);
+        let exempted = BTreeSet::from_iter(exempted.map(|change| &change.place));
+        let table = scope.table;
+        let mut routes = table.routes();
+        let has_exempt = routes.any(|(host, route)| {
+            route.is_exempt || exempted.contains(&table.place_of(host, route))
+        });
+        let mut others = chain.filters.iter().rev().skip(1).rev();
+        let mover = others.find(|filter| filter.ombre.is_none() && may_clear(filter));
+        if let Some(mover) = mover.filter(|_| has_exempt) {
+            self.changes.notes.push(format!(
+                "in {} some routes disable the filter, and Envoy goes by a request's first route: requests that a filter such as `{}` moves from there to a service's route bypass its release",
+                chain.place, mover.name
+            ));
+        }
     }
 
     /// Notes what follows from the filter's position. Returns whether it sees the final request.

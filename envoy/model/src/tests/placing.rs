@@ -360,3 +360,29 @@ fn route_that_is_selected_after_an_edit_keeps_it() {
         assert_eq!(filters(&found.envoy), expected);
     }
 }
+
+#[test]
+fn rewrite_from_a_route_without_the_filter_is_named() {
+    let plain = json!([route("/", "a")]);
+    let disabled = json!({ "ombre": { "disabled": true } });
+    let exempt = json!([
+        with(route("/old", "b"), "typed_per_filter_config", disabled),
+        route("/", "a")
+    ]);
+    for (kind, table, is_named) in [
+        ("lua", &exempt, true),
+        ("rbac", &exempt, false),
+        ("lua", &plain, false),
+    ] {
+        let found = adopt(&envoy_of(
+            &[],
+            &[manager(&[filter(kind, json!({}))], table)],
+        ));
+        assert_eq!(
+            found.notes.contains("first route"),
+            is_named,
+            "{kind}: {}",
+            found.notes
+        );
+    }
+}
