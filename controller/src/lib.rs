@@ -16,6 +16,7 @@ pub mod audit;
 pub mod cli;
 mod client;
 pub mod clock;
+mod envoy_files;
 pub mod envoys;
 pub mod evidence;
 pub mod experiments;

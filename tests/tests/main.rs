@@ -32,6 +32,7 @@ mod harness;
 mod hops;
 mod hostile;
 mod identity;
+mod init;
 mod inputs;
 mod installed;
 mod kubernetes;

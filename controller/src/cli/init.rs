@@ -1,9 +1,7 @@
 //! `ombre init`: adds ombre to an Envoy's configuration or to a mesh's route, with a policy that moves no request.
 
-mod files;
 mod mesh;
 mod report;
-mod source;
 
 use std::fs;
 use std::path::{Path, PathBuf, absolute};
@@ -17,11 +15,13 @@ use ombre_language::load::load;
 pub use ombre_mesh::args::{Mesh, MeshArgs};
 use reqwest::Url;
 
-use super::controller_client::TrustArgs;
+use super::controller_client::{TrustArgs, runtime};
 use super::output::OutputFormat;
 use super::values::address;
+use crate::envoy_files::copies::Copies;
+use crate::envoy_files::secret;
+use crate::envoy_files::source::{Source, Task};
 use crate::files::Reader;
-use source::Source;
 
 const SOCKET: &str = "ombre-run/delivery.sock";
 
@@ -90,7 +90,18 @@ pub fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
         .as_deref()
         .or(beside)
         .unwrap_or(Path::new("."));
-    let (source, previous) = Source::choose(args, &directory.join("ombre-envoy.yaml"))?;
+    let task = match args {
+        InitArgs { remove: true, .. } => Task::Remove,
+        InitArgs { convert: true, .. } => Task::Convert,
+        _ => Task::Adopt,
+    };
+    let (source, previous) = match &args.envoy_config {
+        Some(path) => Source::choose(path, &directory.join("ombre-envoy.yaml"), task)?,
+        None => (
+            runtime()?.block_on(Source::of_envoy(&args.trust.clients()?, &args.envoy_admin))?,
+            None,
+        ),
+    };
     let configuration = &source.configuration;
     let models = Vec::from_iter(
         previous
@@ -144,10 +155,15 @@ pub fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
     };
     let run = report::Run {
         args,
-        directory,
-        source: &source,
-        previous: previous.as_ref(),
-        installation: &installation,
+        copies: Copies {
+            directory,
+            source: &source,
+            previous: previous.as_ref(),
+            task,
+            files: Vec::new(),
+            difference: String::new(),
+        },
+        socket: &installation.socket,
         secrets: models
             .iter()
             .flat_map(Model::secrets)
@@ -174,7 +190,7 @@ fn installation(
             .display()
             .to_string(),
         socket: socket.display().to_string(),
-        secret: files::secret()?,
+        secret: secret()?,
         form: if args.twins {
             Form::Twins
         } else {

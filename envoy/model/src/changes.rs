@@ -149,7 +149,7 @@ impl Changes {
             new: BTreeMap::new(),
             originals: BTreeSet::new(),
             changes: Self {
-                left: model.unread.clone(),
+                left: [&model.unread[..], &model.other_chains].concat(),
                 ..Self::default()
             },
         };
@@ -186,25 +186,22 @@ impl<'c, 'v> Comparison<'c, 'v> {
     }
 
     fn find_new(&mut self) {
-        let tables = self.model.tables.iter();
-        let followers =
-            tables.flat_map(|table| table.routes().map(move |(_, route)| (table, route)));
-        let followers =
-            Vec::from_iter(followers.filter(|(table, route)| table.follows_filter(route)));
+        let (mut followed, mut has_shared) = (BTreeSet::new(), false);
+        for table in &self.model.tables {
+            let served = table
+                .specifiers
+                .iter()
+                .flat_map(|specifier| self.served(specifier));
+            followed.extend(served.map(|target| target.name.as_str()));
+            for (_, route) in table.routes() {
+                followed.extend(route.twinned_service());
+                has_shared |= matches!(route.action, Action::ClusterHeader)
+                    || route.twins.iter().any(|twin| twin.key.is_none());
+            }
+        }
         let splits = weighted_splits(self.model, self.installation.form);
         for target in self.targets {
-            let is_followed =
-                followers
-                    .iter()
-                    .any(|(table, route)| match table.specifier_of(route) {
-                        Some(specifier) => self
-                            .served(specifier)
-                            .iter()
-                            .any(|served| served.name == target.name),
-                        None => route
-                            .twinned_service()
-                            .is_none_or(|name| name == target.name),
-                    });
+            let is_followed = has_shared || followed.contains(target.name.as_str());
             let leading = splits
                 .iter()
                 .find(|split| split.keys().all(|cluster| target.has(cluster)));
@@ -328,6 +325,9 @@ pub(crate) fn obstacle(route: &Route<'_>, form: Form) -> Option<&'static str> {
         Form::Twins if route.part.has("@type") => {
             Some("a single route of a `matcher` cannot have twins")
         }
+        Form::Twins if route.part.has("match.runtime_fraction") => Some(
+            "its `runtime_fraction` is not a fixed split with an otherwise equal route after it",
+        ),
         _ => None,
     })
 }

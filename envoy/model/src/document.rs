@@ -30,7 +30,11 @@ enum Node {
 
 pub(crate) fn parse(text: &str) -> Result<Value, SyntaxError> {
     let text = text.trim_start_matches('\u{feff}');
-    let root = serde_saphyr::from_str(text)
+    // Thousands of routes are usual, and so is one anchor for all of them.
+    let options = serde_saphyr::options! {
+        budget: serde_saphyr::budget! { max_nodes: 4_000_000, max_events: 8_000_000, enforce_alias_anchor_ratio: false },
+    };
+    let root = serde_saphyr::from_str_with_options(text, options)
         .map_err(|error: serde_saphyr::Error| SyntaxError(error.without_snippet().to_string()))?;
     Ok(convert(root, text))
 }

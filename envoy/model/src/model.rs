@@ -25,6 +25,8 @@ pub struct Model<'v> {
     pub poller: Option<Poller<'v>>,
     /// A sentence for each listener or route that the configuration names and does not have.
     pub unread: Vec<String>,
+    /// A sentence for each listener that forwards connections instead of requests.
+    pub other_chains: Vec<String>,
     /// The name under which routes switch ombre's filter off.
     pub filter_name: &'v str,
 }
@@ -96,6 +98,7 @@ impl<'v> Model<'v> {
             unread: Vec::from_iter(is_unread("dynamic_resources.lds_config").then(|| {
                 "the listeners of `lds_config`: `ombre init --envoy-admin` reads them".to_owned()
             })),
+            other_chains: Vec::new(),
             filter_name: "ombre",
             bootstrap,
         };
@@ -106,6 +109,16 @@ impl<'v> Model<'v> {
                 None => format!("port {}", port.unwrap_or_default()),
             };
             let parts = managers(&listener);
+            if parts.len()
+                < ["filter_chains", "default_filter_chain"]
+                    .iter()
+                    .map(|field| listener.items(field).len())
+                    .sum()
+            {
+                model.other_chains.push(format!(
+                    "the connections of {name} that no HTTP connection manager handles"
+                ));
+            }
             let is_alone = parts.len() == 1;
             for (number, part) in (1..).zip(parts) {
                 let place = if is_alone {

@@ -19,6 +19,17 @@ use inputs::Input;
 /// The request headers that the filter edits beside its own, unless the policy has `headers: { send: routing }`.
 pub const EDITED: [&str; 3] = ["cookie", "baggage", "x-envoy-traffic-color"];
 
+/// Filters whose edits say nothing about the user or the path.
+const INCIDENTAL: [&str; 7] = [
+    "buffer",
+    "cdn_loop",
+    "compressor",
+    "decompressor",
+    "dynamic_forward_proxy",
+    "local_ratelimit",
+    "ratelimit",
+];
+
 /// The latest safe position of ombre's filter in a chain.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Placement {
@@ -176,8 +187,8 @@ pub(crate) fn unseen(later: &[Filter<'_>]) -> Vec<String> {
         .map(|(_, filters)| filters)
         .unwrap_or_default()
         .iter();
-    let editing =
-        filters.filter(|filter| filter.ombre.is_none() && !READ_ONLY.contains(&filter.kind));
+    let is_quiet = |kind| READ_ONLY.contains(kind) || INCIDENTAL.contains(kind);
+    let editing = filters.filter(|filter| filter.ombre.is_none() && !is_quiet(&filter.kind));
     let missed = |filter: &Filter<'_>| {
         let name = filter.name;
         match filter.kind {
@@ -190,6 +201,7 @@ pub(crate) fn unseen(later: &[Filter<'_>]) -> Vec<String> {
             "grpc_json_transcoder" => {
                 format!("calls that `{name}` moves to another route bypass the release")
             }
+            _ if !may_clear(filter) => format!("rules do not see the edits of `{name}`"),
             _ => format!(
                 "rules do not see the edits of `{name}`, and requests that it moves to another route bypass the release"
             ),

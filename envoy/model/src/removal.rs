@@ -3,8 +3,10 @@
 use ombre_plan::routing::ROUTE_HEADER;
 
 use crate::CLUSTER_HEADER;
+use crate::changes::obstacle;
 use crate::document::Part;
 use crate::edits::Edit;
+use crate::installation::Form;
 use crate::model::{Model, Table};
 use crate::routes::{Action, Route};
 use crate::target::{Target, owner};
@@ -116,7 +118,7 @@ fn stable<'c>(
     }
     if let Some(name) = route.twinned_service() {
         return Ok(named(name)
-            .filter(|_| route.obstacle.is_none())
+            .filter(|_| obstacle(route, Form::Twins).is_none())
             .map(|target| target.stable.as_str()));
     }
     match (&route.action, targets) {

@@ -5,6 +5,7 @@ mod names;
 use std::collections::BTreeSet;
 
 use crate::changes::{adoptable, weighted_splits};
+use crate::document::Part;
 use crate::installation::Form;
 use crate::model::Model;
 use crate::routes::{ALL, Split};
@@ -216,11 +217,28 @@ impl<'v> Discovery<'v> {
     /// A sentence for each cluster without routes whose name suggests that it is a version of a service.
     pub(crate) fn notes(&self, model: &Model<'v>) -> Vec<String> {
         let routes = model.tables.iter().flat_map(|table| table.routes());
-        let routed =
+        let mut used =
             BTreeSet::from_iter(routes.flat_map(|(_, route)| route.action.split().into_keys()));
+        // Filters, mirrors, tracers and sinks name clusters too.
+        let others = model
+            .managers
+            .iter()
+            .map(|manager| &manager.part)
+            .chain([&model.bootstrap]);
+        let node = model.bootstrap.get("node");
+        for map in others
+            .flat_map(Part::descendants)
+            .filter(|map| Some(map) != node.as_ref())
+        {
+            used.extend(
+                ["cluster", "collector_cluster", "envoy_grpc.cluster_name"]
+                    .into_iter()
+                    .filter_map(|path| map.text(path)),
+            );
+        }
         let controller = model.controller_name();
         let spare = model.clusters.keys().filter(|cluster| {
-            !self.taken.contains(*cluster) && !routed.contains(*cluster) && **cluster != controller
+            !self.taken.contains(*cluster) && !used.contains(*cluster) && **cluster != controller
         });
         let note = |cluster: &&str| {
             let words = stem(cluster);

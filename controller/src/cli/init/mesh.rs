@@ -9,8 +9,9 @@ use ombre_mesh::plugin_files::{PLUGIN, RouteProxies};
 use ombre_mesh::route::MeshRoute;
 use serde_json::json;
 
-use super::files::{NewFile, lines, read_bytes, secret, write};
+use super::report::lines;
 use crate::cli::output::OutputFormat;
+use crate::envoy_files::{NewFile, read_bytes, secret, write};
 
 pub(super) fn run(
     mesh: Mesh,

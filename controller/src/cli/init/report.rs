@@ -1,31 +1,31 @@
 //! Writes the result of `ombre init`, and prints it.
 
 use std::fs;
-use std::path::{Path, PathBuf, absolute};
-use std::time::Duration;
+use std::path::{PathBuf, absolute};
 
-use ombre_envoy::adoption::{Adoption, Output};
-use ombre_envoy::installation::Installation;
+use ombre_envoy::adoption::Adoption;
 use serde_json::json;
-use similar::TextDiff;
 
-use super::files::{NewFile, lines, write};
-use super::source::{Source, is_same};
 use super::{InitArgs, SOCKET};
 use crate::cli::embedded;
 use crate::cli::output::OutputFormat;
-
-const DIFF_TIME: Duration = Duration::from_secs(5);
+use crate::envoy_files::copies::Copies;
+use crate::envoy_files::{NewFile, write};
 
 pub(super) struct Run<'r> {
     pub(super) args: &'r InitArgs,
-    pub(super) directory: &'r Path,
-    pub(super) source: &'r Source,
-    /// The earlier output that this run replaces, unless that is the source.
-    pub(super) previous: Option<&'r Source>,
-    pub(super) installation: &'r Installation,
+    pub(super) copies: Copies<'r>,
+    pub(super) socket: &'r str,
     pub(super) secrets: Vec<&'r str>,
     pub(super) policies: Vec<PathBuf>,
+}
+
+/// One line for each sentence, with a label.
+pub(super) fn lines(label: &str, sentences: &[String]) -> String {
+    sentences
+        .iter()
+        .map(|sentence| [label, ": ", sentence, "\n"].concat())
+        .collect()
 }
 
 impl Run<'_> {
@@ -34,12 +34,18 @@ impl Run<'_> {
         mut adoption: Adoption<'_>,
         format: OutputFormat,
     ) -> anyhow::Result<()> {
-        let (mut files, mut difference) = (Vec::new(), String::new());
-        let bootstrap =
-            adoption.outputs(|output| self.place(output, &mut files, &mut difference))?;
-        let envoy = self.place(bootstrap, &mut files, &mut difference)?;
-        let [first, filter, dynamic] = ["policy.yaml", "ombre.wasm", "ombre-dynamic.yaml"]
-            .map(|name| self.directory.join(name));
+        let bootstrap = adoption.outputs(|output| self.copies.add(output))?;
+        let envoy = self.copies.add(bootstrap)?;
+        let backups = self.copies.backups();
+        let Copies {
+            directory,
+            source,
+            mut files,
+            difference,
+            ..
+        } = self.copies;
+        let [first, filter, dynamic] =
+            ["policy.yaml", "ombre.wasm", "ombre-dynamic.yaml"].map(|name| directory.join(name));
         let (mut notes, is_update) = (
             adoption.notes.clone(),
             files.iter().any(|file| file.may_exist),
@@ -67,23 +73,10 @@ impl Run<'_> {
             wasm.may_exist = is_update || self.args.convert || wasm.is_there();
             files.insert(0, wasm);
         }
-        // The source is the original, and the earlier copy may have edits of its own.
-        let replaced = files.iter().filter(|file| {
-            self.previous.is_some_and(|copy| copy.has(&file.path)) && !file.is_there()
-        });
-        let backups = Vec::from_iter(replaced.filter_map(|file| {
-            let (bytes, model) = (fs::read(&file.path).ok()?, fs::metadata(&file.path).ok());
-            Some(NewFile {
-                path: file.path.with_added_extension("bak"),
-                bytes,
-                model,
-                may_exist: true,
-            })
-        }));
         notes.extend(backups.iter().map(|file| {
             format!(
                 "`{}` is newer than its copy, which is made anew: `{}` is the earlier one",
-                self.source.name,
+                source.name,
                 file.path.display()
             )
         }));
@@ -91,11 +84,11 @@ impl Run<'_> {
             .args
             .envoy_config
             .as_deref()
-            .filter(|given| !self.source.has(given));
+            .filter(|given| !source.has(given));
         notes.extend(given.map(|given| {
             format!(
                 "this run starts from `{}`, the copy of `{}`",
-                self.source.name,
+                source.name,
                 given.display()
             )
         }));
@@ -114,7 +107,7 @@ impl Run<'_> {
             .fold(difference.replace('\r', ""), |text, secret| {
                 text.replace(secret, "<secret>")
             });
-        let socket = &self.installation.socket;
+        let socket = self.socket;
         let mut serve = String::from_iter(
             self.policies
                 .iter()
@@ -151,67 +144,5 @@ impl Run<'_> {
             "left_to_envoy": adoption.left,
         });
         format.print(&answer, text.trim())
-    }
-
-    /// Adds the copy of a document to `files`, and returns the path by which Envoy finds it.
-    fn place(
-        &self,
-        output: Output,
-        files: &mut Vec<NewFile>,
-        difference: &mut String,
-    ) -> anyhow::Result<String> {
-        let from = output
-            .source
-            .as_deref()
-            .map(|named| self.source.locate(named))
-            .or(self.source.files.first().cloned());
-        let named = Path::new(output.source.as_deref().unwrap_or("envoy.yaml"));
-        let name = named.file_name().unwrap_or_default().to_string_lossy();
-        let (stem, prefix) = (
-            name.strip_prefix("ombre-").unwrap_or(&name),
-            if self.args.remove { "plain" } else { "ombre" },
-        );
-        let original = from
-            .as_ref()
-            .map(|from| from.with_file_name(stem))
-            .filter(|_| self.args.remove && output.source.is_some());
-        if original.is_some_and(|original| {
-            fs::read(original).is_ok_and(|bytes| bytes == output.text.as_bytes())
-        }) {
-            return Ok(named.with_file_name(stem).display().to_string());
-        }
-        let mut path = self.directory.join(format!("{prefix}-{stem}"));
-        let is_reserved =
-            |path: &Path| output.source.is_some() && path.ends_with(format!("{prefix}-envoy.yaml"));
-        while is_reserved(&path) || files.iter().any(|file| file.path == path) {
-            path = self
-                .directory
-                .join(format!("{prefix}-{}-{stem}", files.len() + 1));
-        }
-        let from_name = from.as_ref().map_or_else(
-            || self.source.name.clone(),
-            |from| from.display().to_string(),
-        );
-        let diff = TextDiff::configure()
-            .timeout(DIFF_TIME)
-            .diff_lines(&output.before, &output.text);
-        *difference += &diff
-            .unified_diff()
-            .header(&from_name, &path.to_string_lossy())
-            .to_string();
-        let mut file = NewFile::new(path.clone(), output.text.as_str());
-        file.model = from.as_ref().and_then(|from| from.metadata().ok());
-        let is_own = from.as_ref().is_some_and(|from| is_same(from, &path))
-            || self.previous.is_some_and(|copy| copy.has(&path));
-        file.may_exist = is_own || file.is_there();
-        files.push(file);
-        let is_beside =
-            from.is_some_and(|from| is_same(&from.with_file_name("."), &path.with_file_name(".")));
-        let found = match &output.source {
-            None => path,
-            Some(_) if is_beside => named.with_file_name(path.file_name().unwrap_or_default()),
-            Some(_) => absolute(path)?,
-        };
-        Ok(found.display().to_string())
     }
 }

@@ -146,7 +146,9 @@ impl<'c, 'v> Comparison<'c, 'v> {
                 format!("its weights are not those of {name}, so a rollback does not reach it")
             }
             _ if !split.keys().all(is_home) => {
-                format!("it pins its requests to `{clusters}`, a version of {name}")
+                format!(
+                    "it pins its requests to `{clusters}`, a version of {name}, so a rollback does not reach it"
+                )
             }
             Some(Some(_)) => format!(
                 "all its requests go to `{clusters}`, and other routes of {name} have weights"

@@ -198,8 +198,6 @@ impl<'v> Reader<'v> {
                 "it splits by a header or a hash of its own"
             } else if self.is_overridden(route.text("route.weighted_clusters.runtime_key_prefix")) {
                 "`layered_runtime` may override its weights"
-            } else if route.has("match.runtime_fraction") {
-                "its `runtime_fraction` is not a fixed split with an otherwise equal route after it"
             } else {
                 return None;
             },
@@ -223,6 +221,7 @@ impl<'v> Reader<'v> {
         };
         let is_fixed = settings(&first.part)? == settings(&rest.part)?
             && rest.obstacle.is_none()
+            && !rest.part.has("match.runtime_fraction")
             && some.cluster != others.cluster
             && !self.reserved.contains_key(some.cluster)
             && !self.is_overridden(fraction.text("runtime_key"));

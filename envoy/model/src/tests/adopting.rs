@@ -192,8 +192,17 @@ fn routes_follow_their_service_or_are_named() {
                 with(fraction(route("/", "b")), "route.timeout", json!("1s")),
                 route("/", "a")
             ]),
-            "b a>a",
-            "not a fixed split",
+            "b>b a>a",
+            "",
+        ),
+        (
+            "fraction for a canary",
+            json!([
+                with(fraction(route("/", "a_v2")), "route.timeout", json!("1s")),
+                route("/", "a_v1")
+            ]),
+            "a_v2! a_v1,a_v2>a_v1",
+            "a rollback does not reach it",
         ),
         (
             "stable beside weights",
@@ -370,6 +379,19 @@ fn headers_are_kept_only_where_envoy_reads_them() {
         let policy = adopt(&envoy(&[], &json!([route]))).policy;
         assert_eq!(policy.contains("send: routing"), is_kept, "{name}");
     }
+}
+
+#[test]
+fn connections_without_http_are_named() {
+    let proxy = json!({ "name": "db", "filter_chains": [{ "filters": [{ "typed_config": { "cluster": "db" } }] }] });
+    let found = adopt(
+        &json!({ "static_resources": { "listeners": [proxy], "clusters": [{ "name": "db" }] } })
+            .to_string(),
+    );
+    assert!(
+        found.left.contains("listener `db`") && found.notes.is_empty(),
+        "{found:?}"
+    );
 }
 
 #[test]

@@ -6,42 +6,51 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, anyhow};
 use ombre_envoy::configuration::Configuration;
 use ombre_envoy::model::Model;
+use reqwest::Url;
 
-use super::InitArgs;
-use super::files::read_bytes;
-use crate::cli::controller_client::runtime;
+use super::read_bytes;
 use crate::envoys::config_dump;
+use crate::http_clients::Clients;
 use crate::http_clients::address::shown;
 
 /// How long the Envoy has to answer.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
 
-pub(super) struct Source {
-    pub(super) name: String,
-    pub(super) configuration: Configuration,
+/// What `ombre init` does to a configuration.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Task {
+    Adopt,
+    Convert,
+    Remove,
+}
+
+pub(crate) struct Source {
+    pub(crate) name: String,
+    pub(crate) configuration: Configuration,
     /// The bootstrap, and the files that it names. Empty for a running Envoy.
-    pub(super) files: Vec<PathBuf>,
+    pub(crate) files: Vec<PathBuf>,
 }
 
 impl Source {
+    /// The configuration of a running Envoy.
+    pub(crate) async fn of_envoy(clients: &Clients, admin: &Url) -> anyhow::Result<Self> {
+        let name = shown(admin);
+        let dump = config_dump::read(&clients.direct(TIME_LIMIT)?, admin).await;
+        let dump =
+            dump.with_context(|| format!("nothing from {name} (--envoy-config reads a file)"))?;
+        Ok(Self {
+            name,
+            configuration: Configuration::of_dump(&dump),
+            files: Vec::new(),
+        })
+    }
+
     /// Also returns the earlier `output`, if the run replaces it. Of an original and its copy, the later edit counts.
-    pub(super) fn choose(args: &InitArgs, output: &Path) -> anyhow::Result<(Self, Option<Self>)> {
-        let Some(path) = &args.envoy_config else {
-            let name = shown(&args.envoy_admin);
-            let client = args.trust.clients()?.direct(TIME_LIMIT)?;
-            let dump = runtime()?.block_on(config_dump::read(&client, &args.envoy_admin));
-            let dump =
-                dump.with_context(|| format!("nothing from {name} (--envoy-config reads a file)"))?;
-            let configuration = Configuration::of_dump(&dump);
-            return Ok((
-                Self {
-                    name,
-                    configuration,
-                    files: Vec::new(),
-                },
-                None,
-            ));
-        };
+    pub(crate) fn choose(
+        path: &Path,
+        output: &Path,
+        task: Task,
+    ) -> anyhow::Result<(Self, Option<Self>)> {
         let given = Self::read(path)?;
         let original = Model::of(&given.configuration);
         let is_copy = |copy: &Self| {
@@ -50,11 +59,10 @@ impl Source {
         let Some(copy) = Self::read(output).ok().filter(is_copy) else {
             return Ok((given, None));
         };
-        let needs_ombre = args.remove || args.convert;
-        let uses_copy = if needs_ombre && !original.has_ombre() {
-            true
-        } else {
-            !args.remove && copy.edited(&given) > given.edited(&copy)
+        let uses_copy = match task {
+            Task::Convert | Task::Remove if !original.has_ombre() => true,
+            Task::Remove => false,
+            Task::Adopt | Task::Convert => copy.edited(&given) > given.edited(&copy),
         };
         Ok(if uses_copy {
             (copy, None)
@@ -91,7 +99,7 @@ impl Source {
     }
 
     /// Envoy resolves a relative path from its working directory: this one, or else that of the bootstrap.
-    pub(super) fn locate(&self, named: &str) -> PathBuf {
+    pub(crate) fn locate(&self, named: &str) -> PathBuf {
         let beside = self
             .files
             .first()
@@ -101,7 +109,7 @@ impl Source {
             .unwrap_or_else(|| named.into())
     }
 
-    pub(super) fn has(&self, path: &Path) -> bool {
+    pub(crate) fn has(&self, path: &Path) -> bool {
         self.files.iter().any(|own| is_same(own, path))
     }
 

@@ -1,5 +1,8 @@
 //! What `ombre init` takes from the machine and leaves on it.
 
+pub(crate) mod copies;
+pub(crate) mod source;
+
 use std::fs::{self, File, Metadata};
 use std::io::{Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
@@ -10,15 +13,15 @@ use anyhow::{Context, anyhow, ensure};
 const MOST_MIB: u64 = 16;
 
 /// A file to write.
-pub(super) struct NewFile {
-    pub(super) path: PathBuf,
-    pub(super) bytes: Vec<u8>,
+pub(crate) struct NewFile {
+    pub(crate) path: PathBuf,
+    pub(crate) bytes: Vec<u8>,
     /// The file whose mode and owner it gets.
-    pub(super) model: Option<Metadata>,
-    pub(super) may_exist: bool,
+    pub(crate) model: Option<Metadata>,
+    pub(crate) may_exist: bool,
 }
 
-pub(super) fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?
         .take((MOST_MIB << 20) + 1)
@@ -31,22 +34,14 @@ pub(super) fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
 }
 
 /// A new secret for `x-ombre-route`.
-pub(super) fn secret() -> anyhow::Result<String> {
+pub(crate) fn secret() -> anyhow::Result<String> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|error| anyhow!("no random numbers: {error}"))?;
     Ok(hex::encode(bytes))
 }
 
-/// One line for each sentence, with a label.
-pub(super) fn lines(label: &str, sentences: &[String]) -> String {
-    sentences
-        .iter()
-        .map(|sentence| [label, ": ", sentence, "\n"].concat())
-        .collect()
-}
-
 /// Writes nothing if one of the files exists and may not.
-pub(super) fn write(files: &[NewFile]) -> anyhow::Result<()> {
+pub(crate) fn write(files: &[NewFile]) -> anyhow::Result<()> {
     for file in files {
         let name = file.path.display();
         ensure!(
@@ -62,7 +57,7 @@ pub(super) fn write(files: &[NewFile]) -> anyhow::Result<()> {
 }
 
 impl NewFile {
-    pub(super) fn new(path: PathBuf, bytes: impl Into<Vec<u8>>) -> Self {
+    pub(crate) fn new(path: PathBuf, bytes: impl Into<Vec<u8>>) -> Self {
         Self {
             path,
             bytes: bytes.into(),
@@ -71,7 +66,7 @@ impl NewFile {
         }
     }
 
-    pub(super) fn is_there(&self) -> bool {
+    pub(crate) fn is_there(&self) -> bool {
         fs::read(&self.path).is_ok_and(|bytes| bytes == self.bytes)
     }
 
