@@ -133,10 +133,17 @@ impl<'v> Part<'v> {
         items.filter_map(|it| it.value.as_str()).collect()
     }
 
-    /// A field that is a number, also in quotes.
+    /// A field that is a whole number, also in quotes or as `80.0`.
     pub fn number(&self, path: &str) -> Option<u64> {
         let value = self.get(path)?.value;
-        value.as_u64().or_else(|| value.as_str()?.parse().ok())
+        value.as_u64().or_else(|| {
+            let text = value.as_str()?;
+            let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+            whole
+                .parse()
+                .ok()
+                .filter(|_| fraction.bytes().all(|digit| digit == b'0'))
+        })
     }
 
     /// A field that is a Boolean, also in quotes.

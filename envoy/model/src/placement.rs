@@ -191,20 +191,19 @@ pub(crate) fn unseen(later: &[Filter<'_>]) -> Vec<String> {
     let editing = filters.filter(|filter| filter.ombre.is_none() && !is_quiet(&filter.kind));
     let missed = |filter: &Filter<'_>| {
         let name = filter.name;
-        match filter.kind {
+        let sentence = match filter.kind {
             "jwt_authn" | "ext_authz" | "oauth2" | "basic_auth" | "api_key_auth" => {
                 format!("units and rules do not see the user that `{name}` identifies")
             }
             "grpc_web" | "grpc_http1_bridge" | "connect_grpc_bridge" => {
                 format!("failed gRPC calls through `{name}` may count as good ones")
             }
-            "grpc_json_transcoder" => {
-                format!("calls that `{name}` moves to another route bypass the release")
-            }
-            _ if !may_clear(filter) => format!("rules do not see the edits of `{name}`"),
-            _ => format!(
-                "rules do not see the edits of `{name}`, and requests that it moves to another route bypass the release"
-            ),
+            _ => format!("rules do not see the edits of `{name}`"),
+        };
+        if may_clear(filter) {
+            sentence + ", and requests that it moves to another route bypass the release"
+        } else {
+            sentence
         }
     };
     editing.map(missed).collect()

@@ -59,6 +59,7 @@ fn removal_restores_the_text_however_it_is_written() {
             PLAIN.replace(route, &format!("# caf\u{e9}\n{:24}{route} # \u{e9}", "")),
         ),
         ("camel case", camel),
+        ("numbers with a point", PLAIN.replace("01 }", "01.0 }")),
         (
             "ignored key",
             format!(
