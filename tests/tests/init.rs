@@ -17,7 +17,7 @@ use ombre_tests::poll::eventually;
 use ombre_tests::ports::Port;
 use ombre_tests::release::LONG;
 use serde_json::{Value, json};
-use site::{Site, USERS, address, filter, listener, route, served, served_by, table};
+use site::{Site, USERS, address, filter, listener, route, served, table};
 
 const NO_ROLLOUT: &str = "# rollout: { candidate: v2, weight: 1 }";
 
@@ -93,19 +93,20 @@ async fn every_route_to_the_cluster_follows_the_release() -> Result<()> {
             .is_some_and(|left| left.len() == 1),
         "{written:#}"
     );
+    let images = policy
+        .split("  - name: ")
+        .find(|service| service.starts_with("images"));
     site.edit(
         "policy.yaml",
-        policy
-            .split_at(policy.find("  - name: images").context("no images")?)
-            .1,
+        &format!("  - name: {}", images.context("no images")?),
         "",
     )?;
     site.edit("policy.yaml", NO_ROLLOUT, &rollout(50))?;
-    site.edit(
-        "ombre-envoy.yaml",
-        "prefix: /checkout\n",
-        "prefix: /checkout\n              request_headers_to_remove: [authorization]\n",
-    )?;
+    let mut copy: Value = serde_saphyr::from_str(&site.read("ombre-envoy.yaml")?)?;
+    let manager = &mut copy["static_resources"]["listeners"][0]["filter_chains"][0]["filters"][0];
+    let checkout = &mut manager["typed_config"]["route_config"]["virtual_hosts"][0]["routes"][6];
+    checkout["request_headers_to_remove"] = json!(["authorization"]);
+    site.write("ombre-envoy.yaml", &copy)?;
     site.serve().await?;
     site.run_envoy("ombre-envoy.yaml").await?;
 
@@ -164,14 +165,15 @@ async fn every_route_to_the_cluster_follows_the_release() -> Result<()> {
 async fn each_listener_gets_a_service_of_its_own() -> Result<()> {
     let names = ["a", "b", "c", "d", "e", "f", "search_blue", "search_green"];
     let mut site = Site::new(&names).await?;
-    let ports: Vec<Port> = (0..7).map(|_| Port::free()).collect::<Result<_>>()?;
-    let own = |(port, name): (&Port, &str)| {
+    let ports: Vec<Port> = (0..6).map(|_| Port::free()).collect::<Result<_>>()?;
+    let addresses = Vec::from_iter(ports.iter().map(Port::address).chain([site.traffic]));
+    let listeners = addresses.iter().zip(names).map(|(address, name)| {
         listener(
-            port.address(),
+            *address,
             json!({ "route_config": table(&json!([route("/", name)])) }),
         )
-    };
-    site.configure(&Vec::from_iter(ports.iter().zip(names).map(own)))?;
+    });
+    site.configure(&Vec::from_iter(listeners))?;
     ensure!(site.init("envoy.yaml", &[])?["left_to_envoy"] == json!([]));
     site.edit(
         "policy.yaml",
@@ -180,7 +182,7 @@ async fn each_listener_gets_a_service_of_its_own() -> Result<()> {
     )?;
     site.serve().await?;
     site.run_envoy("ombre-envoy.yaml").await?;
-    served_by(ports[6].address(), &Ask::get("/"), &["search_green"]).await?;
+    site.is_served_by(&Ask::get("/"), &["search_green"]).await?;
     for (port, name) in ports.iter().zip(names).take(6) {
         let answer = ask(port.address(), &Ask::get("/")).await?;
         ensure!(

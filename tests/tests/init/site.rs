@@ -196,11 +196,7 @@ impl Site {
     }
 }
 
-pub(super) async fn served_by(
-    listener: SocketAddr,
-    ask: &Ask,
-    clusters: &[&str],
-) -> Result<Vec<String>> {
+async fn served_by(listener: SocketAddr, ask: &Ask, clusters: &[&str]) -> Result<Vec<String>> {
     eventually(LONG, "the clusters serve", async || {
         let served = served(listener, ask).await?;
         let mut counts = BTreeMap::<&str, usize>::new();
