@@ -379,6 +379,7 @@ async fn rollback_of_weights_holds(options: &[&str]) -> Result<()> {
     site.is_served_by(&page, &["shop_v1", "shop_v2"]).await?;
     site.ombre(&["rollback", "shop", "--reason", "test"])?;
     site.is_served_by(&page, &["shop_v1"]).await?;
+    site.terminate_envoy().await?;
     site.stop_controller()?;
     for has_file in [true, false] {
         if !has_file {

@@ -162,6 +162,14 @@ impl Site {
         self.envoy.as_mut().context("no Envoy")?.ready().await
     }
 
+    /// Ends Envoy as a service manager does.
+    pub(super) async fn terminate_envoy(&mut self) -> Result<()> {
+        let process = self.envoy.as_mut().context("no Envoy")?.process();
+        let status = process.terminate(LONG).await?;
+        ensure!(status.success(), "{status}: {}", process.log_tail());
+        Ok(())
+    }
+
     pub(super) async fn serve(&mut self) -> Result<()> {
         let controller = Controller::start(Settings {
             program: None,
