@@ -7,7 +7,7 @@
 
 mod clients;
 mod dice;
-mod filters;
+pub(crate) mod filters;
 mod tables;
 mod world;
 

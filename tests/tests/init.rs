@@ -6,6 +6,7 @@
 )]
 
 mod conversion;
+mod position;
 mod site;
 
 use std::fs;

@@ -183,7 +183,7 @@ fn lua(body: &str) -> Value {
     json!({ "default_source_code": { "inline_string": source } })
 }
 
-fn jwt(header: &str, clears: bool) -> Value {
+pub(crate) fn jwt(header: &str, clears: bool) -> Value {
     let jwks = json!({ "keys": [{ "kty": "oct", "alg": "HS256", "k": BASE64_URL_SAFE_NO_PAD.encode(KEY) }] });
     let provider = json!({ "provider_name": "idp" });
     json!({
@@ -201,7 +201,7 @@ fn jwt(header: &str, clears: bool) -> Value {
 }
 
 /// An `authorization` header that the JWT filter accepts.
-pub(super) fn bearer(user: u32) -> Result<String> {
+pub(crate) fn bearer(user: u32) -> Result<String> {
     let parts = [
         json!({ "alg": "HS256", "typ": "JWT" }),
         json!({ "sub": format!("user-{user}") }),
@@ -260,7 +260,7 @@ fn rate_limit() -> Value {
 }
 
 /// The `FileDescriptorSet` of `service Greeter { rpc Say(Empty) returns (Empty) }`, with `GET /items` for `Say`.
-fn descriptor() -> Vec<u8> {
+pub(crate) fn descriptor() -> Vec<u8> {
     const GOOGLE_API_HTTP: u32 = 72_295_728;
     let field = |number: u32, content: &[u8]| {
         let mut bytes = Vec::new();
