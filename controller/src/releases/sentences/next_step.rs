@@ -74,7 +74,7 @@ pub(in crate::releases) fn next(
         Phase::Stable { .. } => {
             let (candidate, stable) = (&member.attempt.candidate, &member.attempt.stable);
             format!(
-                "write `default: {candidate}` in the policy and remove its `rollout`, name the cluster of {candidate} in Envoy's original route or as its default cluster, and then switch {stable} off"
+                "write `default: {candidate}` in the policy and remove its `rollout`, make the cluster of {candidate} Envoy's fallback (`ombre init` does), and then switch {stable} off"
             )
         }
         Phase::Suspect { .. } if release.unguarded_until.is_some_and(|until| now < until) => {
