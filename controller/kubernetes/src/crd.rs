@@ -69,6 +69,10 @@ fn spec() -> Value {
     // A Release takes its requests by `routes`.
     if let Some(Value::Object(properties)) = spec.get_mut("properties") {
         properties.remove("bind");
+        if let Some(Value::Object(routes)) = properties.get_mut("routes") {
+            let description = json!("The requests that belong to the service.");
+            routes.insert("description".to_owned(), description);
+        }
     }
     if let Some(Value::Array(required)) = spec.get_mut("required") {
         required.insert(0, json!("routes"));

@@ -332,7 +332,7 @@ async fn status_shows_active_policy_and_last_error() {
         "reads_statistics": false,
         "audiences": [],
         "lanes": [],
-        "experiments": [],
+        "experiments": [], "bind": [],
     }]);
     assert_eq!(status["policy"]["services"], services);
     assert_eq!(

@@ -27,7 +27,7 @@ async fn adopt(site: &mut Site, filters: &[Value], prefix: &str, policy: &str) -
     site.configure(&[listener(site.traffic, manager)])?;
     if prefix.contains("Greeter") {
         for cluster in ["shop_v1", "shop_v2"] {
-            let name = format!("- name: {cluster}\n");
+            let name = format!("    name: {cluster}\n");
             site.edit(
                 "envoy.yaml",
                 &name,
