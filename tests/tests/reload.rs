@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use ombre_tests::client::Ask;
+use ombre_tests::envoy::Example;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::stack::{Stack, marked};
@@ -41,6 +42,8 @@ services:
 #[tokio::test]
 async fn policy_changes_under_load_lose_no_request() -> Result<()> {
     Stack::with(&policy(0), async |stack| {
+        // A bound service also takes the requests that match none of its routes.
+        let unmatched = (Example::of_environment() != Example::Specifier).then_some("v1");
         let shots = vec![
             Shot::new(
                 "accept-v1",
@@ -59,7 +62,7 @@ async fn policy_changes_under_load_lose_no_request() -> Result<()> {
                 Ask::get("/shop/a").header("x-envoy-traffic-color", "canary-v2"),
                 Some("v2"),
             ),
-            Shot::new("no-route", Ask::get("/elsewhere"), Some("v1")),
+            Shot::new("no-route", Ask::get("/elsewhere"), unmatched),
             Shot::new("default", Ask::get("/shop/a"), None),
             Shot::new(
                 "moving",
