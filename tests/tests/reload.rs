@@ -100,8 +100,13 @@ async fn policy_changes_under_load_lose_no_request() -> Result<()> {
                 v1 + v2 == *sent,
                 "{label}: {sent} sent, {v1} and {v2} arrived"
             );
-            match label.rsplit_once('-').map(|(_, version)| version) {
-                Some("v1" | "route") => ensure!(v2 == 0, "{label}: {v2} arrived at v2"),
+            let version = label.rsplit_once('-').map(|(_, version)| version);
+            match if label == "no-route" {
+                unmatched
+            } else {
+                version
+            } {
+                Some("v1") => ensure!(v2 == 0, "{label}: {v2} arrived at v2"),
                 Some("v2") => ensure!(v1 == 0, "{label}: {v1} arrived at v1"),
                 _ => ensure!(
                     v1 > 0 && v2 > 0,
