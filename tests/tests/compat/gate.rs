@@ -82,6 +82,14 @@ async fn replay(release: &Path, archive: &Path) -> Result<Vec<String>> {
     let mut installation = Installation::start(dir, &release.join("envoy/envoy.yaml")).await?;
     let mut broken = Vec::new();
     for (step, mut missing) in transcript {
+        // A judgement has this part once a request of the release is reported, which the scenario does not wait for.
+        if step.starts_with("POST /v1/services/shop/") && missing.contains("$.judgement.breakdown")
+        {
+            installation.step("ASK GET /shop/a").await?;
+            installation
+                .step(r#"GET /v1/services/shop ~ "breakdown":{"#)
+                .await?;
+        }
         let found = installation.step(&step).await?.facts;
         missing.retain(|fact| !facts::holds(fact, &found));
         missing.retain(|fact| !fixtures::lines(&superseded).any(|part| fact.contains(part)));
