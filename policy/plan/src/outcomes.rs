@@ -4,16 +4,22 @@
 mod batch;
 mod counted;
 mod ending;
+mod exemplar;
 mod latency;
 mod outcome;
 mod report;
+mod shape;
 mod tally;
+mod users;
 
 pub use batch::Batch;
 pub(crate) use counted::CountingPlan;
 pub use counted::{CountedRequest, CountedService, CountedVersion, build_tag, elsewhere_of};
 pub use ending::Ending;
+pub use exemplar::Exemplar;
 pub use latency::Latency;
 pub use outcome::{Fingerprint, Outcome};
 pub use report::{Report, ReportError, ReportHead};
+pub use shape::{Content, Shape};
 pub use tally::{NamedUnits, Tally};
+pub use users::UserSketch;

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
 use crate::duration::{Millis, Moment};
-use crate::samples::{Counts, Ending, Row, Sample, Sum};
+use crate::samples::{Counts, Ending, Exemplar, Row, Sample, Sum};
 use crate::settings::Settings;
 pub use hits::Symptom;
 use hits::{Hits, fading};
@@ -48,6 +48,10 @@ pub struct Breakdown {
     pub outliers: Vec<Outlier>,
     /// By route, the requests for the candidate that Envoy sent to another cluster lately.
     pub misrouted: BTreeMap<String, u64>,
+    /// A few recent failed requests of the candidate, the newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<crate::schema::Exemplar>")]
+    pub exemplars: Vec<Exemplar>,
 }
 
 /// Something that holds the ramp although the totals are good.
@@ -264,7 +268,7 @@ impl EvidenceStage {
                 .routes
                 .checks(settings, self.service.is_settled(Side::Candidate, now)),
             outliers: self.units.outliers(),
-            misrouted: BTreeMap::new(),
+            ..Breakdown::default()
         })
     }
 

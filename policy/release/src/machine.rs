@@ -36,7 +36,7 @@ pub use crate::jitter::Jitter;
 pub use action::{Action, Alert, CommandRefusal, Transition};
 pub use approval::{Approval, GateAnswer, StepApproval};
 pub use command::{Command, CommandRequest, Expected};
-pub use decision::{DecisionId, Frozen, MovedBy, ReleaseDecision};
+pub use decision::{DecisionId, Diversion, Frozen, MovedBy, ReleaseDecision};
 pub use earlier::{Beginning, EarlierRelease};
 pub use event::{Circuits, Context, Event, Permit};
 pub use gate_rule::{GateCall, GateMoment, GateRule, OnError};

@@ -13,7 +13,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 pub use coverage::CoverageMerge;
 pub use histogram::{Bin, Histogram};
-pub use outcomes::{Ending, Outcomes, Row};
+pub use outcomes::{
+    Content, Details, Ending, EnvoyOutcomes, Exemplar, Outcomes, Row, Shape, UserSketch,
+};
 pub use statuses::Statuses;
 pub use window::{Sum, Window};
 

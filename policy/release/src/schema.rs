@@ -21,3 +21,16 @@ impl JsonSchema for Percent {
         json_schema!({ "type": "number", "minimum": 0, "maximum": 100 })
     }
 }
+
+/// A failed request.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "the filter's crate has the type, and no schemas")]
+pub(crate) struct Exemplar {
+    method: String,
+    path: String,
+    status: u16,
+    ending: String,
+    flags: String,
+    request_id: String,
+    trace_id: String,
+}

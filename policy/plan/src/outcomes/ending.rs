@@ -36,11 +36,16 @@ pub enum Ending {
     Abandoned,
     /// Envoy sent it to another cluster than that of the chosen version. It counts for no version.
     Misrouted,
+    /// A stream or a gRPC call that brought no data in time, or ended without success by a timeout or a cancellation.
+    /// Watch streams of healthy versions end like that too.
+    Stalled,
+    /// A response that the policy defines as an error.
+    PolicyError,
 }
 
 impl Ending {
     /// All of them, in order.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 17] = [
         Self::Ok,
         Self::Redirect,
         Self::NotModified,
@@ -56,14 +61,26 @@ impl Ending {
         Self::Unreachable,
         Self::Abandoned,
         Self::Misrouted,
+        Self::Stalled,
+        Self::PolicyError,
     ];
 
     /// Whether the version failed, whatever the other version does.
     pub const fn is_failure(self) -> bool {
         matches!(
             self,
-            Self::ServerError | Self::Retried | Self::Broken | Self::TimedOut | Self::Unreachable
+            Self::ServerError
+                | Self::Retried
+                | Self::Broken
+                | Self::TimedOut
+                | Self::Unreachable
+                | Self::PolicyError
         )
+    }
+
+    /// Whether it came to no result. That is a failure only at a version where it is clearly more common.
+    pub const fn is_unfinished(self) -> bool {
+        matches!(self, Self::Abandoned | Self::Stalled)
     }
 
     /// Whether the version refused the request.
@@ -101,6 +118,8 @@ impl Ending {
             Self::Unreachable => "unreachable",
             Self::Abandoned => "abandoned",
             Self::Misrouted => "misrouted",
+            Self::Stalled => "stalled",
+            Self::PolicyError => "policy_error",
         }
     }
 }

@@ -76,7 +76,7 @@ impl Hits {
             let count = count as f64;
             match ending {
                 Ending::Misrouted => continue,
-                Ending::Abandoned => hits.abandoned += count,
+                _ if ending.is_unfinished() => hits.abandoned += count,
                 _ if ending.is_failure() => hits.failed += count,
                 _ if ending.is_client_error() || ending == Ending::Redirect => {
                     hits.refused += count;

@@ -121,7 +121,7 @@ impl Scope {
     }
 
     fn hung(&self, side: Side, row: &Row) -> u64 {
-        row.count(|ending| ending == Ending::Abandoned && self.impatience.hangs[side])
+        row.count(|ending| ending.is_unfinished() && self.impatience.hangs[side])
     }
 
     /// Takes back a row of an earlier tick. Returns what it added to that tick's sample.
@@ -171,5 +171,5 @@ impl Scope {
 
 fn failures(row: &Row) -> impl Iterator<Item = (Ending, u64)> {
     let endings = row.endings.iter().map(|(ending, count)| (*ending, *count));
-    endings.filter(|(ending, _)| ending.is_failure() || *ending == Ending::Abandoned)
+    endings.filter(|(ending, _)| ending.is_failure() || ending.is_unfinished())
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::duration::Millis;
 use crate::guardrail::Reading;
 use crate::machine::{HostStatus, Jitter, Outside};
-use crate::samples::{Outcomes, Sample};
+use crate::samples::{Details, Outcomes, Row, Sample};
 
 /// The samples of one tick.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -20,7 +20,13 @@ pub struct Samples {
     /// By service, the details of those requests that filters counted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub outcomes: BTreeMap<String, Outcomes>,
-    /// The same for services that statistics judge. These requests only show how Envoy routes.
+    /// By service, what else filters reported of those requests.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub details: BTreeMap<String, Details>,
+    /// By service, the requests that a test sent to the stable version instead of the candidate. They are in no total.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub diverted: BTreeMap<String, Vec<Row>>,
+    /// The rows of services that statistics judge. These requests only show how Envoy routes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unjudged: BTreeMap<String, Outcomes>,
     /// By service, the requests that Envoy routed to a cluster of no version. Only the unreachable ones, whose cluster Envoy

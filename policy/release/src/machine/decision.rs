@@ -39,6 +39,15 @@ pub enum Frozen {
     Prepared(Turn),
 }
 
+/// The candidate's requests that the stable version serves during a test.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Diversion<'a> {
+    /// Those of the unit with this fingerprint.
+    Unit(u32),
+    /// Those on the route with this name.
+    Route(&'a str),
+}
+
 /// Who moved a share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]

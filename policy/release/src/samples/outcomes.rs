@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-pub use ombre_plan::outcomes::Ending;
+pub use ombre_plan::outcomes::{Content, Ending, Exemplar, Shape, UserSketch};
 use serde::{Deserialize, Serialize};
 
 use super::{Counts, Histogram, Statuses};
@@ -16,6 +16,34 @@ pub struct Outcomes {
     pub candidate: Vec<Row>,
     /// The stable version's requests, each in one row.
     pub stable: Vec<Row>,
+}
+
+/// What filters know of a tick beside its rows. Filters of earlier releases report none of it but their Envoy's name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Details {
+    /// The units that the rollout sent to the candidate.
+    pub candidate_users: UserSketch,
+    /// The units that it sent to the stable version.
+    pub stable_users: UserSketch,
+    /// The same requests by Envoy, where several report.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub envoys: Vec<EnvoyOutcomes>,
+    /// A few failed requests of the candidate.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exemplars: Vec<Exemplar>,
+}
+
+/// The requests of one Envoy in one tick.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct EnvoyOutcomes {
+    /// Its `node.id`.
+    pub node: String,
+    /// Its `node.locality.zone`; empty without one.
+    pub zone: String,
+    /// Its rows, without routes and shapes.
+    pub outcomes: Outcomes,
 }
 
 /// Requests of one version that are alike.
@@ -35,6 +63,12 @@ pub struct Row {
     pub latency: Histogram,
     /// How many of these latencies are above the limit.
     pub slow: u64,
+    /// Whether the filter minted their unit: they are first visits, or come from clients that keep no cookies.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub minted: bool,
+    /// How many of its successful responses had each shape.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub shapes: Vec<(Shape, u64)>,
 }
 
 impl Row {
