@@ -94,6 +94,15 @@ pub trait Exchange: Clock {
     fn text(&self, text: ExchangeText, buffer: &mut Vec<u8>);
     /// Zero when there is no such number.
     fn number(&self, number: ExchangeNumber) -> u64;
+    /// As [`ExchangeText::Header`], for a name from the policy. By default there is no such header.
+    fn response_header(&self, _name: &str, buffer: &mut Vec<u8>) {
+        buffer.clear();
+    }
+    /// Replaces the content of the buffer by the first bytes of the part of the response's body that has just come. By
+    /// default there are none.
+    fn body_start(&self, _bytes: usize, buffer: &mut Vec<u8>) {
+        buffer.clear();
+    }
 }
 
 /// A text of an [`Exchange`].

@@ -6,6 +6,7 @@ mod destination;
 mod ending;
 mod recorder;
 mod reporter;
+mod response;
 mod shared;
 mod uplink;
 mod uploader;

@@ -125,6 +125,7 @@ fn connect(cluster: &str, token: Option<Token>, node: &str) {
         node: node.to_owned(),
         instance: instance(),
     };
+    SharedOutcomes::locate(&WasmHost, &property(&["xds", "node", "locality", "zone"]));
     SharedOutcomes::connect(&WasmHost, &uplink);
 }
 

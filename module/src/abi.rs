@@ -28,6 +28,8 @@ const SUCCESS: u32 = 0;
 const REQUEST_HEADERS: u32 = 0;
 const RESPONSE_HEADERS: u32 = 2;
 const RESPONSE_TRAILERS: u32 = 3;
+/// The part of the response's body that has just come.
+const RECEIVED_BODY: u32 = 2;
 /// The attributes `response.flags` and `upstream.request_attempt_count`.
 const RESPONSE_FLAGS: u32 = 17;
 const ATTEMPTS: u32 = 53;
@@ -86,6 +88,9 @@ callbacks! {
     http_get_headers_size(Opaque, u32) -> usize;
     http_get_headers(Opaque, u32, *mut Header<'_>) -> bool;
     http_get_header(Opaque, u32, Buffer<'_>, &mut Buffer<'_>, usize, Option<&mut usize>) -> bool;
+    http_get_body_size(Opaque, u32) -> usize;
+    http_get_body_chunks_size(Opaque, u32) -> usize;
+    http_get_body_chunks(Opaque, u32, *mut Buffer<'_>) -> bool;
     http_get_cluster_name(Opaque, &mut Buffer<'_>) -> bool;
     http_filter_get_attribute_int(Opaque, u32, &mut u64) -> bool;
     http_filter_get_attribute_string(Opaque, u32, &mut Buffer<'_>) -> bool;
@@ -279,6 +284,10 @@ impl RequestHost for Host<Request> {
 }
 
 impl Host<Request> {
+    fn received_bytes(&self) -> usize {
+        unsafe { http_get_body_size(self.envoy, RECEIVED_BODY) }
+    }
+
     const fn of_request(envoy: Opaque) -> Self {
         Self {
             envoy,
@@ -303,6 +312,31 @@ impl Exchange for Host<Request> {
         buffer.clear();
         if is_found {
             buffer.extend_from_slice(bytes(found));
+        }
+    }
+
+    fn response_header(&self, name: &str, buffer: &mut Vec<u8>) {
+        let mut found = Buffer::default();
+        unsafe {
+            http_get_header(
+                self.envoy,
+                RESPONSE_HEADERS,
+                lend(name),
+                &mut found,
+                0,
+                None,
+            )
+        };
+        bytes(found).clone_into(buffer);
+    }
+
+    fn body_start(&self, most: usize, buffer: &mut Vec<u8>) {
+        buffer.clear();
+        let count = unsafe { http_get_body_chunks_size(self.envoy, RECEIVED_BODY) };
+        let mut chunks = vec![Buffer::default(); count];
+        // SAFETY: there is room for all chunks.
+        if unsafe { http_get_body_chunks(self.envoy, RECEIVED_BODY, chunks.as_mut_ptr()) } {
+            buffer.extend(chunks.into_iter().flat_map(bytes).take(most));
         }
     }
 

@@ -67,6 +67,7 @@ impl<H: BootstrapHost> Bootstrap<H> {
         let BootstrapConfig {
             cluster,
             node,
+            zone,
             token,
             xds,
         } = BootstrapConfig::parse(config)?;
@@ -77,7 +78,8 @@ impl<H: BootstrapHost> Bootstrap<H> {
             node,
             instance: u128::from_le_bytes(host.entropy()) as u64,
         };
-        let (panics, reporter) = (PanicCounter::define(&host), Reporter::new(&host));
+        let (panics, mut reporter) = (PanicCounter::define(&host), Reporter::new(&host));
+        reporter.set_zone(&zone);
         let role = if xds {
             Role::Reporter(host)
         } else {

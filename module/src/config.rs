@@ -15,6 +15,9 @@ pub(crate) struct BootstrapConfig {
     pub(crate) cluster: String,
     /// Envoy's `node.id`, which a bootstrap module cannot ask for.
     pub(crate) node: String,
+    /// Envoy's `node.locality.zone`, for the same reason.
+    #[serde(default)]
+    pub(crate) zone: String,
     pub(crate) token: Option<Token>,
     /// The documents come over xDS, and the extension only reports outcomes.
     #[serde(default)]

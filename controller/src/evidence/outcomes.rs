@@ -1,6 +1,7 @@
 //! What filters report of their requests. For each Envoy one source counts: its filter if that reports, else its
 //! statistics.
 
+mod envoys;
 mod inbox;
 mod reporters;
 mod rows;

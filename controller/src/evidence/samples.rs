@@ -61,6 +61,11 @@ impl ReleaseCounters {
         let evidence = &spec.settings.evidence;
         let judged = reported.filter(|_| evidence.source == EvidenceSource::Filter);
         let is_due = now.after(Millis::new(evidence.interval.get() / EARLY)) >= self.due;
+        let details = judged
+            .filter(|_| all.early || is_due)
+            .and_then(|_| self.tallies.details(spec));
+        all.details
+            .extend(details.map(|details| (service.to_owned(), details)));
         let (samples, outcomes) = if all.early && member.is_judged() {
             self.clone().since_last(spec, scrapes, judged)
         } else if !all.early && is_due {

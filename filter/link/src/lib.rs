@@ -7,8 +7,9 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 use walrus::{Module, passes};
 
-/// What Envoy may call. A request causes four of them: its start, its headers, those of its response, and its end.
-const KEPT: [&str; 14] = [
+/// What Envoy may call. A request causes five of them: its start, its headers, those of its response, each part of the
+/// response's body, and its end.
+const KEPT: [&str; 15] = [
     "memory",
     "_initialize",
     "proxy_abi_version_0_2_1",
@@ -17,6 +18,7 @@ const KEPT: [&str; 14] = [
     "proxy_on_configure",
     "proxy_on_request_headers",
     "proxy_on_response_headers",
+    "proxy_on_response_body",
     "proxy_on_response_trailers",
     "proxy_on_done",
     "proxy_on_memory_allocate",

@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::time::{Duration, UNIX_EPOCH};
 
 use proxy_wasm::hostcalls;
-use proxy_wasm::types::{MapType, MetricType};
+use proxy_wasm::types::{BufferType, MapType, MetricType};
 
 use super::{
     Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpResponse,
@@ -34,6 +34,13 @@ unsafe extern "C" {
         map: u32,
         name: *const u8,
         name_size: usize,
+        data: *mut *mut u8,
+        size: *mut usize,
+    ) -> u32;
+    fn proxy_get_buffer_bytes(
+        kind: u32,
+        start: usize,
+        most: usize,
         data: *mut *mut u8,
         size: *mut usize,
     ) -> u32;
@@ -152,16 +159,23 @@ impl Uploads for WasmHost {
 
 impl Exchange for WasmHost {
     fn text(&self, text: ExchangeText, buffer: &mut Vec<u8>) {
-        let (map, name) = match text {
-            ExchangeText::Header(name) => (MapType::HttpResponseHeaders, name),
-            ExchangeText::Trailer(name) => (MapType::HttpResponseTrailers, name),
-            ExchangeText::Cluster => return read_property("xds\0cluster_name", buffer),
-        };
+        match text {
+            ExchangeText::Header(name) => self.response_header(name, buffer),
+            ExchangeText::Trailer(name) => read_header(MapType::HttpResponseTrailers, name, buffer),
+            ExchangeText::Cluster => read_property("xds\0cluster_name", buffer),
+        }
+    }
+
+    fn response_header(&self, name: &str, buffer: &mut Vec<u8>) {
+        read_header(MapType::HttpResponseHeaders, name, buffer);
+    }
+
+    fn body_start(&self, bytes: usize, buffer: &mut Vec<u8>) {
         header_buffer::fill(buffer, |data, size| {
             #[expect(unsafe_code, reason = "an import of the ABI")]
-            // SAFETY: the name is borrowed, and both addresses are valid for writes, during the call.
+            // SAFETY: both addresses are valid for writes during the call.
             let status = unsafe {
-                proxy_get_header_map_value(map as u32, name.as_ptr(), name.len(), data, size)
+                proxy_get_buffer_bytes(BufferType::HttpResponseBody as u32, 0, bytes, data, size)
             };
             status == 0
         });
@@ -178,6 +192,17 @@ impl Exchange for WasmHost {
             bytes.as_slice().try_into().map_or(0, u64::from_le_bytes)
         })
     }
+}
+
+fn read_header(map: MapType, name: &str, buffer: &mut Vec<u8>) {
+    header_buffer::fill(buffer, |data, size| {
+        #[expect(unsafe_code, reason = "an import of the ABI")]
+        // SAFETY: the name is borrowed, and both addresses are valid for writes, during the call.
+        let status = unsafe {
+            proxy_get_header_map_value(map as u32, name.as_ptr(), name.len(), data, size)
+        };
+        status == 0
+    });
 }
 
 /// `path` has a zero between its parts. The SDK's wrapper allocates twice, and panics on some statuses.

@@ -15,7 +15,11 @@ const BROKEN: u64 = 1 << 3 | 1 << 4 | 1 << 6 | 1 << 23;
 /// DC, DPE, DR.
 const CLIENT_GONE: u64 = 1 << 14 | 1 << 18 | 1 << 28;
 
+/// The names of the flags, from the lowest bit on.
+const FLAGS: &str = "LH UH UT LR UR UF UC UO NR DI FI RL UAEX RLSE DC URX SI IH DPE UMSDR RFCF NFCF DT UPE NC OM DF DO DR";
+
 const GRPC: &[u8] = b"application/grpc";
+const GRPC_WEB: &[u8] = b"application/grpc-web";
 /// Media types whose responses stay open for as long as there is something to say.
 const STREAMS: [&[u8]; 6] = [
     b"text/event-stream",
@@ -58,6 +62,10 @@ pub(super) struct Head {
     pub(super) body: Body,
     /// The status that goals see: for a gRPC call, the one that stands for its result.
     pub(super) code: u16,
+    pub(super) has_grpc_status: bool,
+    pub(super) has_data: bool,
+    /// Whether the response has reached its end.
+    pub(super) is_complete: bool,
 }
 
 /// What follows the head.
@@ -69,6 +77,8 @@ pub(super) enum Body {
     Stream,
     /// A stream whose status comes in the trailers.
     Grpc,
+    /// A stream whose status may be in its last bytes, which the filter does not read.
+    GrpcWeb,
     /// Another protocol, whose ends all look alike to Envoy.
     Upgrade,
 }
@@ -81,6 +91,7 @@ impl Head {
         };
         let body = match status {
             101 => Body::Upgrade,
+            200 if is(GRPC_WEB) => Body::GrpcWeb,
             200 if is(GRPC) => Body::Grpc,
             200 if STREAMS.into_iter().any(is) => Body::Stream,
             _ => Body::Whole,
@@ -97,14 +108,33 @@ impl Head {
             500.. => Ending::ServerError,
             _ => Ending::Ok,
         };
-        Self { status, body, code }
+        Self {
+            status,
+            body,
+            code,
+            has_grpc_status: false,
+            has_data: false,
+            is_complete: false,
+        }
+    }
+
+    /// How a stream ends that nothing broke. Healthy watch streams are cancelled or time out too, so that is no failure.
+    fn stream_ending(self, flags: u64) -> Ending {
+        match self.body {
+            _ if self.has_grpc_status => self.status,
+            Body::Grpc if self.is_complete => Ending::Broken,
+            Body::Grpc => Ending::Stalled,
+            _ if self.is_complete || self.has_data && flags & TIMED_OUT == 0 => self.status,
+            _ => Ending::Stalled,
+        }
     }
 
     /// Takes the status of a gRPC call. Those that blame the server are the ones that Envoy maps to 5xx.
     pub(super) const fn set_grpc_status(&mut self, code: u64) {
+        self.has_grpc_status = true;
         (self.status, self.code) = match code {
             0 => (Ending::Ok, 200),
-            1 => (Ending::Ok, 499),
+            1 => (Ending::Stalled, 499),
             2 | 4 | 12..=15 => (Ending::ServerError, 500),
             5 => (Ending::NotFound, 404),
             7 => (Ending::Forbidden, 403),
@@ -132,14 +162,25 @@ pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -
         () if body == Body::Upgrade => status,
         () if has(UNREACHABLE) => Ending::Unreachable,
         () if has(TIMED_OUT) && !is_open => Ending::TimedOut,
-        () if has(BROKEN) => Ending::Broken,
+        () if has(BROKEN) && !has(TIMED_OUT) => Ending::Broken,
         () if has(CLIENT_GONE) && !is_open && status.is_success() => Ending::Abandoned,
-        () => status,
+        () => head
+            .filter(|_| is_open)
+            .map_or(status, |head| head.stream_ending(flags)),
     };
     Some(match destination {
         Destination::Retried if !ending.is_failure() => Ending::Retried,
         _ => ending,
     })
+}
+
+/// Response flags as in access logs, such as `UF,URX`. At most eight, so that an exemplar has room for them.
+pub(super) fn flag_names(flags: u64) -> String {
+    let set = FLAGS
+        .split(' ')
+        .enumerate()
+        .filter(|(bit, _)| flags >> bit & 1 == 1);
+    Vec::from_iter(set.map(|(_, name)| name).take(8)).join(",")
 }
 
 #[cfg(test)]
@@ -152,7 +193,15 @@ mod tests {
     #[test]
     fn flags_and_head_give_the_ending() {
         let page = |status| Some(Head::new(status, b"text/html"));
-        let events = Some(Head::new(200, b"Text/Event-Stream; charset=utf-8"));
+        let stream = |kind: &[u8], has_data, is_complete| {
+            Some(Head {
+                has_data,
+                is_complete,
+                ..Head::new(200, kind)
+            })
+        };
+        let events = stream(b"Text/Event-Stream; charset=utf-8", true, false);
+        let silent = stream(STREAMS[0], false, false);
         let call = |code| {
             let mut head = Head::new(200, b"application/grpc+proto");
             head.set_grpc_status(code);
@@ -171,7 +220,24 @@ mod tests {
             ("given up after it", page(200), gone, Abandoned),
             ("error not read", page(500), gone, ServerError),
             ("stream that the client ends", events, gone, Ok),
-            ("stream that Envoy ends", events, timeout, Ok),
+            ("stream that Envoy ends", events, timeout, Ending::Stalled),
+            ("stream without data", silent, gone, Ending::Stalled),
+            ("call that succeeds", call(0), 0, Ok),
+            ("cancelled call", call(1), 0, Ending::Stalled),
+            ("call without a status", stream(GRPC, true, true), 0, Broken),
+            (
+                "call that the client ends",
+                stream(GRPC, true, false),
+                gone,
+                Ending::Stalled,
+            ),
+            (
+                "call that times out",
+                stream(GRPC, false, false),
+                timeout,
+                Ending::Stalled,
+            ),
+            ("status in the body", stream(GRPC_WEB, true, true), 0, Ok),
             ("stream that the version breaks", events, cut, Broken),
             ("socket", page(101), 0x40, Ok),
             ("call that fails", call(13), 0, ServerError),

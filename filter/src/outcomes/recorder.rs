@@ -4,11 +4,12 @@ use ombre_plan::experiments::Observer;
 use ombre_plan::outcomes::{Batch, CountedRequest, Ending};
 
 use super::destination::ClusterNaming;
-use super::ending::{Body, Destination, Head, ending};
-use crate::host::{Clock, Exchange, ExchangeNumber, ExchangeText};
+use super::ending::{Body, Destination, Head, ending, flag_names};
+use super::response::Response;
+use crate::host::{Clock, Exchange, ExchangeNumber};
 use crate::request_table::RequestTable;
 
-/// A stream that is open for this long counts as a success: some stay open for days.
+/// A stream that is open for this long counts as a success if it has had data, else as stalled: some stay open for days.
 const OPEN_STREAM_US: u64 = 5_000_000;
 /// Any other request that is open for this long counts as abandoned. Envoy's default timeout is 15 s.
 const WAITING_US: u64 = 20_000_000;
@@ -30,17 +31,9 @@ struct InFlight {
     request: CountedRequest,
     naming: ClusterNaming,
     started_us: u64,
-    response: Option<Response>,
-    /// Whether it was counted while it was still open. If it fails later, that counts as one more request.
-    is_counted: bool,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Response {
-    destination: Destination,
-    head: Head,
-    /// When the head of a stream came. Reading the clock is a call of the host, which other responses do not need.
-    stream_us: Option<u64>,
+    response: Option<(Destination, Response)>,
+    /// How it was counted while it was still open. If it fails or stalls later, that counts as one more request.
+    counted: Option<Ending>,
 }
 
 impl Recorder {
@@ -62,7 +55,7 @@ impl Recorder {
             naming,
             started_us: host.now_us(),
             response: None,
-            is_counted: false,
+            counted: None,
         };
         let parts = begun.request.experiments();
         self.observer.on_request(parts, begun.started_us / 1000);
@@ -74,27 +67,33 @@ impl Recorder {
         let Some(open) = self.in_flight.get_mut(&id) else {
             return;
         };
-        let buffer = &mut self.buffer;
-        let status = number(host, ExchangeText::Header(":status"), buffer);
-        buffer.clear();
-        // Only a 200 can be a stream or a gRPC call.
-        if status == Some(200) {
-            host.text(ExchangeText::Header("content-type"), buffer);
+        let response = Response::new(host, &open.request, &mut self.buffer);
+        let head = response.head(&open.request);
+        open.response = Some((
+            open.destination(host, Some(head), &mut self.buffer),
+            response,
+        ));
+    }
+
+    /// So many bytes of a response's body have come. A response that ends with its head has a last part without any.
+    pub fn on_response_body(&mut self, host: &impl Exchange, id: u64, bytes: usize, is_last: bool) {
+        if let Some((_, response)) = self
+            .in_flight
+            .get_mut(&id)
+            .and_then(|open| open.response.as_mut())
+        {
+            response.on_data(host, bytes, is_last, &mut self.buffer);
         }
-        let mut head = Head::new(status.unwrap_or_default(), buffer);
-        read_grpc_status(host, ExchangeText::Header, buffer, &mut head);
-        open.response = Some(Response {
-            destination: open.destination(host, Some(head), buffer),
-            head,
-            stream_us: (head.body != Body::Whole).then(|| host.now_us()),
-        });
     }
 
     /// The trailers of a response have come.
     pub fn on_response_trailers(&mut self, host: &impl Exchange, id: u64) {
-        let open = self.in_flight.get_mut(&id);
-        if let Some(Response { head, .. }) = open.and_then(|open| open.response.as_mut()) {
-            read_grpc_status(host, ExchangeText::Trailer, &mut self.buffer, head);
+        if let Some((_, response)) = self
+            .in_flight
+            .get_mut(&id)
+            .and_then(|open| open.response.as_mut())
+        {
+            response.on_trailers(host, &mut self.buffer);
         }
     }
 
@@ -105,21 +104,33 @@ impl Recorder {
         };
         let flags = host.number(ExchangeNumber::ResponseFlags);
         let destination = match open.response {
-            Some(response) => response.destination,
+            Some((destination, _)) => destination,
             // An internal redirect: the cluster is already that of the new stream, which is counted by itself.
             None if flags == 0 => Destination::Nowhere,
             None => open.destination(host, None, &mut self.buffer),
         };
-        let head = open.response.map(|response| response.head);
+        let head = open.head();
         let ending = ending(destination, head, flags);
         if destination.is_outside(flags) {
             open.request.count_elsewhere(&mut self.ended, ending);
         }
-        let is_news = |it: &Ending| !open.is_counted || it.is_failure() && *it != Ending::Retried;
+        let is_news = |ending: &Ending| match (open.counted, *ending) {
+            (None, _) => true,
+            (Some(counted), Ending::Stalled) => counted == Ending::Ok,
+            (Some(counted), ending) => {
+                ending.is_failure() && ending != Ending::Retried && ending != counted
+            }
+        };
         if let Some(ending) = ending.filter(is_news) {
-            open.count(&mut self.ended, &mut self.observer, ending, host.now_us());
+            open.count(
+                &mut self.ended,
+                &mut self.observer,
+                ending,
+                flags,
+                host.now_us(),
+            );
         }
-        if let Some(Response { head, .. }) = open.response {
+        if let Some(head) = head {
             let (parts, route) = (open.request.experiments(), open.request.route());
             self.observer
                 .on_status(parts, route, head.code, open.started_us / 1000);
@@ -130,10 +141,14 @@ impl Recorder {
     pub fn take(&mut self, now_us: u64) -> Batch {
         if now_us.abs_diff(self.swept_us) >= SWEEP_US {
             self.swept_us = now_us;
-            for open in self.in_flight.values_mut().filter(|it| !it.is_counted) {
+            for open in self
+                .in_flight
+                .values_mut()
+                .filter(|it| it.counted.is_none())
+            {
                 if let Some(ending) = open.ending_so_far(now_us) {
-                    open.count(&mut self.ended, &mut self.observer, ending, now_us);
-                    open.is_counted = true;
+                    open.count(&mut self.ended, &mut self.observer, ending, 0, now_us);
+                    open.counted = Some(ending);
                 }
             }
         }
@@ -151,50 +166,48 @@ impl InFlight {
         self.naming.destination(host, &self.request, head, buffer)
     }
 
-    fn count(&self, batch: &mut Batch, observer: &mut Observer, ending: Ending, now_us: u64) {
-        let latency = self.latency(now_us);
-        self.request.count(batch, ending, latency);
-        observer.on_end(self.request.experiments(), ending, latency, now_us / 1000);
+    fn head(&self) -> Option<Head> {
+        let (_, response) = self.response.as_ref()?;
+        Some(response.head(&self.request))
     }
 
-    /// Up to the head of a stream, and up to the end of any other response.
-    fn latency(&self, now_us: u64) -> u64 {
-        let until = self.response.and_then(|it| it.stream_us).unwrap_or(now_us);
-        until.saturating_sub(self.started_us)
+    /// The latency runs to the first data of a stream, and to the end of any other response.
+    fn count(
+        &self,
+        batch: &mut Batch,
+        observer: &mut Observer,
+        ending: Ending,
+        flags: u64,
+        now_us: u64,
+    ) {
+        let response = self.response.as_ref().map(|(_, response)| response);
+        let until = response.and_then(Response::answered_us).unwrap_or(now_us);
+        let latency = until.saturating_sub(self.started_us);
+        self.request
+            .count_shaped(batch, ending, latency, response.and_then(Response::shape));
+        let status = response.map_or(0, Response::http_status);
+        self.request
+            .offer_exemplar(batch, ending, status, || flag_names(flags));
+        observer.on_end(self.request.experiments(), ending, latency, now_us / 1000);
     }
 
     /// A download counts as what its head says, because its version has answered. Without a head the client still waits.
     fn ending_so_far(&self, now_us: u64) -> Option<Ending> {
         let open_for = now_us.saturating_sub(self.started_us);
-        let Some(Response {
-            destination, head, ..
-        }) = self.response
-        else {
+        if open_for < OPEN_STREAM_US {
+            return None;
+        }
+        let Some((destination, response)) = &self.response else {
             return (open_for >= WAITING_US).then_some(Ending::Abandoned);
         };
-        let is_due = open_for
-            >= match head.body {
-                Body::Whole => WAITING_US,
-                Body::Stream | Body::Grpc | Body::Upgrade => OPEN_STREAM_US,
-            };
-        ending(destination, Some(head), 0).filter(|_| is_due)
+        let mut head = response.head(&self.request);
+        if head.body == Body::Whole && open_for < WAITING_US {
+            return None;
+        }
+        // An open call has no status yet.
+        if head.body == Body::Grpc {
+            head.body = Body::Stream;
+        }
+        ending(*destination, Some(head), 0)
     }
-}
-
-fn read_grpc_status(
-    host: &impl Exchange,
-    place: fn(&'static str) -> ExchangeText,
-    buffer: &mut Vec<u8>,
-    head: &mut Head,
-) {
-    if head.body == Body::Grpc
-        && let Some(code) = number(host, place("grpc-status"), buffer)
-    {
-        head.set_grpc_status(code);
-    }
-}
-
-fn number(host: &impl Exchange, text: ExchangeText, buffer: &mut Vec<u8>) -> Option<u64> {
-    host.text(text, buffer);
-    str::from_utf8(buffer).ok()?.parse().ok()
 }

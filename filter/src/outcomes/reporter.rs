@@ -14,6 +14,8 @@ const LOST_MS: u64 = 4000;
 const RETRY_MS: u64 = 250;
 /// The pause after a refusal, which the next report would meet too.
 const REFUSED_MS: u64 = 10_000;
+/// Reports have no details for this long after a controller refused them.
+const PLAIN_MS: u64 = 60_000;
 
 /// The sender of reports.
 #[derive(Debug)]
@@ -24,6 +26,8 @@ pub struct Reporter {
     open: Batch,
     opened_ms: Option<u64>,
     delivery: Delivery,
+    zone: String,
+    details_refused_ms: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -36,6 +40,8 @@ enum Delivery {
 #[derive(Debug)]
 struct Pending {
     report: Vec<u8>,
+    /// The report before it was encoded, if it has details.
+    detailed: Option<Box<Report>>,
     sealed_ms: u64,
     sent_ms: u64,
     /// The token of the call that has no response yet.
@@ -51,7 +57,14 @@ impl Reporter {
             open: Batch::default(),
             opened_ms: None,
             delivery: Delivery::Idle,
+            zone: String::new(),
+            details_refused_ms: None,
         }
+    }
+
+    /// Names the Envoy's `node.locality.zone` in reports.
+    pub fn set_zone(&mut self, zone: &str) {
+        zone.clone_into(&mut self.zone);
     }
 
     /// The requests of the next report.
@@ -89,6 +102,15 @@ impl Reporter {
         match status {
             _ if pending.call != Some(token) => {}
             [b'2', ..] => self.delivery = Delivery::Idle,
+            // The policy came from a controller that reads details, but one of an earlier release got the report.
+            b"400" if pending.detailed.is_some() => {
+                if let Some(mut report) = pending.detailed.take() {
+                    report.batch.make_plain();
+                    pending.report = report.encode();
+                }
+                (pending.call, pending.sent_ms) = (None, 0);
+                self.details_refused_ms = Some(host.now_ms());
+            }
             [b'4', ..] => {
                 let status = String::from_utf8_lossy(status);
                 log::warn!(
@@ -120,10 +142,22 @@ impl Reporter {
         if opened.is_some_and(|opened| now.abs_diff(opened) >= OLDEST_MS) {
             batch = Batch::default();
         }
+        if self
+            .details_refused_ms
+            .is_some_and(|refused| now.abs_diff(refused) < PLAIN_MS)
+        {
+            batch.make_plain();
+        }
+        let has_details = !batch.is_plain();
+        if has_details {
+            batch.set_zone(&self.zone);
+        }
         self.sequence += 1;
         let head = uplink.head(self.epoch, self.sequence);
+        let report = Report { head, batch };
         self.delivery = Delivery::Pending(Pending {
-            report: Report { head, batch }.encode(),
+            detailed: has_details.then(|| Box::new(report.clone())),
+            report: report.encode(),
             sealed_ms: now,
             sent_ms: 0,
             call: None,

@@ -11,8 +11,11 @@ use crate::host::{Entropy, SharedMemory, Uploads};
 use crate::lease::Lease;
 
 // The keys have the number of their format, because VMs of two releases overlap during an update.
-const OUTBOX: &str = "ombre/outcomes/1";
-const LEASE: &str = "ombre/reporter/1";
+const OUTBOX: &str = "ombre/outcomes/2";
+const LEASE: &str = "ombre/reporter/2";
+/// The VMs of an earlier release hand in their last counts here when they end.
+const PLAIN_OUTBOX: &str = "ombre/outcomes/1";
+const ZONE: &str = "ombre/zone/1";
 const UPLINK: &str = "ombre/uplink/1";
 
 /// What one VM counts, and its reporter.
@@ -50,6 +53,11 @@ impl SharedOutcomes {
         memory.create(LEASE);
     }
 
+    /// Tells all VMs the Envoy's `node.locality.zone`.
+    pub fn locate(memory: &impl SharedMemory, zone: &[u8]) {
+        memory.write(ZONE, zone, None);
+    }
+
     /// Envoy has replaced the configuration, which may have another uplink, and dropped its calls.
     pub fn on_configure(&mut self) {
         self.uplink = None;
@@ -77,11 +85,11 @@ impl SharedOutcomes {
         }
         let open = self.reporter.open();
         open.merge(&counted);
-        if host.read(OUTBOX).0.is_some_and(|all| !all.is_empty()) {
-            let outbox = host.update(OUTBOX, |all| (Vec::new(), all.to_vec()));
-            open.merge_encoded(&outbox.unwrap_or_default());
-        }
+        open.merge_encoded(&drain(host, OUTBOX));
+        open.merge_encoded_plain(&drain(host, PLAIN_OUTBOX));
         if self.uplink.is_none() {
+            let zone = host.read(ZONE).0.unwrap_or_default();
+            self.reporter.set_zone(&String::from_utf8_lossy(&zone));
             self.uplink = read_uplink(host);
         }
         if let Some(uplink) = &self.uplink {
@@ -118,6 +126,15 @@ impl SharedOutcomes {
             (after, ())
         });
     }
+}
+
+fn drain(memory: &impl SharedMemory, outbox: &str) -> Vec<u8> {
+    if memory.read(outbox).0.is_none_or(|all| all.is_empty()) {
+        return Vec::new();
+    }
+    memory
+        .update(outbox, |all| (Vec::new(), all.to_vec()))
+        .unwrap_or_default()
 }
 
 fn read_uplink(memory: &impl SharedMemory) -> Option<Uplink> {

@@ -50,6 +50,7 @@ fn answer(recorder: &mut Recorder, host: &FakeHost, status: &'static str, kind: 
         (ExchangeText::Cluster, "shop_v1"),
     ]);
     recorder.on_response_headers(host, 1);
+    recorder.on_response_body(host, 1, 10, false);
 }
 
 /// The ending of each request, with the lower edge of its latency in milliseconds.
@@ -160,7 +161,7 @@ fn requests_that_leave_the_service_are_noted_apart() {
 }
 
 #[test]
-fn streams_are_timed_to_their_head_and_not_waited_for() {
+fn streams_are_timed_to_their_data_and_not_waited_for() {
     use Ending::{Abandoned, Broken, Ok, ServerError};
     let (page, events) = (Some("text/html"), Some("text/event-stream"));
     let (head, call) = ((Ok, Some(8)), Some("application/grpc"));

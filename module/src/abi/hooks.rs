@@ -66,10 +66,21 @@ hooks! {
         u32::from(filter.is_some_and(|filter| filter.on_request_headers(&host) == Flow::Answered))
     }
 
-    fn http_filter_response_headers(envoy: Opaque, _: Opaque, _: bool) -> u32 {
+    fn http_filter_response_headers(envoy: Opaque, _: Opaque, is_last: bool) -> u32 {
         let host = Host::of_request(envoy);
-        outcomes::record(|recorder| recorder.on_response_headers(&host, host.id()));
+        outcomes::record(|recorder| {
+            recorder.on_response_headers(&host, host.id());
+            if is_last {
+                recorder.on_response_body(&host, host.id(), 0, true);
+            }
+        });
         ModuleFilter::with_responses(|responses| responses.on_response_headers(&host, host.id()));
+        0
+    }
+
+    fn http_filter_response_body(envoy: Opaque, _: Opaque, is_last: bool) -> u32 {
+        let host = Host::of_request(envoy);
+        outcomes::record(|recorder| recorder.on_response_body(&host, host.id(), host.received_bytes(), is_last));
         0
     }
 
@@ -121,7 +132,7 @@ hooks! {
 
 // Envoy refuses a module that lacks one of these.
 hooks! { unused:
-    http_filter_request_body http_filter_request_trailers http_filter_response_body
+    http_filter_request_body http_filter_request_trailers
     http_filter_local_reply http_filter_destroy
     http_filter_scheduled http_filter_config_scheduled http_filter_http_callout_done http_filter_http_stream_headers
     http_filter_http_stream_data http_filter_http_stream_trailers http_filter_http_stream_complete

@@ -251,6 +251,10 @@ export! {
         envoy(|it| !it.refuses)
     }
 
+    http_get_body_size | http_get_body_chunks_size: fn(_: Opaque, _: u32) -> usize { 0 }
+
+    http_get_body_chunks: fn(_: Opaque, _: u32, _: *mut Bytes) -> bool { false }
+
     http_get_cluster_name: fn(_: Opaque, name: &mut Bytes) -> bool {
         envoy(|it| {
             let cluster = it.headers.iter().find(|[name, _]| name == b"x-ombre-cluster");

@@ -5,6 +5,7 @@ mod audience;
 mod calendar;
 mod cluster;
 mod degrade;
+mod error_rule;
 mod experiment;
 mod fraction;
 mod gate;
@@ -36,6 +37,7 @@ pub use degrade::{
     RawDegrade, RawDrain, RawDrift, RawEvidence, RawFailBack, RawGuards, RawOutage, RawRelative,
     RawScore, RawScorePart, RawSustained, RawSyncLog, RawVerify,
 };
+pub use error_rule::RawErrorRule;
 pub use experiment::{Feature, RawExperiment, RawExperimentSource, RawGroup};
 pub use gate::{GateAfter, GateBefore, RawGate};
 pub use goal::{Better, GoalValue, OnHarm, RawGoal};

@@ -225,6 +225,9 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             unit: bucketed.unit,
             rollout: rollout.map(|rollout| rollout.slot),
             fingerprint: self.fingerprint(),
+            is_minted: rollout.is_some_and(|rollout| {
+                matches!(rollout.unit, crate::verdict::ResolvedUnit::Minted(_))
+            }),
             is_split: self.is_split(),
             is_staged: stage.is_some(),
             recolored_by: self.recolored_by(&color),

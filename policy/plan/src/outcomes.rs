@@ -4,21 +4,27 @@
 mod batch;
 mod counted;
 mod ending;
+mod error_rule;
 mod exemplar;
+mod json_start;
 mod latency;
 mod outcome;
 mod report;
 mod shape;
+mod summary;
 mod tally;
 mod users;
 
 pub use batch::Batch;
 pub(crate) use counted::CountingPlan;
-pub use counted::{CountedRequest, CountedService, CountedVersion, build_tag, elsewhere_of};
+pub use counted::{
+    CountedRequest, CountedService, CountedVersion, CountingOptions, build_tag, elsewhere_of,
+};
 pub use ending::Ending;
+pub use error_rule::ErrorRule;
 pub use exemplar::Exemplar;
 pub use latency::Latency;
-pub use outcome::{Fingerprint, Outcome};
+pub use outcome::{Fingerprint, Origin, Outcome, OutcomeDetails};
 pub use report::{Report, ReportError, ReportHead};
 pub use shape::{Content, Shape};
 pub use tally::{NamedUnits, Tally};

@@ -68,6 +68,8 @@ pub(crate) struct Choice<'a> {
     pub(crate) rollout: Option<RolloutSlot>,
     /// Of the rollout's unit, if the service is counted.
     pub(crate) fingerprint: Option<Fingerprint>,
+    /// Whether the filter minted the rollout's unit.
+    pub(crate) is_minted: bool,
     /// Whether the candidate has some of the users now.
     pub(crate) is_split: bool,
     /// Whether the request uses the verification channel, for a version or for a group.
@@ -232,6 +234,11 @@ impl<'a> Routed<'a> {
             is_bound: self.is_bound,
             decided,
             unit,
+            details: self.plan.counting.details(
+                self.route.service,
+                self.choice.is_minted,
+                self.request.headers,
+            ),
         })
     }
 

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use ombre_plan::outcomes::{Batch, Report};
+use ombre_plan::outcomes::{Batch, NamedUnits, Report};
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::samples::{Counts, CoverageMerge, Gap, Sample};
 
 use super::OutcomeInbox;
+use super::envoys::ByEnvoy;
 use crate::evidence::scrape::{Reading, Scrapes, TargetId};
 use crate::evidence::unseen::SeenEnvoys;
 
@@ -39,6 +40,8 @@ struct Reporter {
 pub(crate) struct Reported {
     /// The requests of all of them.
     pub(super) batch: Batch,
+    /// The totals and the zone of each, if several report.
+    pub(super) envoys: ByEnvoy<Batch>,
     /// The Envoys that report.
     pub(crate) fresh: SeenEnvoys,
     /// The number of those that serve, and have stopped reporting a moment ago.
@@ -65,7 +68,7 @@ impl Reporters {
         serving: impl FnOnce() -> BTreeSet<String>,
         now: Moment,
     ) -> Option<Reported> {
-        let batch = self.read_inbox(now);
+        let (batch, envoys) = self.read_inbox(now);
         self.known.retain(|_, it| now.since(it.heard) < REMEMBERED);
         if self.known.is_empty() {
             return None;
@@ -92,16 +95,24 @@ impl Reporters {
         });
         Some(Reported {
             batch,
+            envoys: if is_fresh.len() > 1 {
+                envoys
+            } else {
+                ByEnvoy::default()
+            },
             fresh,
             silent: serving.filter(|it| *it == Some(&false)).count(),
             statistics: statistics.collect::<Option<_>>()?,
         })
     }
 
-    fn read_inbox(&mut self, now: Moment) -> Batch {
-        let mut sum = Batch::default();
+    fn read_inbox(&mut self, now: Moment) -> (Batch, ByEnvoy<Batch>) {
+        let (mut sum, mut envoys) = (Batch::default(), ByEnvoy::<Batch>::default());
         for Report { head, batch } in self.inbox.take() {
-            let (envoy, id) = ((head.node, head.instance), (head.epoch, head.sequence));
+            let (envoy, id) = (
+                (head.node.clone(), head.instance),
+                (head.epoch, head.sequence),
+            );
             if self.known.len() >= MOST_ENVOYS && !self.known.contains_key(&envoy) {
                 continue;
             }
@@ -111,9 +122,17 @@ impl Reporters {
                 reporter.recent.truncate(RECENT_REPORTS - 1);
                 reporter.recent.push_front(id);
                 sum.merge(&batch);
+                if !batch.is_empty()
+                    && let Some(own) = envoys.entry(&head.node)
+                {
+                    own.merge_totals(&batch, NamedUnits::REPORTED);
+                    if !batch.zone().is_empty() {
+                        own.set_zone(batch.zone());
+                    }
+                }
             }
         }
-        sum
+        (sum, envoys)
     }
 }
 

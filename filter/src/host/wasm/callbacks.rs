@@ -58,8 +58,21 @@ extern "C" fn ombre_on_request_headers(request: u32, _: u32, _: u32) -> u32 {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn ombre_on_response_headers(request: u32, _: u32, _: u32) -> u32 {
+extern "C" fn ombre_on_response_headers(request: u32, _: u32, is_last: u32) -> u32 {
     with_vm(|vm| vm.on_response_headers(request.into()));
+    if is_last != 0 {
+        ombre_on_response_body(request, 0, is_last);
+    }
+    CONTINUE
+}
+
+/// It never pauses, so Envoy buffers nothing and `bytes` are those of one part.
+#[unsafe(no_mangle)]
+extern "C" fn ombre_on_response_body(request: u32, bytes: usize, is_last: u32) -> u32 {
+    with_vm(|vm| {
+        let recorder = &mut vm.outcomes.recorder;
+        recorder.on_response_body(&WasmHost, request.into(), bytes, is_last != 0);
+    });
     CONTINUE
 }
 

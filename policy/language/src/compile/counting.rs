@@ -15,9 +15,10 @@ const RAREST: u64 = 500;
 pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
     // Between releases `degrade` has nothing to judge.
     let degrade = service.rollout.as_ref().and(service.degrade.as_ref());
-    let Some(settings) = degrade.map(|degrade| &degrade.settings) else {
+    let Some(degrade) = degrade else {
         return;
     };
+    let settings = &degrade.settings;
     let versions = service.versions.iter().map(|version| CountedVersion {
         name: version.name.clone(),
         build: build_tag(version.build_id.as_deref()),
@@ -31,4 +32,5 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
     // With two reports in a tick, no tick goes without one.
     let period = (settings.evidence.interval.get() / 2).min(RAREST);
     plan.count(counted, Duration::from_millis(period));
+    plan.count_details(degrade.counting.clone());
 }

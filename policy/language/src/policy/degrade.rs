@@ -1,8 +1,10 @@
 //! The `degrade` block: how the candidate is judged, and which version takes over when it fails.
 
 mod checks;
+mod counting;
 mod settings;
 
+use ombre_plan::outcomes::CountingOptions;
 use ombre_release::guardrail::Guardrail;
 use ombre_release::settings::Settings;
 
@@ -19,6 +21,7 @@ pub(crate) struct Degrade {
     pub(crate) fallback: Option<u8>,
     /// Their queries are as they were written.
     pub(crate) guardrails: Vec<Guardrail>,
+    pub(crate) counting: CountingOptions,
 }
 
 impl Degrade {
@@ -49,6 +52,7 @@ impl Degrade {
         Self {
             settings,
             fallback,
+            counting: counting::options(at, raw, service),
             guardrails: guardrail::validate(&at.key("guardrails"), &raw.guardrails),
         }
     }

@@ -150,7 +150,7 @@ fn check_route(at: &Field<'_>, route: &str, service: &RawService) {
     }
 }
 
-fn statuses(text: &str) -> Option<RangeInclusive<u16>> {
+pub(super) fn statuses(text: &str) -> Option<RangeInclusive<u16>> {
     match text.to_ascii_lowercase().as_bytes() {
         [class @ b'1'..=b'5', b'x', b'x'] => {
             let first = u16::from(class - b'0') * 100;

@@ -5,6 +5,7 @@ use ombre_release::settings::{EvidenceSource, IdleStable};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 
+use super::error_rule::RawErrorRule;
 use super::fraction::{Fraction, fraction};
 use super::guardrail::RawGuardrail;
 use super::percent::Percent;
@@ -26,6 +27,9 @@ pub struct RawDegrade {
     /// Values of other systems that must keep to their limits.
     #[serde(default)]
     pub guardrails: Vec<RawGuardrail>,
+    /// Further responses that count as errors, such as a 200 with `errors` in its body.
+    #[serde(default)]
+    pub errors: Vec<RawErrorRule>,
     /// The conditions and limits of automatic moves.
     pub guards: Option<RawGuards>,
     /// How evidence is collected.
@@ -200,6 +204,8 @@ pub struct RawEvidence {
     pub coverage: Option<Percent>,
     /// What counts the requests. Default: filter.
     pub source: Option<EvidenceSource>,
+    /// Whether filters report the method, path and ids of a few failed requests. Default: true.
+    pub exemplars: Option<bool>,
 }
 
 /// The way back of a candidate that still works for most. An outage goes back at once.

@@ -2,13 +2,25 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{NamedUnits, Outcome, Tally};
+use super::{NamedUnits, Outcome, OutcomeDetails, Tally};
+
+const LONGEST_ZONE: usize = 128;
 
 /// The requests that ended since the last report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     /// Sorted by their ids, each once.
     pub(super) versions: Vec<VersionTally>,
+    pub(super) zone: String,
+}
+
+/// The encodings of a batch, by the number that a report gives them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    /// What every controller reads.
+    Plain = 1,
+    /// Adds the zone, minted units, two endings, and after each tally its details.
+    Detailed = 2,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +35,15 @@ pub(super) struct VersionTally {
 type VersionId<'a> = (&'a str, &'a str, u32);
 
 impl VersionTally {
+    /// Reads one from the start of the bytes.
+    pub(super) fn take(format: Format, bytes: &[u8]) -> Option<(Self, &[u8])> {
+        let (mut version, mut rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
+        if format == Format::Detailed {
+            (version.tally.details, rest) = postcard::take_from_bytes(rest).ok()?;
+        }
+        Some((version, rest))
+    }
+
     pub(super) fn id(&self) -> VersionId<'_> {
         (&self.service, &self.version, self.build)
     }
@@ -33,6 +54,51 @@ impl Batch {
     pub fn add(&mut self, version: VersionId<'_>, outcome: &Outcome<'_>) {
         if let Some(tally) = self.tally(version) {
             tally.add(outcome);
+        }
+    }
+
+    /// Counts a request with its details.
+    pub fn add_detailed(
+        &mut self,
+        version: VersionId<'_>,
+        outcome: &Outcome<'_>,
+        details: OutcomeDetails,
+    ) {
+        if let Some(tally) = self.tally(version) {
+            tally.add_detailed(outcome, details);
+        }
+    }
+
+    /// The `node.locality.zone` of the Envoy that counted it; empty without one. Merging does not change it.
+    pub fn zone(&self) -> &str {
+        &self.zone
+    }
+
+    /// Sets the zone, as far as a report can hold it.
+    pub fn set_zone(&mut self, zone: &str) {
+        let shown = zone.chars().filter(|letter| !letter.is_control());
+        self.zone = shown.take(LONGEST_ZONE).collect();
+    }
+
+    /// Whether it has nothing that controllers of earlier releases refuse.
+    pub fn is_plain(&self) -> bool {
+        self.zone.is_empty() && self.versions.iter().all(|version| version.tally.is_plain())
+    }
+
+    /// Forgets what those controllers refuse. It keeps every request.
+    pub fn make_plain(&mut self) {
+        self.zone.clear();
+        self.versions
+            .iter_mut()
+            .for_each(|version| version.tally.make_plain());
+    }
+
+    /// As [`Tally::merge_totals`], for every version.
+    pub fn merge_totals(&mut self, other: &Self, named: NamedUnits) {
+        for version in &other.versions {
+            if let Some(tally) = self.tally(version.id()) {
+                tally.merge_totals(&version.tally, named);
+            }
         }
     }
 
@@ -66,15 +132,31 @@ impl Batch {
 
     /// Appends its bytes. The bytes of several batches in a row are those of their sum.
     pub fn encode_into(&self, bytes: &mut Vec<u8>) {
-        for version in &self.versions {
-            // Writing plain data to memory cannot fail.
-            bytes.extend(postcard::to_allocvec(version).unwrap_or_default());
-        }
+        self.encode_as(Format::Detailed, bytes);
     }
 
     /// Adds what [`Batch::encode_into`] wrote, up to any damage.
-    pub fn merge_encoded(&mut self, mut bytes: &[u8]) {
-        while let Ok((version, rest)) = postcard::take_from_bytes(bytes) {
+    pub fn merge_encoded(&mut self, bytes: &[u8]) {
+        self.merge_as(Format::Detailed, bytes);
+    }
+
+    /// The same for what a filter of an earlier release wrote.
+    pub fn merge_encoded_plain(&mut self, bytes: &[u8]) {
+        self.merge_as(Format::Plain, bytes);
+    }
+
+    pub(super) fn encode_as(&self, format: Format, bytes: &mut Vec<u8>) {
+        for version in &self.versions {
+            // Writing plain data to memory cannot fail.
+            bytes.extend(postcard::to_allocvec(version).unwrap_or_default());
+            if format == Format::Detailed {
+                bytes.extend(postcard::to_allocvec(&version.tally.details).unwrap_or_default());
+            }
+        }
+    }
+
+    fn merge_as(&mut self, format: Format, mut bytes: &[u8]) {
+        while let Some((version, rest)) = VersionTally::take(format, bytes) {
             self.merge_version(&version);
             bytes = rest;
         }
@@ -86,7 +168,7 @@ impl Batch {
         }
     }
 
-    fn tally(&mut self, id: VersionId<'_>) -> Option<&mut Tally> {
+    pub(super) fn tally(&mut self, id: VersionId<'_>) -> Option<&mut Tally> {
         let found = self.versions.binary_search_by(|it| it.id().cmp(&id));
         let at = found.unwrap_or_else(|at| {
             let (service, version, build) = id;

@@ -6,7 +6,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::xxh64;
 
-use super::{Batch, Ending, Fingerprint, Latency, Outcome};
+use super::summary::RequestSummary;
+use super::{
+    Batch, Ending, ErrorRule, Exemplar, Fingerprint, Latency, Outcome, OutcomeDetails, Shape,
+};
+use crate::headers::HeaderMap;
 use crate::measuring::Participation;
 
 /// The counted services of a plan.
@@ -16,6 +20,19 @@ pub(crate) struct CountingPlan {
     services: Vec<Option<Arc<CountedService>>>,
     /// The time between two reports.
     period: Option<Duration>,
+    /// In the order of `services`. It is a later section of the document: controllers that write it read reports of
+    /// format 2.
+    #[serde(skip)]
+    pub(crate) options: Vec<CountingOptions>,
+}
+
+/// How the requests of a service are counted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountingOptions {
+    /// Whether reports carry exemplars.
+    pub exemplars: bool,
+    /// What the policy defines as an error.
+    pub errors: Option<Arc<Vec<ErrorRule>>>,
 }
 
 /// A service whose requests are counted. Requests in flight keep it when the policy changes.
@@ -51,6 +68,17 @@ pub struct CountedRequest {
     pub(crate) is_bound: bool,
     pub(crate) decided: bool,
     pub(crate) unit: Option<Fingerprint>,
+    pub(crate) details: RequestDetails,
+}
+
+/// What only reports of format 2 need of a request.
+#[derive(Debug, Default)]
+pub(crate) struct RequestDetails {
+    /// `None` if the controller reads only format 1.
+    options: Option<CountingOptions>,
+    minted: bool,
+    is_head: bool,
+    summary: Option<RequestSummary>,
 }
 
 /// Tells the builds of a version apart, so that the failures of one do not count for the next. A build id may be secret.
@@ -73,6 +101,23 @@ impl CountingPlan {
 
     pub(crate) fn service(&self, number: u32) -> Option<&Arc<CountedService>> {
         self.services.get(number as usize)?.as_ref()
+    }
+
+    pub(crate) fn details(
+        &self,
+        service: u32,
+        minted: bool,
+        headers: HeaderMap<'_>,
+    ) -> RequestDetails {
+        let Some(options) = self.options.get(service as usize) else {
+            return RequestDetails::default();
+        };
+        RequestDetails {
+            options: Some(options.clone()),
+            minted,
+            is_head: headers.all(b":method").next() == Some(b"HEAD"),
+            summary: options.exemplars.then(|| RequestSummary::new(headers)),
+        }
     }
 
     pub(crate) const fn period(&self) -> Option<Duration> {
@@ -105,6 +150,44 @@ impl CountedRequest {
 
     /// Counts it. `micros` is its latency, which counts only if the version answered without a failure.
     pub fn count(&self, batch: &mut Batch, ending: Ending, micros: u64) {
+        self.count_shaped(batch, ending, micros, None);
+    }
+
+    /// What its policy defines as an error.
+    pub fn error_rules(&self) -> &[ErrorRule] {
+        let options = self.details.options.as_ref();
+        options
+            .and_then(|options| options.errors.as_deref())
+            .map_or(&[], Vec::as_slice)
+    }
+
+    /// Keeps it as an exemplar, if it did not succeed and there is room. `flags` are Envoy's response flags.
+    pub fn offer_exemplar(
+        &self,
+        batch: &mut Batch,
+        ending: Ending,
+        status: u16,
+        flags: impl FnOnce() -> String,
+    ) {
+        if Exemplar::rank(ending).is_some()
+            && let Some(summary) = &self.details.summary
+            && let Some((service, version)) = self.service.as_ref().zip(self.version())
+            && let Some(tally) = batch.tally((&service.name, &version.name, version.build))
+        {
+            tally.offer(ending, Exemplar::REPORTED, || {
+                summary.exemplar(ending, status, flags())
+            });
+        }
+    }
+
+    /// As [`CountedRequest::count`]. `shape` counts only for a success, and not for `HEAD`.
+    pub fn count_shaped(
+        &self,
+        batch: &mut Batch,
+        ending: Ending,
+        micros: u64,
+        shape: Option<Shape>,
+    ) {
         let Some((service, version)) = self.service.as_ref().zip(self.version()) else {
             return;
         };
@@ -116,7 +199,16 @@ impl CountedRequest {
             ending,
             latency: is_answer.then(|| Latency::new(micros, service.limit)),
         };
-        batch.add((&service.name, &version.name, version.build), &outcome);
+        let id = (&*service.name, &*version.name, version.build);
+        if self.details.options.is_none() {
+            let ending = ending.plain();
+            return batch.add(id, &Outcome { ending, ..outcome });
+        }
+        let details = OutcomeDetails {
+            minted: self.details.minted,
+            shape: shape.filter(|_| ending == Ending::Ok && !self.details.is_head),
+        };
+        batch.add_detailed(id, &outcome, details);
     }
 
     /// Notes that Envoy routed it to a cluster of no version, apart from the version's requests. `ending` is how it

@@ -83,6 +83,15 @@ impl Ending {
         matches!(self, Self::Abandoned | Self::Stalled)
     }
 
+    /// The nearest ending that reports of format 1 have.
+    pub(super) const fn plain(self) -> Self {
+        match self {
+            Self::Stalled => Self::Abandoned,
+            Self::PolicyError => Self::ServerError,
+            _ => self,
+        }
+    }
+
     /// Whether the version refused the request.
     pub const fn is_client_error(self) -> bool {
         matches!(

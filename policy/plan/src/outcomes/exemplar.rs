@@ -23,3 +23,32 @@ pub struct Exemplar {
     /// The id of its trace; empty without one.
     pub trace_id: String,
 }
+
+impl Exemplar {
+    /// The most of one version in a report.
+    pub const REPORTED: usize = 3;
+    /// The most of one version in a sum of reports.
+    pub const KEPT: usize = 8;
+    pub(super) const LONGEST_PATH: usize = 200;
+    pub(super) const LONGEST_WORD: usize = 64;
+
+    /// Failures displace unfinished requests, and those displace refusals. Other requests are no exemplars.
+    pub(super) const fn rank(ending: Ending) -> Option<u8> {
+        match ending {
+            _ if ending.is_failure() => Some(2),
+            _ if ending.is_unfinished() => Some(1),
+            _ if ending.is_client_error() => Some(0),
+            _ => None,
+        }
+    }
+
+    /// Its text reaches logs and terminals.
+    pub(super) fn is_valid(&self) -> bool {
+        let fits = |text: &str, most| {
+            text.len() <= most && text.bytes().all(|byte| byte.is_ascii_graphic())
+        };
+        let words = [&self.method, &self.flags, &self.request_id, &self.trace_id];
+        fits(&self.path, Self::LONGEST_PATH)
+            && words.iter().all(|word| fits(word, Self::LONGEST_WORD))
+    }
+}

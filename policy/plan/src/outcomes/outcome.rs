@@ -2,10 +2,11 @@
 
 use std::num::NonZeroU32;
 
-use super::{Ending, Latency};
+use super::{Ending, Latency, Shape};
 
 const UNIT_SHIFT: u32 = 32;
 const ROUTE_SHIFT: u32 = 24;
+const MINTED: u64 = 2 << 16;
 
 /// 24 bits of a keyed hash of a unit: enough to tell the few heavy users apart, and too few to identify one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,8 +27,31 @@ pub struct Outcome<'a> {
     pub latency: Option<Latency>,
 }
 
-/// An [`Outcome`] with the number of its route. From the top: unit (24 bits), route, decided, ending, latency (a byte
-/// each). Zero stands for no unit, route or latency, and the keys of a unit sort side by side.
+/// What reports of format 2 add to an [`Outcome`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OutcomeDetails {
+    /// Whether the filter minted its unit.
+    pub minted: bool,
+    /// The shape of its response, if that has one.
+    pub shape: Option<Shape>,
+}
+
+/// What requests have in common, however they end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Origin<'a> {
+    /// As [`Outcome::unit`].
+    pub unit: Option<u32>,
+    /// As [`Outcome::route`].
+    pub route: &'a str,
+    /// As [`Outcome::decided`].
+    pub decided: bool,
+    /// As [`OutcomeDetails::minted`].
+    pub minted: bool,
+}
+
+/// An [`Outcome`] with the number of its route. From the top: unit (24 bits), route, minted and decided, ending,
+/// latency (a byte each). The key of a [`Shape`] has that in its last two bytes.
+/// Zero stands for no unit, route or latency, and the keys of a unit sort side by side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Key(pub(super) u64);
 
@@ -52,16 +76,46 @@ impl Key {
     }
 
     /// `None` when a part is out of range. `routes` are the names of the routes from number 1 on.
-    pub(super) fn outcome(self, routes: &[String]) -> Option<Outcome<'_>> {
-        let [0, _, _, _, route, decided @ (0 | 1), ending, latency] = self.0.to_be_bytes() else {
+    pub(super) fn origin(self, routes: &[String]) -> Option<Origin<'_>> {
+        let [0, _, _, _, route, flags @ 0..4, _, _] = self.0.to_be_bytes() else {
             return None;
         };
-        Some(Outcome {
+        Some(Origin {
+            unit: Some(self.unit()).filter(|unit| *unit != 0),
             route: match usize::from(route).checked_sub(1) {
                 Some(at) => routes.get(at)?,
                 None => "",
             },
-            decided: decided == 1,
+            decided: flags & 1 == 1,
+            minted: self.0 & MINTED != 0,
+        })
+    }
+
+    pub(super) fn shape(self) -> Option<Shape> {
+        Shape::from_code((self.0 as u16).to_be_bytes())
+    }
+
+    pub(super) const fn with_shape(self, shape: Shape) -> Self {
+        Self(self.0 & !0xFFFF | u16::from_be_bytes(shape.code()) as u64)
+    }
+
+    pub(super) const fn with_minted(self, minted: bool) -> Self {
+        Self(self.0 & !MINTED | if minted { MINTED } else { 0 })
+    }
+
+    /// The nearest key that reports of format 1 have.
+    pub(super) fn plain(self) -> Self {
+        let ending = self.ending().map_or(0, |ending| ending.plain() as u64);
+        Self(self.0 & !0xFF00 | ending << 8).with_minted(false)
+    }
+
+    /// As [`Key::origin`].
+    pub(super) fn outcome(self, routes: &[String]) -> Option<Outcome<'_>> {
+        let Origin { route, decided, .. } = self.origin(routes)?;
+        let [.., ending, latency] = self.0.to_be_bytes();
+        Some(Outcome {
+            route,
+            decided,
             unit: NonZeroU32::new(self.unit()).map(Fingerprint),
             ending: *Ending::ALL.get(usize::from(ending))?,
             latency: match latency {

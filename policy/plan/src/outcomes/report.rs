@@ -1,12 +1,13 @@
-//! The body of `POST /v1/delivery/outcomes`: `OMBO`, the format (u8), then in postcard the head and each version.
+//! The body of `POST /v1/delivery/outcomes`: `OMBO`, the format (u8), then in postcard the head, in format 2
+//! the zone, and each version. A report has the earliest format that can hold it, so a follower forwards what it got.
 
 use serde::{Deserialize, Serialize};
 
-use super::batch::VersionTally;
-use super::{Batch, NamedUnits};
+use super::Batch;
+use super::batch::{Format, VersionTally};
 
 const MAGIC: &[u8] = b"OMBO";
-const FORMAT: u8 = 1;
+const FORMAT: u8 = Format::Detailed as u8;
 const MOST_VERSIONS: usize = 10_000;
 const LONGEST_NAME: usize = 1024;
 
@@ -39,7 +40,9 @@ pub enum ReportError {
     #[error("not a report of outcomes")]
     Magic,
     /// A later release wrote it.
-    #[error("format {0} is not the format {FORMAT} that this build reads: upgrade the controller")]
+    #[error(
+        "format {0} is not one of the formats 1 to {FORMAT} that this build reads: upgrade the controller"
+    )]
     Format(u8),
     /// It exceeds a limit.
     #[error(
@@ -62,17 +65,28 @@ impl Report {
 
     /// Its bytes. It forgets the details that a report has no room for.
     pub fn encode(mut self) -> Vec<u8> {
-        self.batch.trim(NamedUnits::REPORTED);
-        let mut bytes = [MAGIC, &[FORMAT]].concat();
+        self.batch
+            .versions
+            .iter_mut()
+            .for_each(|version| version.tally.seal());
+        let format = if self.batch.is_plain() {
+            Format::Plain
+        } else {
+            Format::Detailed
+        };
+        let mut bytes = [MAGIC, &[format as u8]].concat();
         // Writing plain data to memory cannot fail.
         bytes.extend(postcard::to_allocvec(&self.head).unwrap_or_default());
+        if format == Format::Detailed {
+            bytes.extend(postcard::to_allocvec(&self.batch.zone).unwrap_or_default());
+        }
         let head = bytes.len();
-        self.batch.encode_into(&mut bytes);
+        self.batch.encode_as(format, &mut bytes);
         if bytes.len() > Self::LARGEST {
             let versions = self.batch.versions.iter_mut();
             versions.for_each(|it| it.tally.coarsen());
             bytes.truncate(head);
-            self.batch.encode_into(&mut bytes);
+            self.batch.encode_as(format, &mut bytes);
         }
         bytes
     }
@@ -85,8 +99,9 @@ impl Report {
         if bytes.len() > Self::LARGEST {
             return Err(ReportError::TooLarge);
         }
-        let body = match bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first) {
-            Some((&FORMAT, body)) => body,
+        let (format, body) = match bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first) {
+            Some((1, body)) => (Format::Plain, body),
+            Some((2, body)) => (Format::Detailed, body),
             Some((&format, _)) => return Err(ReportError::Format(format)),
             None => return Err(ReportError::Magic),
         };
@@ -94,12 +109,19 @@ impl Report {
         let head = postcard::take_from_bytes::<ReportHead>(body).ok();
         let head = head.filter(|(head, _)| is_name(&head.node));
         let (head, mut rest) = head.ok_or(damaged(body))?;
+        let mut zone = String::new();
+        if format == Format::Detailed {
+            let read = postcard::take_from_bytes::<String>(rest).ok();
+            (zone, rest) = read
+                .filter(|(zone, _)| is_name(zone))
+                .ok_or(damaged(rest))?;
+        }
         let mut versions: Vec<VersionTally> = Vec::new();
         while !rest.is_empty() {
             if versions.len() == MOST_VERSIONS {
                 return Err(ReportError::TooLarge);
             }
-            let next = postcard::take_from_bytes::<VersionTally>(rest).ok();
+            let next = VersionTally::take(format, rest);
             let next = next.filter(|(next, _)| {
                 versions.last().is_none_or(|last| last.id() < next.id())
                     && is_name(&next.service)
@@ -110,7 +132,7 @@ impl Report {
             versions.push(next);
             rest = after;
         }
-        let batch = Batch { versions };
+        let batch = Batch { versions, zone };
         Ok(Self { head, batch })
     }
 }

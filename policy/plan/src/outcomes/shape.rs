@@ -30,3 +30,48 @@ pub enum Content {
     /// gRPC and protocol buffers.
     Grpc,
 }
+
+impl Shape {
+    /// Of a body with so many bytes.
+    pub const fn new(content: Content, is_encoded: bool, bytes: u64) -> Self {
+        let size = (u64::BITS - bytes.leading_zeros()) as u8;
+        Self {
+            content,
+            is_encoded,
+            size,
+        }
+    }
+
+    pub(super) const fn code(self) -> [u8; 2] {
+        [self.content as u8 * 2 + self.is_encoded as u8, self.size]
+    }
+
+    pub(super) fn from_code([kind, size]: [u8; 2]) -> Option<Self> {
+        use Content::{Grpc, Html, Json, Media, Other, Text};
+        let content = *[Other, Html, Json, Text, Media, Grpc].get(usize::from(kind / 2))?;
+        let is_encoded = kind % 2 == 1;
+        (size <= 64).then_some(Self {
+            content,
+            is_encoded,
+            size,
+        })
+    }
+}
+
+impl Content {
+    /// The family of a `Content-Type` in lower case.
+    pub fn of(content_type: &[u8]) -> Self {
+        let mut parts = content_type.split(|byte| *byte == b';');
+        let kind = parts.next().unwrap_or_default().trim_ascii();
+        let starts = |starts: &[&[u8]]| starts.iter().any(|start| kind.starts_with(start));
+        let ends = |ends: &[&[u8]]| ends.iter().any(|end| kind.ends_with(end));
+        match kind {
+            b"text/html" | b"application/xhtml+xml" => Self::Html,
+            _ if starts(&[b"application/grpc"]) || ends(&[b"protobuf", b"/proto"]) => Self::Grpc,
+            _ if ends(&[b"/json", b"+json"]) => Self::Json,
+            _ if starts(&[b"image/", b"audio/", b"video/", b"font/"]) => Self::Media,
+            _ if starts(&[b"text/"]) || ends(&[b"/xml", b"+xml", b"javascript"]) => Self::Text,
+            _ => Self::Other,
+        }
+    }
+}

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Key;
-use super::{Ending, Outcome};
+use super::{Ending, Exemplar, Origin, Outcome, OutcomeDetails, Shape, UserSketch};
 
 /// Further routes count as one without a name.
 const MOST_ROUTES: usize = u8::MAX as usize;
@@ -19,6 +19,18 @@ pub struct Tally {
     routes: Vec<String>,
     /// Keys and their counts. A key may repeat until the tally is trimmed.
     cells: Vec<(u64, u64)>,
+    #[serde(skip)]
+    pub(super) details: TallyDetails,
+}
+
+/// What follows a tally in format 2.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct TallyDetails {
+    /// Apart from the cells, which would otherwise multiply by the shapes.
+    shapes: Vec<(u64, u64)>,
+    users: UserSketch,
+    /// The highest ranks first.
+    exemplars: Vec<Exemplar>,
 }
 
 /// How many units keep their name when a tally is trimmed.
@@ -26,7 +38,8 @@ pub struct Tally {
 pub struct NamedUnits {
     /// Those with the most requests that did not succeed.
     pub failing: usize,
-    /// Those with the most requests, and at least two; and as many with the most slow requests.
+    /// Those with the most requests, and at least two; and as many with the most slow requests, and with the most empty
+    /// responses.
     pub busy: usize,
 }
 
@@ -49,17 +62,87 @@ impl Tally {
         self.push(Key::new(outcome, route), 1);
     }
 
-    /// Adds all requests of another tally.
-    pub fn merge(&mut self, other: &Self) {
-        let routes: Vec<u8> = other.routes.iter().map(|name| self.route(name)).collect();
-        for &(key, count) in &other.cells {
-            let at = usize::from(Key(key).route()).checked_sub(1);
-            let route = at.and_then(|at| routes.get(at)).copied().unwrap_or(0);
-            self.push(Key(key).with_route(route), count);
+    /// Counts a request with its details.
+    pub fn add_detailed(&mut self, outcome: &Outcome<'_>, details: OutcomeDetails) {
+        let key = Key::new(outcome, self.route(outcome.route)).with_minted(details.minted);
+        self.push(key, 1);
+        if let Some(shape) = details.shape {
+            self.push_shape(key.with_shape(shape), 1);
+        }
+        if let Some(unit) = outcome.unit.filter(|_| outcome.decided) {
+            self.details.users.add(unit);
         }
     }
 
-    /// Each outcome with its number of requests. After [`Tally::trim`] each comes once, and those that differ only in
+    /// Keeps the exemplar of a request that ended so, if it is among the `most` of the highest rank.
+    pub fn offer(&mut self, ending: Ending, most: usize, exemplar: impl FnOnce() -> Exemplar) {
+        let (rank, kept) = (Exemplar::rank(ending), &mut self.details.exemplars);
+        let at = kept.partition_point(|other| Exemplar::rank(other.ending) >= rank);
+        if rank.is_some() && at < most {
+            kept.insert(at, exemplar());
+            kept.truncate(most);
+        }
+    }
+
+    /// Adds all requests of another tally.
+    pub fn merge(&mut self, other: &Self) {
+        let routes: Vec<u8> = other.routes.iter().map(|name| self.route(name)).collect();
+        let own = |key| {
+            let at = usize::from(Key(key).route()).checked_sub(1);
+            Key(key).with_route(at.and_then(|at| routes.get(at)).copied().unwrap_or(0))
+        };
+        for &(key, count) in &other.cells {
+            self.push(own(key), count);
+        }
+        for &(key, count) in &other.details.shapes {
+            self.push_shape(own(key), count);
+        }
+        self.details.users.merge(&other.details.users);
+        for exemplar in &other.details.exemplars {
+            self.offer(exemplar.ending, Exemplar::KEPT, || exemplar.clone());
+        }
+    }
+
+    /// Adds the requests of another tally without their routes, shapes, sketch and exemplars, and trims the sum.
+    pub fn merge_totals(&mut self, other: &Self, named: NamedUnits) {
+        for &(key, count) in &other.cells {
+            self.push(Key(key).with_route(0), count);
+        }
+        self.trim(named);
+        self.cells.shrink_to_fit();
+    }
+
+    /// As [`Tally::outcomes`], each with its origin.
+    pub fn origins(&self) -> impl Iterator<Item = (Origin<'_>, Outcome<'_>, u64)> {
+        self.cells.iter().filter_map(|&(key, count)| {
+            Some((
+                Key(key).origin(&self.routes)?,
+                Key(key).outcome(&self.routes)?,
+                count,
+            ))
+        })
+    }
+
+    /// Each shape with its number of responses.
+    pub fn shapes(&self) -> impl Iterator<Item = (Origin<'_>, Shape, u64)> {
+        let shapes = self.details.shapes.iter();
+        shapes.filter_map(|&(key, count)| {
+            Some((Key(key).origin(&self.routes)?, Key(key).shape()?, count))
+        })
+    }
+
+    /// The units of the requests that the rollout decided.
+    pub const fn users(&self) -> UserSketch {
+        self.details.users
+    }
+
+    /// A few requests that did not succeed, failures first.
+    pub fn exemplars(&self) -> &[Exemplar] {
+        &self.details.exemplars
+    }
+
+    /// Each outcome with its number of requests. After [`Tally::trim`] each comes once for minted units and
+    /// once for others, and those that differ only in
     /// ending and latency follow each other.
     pub fn outcomes(&self) -> impl Iterator<Item = (Outcome<'_>, u64)> {
         let cells = self.cells.iter();
@@ -74,12 +157,32 @@ impl Tally {
             true => key,
             false => key.without_unit(),
         });
-        if self.cells.len() > MOST_CELLS {
+        if self.cells.len().max(self.details.shapes.len()) > MOST_CELLS {
             self.compact(Key::without_unit);
         }
-        if self.cells.len() > MOST_CELLS {
-            self.compact(|key| key.with_route(0));
+        for cells in [&mut self.cells, &mut self.details.shapes] {
+            if cells.len() > MOST_CELLS {
+                compact(cells, |key| key.with_route(0));
+            }
         }
+    }
+
+    /// Trims it for a report.
+    pub(super) fn seal(&mut self) {
+        self.trim(NamedUnits::REPORTED);
+        self.details.exemplars.truncate(Exemplar::REPORTED);
+    }
+
+    /// Whether format 1 can hold it.
+    pub(super) fn is_plain(&self) -> bool {
+        let mut keys = self.cells.iter().map(|&(key, _)| Key(key));
+        self.details == TallyDetails::default() && keys.all(|key| key == key.plain())
+    }
+
+    /// Forgets what format 1 cannot hold.
+    pub(super) fn make_plain(&mut self) {
+        self.details = TallyDetails::default();
+        self.compact(Key::plain);
     }
 
     /// Whether at least two requests and a tenth of all have failed.
@@ -94,6 +197,7 @@ impl Tally {
     pub(super) fn coarsen(&mut self) {
         self.compact(|key| key.without_unit().with_route(0));
         self.routes.clear();
+        self.details.exemplars.clear();
     }
 
     /// Whether a filter can have counted and trimmed this.
@@ -101,7 +205,18 @@ impl Tally {
         let is_cell = |&(key, count): &(u64, u64)| {
             Key(key).outcome(&self.routes).is_some() && (1..=u32::MAX.into()).contains(&count)
         };
+        let TallyDetails {
+            shapes, exemplars, ..
+        } = &self.details;
         self.routes.len() <= MOST_ROUTES
+            && shapes.len() <= MOST_CELLS
+            && self
+                .shapes()
+                .filter(|(.., count)| (1..=u32::MAX.into()).contains(count))
+                .count()
+                == shapes.len()
+            && exemplars.len() <= Exemplar::REPORTED
+            && exemplars.iter().all(Exemplar::is_valid)
             && self.cells.len() <= MOST_CELLS
             && self.routes.iter().all(|name| is_name(name))
             && self.cells.iter().all(is_cell)
@@ -125,20 +240,22 @@ impl Tally {
         self.cells.push((key.0, count));
     }
 
-    /// Replaces each key, and joins equal ones.
-    fn compact(&mut self, replace: impl Fn(Key) -> Key) {
-        for (key, _) in &mut self.cells {
-            *key = replace(Key(*key)).0;
+    fn push_shape(&mut self, key: Key, count: u64) {
+        if self.details.shapes.len() >= ROOM {
+            self.trim(NamedUnits::OPEN);
         }
-        join(&mut self.cells);
+        self.details.shapes.push((key.0, count));
+    }
+
+    fn compact(&mut self, replace: impl Fn(Key) -> Key) {
+        compact(&mut self.cells, &replace);
+        compact(&mut self.details.shapes, &replace);
     }
 
     /// The units that keep their name. The cells are sorted.
     fn outstanding(&self, named: NamedUnits) -> Vec<u32> {
-        let top = |most: usize, least: u64, is_counted: fn(Key) -> bool| {
-            let units = self
-                .cells
-                .chunk_by(|a, b| Key(a.0).unit() == Key(b.0).unit());
+        let top = |cells: &[(u64, u64)], most: usize, least: u64, is_counted: fn(Key) -> bool| {
+            let units = cells.chunk_by(|a, b| Key(a.0).unit() == Key(b.0).unit());
             let ranks = units.filter_map(|cells| {
                 let (unit, requests) = (Key(cells.first()?.0).unit(), count(cells, is_counted));
                 (unit != 0 && requests >= least).then_some((requests, u64::from(unit)))
@@ -148,11 +265,21 @@ impl Tally {
             let top = ranks.into_iter().rev().take(most);
             top.map(|(_, unit)| unit as u32)
         };
-        let mut kept: Vec<u32> = top(named.failing, 1, Key::is_unsuccessful).collect();
-        kept.extend(top(named.busy, 1, Key::is_slow));
-        kept.extend(top(named.busy, 2, |_| true));
+        let is_empty = |key: Key| key.shape().is_some_and(|shape| shape.size == 0);
+        let mut kept: Vec<u32> = top(&self.cells, named.failing, 1, Key::is_unsuccessful).collect();
+        kept.extend(top(&self.cells, named.busy, 1, Key::is_slow));
+        kept.extend(top(&self.cells, named.busy, 2, |_| true));
+        kept.extend(top(&self.details.shapes, named.busy, 1, is_empty));
         kept
     }
+}
+
+/// Replaces each key, and joins equal ones.
+fn compact(cells: &mut Vec<(u64, u64)>, replace: impl Fn(Key) -> Key) {
+    for (key, _) in cells.iter_mut() {
+        *key = replace(Key(*key)).0;
+    }
+    join(cells);
 }
 
 fn join(cells: &mut Vec<(u64, u64)>) {

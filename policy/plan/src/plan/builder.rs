@@ -9,7 +9,7 @@ use super::paths::{End, FOLDED, PatternEdge, Tree};
 use super::table::{LabelTable, TextSpan};
 use super::{Plan, RouteOptions, RoutePlan, ServicePlan};
 use crate::measuring::MeasuredExperiment;
-use crate::outcomes::CountedService;
+use crate::outcomes::{CountedService, CountingOptions};
 use crate::path::folded;
 use crate::pattern::Pattern;
 use crate::token::TokenPlan;
@@ -89,6 +89,13 @@ impl PlanBuilder {
     pub fn count(&mut self, service: CountedService, period: Duration) {
         let number = self.plan.services.len();
         self.plan.counting.add(number, service, period);
+    }
+
+    /// Lets filters report the details of the counted service that is added next.
+    pub fn count_details(&mut self, options: CountingOptions) {
+        let all = &mut self.plan.counting.options;
+        all.resize(self.plan.services.len(), CountingOptions::default());
+        all.push(options);
     }
 
     /// Lets filters measure the experiment at these positions of service, layer and experiment.

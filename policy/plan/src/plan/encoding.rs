@@ -39,6 +39,10 @@ impl Plan {
         let absent = ServiceExtension::default();
         let sent: Vec<SentHeaders> = extensions.iter().map(|it| it.sent).collect();
         let encoded = match extensions.iter().all(|it| **it == absent) {
+            _ if !self.counting.options.is_empty() => {
+                let earlier = (base, extensions, &self.counting, sent, &self.measuring);
+                postcard::to_allocvec(&(earlier, &self.counting.options))
+            }
             _ if !self.measuring.is_empty() => {
                 postcard::to_allocvec(&(base, extensions, &self.counting, sent, &self.measuring))
             }
@@ -85,7 +89,10 @@ impl Plan {
                 }
             }
             if !rest.is_empty() {
-                plan.measuring = postcard::from_bytes(rest)?;
+                (plan.measuring, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                plan.counting.options = postcard::from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

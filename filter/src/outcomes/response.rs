@@ -1,0 +1,188 @@
+//! Follows a response from its head to its end. It reads a body only for the policy's own errors, and the prefix of the
+//! first gRPC message, which has its length.
+
+use ombre_plan::outcomes::{Content, CountedRequest, Ending, ErrorRule, Shape};
+
+use super::ending::{Body, Head};
+use crate::host::{Exchange, ExchangeText};
+
+/// A flag, and the length of the message.
+const GRPC_PREFIX: usize = 5;
+
+#[derive(Debug)]
+pub(super) struct Response {
+    head: Head,
+    content: Content,
+    is_encoded: bool,
+    bytes: u64,
+    /// When a stream had its first data. Reading the clock is a call of the host, which other responses do not need.
+    first_data_us: Option<u64>,
+    /// A bit for each error rule that matches the route and the headers.
+    rules: u16,
+    /// The start of the body, up to `wanted` bytes.
+    start: Vec<u8>,
+    wanted: usize,
+}
+
+impl Response {
+    pub(super) fn new(
+        host: &impl Exchange,
+        request: &CountedRequest,
+        buffer: &mut Vec<u8>,
+    ) -> Self {
+        let status = number(host, ExchangeText::Header(":status"), buffer).unwrap_or_default();
+        let is_success = (200..300).contains(&status);
+        buffer.clear();
+        let is_described = is_success || !request.error_rules().is_empty();
+        if is_described {
+            host.text(ExchangeText::Header("content-type"), buffer);
+            buffer.make_ascii_lowercase();
+        }
+        let (head, content) = (Head::new(status, buffer), Content::of(buffer));
+        let is_encoded = is_described && head.body == Body::Whole && {
+            host.text(ExchangeText::Header("content-encoding"), buffer);
+            !buffer.is_empty() && !buffer.eq_ignore_ascii_case(b"identity")
+        };
+        let mut response = Self {
+            head,
+            content,
+            is_encoded,
+            bytes: 0,
+            first_data_us: (head.body == Body::Upgrade).then(|| host.now_us()),
+            rules: 0,
+            start: Vec::new(),
+            wanted: if head.body == Body::Grpc {
+                GRPC_PREFIX
+            } else {
+                0
+            },
+        };
+        response.read_grpc_status(host, ExchangeText::Header, buffer);
+        response.select_rules(host, request, buffer);
+        response
+    }
+
+    pub(super) fn on_data(
+        &mut self,
+        host: &impl Exchange,
+        bytes: usize,
+        is_last: bool,
+        buffer: &mut Vec<u8>,
+    ) {
+        self.head.is_complete |= is_last;
+        if bytes == 0 {
+            return;
+        }
+        self.bytes += bytes as u64;
+        if self.head.body != Body::Whole && self.first_data_us.is_none() {
+            self.first_data_us = Some(host.now_us());
+        }
+        self.head.has_data = true;
+        let missing = self.wanted.saturating_sub(self.start.len());
+        if missing > 0 {
+            host.body_start(missing.min(bytes), buffer);
+            self.start.extend_from_slice(buffer);
+        }
+    }
+
+    pub(super) fn on_trailers(&mut self, host: &impl Exchange, buffer: &mut Vec<u8>) {
+        self.head.is_complete = true;
+        self.read_grpc_status(host, ExchangeText::Trailer, buffer);
+    }
+
+    /// Its head, with the policy's own errors.
+    pub(super) fn head(&self, request: &CountedRequest) -> Head {
+        let mut rules = request.error_rules().iter().zip(0..u16::BITS);
+        let is_error = !self.head.status.is_failure()
+            && rules.any(|(rule, bit)| {
+                self.rules >> bit & 1 == 1
+                    && rule.has_status(self.head.code)
+                    && rule.matches_body(&self.start)
+            });
+        let status = if is_error {
+            Ending::PolicyError
+        } else {
+            self.head.status
+        };
+        Head {
+            status,
+            ..self.head
+        }
+    }
+
+    pub(super) const fn http_status(&self) -> u16 {
+        if self.head.has_grpc_status {
+            200
+        } else {
+            self.head.code
+        }
+    }
+
+    /// The end of its latency, if that is not the end of the request.
+    pub(super) fn answered_us(&self) -> Option<u64> {
+        self.first_data_us.filter(|_| self.unary_bytes().is_none())
+    }
+
+    pub(super) fn shape(&self) -> Option<Shape> {
+        let bytes = match self.head.body {
+            Body::Whole if self.head.is_complete => self.bytes,
+            _ => self.unary_bytes()?,
+        };
+        let is_compressed = self.head.body == Body::Grpc && self.start.first() == Some(&1);
+        Some(Shape::new(
+            self.content,
+            self.is_encoded || is_compressed,
+            bytes,
+        ))
+    }
+
+    /// The size of the only message of a complete gRPC call. Nothing else tells a unary call from a stream.
+    fn unary_bytes(&self) -> Option<u64> {
+        let (_, length) = self.start.split_first()?;
+        let length = u64::from(u32::from_be_bytes(length.try_into().ok()?));
+        let is_call = self.head.body == Body::Grpc && self.head.is_complete;
+        (is_call && self.bytes == length + GRPC_PREFIX as u64).then_some(length)
+    }
+
+    fn select_rules(
+        &mut self,
+        host: &impl Exchange,
+        request: &CountedRequest,
+        buffer: &mut Vec<u8>,
+    ) {
+        let is_readable =
+            self.head.body == Body::Whole && self.content == Content::Json && !self.is_encoded;
+        for (rule, bit) in request.error_rules().iter().zip(0..u16::BITS) {
+            // The status of a gRPC call comes at its end.
+            let may_match = rule.has_route(request.route())
+                && (self.head.body == Body::Grpc || rule.has_status(self.head.code))
+                && (rule.json.is_empty() || is_readable)
+                && rule.header.as_ref().is_none_or(|name| {
+                    host.response_header(name, buffer);
+                    rule.matches_header(buffer)
+                });
+            self.rules |= u16::from(may_match) << bit;
+            if may_match && !rule.json.is_empty() {
+                self.wanted = ErrorRule::BODY_BYTES;
+            }
+        }
+    }
+
+    fn read_grpc_status(
+        &mut self,
+        host: &impl Exchange,
+        place: fn(&'static str) -> ExchangeText,
+        buffer: &mut Vec<u8>,
+    ) {
+        if matches!(self.head.body, Body::Grpc | Body::GrpcWeb)
+            && let Some(code) = number(host, place("grpc-status"), buffer)
+        {
+            self.head.set_grpc_status(code);
+        }
+    }
+}
+
+fn number(host: &impl Exchange, text: ExchangeText, buffer: &mut Vec<u8>) -> Option<u64> {
+    host.text(text, buffer);
+    str::from_utf8(buffer).ok()?.parse().ok()
+}

@@ -1,0 +1,85 @@
+//! What an exemplar says of a request. It is copied when the request begins, without a call of the host: Envoy no longer
+//! shows a wasm filter the request when it ends.
+
+use super::{Ending, Exemplar};
+use crate::headers::HeaderMap;
+
+/// The method, the path, the request id and the trace id, each cut to its limit and followed by a zero.
+#[derive(Debug)]
+pub(super) struct RequestSummary(Vec<u8>);
+
+impl RequestSummary {
+    pub(super) fn new(headers: HeaderMap<'_>) -> Self {
+        let [mut method, mut path, mut request_id, mut trace_id] = [&[][..]; 4];
+        for (name, value) in headers.iter() {
+            match name {
+                b":method" => method = value,
+                b":path" => path = value,
+                b"x-request-id" => request_id = value,
+                b"traceparent" => trace_id = value.get(3..35).unwrap_or_default(),
+                b"x-b3-traceid" | b"b3" if trace_id.is_empty() => trace_id = value,
+                _ => {}
+            }
+        }
+        let parts = [
+            cut(method, Exemplar::LONGEST_WORD),
+            cut(path, Exemplar::LONGEST_PATH),
+            cut(request_id, Exemplar::LONGEST_WORD),
+            cut(trace_id, Exemplar::LONGEST_WORD),
+            &[],
+        ];
+        Self(parts.join(&0))
+    }
+
+    pub(super) fn exemplar(&self, ending: Ending, status: u16, flags: String) -> Exemplar {
+        let mut parts = self.0.split(|byte| *byte == 0);
+        let mut next = |ends: &[u8]| -> String {
+            let bytes = parts.next().unwrap_or_default().iter();
+            let bytes = bytes.take_while(|byte| !ends.contains(byte));
+            let shown = bytes.map(|&byte| if byte.is_ascii_graphic() { byte } else { b'?' });
+            shown.map(char::from).collect()
+        };
+        Exemplar {
+            method: next(b""),
+            // Servlet containers put session ids after a semicolon.
+            path: next(b"?#;"),
+            request_id: next(b""),
+            trace_id: next(b"-"),
+            status,
+            ending,
+            flags,
+        }
+    }
+}
+
+fn cut(text: &[u8], most: usize) -> &[u8] {
+    text.get(..most).unwrap_or(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    #[cfg(target_arch = "wasm32")]
+    use wasm_bindgen_test::wasm_bindgen_test as test;
+
+    #[test]
+    fn any_request_gives_a_valid_exemplar() {
+        let (long, id) = ("/a".repeat(500), "0af7651916cd43dd8448eb211c80319c");
+        let parent = format!("00-{id}-b7ad6b7169203331-01");
+        for (name, value, path, trace_id) in [
+            (":path", "/pay/7?card=1", "/pay/7", ""),
+            (":path", "/a;jsessionid=1", "/a", ""),
+            (":path", "/\x1b[2J é", "/?[2J???", ""),
+            (":path", &long, &"/a".repeat(100), ""),
+            ("traceparent", &parent, "", id),
+            ("b3", "80f198ee-e457-1", "", "80f198ee"),
+            ("x-request-id", &long, "", ""),
+        ] {
+            let headers = HeaderMap::encode(&[(name, value)]);
+            let summary = RequestSummary::new(HeaderMap::new(&headers));
+            let found = summary.exemplar(Ending::Broken, 200, String::new());
+            assert!(found.is_valid(), "{value}");
+            assert_eq!((&*found.path, &*found.trace_id), (path, trace_id));
+        }
+    }
+}
