@@ -2,6 +2,7 @@
 
 mod counting;
 mod judging;
+mod successes;
 mod unrouted;
 
 use ombre_tests::stack::{NO_PUSHES, Setup};

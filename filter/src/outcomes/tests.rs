@@ -350,3 +350,59 @@ fn observations_are_repeated_until_they_are_stored() {
         }
     }
 }
+
+#[test]
+fn refused_details_are_sent_again_in_format_1() {
+    let [mut vm, _] = Vm::pair();
+    for (after, status) in [(0, "400"), (50, "204"), (500, "204")] {
+        vm.serve("500");
+        assert!(
+            vm.tick(after, status)
+                .is_some_and(|(_, requests)| requests > 0)
+        );
+    }
+    let uploads = vm.host.uploads.borrow();
+    assert_eq!(
+        Vec::from_iter(uploads.iter().map(|bytes| bytes[4])),
+        [2, 1, 1]
+    );
+}
+
+#[test]
+fn stream_that_stalls_after_its_data_counts_again() {
+    let (mut recorder, host) = (Recorder::default(), FakeHost::default());
+    begin(POLICY, &[], &mut recorder, &host);
+    answer(&mut recorder, &host, "200", "application/grpc");
+    host.advance(6000);
+    assert_eq!(
+        endings(&recorder.take(host.now_us())),
+        [(Ending::Ok, Some(0))]
+    );
+    host.flags.set(CLIENT_GONE);
+    recorder.on_end(&host, 1);
+    assert_eq!(
+        endings(&recorder.take(host.now_us())),
+        [(Ending::Stalled, None)]
+    );
+}
+
+#[test]
+fn failures_displace_other_exemplars_unless_all_are_off() {
+    let off = POLICY.replace("{}", "{ evidence: { exemplars: false } }");
+    for (policy, expected) in [(POLICY, &[500, 502, 404][..]), (&off, &[])] {
+        let (mut recorder, host) = (Recorder::default(), FakeHost::default());
+        for status in ["200", "404", "403", "429", "500", "502", "401"] {
+            begin(policy, &[], &mut recorder, &host);
+            answer(&mut recorder, &host, status, "");
+            recorder.on_end(&host, 1);
+        }
+        let batch = recorder.take(0);
+        let kept = batch
+            .service("shop")
+            .flat_map(|(.., tally)| tally.exemplars());
+        assert_eq!(
+            Vec::from_iter(kept.map(|exemplar| exemplar.status)),
+            expected
+        );
+    }
+}

@@ -15,7 +15,8 @@ use serde_json::Value;
 const PAGE: &str = concat!(
     include_str!("../../../docs/policy.md"),
     include_str!("../../../docs/audiences.md"),
-    include_str!("../../../docs/experiments.md")
+    include_str!("../../../docs/experiments.md"),
+    include_str!("../../../docs/reference/outcomes.md")
 );
 
 /// A fenced block: the words after the fence, and its text.

@@ -34,14 +34,14 @@ const JUDGED: &str = "    rollout: { candidate: v2, weight: 0 }\n    degrade: {}
 type Endings = BTreeMap<(String, Ending), u64>;
 
 /// A running `ombre record`.
-struct Recording(
+pub(super) struct Recording(
     PathBuf,
     #[expect(dead_code, reason = "it ends when it is dropped")] Process,
 );
 
 impl Recording {
     /// Waits until so many Envoys report, and ticks are recorded.
-    async fn start(stack: &Stack, envoys: u64) -> Result<Self> {
+    pub(super) async fn start(stack: &Stack, envoys: u64) -> Result<Self> {
         eventually(LONG, "the filters report", async || {
             let services = stack.controller.json("/v1/services").await?;
             let mut sources = services
@@ -70,7 +70,7 @@ impl Recording {
         Ok(recording)
     }
 
-    fn ticks(&self) -> Result<Vec<Samples>> {
+    pub(super) fn ticks(&self) -> Result<Vec<Samples>> {
         let text = std::fs::read_to_string(&self.0)?;
         let lines = text
             .lines()
@@ -82,7 +82,7 @@ impl Recording {
     }
 
     /// Waits until both versions together have these endings, and two more ticks have added nothing.
-    async fn has(&self, expected: &Endings) -> Result<()> {
+    pub(super) async fn has(&self, expected: &Endings) -> Result<()> {
         let mut since = None;
         eventually(LONG, "the counts are the client's", async || {
             let (ticks, mut counted) = (self.ticks()?, Endings::new());

@@ -20,14 +20,14 @@ const DEGRADE: &str = "    degrade:
       fail_back: { steps: [] }
 ";
 
-fn policy(weight: u32, hold: &str) -> String {
+pub(super) fn policy(weight: u32, hold: &str) -> String {
     format!(
         "{SHOP}    rollout: {{ candidate: v2, weight: {weight}, steps: [50, 100], hold: {hold} }}\n{DEGRADE}"
     )
 }
 
 /// A hundred requests a second, of as many users, who give up after half a second.
-async fn impatient_users(address: SocketAddr) {
+pub(super) async fn impatient_users(address: SocketAddr) {
     let (mut clients, mut pace) = (JoinSet::new(), tokio::time::interval(PACE / 2));
     for user in 0_u64.. {
         pace.tick().await;

@@ -172,3 +172,88 @@ fn inbox_is_bounded_in_size_and_age() {
     assert!(keep(now + Duration::from_secs(10)));
     assert_eq!(inbox.take().count(), 1);
 }
+
+/// A report of two requests on each of these routes, each of another unit.
+fn busy_report(envoy: u64, routes: std::ops::Range<u64>) -> Vec<u8> {
+    use ombre_plan::outcomes::{Content, Fingerprint, OutcomeDetails, Shape};
+    let Report { head, mut batch } = report(&format!("envoy-{envoy}"), 1, ("shop", "v1", ""));
+    batch.set_zone("east");
+    for number in routes.start * 2..routes.end * 2 {
+        let outcome = Outcome {
+            route: &format!("route-{}", number / 2),
+            decided: true,
+            unit: Some(Fingerprint::new((envoy * 7 + number) << 40)),
+            ending: Ending::Ok,
+            latency: Some(Latency::new(1 << (number % 20), 800_000)),
+        };
+        let details = OutcomeDetails {
+            minted: number % 3 == 0,
+            shape: Some(Shape::new(Content::Json, false, number)),
+        };
+        batch.add_detailed(("shop", "v2", build_tag(Some("b"))), &outcome, details);
+    }
+    Report { head, batch }.encode()
+}
+
+#[test]
+fn tick_is_bounded_at_many_routes_and_envoys() {
+    let (mut leader, follower) = (Leader::new(), OutcomeInbox::default());
+    for envoy in 0..10_000 {
+        let first = envoy % 2549;
+        let bytes = busy_report(
+            envoy,
+            if envoy == 0 {
+                0..2550
+            } else {
+                first..first + 2
+            },
+        );
+        assert!(bytes.len() < 32 << 10, "{} bytes", bytes.len());
+        assert!(follower.keep(Report::decode(&bytes).unwrap(), bytes.len(), Instant::now()));
+    }
+    assert!(leader.inbox.take_over(&follower.news()));
+    let spec = &load_text(POLICY).unwrap().policy.releases()["shop"];
+    let mut tallies = ReleaseTallies::default();
+    tallies.add("shop", spec, &leader.take(1, &[], &[]).unwrap());
+    let details = tallies.details(spec).unwrap();
+    assert_eq!(details.envoys.len(), envoys::MOST);
+    for envoy in &details.envoys {
+        let rows = &envoy.outcomes.candidate;
+        assert!(
+            envoy.zone == "east" && (1..=16).contains(&rows.len()),
+            "{envoy:?}"
+        );
+        assert!(
+            rows.iter()
+                .all(|row| row.route.is_empty() && row.shapes.is_empty())
+        );
+    }
+    let rows = tallies.into_outcomes(spec).candidate;
+    let shapes = rows.iter().flat_map(|row| &row.shapes);
+    assert!(
+        rows.len() < 1024 && shapes.clone().count() <= 4096,
+        "{} rows",
+        rows.len()
+    );
+    let shaped: u64 = shapes.map(|(_, count)| count).sum();
+    let sent = 2 * 2550 + 4 * 9999;
+    assert_eq!((Counts::from_iter(&rows).requests, shaped), (sent, sent));
+}
+
+#[test]
+fn envoys_have_rows_where_several_report() {
+    let spec = &load_text(POLICY).unwrap().policy.releases()["shop"];
+    for (nodes, expected) in [(&["a"][..], None), (&["a", "b"], Some(2))] {
+        let (mut leader, mut tallies) = (Leader::new(), ReleaseTallies::default());
+        for node in nodes {
+            leader
+                .inbox
+                .keep(report(node, 1, ("shop", "v1", "")), 40, Instant::now());
+        }
+        tallies.add("shop", spec, &leader.take(1, &[], nodes).unwrap());
+        assert_eq!(
+            tallies.details(spec).map(|details| details.envoys.len()),
+            expected
+        );
+    }
+}

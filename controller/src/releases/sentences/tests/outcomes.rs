@@ -23,6 +23,7 @@ fn row(ending: Ending, count: u64, millis: u64) -> Row {
         endings: [(ending, count)].into(),
         latency: [(bin, timed)].into_iter().collect(),
         slow: if millis > 800 { timed } else { 0 },
+        ..Row::default()
     }
 }
 
