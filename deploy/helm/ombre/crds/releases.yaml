@@ -128,6 +128,32 @@ spec:
                         minimum: 0
                         type: integer
                     type: object
+                  errors:
+                    description: Further responses that count as errors, such as a 200 with `errors` in its body.
+                    items:
+                      description: A response counts as an error if everything that this names applies to it.
+                      properties:
+                        header:
+                          description: A response header that has a value.
+                          type: string
+                        is:
+                          description: "With `header` or `json`: the value is this text."
+                          type: string
+                        json:
+                          description: |-
+                            A field in the first 4 KiB of an uncompressed JSON body, like `errors` or `result.code`, that is not null, false,
+                            0 or empty.
+                          type: string
+                        routes:
+                          description: "The routes that it applies to. Default: all."
+                          items:
+                            type: string
+                          type: array
+                        status:
+                          description: One status like `429`, a class like `4xx`, or a range like `400-403`.
+                          x-kubernetes-preserve-unknown-fields: true
+                      type: object
+                    type: array
                   evidence:
                     description: How evidence is collected.
                     properties:
@@ -140,6 +166,9 @@ spec:
                         description: "The number of requests at which the window stops growing. Default: 300."
                         minimum: 0
                         type: integer
+                      exemplars:
+                        description: "Whether filters report the method, path and ids of a few failed requests. Default: true."
+                        type: boolean
                       interval:
                         description: "How often counters are read. This is one tick. Default: 1s."
                         pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
