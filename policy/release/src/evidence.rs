@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
 use crate::duration::{Millis, Moment};
+use crate::finding::{self, Check, Finding, Level, Measure};
 use crate::samples::{Counts, Ending, Exemplar, Row, Sample, Sum};
 use crate::settings::Settings;
 pub use hits::Symptom;
@@ -117,13 +118,49 @@ impl Repeats {
 
 impl Breakdown {
     /// What holds the ramp.
+    #[deprecated(note = "use `Judgement::concerns`, which knows all checks")]
     pub fn concerns(&self) -> impl Iterator<Item = Concern> {
-        let all = Concern::VARIANTS.iter().copied();
-        all.filter(|concern| match concern {
-            Concern::Misrouted => !self.misrouted.is_empty(),
-            Concern::Route => self.routes.iter().any(|route| route.holds),
-            Concern::Users => self.outliers.iter().any(|outlier| outlier.holds),
-        })
+        Vec::from_iter(Concern::of(&self.findings(Millis::ZERO))).into_iter()
+    }
+
+    /// The routes and users that hold the ramp. Requests are slow from `limit` on.
+    pub(crate) fn findings(&self, limit: Millis) -> Vec<Finding> {
+        let misrouted = self.misrouted.iter().map(|(route, count)| {
+            Finding::new(Check::Misrouted, Level::Hold, Measure::Misrouted)
+                .within(finding::Scope::Route(route.clone()))
+                .counting((*count, *count), (0, 0))
+        });
+        let routes = self.routes.iter().filter(|route| route.holds).map(|route| {
+            let count = |side| (route.hits[side], route.requests[side]);
+            Finding::new(Check::Route, Level::Hold, route.symptom.measure(limit))
+                .within(finding::Scope::Route(route.route.clone()))
+                .counting(count(Side::Candidate), count(Side::Stable))
+        });
+        let users = self.outliers.iter().filter(|user| user.holds).map(|user| {
+            Finding::new(Check::User, Level::Hold, user.symptom.measure(limit))
+                .within(finding::Scope::User(user.unit))
+                .counting((user.hits, user.requests), (0, 0))
+        });
+        misrouted.chain(routes).chain(users).collect()
+    }
+}
+
+impl Concern {
+    /// The concerns among these findings, each once.
+    pub(crate) fn of(findings: &[Finding]) -> impl Iterator<Item = Self> {
+        let all = Self::VARIANTS.iter().copied();
+        all.filter(|concern| findings.iter().any(|finding| concern.covers(finding)))
+    }
+
+    /// Whether this finding holds the ramp under this name.
+    #[must_use]
+    pub fn covers(self, finding: &Finding) -> bool {
+        let concern = match finding.check {
+            Check::Misrouted => Self::Misrouted,
+            Check::User => Self::Users,
+            _ => Self::Route,
+        };
+        finding.holds() && self == concern
     }
 }
 

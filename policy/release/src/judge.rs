@@ -2,8 +2,9 @@
 //! Of it only the evidence of a step is stored ([`StepEvidence`]): after a restart the windows start empty.
 
 mod breach;
+mod comparison;
 mod early;
-mod fired;
+mod findings;
 mod judgement;
 mod latency;
 mod recent;
@@ -13,7 +14,6 @@ mod votes;
 use super::settings::Settings;
 use super::triggers::drift::{self, DriftCheck};
 use super::triggers::outage::{self, OutageCheck};
-use super::triggers::relative::is_lower;
 use super::triggers::score::{self, ScoreCheck};
 use super::triggers::sustained::Breach;
 use crate::duration::{Millis, Moment};
@@ -189,12 +189,7 @@ impl Judge {
             return Some(self.judge(at, trial, repeats));
         }
         // Between two judging ticks only an outage counts.
-        let fired = self.outage_by_tick(at);
-        Some(Judgement {
-            assessment: self.assess(fired)?,
-            fired,
-            ..self.account(at, self.out)
-        })
+        self.outage(at, self.out, self.tick_outage(at)?)
     }
 
     fn judge(
@@ -231,23 +226,8 @@ impl Judge {
             .trial
             .account(at, trial, &self.allowed(at, slow_allowed));
         judgement.trial = Some(account);
-        judgement.fired = self.fired(&judgement);
-        judgement.assessment = self.assess(judgement.fired).unwrap_or_else(|| {
-            let suspicious = is_worse_than_allowed(&breach, &judgement)
-                || latency.over_limit
-                || judgement.score.is_some_and(|account| account.above)
-                || judgement.drift.is_some_and(|account| account.differs)
-                || judgement.outage_tick.is_some_and(|account| account.out)
-                || judgement.outage_window.is_some_and(|account| account.out);
-            if suspicious {
-                Assessment::Breached
-            } else if judgement.candidate.requests == 0 {
-                Assessment::Idle
-            } else {
-                Assessment::Quiet(account.confidence)
-            }
-        });
-        judgement
+        let findings = self.findings(&judgement);
+        judgement.assessed(findings, self.settings.guards.idle_stable)
     }
 
     /// A judgement with the windows' counts, before any trigger is checked.
@@ -274,6 +254,7 @@ impl Judge {
             guardrail: None,
             latency: None,
             breakdown: None,
+            findings: Vec::new(),
         }
     }
 
@@ -345,13 +326,6 @@ impl Judge {
             );
         }
     }
-}
-
-/// Whether a limit is breached, and not by the stable version even more.
-fn is_worse_than_allowed(breach: &Breach, judgement: &Judgement) -> bool {
-    let (candidate, stable) = (&judgement.candidate, &judgement.stable);
-    breach.errors.breached && !is_lower(candidate.error_counts(), stable.error_counts())
-        || breach.slow.breached && !is_lower(candidate.slow_counts(), stable.slow_counts())
 }
 
 /// A candidate that has just got more traffic may be slow: its caches are cold.

@@ -6,6 +6,7 @@ pub mod breaker;
 pub mod calendar;
 pub mod duration;
 pub mod evidence;
+pub mod finding;
 pub mod fleet;
 pub mod guardrail;
 mod jitter;

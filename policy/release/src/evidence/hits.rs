@@ -7,6 +7,7 @@ use serde::Serialize;
 use strum::IntoStaticStr;
 
 use crate::duration::Millis;
+use crate::finding::Measure;
 use crate::samples::{Ending, Row};
 use crate::settings::{Evidence, RatioLimits};
 use crate::triggers::drift::NOTICEABLE;
@@ -61,6 +62,28 @@ impl Symptom {
             Self::Slower | Self::Faster => f64::INFINITY,
         };
         limit.max(1e-6)
+    }
+
+    /// Requests are slow from `limit` on.
+    pub(super) const fn measure(self, limit: Millis) -> Measure {
+        match self {
+            Self::Failed => Measure::Failed,
+            Self::Abandoned => Measure::Unfinished,
+            Self::Slow => Measure::Above(limit),
+            Self::Refused => Measure::Refused,
+            Self::Slower | Self::Faster => Measure::Other,
+        }
+    }
+}
+
+impl From<Measure> for Symptom {
+    fn from(measure: Measure) -> Self {
+        match measure {
+            Measure::Unfinished => Self::Abandoned,
+            Measure::Above(_) => Self::Slow,
+            Measure::Refused | Measure::Answered(_) => Self::Refused,
+            _ => Self::Failed,
+        }
     }
 }
 

@@ -7,11 +7,11 @@ use ombre_plan::share::Share;
 use super::critical::CriticalRoutes;
 use super::{Member, Proposal, ReleaseSamples, RouteSamples, Samples};
 use crate::duration::Moment;
-use crate::evidence::{Sides, Symptom, TickRows};
-use crate::judge::{Assessment, Confidence, Judge, Judgement};
+use crate::evidence::{Sides, TickRows};
+use crate::finding::{Check, Finding, Level, Measure, deciding};
+use crate::judge::{Assessment, Judge, Judgement};
 use crate::machine::{Action, Alert, Phase};
 use crate::samples::{Row, Sample};
-use crate::triggers::Trigger;
 
 impl Member {
     /// The assessment of new samples, if there is one.
@@ -94,7 +94,8 @@ impl Member {
             .judge(critical, &self.stage, settings, now, trial);
         if self.routing.fires() {
             let judgement = of_all.unwrap_or_else(|| self.judge.account(now, None));
-            of_all = Some(judgement.fired_by(Trigger::Misrouted, settings.limits.errors));
+            let finding = Finding::new(Check::Misrouted, Level::FailBack, Measure::Misrouted);
+            of_all = Some(judgement.fired_by(finding, settings.limits.errors));
         }
         let fired = self.guardrails.fired(&self.spec.rules.guardrails, now);
         let fired = fired.filter(|_| self.release.phase.share() > Share::ZERO);
@@ -143,7 +144,7 @@ impl Member {
         compared.collect()
     }
 
-    /// Adds what the stage knows. A concern takes away the confidence for a step.
+    /// Adds what the stage knows.
     fn explain(&mut self, judgement: &mut Judgement) {
         let (at, settings) = (self.ticked, &self.spec.settings);
         let route = judgement.route.as_deref();
@@ -152,14 +153,15 @@ impl Member {
         if !misrouted.is_empty() {
             judgement.breakdown.get_or_insert_default().misrouted = misrouted;
         }
-        let is_held = judgement.concerns().next().is_some();
-        match &mut judgement.assessment {
-            Assessment::Quiet(confidence) if is_held => *confidence = Confidence::Open,
-            // Later the users who caused it have left.
-            Assessment::Fired(_) if self.release.watched_since().is_none() => {
-                self.stage.blame(symptom(judgement), at, settings);
-            }
-            _ => {}
+        let found = judgement.breakdown.as_ref();
+        judgement
+            .extend(found.map_or_else(Vec::new, |found| found.findings(settings.limits.latency)));
+        // Later the users who caused it have left.
+        if matches!(judgement.assessment, Assessment::Fired(_))
+            && self.release.watched_since().is_none()
+            && let Some(finding) = deciding(&judgement.findings)
+        {
+            self.stage.blame(finding.measure.into(), at, settings);
         }
     }
 
@@ -187,14 +189,5 @@ const fn totals(samples: &ReleaseSamples) -> Sides<&Sample> {
     Sides {
         candidate: &samples.candidate,
         stable: &samples.stable,
-    }
-}
-
-/// The symptom by which a trigger fired.
-fn symptom(judgement: &Judgement) -> Symptom {
-    match (judgement.fired, judgement.votes) {
-        (Some((Trigger::Drift, _)), _) => Symptom::Refused,
-        (Some((Trigger::Sustained, _)), Some(votes)) if !votes.errors_sustained => Symptom::Slow,
-        _ => Symptom::Failed,
     }
 }

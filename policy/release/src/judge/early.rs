@@ -1,10 +1,13 @@
 //! Finds an outage between two ticks, before the last tick that the trigger needs has ended.
 
+use super::findings::failed;
 use super::{Assessment, Judge, Judgement};
 use crate::duration::{Millis, Moment};
 use crate::evidence::Sides;
+use crate::finding::{Check, Level};
 use crate::samples::{Sample, Sum};
 use crate::triggers::outage::{self, OutageCheck};
+use crate::triggers::relative::Comparison;
 use crate::wilson;
 
 /// The part of a tick that must have failed, for an outage to have begun in it.
@@ -100,12 +103,20 @@ impl Judge {
         if !account.out || !self.fills_two_ticks(first, Some(account), part) {
             return None;
         }
-        let fired = self.outage_since(&since);
-        let assessment = self.assess(fired)?;
-        matches!(assessment, Assessment::Fired(_)).then(|| Judgement {
-            assessment,
-            fired,
-            ..self.account(at, Some(account))
-        })
+        let judgement = self.outage(at, Some(account), self.outage_since(&since)?)?;
+        matches!(judgement.assessment, Assessment::Fired(_)).then_some(judgement)
+    }
+
+    /// A judgement by the outage check alone. `None` if the stable version fails even more.
+    pub(super) fn outage(
+        &self,
+        at: Moment,
+        tick: Option<OutageCheck>,
+        comparison: Comparison,
+    ) -> Option<Judgement> {
+        let account = self.account(at, tick);
+        let finding = failed(Check::Outage, &account).fired(comparison);
+        let idle_stable = self.settings.guards.idle_stable;
+        (finding.level > Level::Clear).then(|| account.assessed(vec![finding], idle_stable))
     }
 }

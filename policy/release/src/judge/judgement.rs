@@ -6,8 +6,10 @@ use serde::{Deserialize, Serialize};
 use super::{LatencyCheck, Tally, TrialCheck};
 use crate::duration::{Millis, Moment};
 use crate::evidence::{Breakdown, Concern};
+use crate::finding::{Check, Finding, Level, Measure, deciding};
 use crate::guardrail::GuardrailStatus;
 use crate::samples::{Gap, Sum};
+use crate::settings::IdleStable;
 use crate::triggers::Trigger;
 use crate::triggers::drift::DriftCheck;
 use crate::triggers::outage::OutageCheck;
@@ -90,17 +92,57 @@ pub struct Judgement {
     /// Failures by kind, route and user. `None` when no filter reports them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub breakdown: Option<Breakdown>,
+    /// What the checks found. The assessment follows from these; the other fields show the checks' numbers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<Finding>,
 }
 
 impl Judgement {
     /// What holds the ramp although the totals may be good.
     pub fn concerns(&self) -> impl Iterator<Item = Concern> {
-        self.breakdown.iter().flat_map(Breakdown::concerns)
+        Concern::of(&self.findings)
+    }
+
+    /// Folds the findings into the assessment.
+    pub(super) fn assessed(mut self, findings: Vec<Finding>, idle_stable: IdleStable) -> Self {
+        self.findings = findings;
+        self.fired = deciding(&self.findings)
+            .and_then(|finding| Some((finding.check.trigger(), finding.comparison?)));
+        self.assessment = match (self.fired, idle_stable) {
+            (Some((trigger, Comparison::Thin)), IdleStable::Hold) => Assessment::Held(trigger),
+            (Some((trigger, Comparison::Worse | Comparison::Thin)), _) => {
+                Assessment::Fired(trigger)
+            }
+            (Some((trigger, Comparison::Shared)), _) => Assessment::SharedFault(trigger),
+            _ if self.has(Level::Suspect) => Assessment::Breached,
+            _ if self.candidate.requests == 0 => Assessment::Idle,
+            _ => Assessment::Quiet(
+                self.trial
+                    .map_or(Confidence::Open, |trial| trial.confidence),
+            ),
+        };
+        self
+    }
+
+    /// Adds findings that need more than the totals. One that holds takes away the confidence for a step.
+    pub(crate) fn extend(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        self.findings.extend(findings);
+        if matches!(self.assessment, Assessment::Quiet(_)) && self.has(Level::Hold) {
+            self.assessment = Assessment::Quiet(Confidence::Open);
+        }
+    }
+
+    /// Whether a finding has at least this level.
+    fn has(&self, least: Level) -> bool {
+        self.findings.iter().any(|finding| finding.level >= least)
     }
 
     /// Lets a guardrail ask for a fail-back.
     pub(crate) fn broken_by(self, guardrail: &GuardrailStatus, limit: f64) -> Self {
-        let judgement = self.fired_by(Trigger::Guardrail, limit);
+        let judgement = self.fired_by(
+            Finding::new(Check::Guardrail, Level::FailBack, Measure::Other),
+            limit,
+        );
         let has_fired = judgement.assessment == Assessment::Fired(Trigger::Guardrail);
         Self {
             guardrail: has_fired.then(|| guardrail.clone()),
@@ -108,9 +150,9 @@ impl Judgement {
         }
     }
 
-    /// Lets a trigger that reads no window ask for a fail-back, unless the requests themselves say more: that the candidate
+    /// Lets a check that reads no window ask for a fail-back, unless the requests themselves say more: that the candidate
     /// fails, or that the stable version does, with more errors than the limit allows.
-    pub(crate) fn fired_by(self, trigger: Trigger, limit: f64) -> Self {
+    pub(crate) fn fired_by(mut self, finding: Finding, limit: f64) -> Self {
         let (candidate, stable) = (self.candidate.error_counts(), self.stable.error_counts());
         let stable_fails = stable.0 as f64 > limit * stable.1 as f64;
         let says_less = matches!(
@@ -120,6 +162,8 @@ impl Judgement {
         if !says_less || stable_fails && is_lower(candidate, stable) {
             return self;
         }
+        let trigger = finding.check.trigger();
+        self.findings.push(finding.fired(Comparison::Worse));
         Self {
             assessment: Assessment::Fired(trigger),
             fired: Some((trigger, Comparison::Worse)),

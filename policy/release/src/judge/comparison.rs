@@ -1,0 +1,79 @@
+//! Whether the stable version does better than a candidate whose check has fired.
+
+use super::Judge;
+use crate::duration::{Millis, Moment};
+use crate::evidence::Sides;
+use crate::samples::{Sum, Window};
+use crate::triggers::relative;
+use crate::triggers::relative::{ComparedRatios, Comparison, VersionSums};
+
+/// So many of the stable version's newest answers show whether it has just failed.
+const NEWEST: u64 = 3;
+pub(super) const ERRORS: ComparedRatios = ComparedRatios {
+    errors: true,
+    slow: false,
+};
+pub(super) const BOTH: ComparedRatios = ComparedRatios {
+    errors: true,
+    slow: true,
+};
+
+impl Judge {
+    pub(super) fn compare(&self, at: Moment, span: Millis, compared: ComparedRatios) -> Comparison {
+        self.compare_with(at, span, compared, &Sides::default())
+    }
+
+    /// Compares both versions over a span plus what was counted since.
+    fn compare_with(
+        &self,
+        at: Moment,
+        span: Millis,
+        compared: ComparedRatios,
+        since: &Sides<Sum>,
+    ) -> Comparison {
+        let sums = |window: &Window, since: &Sum| {
+            let mut sums = VersionSums {
+                same: window.sum(at, span),
+                long: window.sum(at, self.settings.evidence.longest),
+            };
+            sums.same.merge(since);
+            sums.long.merge(since);
+            sums
+        };
+        let candidate = sums(&self.candidate, &since.candidate);
+        let by = (&self.settings.guards, &self.settings.limits);
+        let compare = |stable| relative::compare(compared, by, &candidate, &stable);
+        let mut comparison = compare(sums(&self.stable, &since.stable));
+        // One without traffic is taken for what it was, not for faultless.
+        if comparison == Comparison::Thin
+            && let Some(before) = self.stable_before
+        {
+            let (same, long) = (before, before);
+            comparison = compare(VersionSums { same, long }).max(Comparison::Thin);
+        }
+        let is_reason = matches!(comparison, Comparison::Worse | Comparison::Thin);
+        if is_reason && self.stable_fails_now(at) {
+            return Comparison::NotWorse;
+        }
+        comparison
+    }
+
+    /// Whether most of the stable version's newest answers failed. A fault of both seldom reaches both at once: the whole
+    /// span still speaks for the one that it reached later.
+    pub(super) fn stable_fails_now(&self, at: Moment) -> bool {
+        let evidence = &self.settings.evidence;
+        let (_, newest) = self
+            .stable
+            .grown(at, evidence.interval, evidence.window, NEWEST);
+        newest.requests >= NEWEST && newest.errors.saturating_mul(2) >= newest.requests
+    }
+
+    /// Compares both versions over all ticks of an outage but the last, plus what was counted since.
+    pub(super) fn outage_since(&self, since: &Sides<Sum>) -> Option<Comparison> {
+        let settings = self.settings.outage.as_ref()?;
+        let (newest, _) = self.candidate.newest()?;
+        let ticks = u64::from(settings.ticks.saturating_sub(1));
+        let span = self.settings.evidence.interval.saturating_mul(ticks);
+        Some(self.compare_with(*newest, span, ERRORS, since))
+    }
+}
