@@ -52,13 +52,15 @@ pub use step_hold::{Outside, StepHold};
 
 use ombre_plan::share::Share;
 
-use crate::judge::Assessment;
+use crate::judge::{Assessment, Confidence};
 
 /// A step under way.
 struct Step<'a> {
     release: Release,
     actions: Vec<Action>,
     context: &'a Context<'a>,
+    /// How well the event's judgement supports the candidate.
+    confidence: Option<Confidence>,
 }
 
 /// The state after `event`, and what the controller has to do about it, in order.
@@ -71,6 +73,13 @@ pub fn step(before: &Release, event: &Event, context: &Context<'_>) -> (Release,
         release: before.clone(),
         actions: Vec::new(),
         context,
+        confidence: match event {
+            Event::Judged {
+                assessment: Assessment::Quiet(confidence),
+                ..
+            } => Some(*confidence),
+            _ => None,
+        },
     };
     step.end_observation(event);
     step.follow_ramp_mode();

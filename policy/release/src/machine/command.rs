@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Step;
 use super::action::{Action, Alert, CommandRefusal};
 use super::decision::MovedBy;
+use super::hold::Move;
 use super::phase::{Cause, Phase, PhaseName, ResumeTo};
 use super::state::Pause;
 use crate::duration::Millis;
@@ -177,9 +178,7 @@ impl Step<'_> {
             Phase::Freezing { .. } | Phase::Draining { .. } | Phase::Preparing { .. } => {
                 return Err(CommandRefusal::FailingBack);
             }
-            _ if self.is_closed() => return Err(CommandRefusal::Closed),
-            _ if self.lacks_hosts() => return Err(CommandRefusal::NoHost),
-            _ if !self.context.circuits.allow_step(share) => return Err(CommandRefusal::Breaker),
+            _ if let Err(refusal) = self.unless_held(Move::Promote) => return Err(refusal),
             Phase::Stable { .. }
             | Phase::Suspect {
                 resume_to: ResumeTo::Stable,
@@ -320,11 +319,8 @@ impl Step<'_> {
         let weight = self.context.policy.weight;
         // The policy wants the shadow first, and its weight after that.
         if !self.release.needs_shadow(self.context.policy) {
-            if weight > self.release.phase.share() && self.is_closed() {
-                return Err(CommandRefusal::Closed);
-            }
-            if weight > self.release.phase.share() && self.lacks_hosts() {
-                return Err(CommandRefusal::NoHost);
+            if weight > self.release.phase.share() {
+                self.unless_held(Move::Weight)?;
             }
             self.set_weight(weight)?;
         }

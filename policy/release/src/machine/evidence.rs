@@ -6,14 +6,14 @@ use super::Step;
 use super::action::Alert;
 use super::decision::MovedBy;
 use super::event::Permit;
-use super::hold::{Hold, HoldContext};
+use super::hold::Move;
 use super::phase::{Cause, Phase, PhaseName, ResumeTo};
 use super::rules::{Ramp, RolloutQuorum};
 use super::state::{StepTime, Unconfirmed};
 use super::step_hold::StepHold;
 use crate::breaker::Circuit;
 use crate::duration::Millis;
-use crate::judge::{Assessment, Confidence};
+use crate::judge::Assessment;
 use crate::triggers::Trigger;
 
 /// The evidence of a step is written down this often.
@@ -43,8 +43,7 @@ impl Step<'_> {
         match assessment {
             Assessment::Fired(trigger) if broken => self.shared_fault(trigger),
             Assessment::Unknown(_) => {}
-            Assessment::Idle => self.quiet(None),
-            Assessment::Quiet(confidence) => self.quiet(Some(confidence)),
+            Assessment::Idle | Assessment::Quiet(_) => self.quiet(),
             Assessment::Breached => self.breached(),
             Assessment::Fired(trigger) => self.fired(trigger, permit),
             Assessment::Held(trigger) => self.withhold(Alert::StableIdle(trigger)),
@@ -86,10 +85,9 @@ impl Step<'_> {
         }
     }
 
-    /// Nothing speaks against the candidate. `None` means that it had no traffic.
-    fn quiet(&mut self, confidence: Option<Confidence>) {
+    /// Nothing speaks against the candidate.
+    fn quiet(&mut self) {
         let now = self.context.now;
-        let automatic = self.release.may_ramp_by_itself(now);
         if self.release.phase.name() != PhaseName::Suspect {
             self.release.shared_fault = None;
         }
@@ -106,10 +104,10 @@ impl Step<'_> {
                     self.release.shared_fault = None;
                 }
             }
-            Phase::FailedBack { until, .. } if automatic && now >= *until => self.recover(),
+            Phase::FailedBack { until, .. } if now >= *until => self.recover(),
             phase @ (Phase::Verifying { .. } | Phase::Ramping { .. }) => {
                 let share = phase.share();
-                if self.is_ready_to_step(confidence) {
+                if self.may_move(Move::Step) {
                     match self.release.waits {
                         true => self.give_first_users(),
                         false => self.ramp_on(share),
@@ -134,27 +132,9 @@ impl Step<'_> {
         }
     }
 
-    /// Whether no hold stops the next step. An approval or a gate that alone does is requested.
-    fn is_ready_to_step(&mut self, confidence: Option<Confidence>) -> bool {
-        let holds = self.release.holds(&HoldContext {
-            policy: self.context.policy,
-            now: self.context.now,
-            circuits: self.context.circuits,
-            unseen: self.context.unseen,
-            outside: self.context.outside,
-            permit: None,
-            confidence,
-        });
-        match holds.into_iter().find(|hold| hold.stops_step()) {
-            Some(Hold::Approval | Hold::Gate) => self.may_step(),
-            first => first.is_none(),
-        }
-    }
-
     /// Something speaks against the candidate: it takes no further step.
     fn breached(&mut self) {
         let now = self.context.now;
-        let automatic = self.release.may_ramp_by_itself(now);
         match &mut self.release.phase {
             phase @ (Phase::Stable { .. } | Phase::Ramping { .. }) => {
                 *phase = Phase::Suspect {
@@ -171,7 +151,7 @@ impl Step<'_> {
             }
             Phase::Verifying { .. } => self.ask(),
             // The cool-down ends by time alone: the evidence is still that of the fault.
-            Phase::FailedBack { until, .. } if automatic && now >= *until => self.recover(),
+            Phase::FailedBack { until, .. } if now >= *until => self.recover(),
             Phase::Probing { .. }
             | Phase::Lowering { .. }
             | Phase::Returning { .. }
@@ -239,16 +219,13 @@ impl Step<'_> {
     fn recover(&mut self) {
         if self.is_stable_out() {
             // The candidate is tried instead, and gets its share at once if it does better.
-        } else if self.lacks_hosts() {
-            // It would fail again.
         } else if let Some(share) = self.release.retry_share(self.context.policy) {
             self.retry(share);
         } else if self.has_verification() {
-            self.verify();
-        } else if self.context.policy.ramp == Ramp::Automatic
-            && self.context.circuits.allow_step(Share::ZERO)
-            && self.may_step()
-        {
+            if self.may_move(Move::Verify) {
+                self.verify();
+            }
+        } else if self.context.policy.ramp == Ramp::Automatic && self.may_move(Move::Return) {
             self.first_step();
         }
     }

@@ -1,9 +1,10 @@
-//! The one answer to "may this release take its next step?". The state machine steps by it, and the controller explains
-//! it.
+//! The one answer to "may this release's share rise?". The state machine moves by it, and the controller explains it.
 
 use ombre_plan::share::Share;
 use strum::{IntoStaticStr, VariantArray, VariantNames};
 
+use super::Step;
+use super::action::{Alert, CommandRefusal};
 use super::event::{Circuits, Permit};
 use super::phase::{Phase, PhaseName};
 use super::rules::{MovePolicy, Ramp};
@@ -96,19 +97,67 @@ pub struct HoldContext<'a> {
     pub confidence: Option<Confidence>,
 }
 
+/// A way in which a candidate gets more traffic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Move {
+    /// A release that waited gets copies of requests.
+    Shadow,
+    /// A release that waited gets its first users.
+    Begin,
+    /// The next step of a ramp, or the first after a verification.
+    Step,
+    /// A verification after the cool-down.
+    Verify,
+    /// The first users after the cool-down.
+    Return,
+    /// The policy's weight is raised, or an operator follows it.
+    Weight,
+    /// An operator takes the next step.
+    Promote,
+}
+
+impl Move {
+    /// The holds that stop it, in the order in which they are reported. Approvals and gates come last: they are requested
+    /// only when nothing else stops the move.
+    #[rustfmt::skip]
+    pub(super) const fn stopped_by(self) -> &'static [Hold] {
+        use Hold::*;
+        match self {
+            Self::Shadow => &[Locked, Paused, NoHost],
+            Self::Begin => &[Locked, Paused, NoHost, Closed, Guardrail, Approval, Gate],
+            Self::Step => &[
+                Manual, Locked, Paused, Observing, NoHost, SharedFault, UnknownEvidence, CandidateBreaker, Propagation,
+                TooFewEnvoys, UnseenEnvoys, Time, Evidence, Closed, Guardrail, Approval, Gate,
+            ],
+            Self::Verify => &[Locked, Paused, Observing, NoHost],
+            Self::Return => &[Locked, Paused, Observing, NoHost, CandidateBreaker, Closed, Guardrail, Approval, Gate],
+            Self::Weight => &[Closed, NoHost],
+            Self::Promote => &[Closed, NoHost, CandidateBreaker],
+        }
+    }
+}
+
 impl Hold {
+    /// All holds, in the order of the status.
+    #[rustfmt::skip]
+    const LISTED: [Self; 23] = [
+        Self::Manual, Self::Locked, Self::Paused, Self::Observing, Self::NoHost, Self::SharedFault, Self::UnknownEvidence,
+        Self::CandidateBreaker, Self::StableBreaker, Self::Propagation, Self::TooFewEnvoys, Self::PendingEdit,
+        Self::NoGuard, Self::StableFailed, Self::UnseenEnvoys, Self::OtherFailBacks, Self::ManyFaults, Self::Time,
+        Self::Evidence, Self::Closed, Self::Guardrail, Self::Approval, Self::Gate,
+    ];
+
     /// Whether it stops the next step. The others concern fail-backs or edits.
     #[must_use]
     pub const fn stops_step(self) -> bool {
-        !matches!(
-            self,
-            Self::StableBreaker
-                | Self::PendingEdit
-                | Self::NoGuard
-                | Self::StableFailed
-                | Self::OtherFailBacks
-                | Self::ManyFaults
-        )
+        let mut holds = Move::Step.stopped_by();
+        while let [hold, rest @ ..] = holds {
+            if *hold as u8 == self as u8 {
+                return true;
+            }
+            holds = rest;
+        }
+        false
     }
 
     /// Whether every healthy ramp has it. Status and metrics list only the others.
@@ -123,7 +172,7 @@ impl Hold {
 
 impl Circuits {
     /// Whether the candidate's breaker allows a step from this share.
-    pub(super) fn allow_step(self, share: Share) -> bool {
+    fn allow_step(self, share: Share) -> bool {
         match self.candidate {
             Circuit::Closed => true,
             Circuit::HalfOpen => share == Share::ZERO,
@@ -133,10 +182,21 @@ impl Circuits {
 }
 
 impl Release {
-    /// Everything that holds the release. Approvals and gates come last: they are requested only when nothing before them
-    /// stops the step.
+    /// Everything that holds the release.
     #[must_use]
     pub fn holds(&self, context: &HoldContext<'_>) -> Vec<Hold> {
+        let ramps = matches!(self.phase, Phase::Verifying { .. } | Phase::Ramping { .. });
+        let is_listed = |hold: &Hold| match hold {
+            Hold::CandidateBreaker | Hold::UnseenEnvoys | Hold::TooFewEnvoys => ramps,
+            hold => ramps || !hold.is_routine(),
+        };
+        let listed = Hold::LISTED.into_iter().filter(is_listed);
+        listed
+            .filter(|hold| self.has_hold(*hold, Move::Step, context))
+            .collect()
+    }
+
+    fn has_hold(&self, hold: Hold, wanted: Move, context: &HoldContext<'_>) -> bool {
         let HoldContext {
             policy,
             now,
@@ -145,55 +205,92 @@ impl Release {
             permit,
             ..
         } = *context;
-        let ramps = matches!(self.phase, Phase::Verifying { .. } | Phase::Ramping { .. });
-        let trial = self.trial(now, policy);
-        let needed = match self.phase {
+        let step = || self.step_hold(policy, outside, now);
+        match hold {
+            // The policy's weight follows a shadow, also in a manual ramp.
+            Hold::Manual => policy.ramp != Ramp::Automatic && !self.waits,
+            Hold::Locked => self.locked.is_some(),
+            Hold::Paused => self.paused.is_some(),
+            Hold::Observing => self.is_observing(now),
+            Hold::NoHost => self.reach.missing.is_some(),
+            Hold::SharedFault => self.shared_fault.is_some(),
+            Hold::UnknownEvidence => self.unknown.is_some(),
+            Hold::CandidateBreaker => !circuits.allow_step(self.phase.share()),
+            Hold::StableBreaker => circuits.stable == Circuit::Open,
+            Hold::Propagation => self.unconfirmed.is_some_and(|step| !step.alerted),
+            Hold::TooFewEnvoys => self.unconfirmed.is_some_and(|step| step.alerted),
+            Hold::PendingEdit => self.pending_edit.is_some(),
+            Hold::NoGuard => !self.fails_back_by_itself(now),
+            // After a fail-back the stable version has taken over.
+            Hold::StableFailed => {
+                self.stable_failed.is_some() && self.phase.name() != PhaseName::FailedBack
+            }
+            Hold::UnseenEnvoys => context.unseen > 0,
+            Hold::OtherFailBacks => permit == Some(Permit::Deferred),
+            Hold::ManyFaults => permit == Some(Permit::PanicHold),
+            Hold::Time => {
+                let trial = self.trial(now, policy);
+                now.since(trial.since) < trial.base
+            }
+            Hold::Evidence => context.confidence < self.needed_confidence(policy),
+            // These two can go beyond the end of the ramp.
+            Hold::Closed if matches!(wanted, Move::Weight | Move::Promote) => {
+                policy.closed(outside, now).is_some()
+            }
+            Hold::Closed => matches!(step(), Some(StepHold::Closed(_))),
+            Hold::Guardrail => outside.guardrail.is_some() && step().is_some(),
+            Hold::Approval => step() == Some(StepHold::Person),
+            Hold::Gate => matches!(step(), Some(StepHold::Gate(_))),
+        }
+    }
+
+    fn needed_confidence(&self, policy: &MovePolicy) -> Option<Confidence> {
+        match self.phase {
             // The channel may have been switched off meanwhile.
             Phase::Verifying { .. } => self.is_verified(policy).then_some(Confidence::Passing),
             _ => Some(Confidence::Clear),
+        }
+    }
+}
+
+impl Step<'_> {
+    /// The first hold that stops a move.
+    pub(super) fn hold_on(&self, wanted: Move) -> Option<Hold> {
+        let context = HoldContext {
+            policy: self.context.policy,
+            now: self.context.now,
+            circuits: self.context.circuits,
+            unseen: self.context.unseen,
+            outside: self.context.outside,
+            permit: None,
+            confidence: self.confidence,
         };
-        let is_late = self.unconfirmed.filter(|_| ramps).map(|step| step.alerted);
-        let step = self.step_hold(policy, outside, now);
-        let holds = [
-            // The policy's weight follows a shadow, also in a manual ramp.
-            (
-                Hold::Manual,
-                ramps && policy.ramp != Ramp::Automatic && !self.waits,
-            ),
-            (Hold::Locked, self.locked.is_some()),
-            (Hold::Paused, self.paused.is_some()),
-            (Hold::Observing, self.is_observing(now)),
-            (Hold::NoHost, self.reach.missing.is_some()),
-            (Hold::SharedFault, self.shared_fault.is_some()),
-            (Hold::UnknownEvidence, self.unknown.is_some()),
-            (
-                Hold::CandidateBreaker,
-                ramps && !circuits.allow_step(self.phase.share()),
-            ),
-            (Hold::StableBreaker, circuits.stable == Circuit::Open),
-            (Hold::Propagation, is_late == Some(false)),
-            (Hold::TooFewEnvoys, is_late == Some(true)),
-            (Hold::PendingEdit, self.pending_edit.is_some()),
-            (Hold::NoGuard, !self.fails_back_by_itself(now)),
-            // After a fail-back it has taken over.
-            (
-                Hold::StableFailed,
-                self.stable_failed.is_some() && self.phase.name() != PhaseName::FailedBack,
-            ),
-            (Hold::UnseenEnvoys, ramps && context.unseen > 0),
-            (Hold::OtherFailBacks, permit == Some(Permit::Deferred)),
-            (Hold::ManyFaults, permit == Some(Permit::PanicHold)),
-            (Hold::Time, ramps && now.since(trial.since) < trial.base),
-            (Hold::Evidence, ramps && context.confidence < needed),
-            (Hold::Closed, matches!(step, Some(StepHold::Closed(_)))),
-            (
-                Hold::Guardrail,
-                step.is_some() && outside.guardrail.is_some(),
-            ),
-            (Hold::Approval, step == Some(StepHold::Person)),
-            (Hold::Gate, matches!(step, Some(StepHold::Gate(_)))),
-        ];
-        let holds = holds.into_iter().filter(|(_, applies)| *applies);
-        holds.map(|(hold, _)| hold).collect()
+        let mut holds = wanted.stopped_by().iter().copied();
+        holds.find(|hold| self.release.has_hold(*hold, wanted, &context))
+    }
+
+    /// Whether no hold stops an automatic move. An approval or a gate that alone stops it is requested.
+    pub(super) fn may_move(&mut self, wanted: Move) -> bool {
+        let (hold, now) = (self.hold_on(wanted), self.context.now);
+        let approval = &mut self.release.approval;
+        match hold {
+            Some(Hold::Gate) => approval.asks_gates = approval.asks_gates.or(Some(now)),
+            Some(Hold::Approval) if approval.ready.is_none() => {
+                approval.ready = Some(now);
+                self.alert(Alert::NeedsApproval);
+            }
+            _ => {}
+        }
+        hold.is_none()
+    }
+
+    /// Refuses an operator's move that a hold stops.
+    pub(super) fn unless_held(&self, wanted: Move) -> Result<(), CommandRefusal> {
+        match self.hold_on(wanted) {
+            None => Ok(()),
+            Some(Hold::NoHost) => Err(CommandRefusal::NoHost),
+            Some(Hold::CandidateBreaker) => Err(CommandRefusal::Breaker),
+            Some(_) => Err(CommandRefusal::Closed),
+        }
     }
 }

@@ -6,6 +6,7 @@ use ombre_plan::share::Share;
 use super::Step;
 use super::action::Action;
 use super::decision::MovedBy;
+use super::hold::Move;
 use super::phase::{Phase, ResumeTo};
 use super::reach::{Contact, HostStatus, Routing};
 use super::rules::{MovePolicy, Ramp};
@@ -115,7 +116,7 @@ impl Step<'_> {
 
     /// Tries a candidate that was never up again.
     pub(super) fn retry(&mut self, share: Share) {
-        if self.context.circuits.allow_step(Share::ZERO) && self.may_step() {
+        if self.may_move(Move::Return) {
             self.begin_attempt();
             let resume_to = match self.context.policy.ramp {
                 Ramp::Automatic => ResumeTo::Ramping,

@@ -353,12 +353,6 @@ impl Release {
         }
     }
 
-    /// Whether the candidate may get a higher share without a person: neither paused, nor locked, nor just after a
-    /// restart.
-    pub(super) fn may_ramp_by_itself(&self, now: Moment) -> bool {
-        self.paused.is_none() && self.locked.is_none() && !self.is_observing(now)
-    }
-
     /// Whether anything but a person may fail the candidate back: nobody has switched that off.
     #[must_use]
     pub fn fails_back_by_itself(&self, now: Moment) -> bool {

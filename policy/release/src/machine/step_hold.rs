@@ -7,6 +7,7 @@ use super::Step;
 use super::action::{Alert, CommandRefusal};
 use super::approval::Approval;
 use super::command::CommandRequest;
+use super::hold::Move;
 use super::phase::{PhaseName, ResumeTo};
 use super::reach::{HostEvidence, Routing};
 use super::rules::{MovePolicy, Ramp};
@@ -87,12 +88,6 @@ impl Release {
 }
 
 impl<'a> Step<'a> {
-    pub(super) fn is_closed(&self) -> bool {
-        let context = self.context;
-        let closed = context.policy.closed(context.outside, context.now);
-        closed.is_some()
-    }
-
     /// What holds the next step beside the evidence.
     pub(super) fn hold(&self) -> Option<StepHold<'a>> {
         let context = self.context;
@@ -130,23 +125,6 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Whether only the evidence decides on the next step. When a person has to, that person is called once.
-    pub(super) fn may_step(&mut self) -> bool {
-        if self.lacks_hosts() {
-            return false;
-        }
-        let (hold, now) = (self.hold(), self.context.now);
-        let approval = &mut self.release.approval;
-        if matches!(hold, Some(StepHold::Gate(_))) {
-            approval.asks_gates.get_or_insert(now);
-        }
-        if hold == Some(StepHold::Person) && approval.ready.is_none() {
-            approval.ready = Some(now);
-            self.alert(Alert::NeedsApproval);
-        }
-        hold.is_none()
-    }
-
     /// Lets a step go on as soon as the evidence allows it.
     pub(super) fn approve(&mut self, request: &CommandRequest) -> Result<(), CommandRefusal> {
         let phase = &self.release.phase;
@@ -172,7 +150,7 @@ impl<'a> Step<'a> {
         if self.release.waits {
             self.begin();
         }
-        let is_open = !self.is_closed() && !self.lacks_hosts();
+        let is_open = self.hold_on(Move::Weight).is_none();
         if is_open && self.release.pending_edit.is_some_and(|edit| edit.in_time) {
             self.edited();
         }

@@ -4,6 +4,7 @@ use ombre_plan::share::Share;
 
 use super::Step;
 use super::decision::MovedBy;
+use super::hold::Move;
 use super::phase::{Phase, PhaseName};
 use super::state::PendingEdit;
 
@@ -16,13 +17,13 @@ impl Step<'_> {
             // The policy has no shadow any more.
             self.release.phase = Phase::Stable { share: Share::ZERO };
         }
-        let is_held = self.release.holds_the_next() || self.lacks_hosts();
+        let is_held = self.hold_on(Move::Shadow).is_some();
         if is_held || self.release.phase.name() != PhaseName::Stable {
             return;
         }
         if policy.shadow.is_some() {
             self.release.phase = policy.shadowing(self.context.now);
-        } else if self.may_step() {
+        } else if self.may_move(Move::Begin) {
             self.give_first_users();
         }
     }
@@ -61,7 +62,7 @@ impl Step<'_> {
             self.release.waits = true;
             return self.begin();
         }
-        let (since, is_held) = (self.context.now, self.is_closed() || self.lacks_hosts());
+        let (since, is_held) = (self.context.now, self.hold_on(Move::Weight).is_some());
         let pending = |in_time| PendingEdit {
             weight,
             since,
