@@ -2,6 +2,7 @@
 
 pub mod error;
 pub mod experiments;
+pub mod history;
 pub mod messages;
 pub mod records;
 pub mod schemas;

@@ -6,6 +6,7 @@ use serde_json::Value;
 use strum::{EnumString, IntoStaticStr, VariantArray};
 use utoipa::ToSchema;
 
+use crate::history::HistoryEvent;
 use crate::schemas;
 
 /// An entry of the history.
@@ -124,7 +125,22 @@ pub struct Backlog {
     pub oldest: Option<Moment>,
 }
 
+#[derive(Deserialize)]
+struct ChangeView {
+    users: UsersView,
+}
+
+#[derive(Deserialize)]
+struct UsersView {
+    other_version: f64,
+}
+
 impl HistoryEntry {
+    /// What happened. `None` for a kind of a later release.
+    pub fn event(&self) -> Option<HistoryEvent> {
+        HistoryEvent::read(&self.kind, &self.detail)
+    }
+
     /// Its sentence. An entry without one has only its kind.
     pub fn sentence(&self) -> &str {
         let text = self.detail.get("text").and_then(Value::as_str);
@@ -133,6 +149,9 @@ impl HistoryEntry {
 
     /// For an edit of the policy, the percentage of users that it moved to another version.
     pub fn moved_users(&self) -> Option<f64> {
-        self.detail.pointer("/change/users/other_version")?.as_f64()
+        let HistoryEvent::Policy { change, .. } = self.event()? else {
+            return None;
+        };
+        Some(change.view::<ChangeView>()?.users.other_version)
     }
 }

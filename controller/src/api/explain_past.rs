@@ -1,11 +1,12 @@
 //! What decided about a request at a past time: the shares and overrides that the history has, under today's policy.
 
+use ombre_api::history::HistoryEvent;
 use ombre_language::decisions::{CandidateDecision, Overrides, OverridesPatch};
 use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::Attempt;
 use ombre_release::machine::Release;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::policies::compiled::Deciders;
 use crate::releases::state_after;
@@ -141,9 +142,10 @@ fn decision(
 
 /// What is released from this entry on.
 fn attempt_of(entry: &HistoryEntry) -> Option<Attempt> {
-    let is_beginning = entry.kind == EntryKind::Begun.name();
-    let attempt = entry.detail.get("attempt").filter(|_| is_beginning)?;
-    serde_json::from_value(attempt.clone()).ok()
+    match entry.event()? {
+        HistoryEvent::Begun { attempt, .. } => attempt.read(),
+        _ => None,
+    }
 }
 
 /// The state that a release had after this entry.
@@ -155,12 +157,12 @@ fn release_of(entry: &HistoryEntry) -> Option<Release> {
 
 /// The change that an entry is about.
 fn override_of(entry: &HistoryEntry) -> Option<OverridesPatch> {
-    if entry.kind != EntryKind::Override.name() {
+    let HistoryEvent::Override {
+        field, name, value, ..
+    } = entry.event()?
+    else {
         return None;
-    }
-    let text = |name: &str| entry.detail.get(name).and_then(Value::as_str);
-    let (field, name) = (text("field")?, text("name")?);
-    let value = entry.detail.get("value").cloned().unwrap_or_default();
+    };
     let patch = json!({ "services": { entry.service.as_str(): { field: { name: value } } } });
     serde_json::from_value(patch).ok()
 }

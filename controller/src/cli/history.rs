@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use ombre_api::history::EntryKind;
 use ombre_api::records::HistoryEntry;
 use ombre_api::views::{Page, Whole};
 use ombre_release::duration::Moment;
@@ -99,7 +100,7 @@ impl<'c> Entries<'c> {
 /// Whether a command has moved the release at once: the move names who asked for it, and why.
 fn is_told_by(entry: &HistoryEntry, newer: &HistoryEntry) -> bool {
     let is_same = (entry.at, &entry.service) == (newer.at, &newer.service);
-    entry.kind == "command" && newer.kind == "transition" && is_same
+    entry.kind == EntryKind::Command.name() && newer.kind == EntryKind::Transition.name() && is_same
 }
 
 fn history_text(entries: &[Whole<HistoryEntry>], since: Option<Moment>) -> String {

@@ -1,5 +1,6 @@
 //! `ombre why`: the last moves of a release with their evidence, and what comes next.
 
+use ombre_api::history::EntryKind;
 use ombre_api::records::HistoryEntry;
 use ombre_api::views::{Release, Whole};
 use serde_json::json;
@@ -10,12 +11,11 @@ use super::output::OutputFormat;
 use crate::terminal::escaped;
 use crate::timestamp::short;
 
-/// What moves a release, or asks for a person.
-const MOVES: [&str; 5] = ["begun", "transition", "promoted", "alert", "override"];
-
-/// Whether an entry belongs to the moves. An edit of the policy does when it gave users another version.
+/// Whether an entry moves a release or asks for an operator. An edit of the policy does when it gave users another version.
 fn is_move(entry: &HistoryEntry) -> bool {
-    MOVES.contains(&&*entry.kind) || entry.moved_users() > Some(0.0)
+    use EntryKind::{Alert, Begun, Override, Promoted, Transition};
+    let moves = [Begun, Transition, Promoted, Alert, Override].map(EntryKind::name);
+    moves.contains(&&*entry.kind) || entry.moved_users() > Some(0.0)
 }
 
 /// `ombre why`.
@@ -75,8 +75,7 @@ mod tests {
 
     #[test]
     fn edits_that_move_users_are_moves() {
-        let edit =
-            |users: Value| json!({ "kind": "policy", "detail": { "change": { "users": users } } });
+        let edit = |users: Value| json!({ "kind": "policy", "detail": { "file": "policy.yaml", "change": { "users": users } } });
         for (name, entry, expected) in [
             ("a step", json!({ "kind": "transition" }), true),
             ("a command", json!({ "kind": "command" }), false),

@@ -1,6 +1,7 @@
 //! Stops, ships and resumes experiments, and tells the history and its subscribers.
 
 use ombre_api::experiments::ExperimentVerdict;
+use ombre_api::history::HistoryEvent;
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::interventions::{Intervention, Signature};
 use serde_json::json;
@@ -29,14 +30,13 @@ pub(crate) fn intervene(
         sentences::done(spec, &change),
         by.reason
     );
-    let entry = NewEntry {
-        at: by.at,
-        kind: EntryKind::Experiment,
-        by: Some((actor.to_owned(), by.reason.clone())),
-        detail: json!({
-            "text": text, "command": command, "experiment": spec.name, "group": group, "verdict": verdict.map(|it| it.text),
-        }),
+    let event = HistoryEvent::Experiment {
+        command: command.to_owned(),
+        experiment: spec.name.clone(),
+        group: group.cloned(),
+        verdict: verdict.map(|verdict| verdict.text),
     };
+    let entry = NewEntry::new(by.at, Some((actor, &by.reason)), &text, &event);
     publisher.intervene(spec, &change, by, entry)?;
     announce(publisher, events, &spec.service, EntryKind::Experiment);
     Ok(())

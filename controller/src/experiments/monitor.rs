@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ombre_api::history::{AlertEvent, HistoryEvent};
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::interventions::{Intervention, Signature};
 use ombre_language::raw::OnHarm;
 use parking_lot::{Mutex, RwLock};
-use serde_json::json;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::warn;
@@ -154,12 +154,12 @@ impl Monitor {
     }
 
     fn alert(&self, spec: &ExperimentSpec, (run, group): (u64, String), text: &str) {
-        let entry = NewEntry {
-            at: wall(),
-            kind: EntryKind::Alert,
-            by: None,
-            detail: json!({ "text": text, "alert": "harmful_group", "experiment": spec.name, "group": group }),
-        };
+        let event = HistoryEvent::Alert(AlertEvent::Experiment {
+            alert: "harmful_group".to_owned(),
+            experiment: spec.name.clone(),
+            group: group.clone(),
+        });
+        let entry = NewEntry::new(wall(), None, text, &event);
         let entries = BTreeMap::from([(spec.service.clone(), entry)]);
         if self
             .publisher

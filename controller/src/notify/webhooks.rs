@@ -2,6 +2,7 @@
 //! JSON object, sent again until it is accepted or given up. The history has the events that were given up.
 
 mod rejection;
+mod sink;
 mod slack;
 
 use std::path::Path;
@@ -23,29 +24,21 @@ use crate::logging::LogLimit;
 use crate::metrics::{DeliveryResult, Metrics};
 use crate::notify::BusEvent;
 use crate::notify::signing::{Secret, signed};
+use sink::{Presentation, SignedEvents, Sink};
+use slack::Slack;
 
 const TIME_LIMIT: Duration = Duration::from_secs(5);
 const TRIES: u32 = 6;
 /// Short in tests, which would otherwise take a minute.
 const FIRST_PAUSE: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 500 });
-/// Slack accepts one message a second.
-const SLACK_PACE: Duration = Duration::from_secs(1);
 
 static REFUSED: LogLimit = LogLimit::new();
-
-/// What a webhook gets.
-#[derive(Clone)]
-enum Notices {
-    /// Every event, as the API has it.
-    Events(fn(&Value) -> String),
-    /// One message for each thing that people want to know, with a link to this console.
-    Slack(Option<Url>),
-}
 
 /// A webhook.
 #[derive(Clone)]
 pub struct Webhook {
-    notices: Notices,
+    sink: &'static dyn Sink,
+    presentation: Presentation,
     client: Client,
     url: Url,
     secret: Option<Secret>,
@@ -64,13 +57,7 @@ pub fn webhooks(
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Vec<Webhook>> {
     let secret = secret.map(Secret::open).transpose()?;
-    build(
-        clients,
-        urls,
-        secret.as_ref(),
-        &Notices::Events(Value::to_string),
-        metrics,
-    )
+    build(clients, urls, secret.as_ref(), &SignedEvents, metrics)
 }
 
 /// The incoming webhooks of Slack at `urls`.
@@ -82,14 +69,14 @@ pub fn slack_webhooks(
     urls: &[Url],
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Vec<Webhook>> {
-    build(clients, urls, None, &Notices::Slack(None), metrics)
+    build(clients, urls, None, &Slack, metrics)
 }
 
 fn build(
     clients: &Clients,
     urls: &[Url],
     secret: Option<&Secret>,
-    notices: &Notices,
+    sink: &'static dyn Sink,
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Vec<Webhook>> {
     for url in urls {
@@ -103,7 +90,11 @@ fn build(
     let webhook = |url: &Url| {
         metrics.webhook(&origin(url));
         Webhook {
-            notices: notices.clone(),
+            sink,
+            presentation: Presentation {
+                render: Value::to_string,
+                console: None,
+            },
             client: client.clone(),
             url: url.clone(),
             secret: secret.cloned(),
@@ -117,18 +108,14 @@ impl Webhook {
     /// Renders events with this function. Messages for Slack stay as they are.
     #[must_use]
     pub fn rendering(mut self, render: fn(&Value) -> String) -> Self {
-        if let Notices::Events(own) = &mut self.notices {
-            *own = render;
-        }
+        self.presentation.render = render;
         self
     }
 
     /// Links messages for Slack to the console at this address.
     #[must_use]
     pub fn linking(mut self, console: Option<&Url>) -> Self {
-        if let Notices::Slack(own) = &mut self.notices {
-            *own = console.cloned();
-        }
+        self.presentation.console = console.cloned();
         self
     }
 
@@ -140,13 +127,9 @@ impl Webhook {
                     // Each webhook gets an event once, from the controller that leads.
                     Ok(event) if event.is_heard => {}
                     Ok(event) => {
-                        let body = match &self.notices {
-                            Notices::Events(render) => Some(render(&event.data)),
-                            Notices::Slack(console) => slack::message(&event, console.as_ref()),
-                        };
-                        if let Some(body) = body {
+                        if let Some(body) = self.sink.body(&event, &self.presentation) {
                             self.deliver(&body).await;
-                            sleep(self.pace()).await;
+                            sleep(self.sink.pace()).await;
                         }
                     }
                     Err(RecvError::Lagged(missed)) => {
@@ -179,24 +162,14 @@ impl Webhook {
             if REFUSED.pass(&format!("{webhook}: {error}")) {
                 warn!(webhook, attempt, %error, answer = rejected.text.as_deref(), "webhook did not accept an event");
             }
-            // Other receivers may answer 401 or 404 while they are deployed or their secret is rotated.
-            let is_final = matches!(self.notices, Notices::Slack(_)) && rejected.is_lasting();
-            if is_final || attempt == TRIES {
+            if self.sink.is_final(&rejected) || attempt == TRIES {
                 break;
             }
-            sleep(pause.max(self.pace()).max(rejected.retry_after)).await;
+            sleep(pause.max(self.sink.pace()).max(rejected.retry_after)).await;
             pause *= 3;
         }
         self.count(DeliveryResult::GivenUp, 1);
         false
-    }
-
-    /// The least time between two requests.
-    const fn pace(&self) -> Duration {
-        match self.notices {
-            Notices::Slack(_) => SLACK_PACE,
-            Notices::Events(_) => Duration::ZERO,
-        }
     }
 
     fn count(&self, result: DeliveryResult, events: u64) {

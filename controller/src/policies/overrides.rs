@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ombre_api::history::HistoryEvent;
 use ombre_language::decisions::Overrides;
 use ombre_language::problem::Problem;
 use ombre_release::duration::Moment;
 use serde_json::{Value, json};
 
-use crate::store::{EntryKind, NewEntry, OverrideEntry, REQUEST_KEY};
+use crate::store::{NewEntry, OverrideEntry};
 use crate::timestamp::short;
 
 /// What an override of all services has in place of a name.
@@ -90,15 +91,15 @@ pub fn changes(
     let mut changes: BTreeMap<String, Vec<NewEntry>> = BTreeMap::new();
     for (entry, value) in set.chain(ended) {
         let of_service = changes.entry(entry.service.clone()).or_default();
-        of_service.push(NewEntry {
-            at: now,
-            kind: EntryKind::Override,
-            by: Some((actor.to_owned(), reason.to_owned())),
-            detail: json!({
-                "text": format!("{} ({actor}: {reason})", sentence_of(&entry.field, &entry.name, &value)),
-                "field": entry.field, "name": entry.name, "value": value, REQUEST_KEY: request_key,
-            }),
-        });
+        let change = sentence_of(&entry.field, &entry.name, &value);
+        let text = format!("{change} ({actor}: {reason})");
+        let event = HistoryEvent::Override {
+            field: entry.field.clone(),
+            name: entry.name.clone(),
+            value,
+            request: request_key.map(str::to_owned),
+        };
+        of_service.push(NewEntry::new(now, Some((actor, reason)), &text, &event));
     }
     changes
 }

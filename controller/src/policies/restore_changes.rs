@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use ombre_api::history::{CommandEvent, HistoryEvent};
 use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
 use ombre_release::machine::Phase;
@@ -11,7 +12,7 @@ use serde_json::json;
 
 use crate::policies::overrides;
 use crate::store::{
-    AuditEntry, AuditOutcome, EntryKind, NewAudit, NewEntry, RestoreRecord, Stored, StoredRelease,
+    AuditEntry, AuditOutcome, NewAudit, NewEntry, RestoreRecord, Stored, StoredRelease,
 };
 
 /// What differs between the database and the backup.
@@ -82,12 +83,10 @@ impl Changes {
         at: Moment,
     ) -> RestoreRecord {
         let history = self.by_service().into_iter().map(|(service, changes)| {
-            let entry = NewEntry {
-                at,
-                kind: EntryKind::Command,
-                by: Some((actor.to_owned(), reason.to_owned())),
-                detail: json!({ "command": "restore", "text": format!("{actor} restored a backup: {changes}") }),
-            };
+            let text = format!("{actor} restored a backup: {changes}");
+            let command = "restore".to_owned();
+            let event = HistoryEvent::Command(CommandEvent::Store { command });
+            let entry = NewEntry::new(at, Some((actor, reason)), &text, &event);
             (service.to_owned(), entry)
         });
         let entry = AuditEntry {

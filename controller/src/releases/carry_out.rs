@@ -126,7 +126,7 @@ impl Engine {
         let entries = history_entries::of(proposal, &known);
         let moves = [EntryKind::Begun, EntryKind::Transition];
         let moved = entries.iter().rfind(|entry| moves.contains(&entry.kind));
-        let moved = moved.map(|entry| LastMove::of(entry.at, &entry.detail));
+        let moved = moved.map(|entry| LastMove::of(&entry.numbered(&proposal.service, 0)));
         let is_known = proposal.before.as_ref() == Some(&proposal.after)
             && runtime.stored.as_ref() == Some(&proposal.attempt);
         if is_known && entries.is_empty() && runtime.unwritten.is_empty() {

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use ombre_api::history::HistoryEvent;
 use ombre_release::machine::WriteOwner;
 use ombre_release::settings::EvidenceSource;
-use serde_json::json;
 use tracing::warn;
 
 use super::Engine;
 use crate::envoys::{Envoy, Presence};
 use crate::evidence::outcomes::Reported;
 use crate::evidence::unseen::SeenEnvoys;
-use crate::store::{EntryKind, EnvoyName, NewEntry};
+use crate::store::{EnvoyName, NewEntry};
 
 impl Engine {
     /// Expects the Envoys that served when the last run ended.
@@ -75,20 +75,15 @@ impl Engine {
         let new: Vec<&String> = unconfirmed.difference(&self.unconfirmed).collect();
         if !new.is_empty() {
             warn!(envoys = ?new, "these Envoys have confirmed no policy since they connected, and no release waits for them: see their logs");
-            let at = self.clock.now();
-            let names: Vec<&str> = new.iter().map(|name| name.as_str()).collect();
+            let envoys: Vec<String> = new.into_iter().cloned().collect();
+            let names = envoys.join(", ");
+            let text = format!("the fail-back does not wait for {names}: confirmed no policy");
+            let event = HistoryEvent::NotAwaited { envoys };
+            let entry = NewEntry::new(self.clock.now(), None, &text, &event);
             for (service, runtime) in &mut self.runtimes {
                 let member = self.fleet.member(service);
                 if member.is_some_and(|member| member.release.phase.owner() == WriteOwner::None) {
-                    runtime.unwritten.push(NewEntry {
-                        at,
-                        kind: EntryKind::NotAwaited,
-                        by: None,
-                        detail: json!({
-                            "text": format!("the fail-back does not wait for {}: confirmed no policy", names.join(", ")),
-                            "envoys": new,
-                        }),
-                    });
+                    runtime.unwritten.push(entry.clone());
                 }
             }
         }

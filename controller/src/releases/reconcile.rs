@@ -156,7 +156,7 @@ impl Engine {
         let moved = moved.await;
         if let (Some(runtime), Ok(Some(entry))) = (self.runtimes.get_mut(&service), moved) {
             runtime.metrics.moved = entry.at;
-            runtime.last_move = LastMove::of(entry.at, &entry.detail);
+            runtime.last_move = LastMove::of(&entry);
         }
     }
 

@@ -169,7 +169,7 @@ impl Story {
             };
             let second = self.now.since(BEGUN).get() / 1000;
             for entry in history_entries::of(&proposal, &known) {
-                let last = LastMove::of(entry.at, &entry.detail);
+                let last = LastMove::of(&entry.numbered("shop", 0));
                 self.sentences
                     .push(format!("{second:>4} {}: {}", entry.kind.name(), last.text));
                 if ["begun", "transition"].contains(&entry.kind.name()) {

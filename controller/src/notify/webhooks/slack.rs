@@ -1,13 +1,25 @@
 //! Messages for Slack's incoming webhooks: one for each thing that people want to know, with what happened, why, and what to
 //! do. Sentences quote reasons and gates' answers, so they are sent as plain text, in which Slack parses nothing.
 
+use std::time::Duration;
+
+use ombre_api::history::HistoryEvent;
+use ombre_api::records::HistoryEntry;
+use ombre_release::machine::PhaseName;
 use reqwest::Url;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::rejection::Rejection;
+use super::sink::{Presentation, Sink};
 use crate::notify::BusEvent;
 
+/// Slack accepts one message a second.
+pub(super) const PACE: Duration = Duration::from_secs(1);
 /// Slack refuses longer texts in a section.
 const LONGEST: usize = 3000;
+
+pub(super) struct Slack;
 
 /// What a message is about.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -20,11 +32,25 @@ enum Topic {
     FailedBack,
 }
 
-/// The message about an event. `None` for one that another event tells too, or that changes nothing for users.
-pub(super) fn message(event: &BusEvent, console: Option<&Url>) -> Option<String> {
-    let topic = Topic::of(event)?;
-    let text = |path: &str| event.data.pointer(path).and_then(Value::as_str);
-    let (service, sentence) = (escaped(text("/service")?), text("/detail/text")?);
+impl Sink for Slack {
+    fn body(&self, event: &BusEvent, presentation: &Presentation) -> Option<String> {
+        let entry = HistoryEntry::deserialize(&event.data).ok()?;
+        message(&entry, presentation.console.as_ref())
+    }
+
+    fn pace(&self) -> Duration {
+        PACE
+    }
+
+    fn is_final(&self, rejection: &Rejection) -> bool {
+        rejection.is_lasting()
+    }
+}
+
+/// The message about an entry. `None` for one that another entry tells too, or that changes nothing for users.
+fn message(entry: &HistoryEntry, console: Option<&Url>) -> Option<String> {
+    let topic = Topic::of(&entry.event()?)?;
+    let (service, sentence) = (escaped(&entry.service), entry.sentence());
     let heading = format!("{}*{service}*", topic.sign());
     let mut blocks = vec![
         markup(&heading),
@@ -50,17 +76,17 @@ pub(super) fn message(event: &BusEvent, console: Option<&Url>) -> Option<String>
 }
 
 impl Topic {
-    fn of(event: &BusEvent) -> Option<Self> {
-        let field = |name: &str| event.data.pointer(&format!("/detail/transition/{name}"));
-        match event.kind.as_str() {
-            "begun" | "experiment" => Some(Self::Progress),
-            "promoted" => Some(Self::Promoted),
-            "alert" => Some(Self::Alert),
+    fn of(event: &HistoryEvent) -> Option<Self> {
+        match event {
+            HistoryEvent::Begun { .. } | HistoryEvent::Experiment { .. } => Some(Self::Progress),
+            HistoryEvent::Promoted { .. } => Some(Self::Promoted),
+            HistoryEvent::Alert(_) => Some(Self::Alert),
             // A command or an edit that moves users is told by the move.
-            "transition" if field("from_share") != field("to_share") => {
-                Some(match field("to").and_then(Value::as_str) {
-                    Some("failed_back") => Self::FailedBack,
-                    Some("probing" | "lowering") => Self::FailingBack,
+            HistoryEvent::Transition { transition, .. } => {
+                let transition = transition.read()?;
+                (transition.from_share != transition.to_share).then_some(match transition.to {
+                    PhaseName::FailedBack => Self::FailedBack,
+                    PhaseName::Probing | PhaseName::Lowering => Self::FailingBack,
                     _ => Self::Progress,
                 })
             }
@@ -100,18 +126,22 @@ mod tests {
 
     fn sent(kind: &str, transition: &Value, text: &str) -> Option<Value> {
         let detail = json!({ "text": text, "transition": transition });
-        let event = BusEvent::event(kind, json!({ "service": "shop", "detail": detail }));
+        let entry = json!({ "id": 1, "at": 0, "service": "shop", "kind": kind, "detail": detail });
+        let entry = HistoryEntry::deserialize(entry).unwrap();
         let console = "https://ops.example.com/ombre/".parse().unwrap();
-        message(&event, Some(&console)).map(|it| serde_json::from_str(&it).unwrap())
+        message(&entry, Some(&console)).map(|it| serde_json::from_str(&it).unwrap())
+    }
+
+    fn moved(from: u8, to: u8, phase: &str) -> Value {
+        json!({ "at": 0, "from": "ramping", "to": phase, "from_share": from, "to_share": to, "decision_id": 1 })
     }
 
     #[test]
     fn each_thing_is_told_once_and_in_slacks_form() {
-        let moved = |from: u8, to: u8| json!({ "from_share": from, "to_share": to });
         for (kind, transition, is_told) in [
             ("begun", Value::Null, true),
-            ("transition", moved(5, 10), true),
-            ("transition", moved(10, 10), false),
+            ("transition", moved(5, 10, "ramping"), true),
+            ("transition", moved(10, 10, "ramping"), false),
             ("command", Value::Null, false),
             ("alert", Value::Null, true),
             ("promoted", Value::Null, true),
@@ -145,7 +175,7 @@ mod tests {
             ("lowering", true),
             ("ramping", false),
         ] {
-            let transition = json!({ "from_share": 20, "to_share": 0, "to": phase });
+            let transition = moved(20, 0, phase);
             let message = sent("transition", &transition, "v2 moved")
                 .unwrap()
                 .to_string();

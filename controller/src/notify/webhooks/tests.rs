@@ -151,14 +151,17 @@ async fn slack_gets_one_message_for_each_thing() {
     let slack = slack.unwrap().remove(0);
     let (events, receiver) = broadcast::channel(8);
     // A promotion by a person: the command and its move are one thing.
-    let moved = json!({ "from_share": 50, "to_share": 100 });
+    let moved = json!({ "at": 0, "from": "ramping", "to": "stable", "from_share": 50, "to_share": 100, "decision_id": 2 });
     for (kind, transition) in [
         ("command", json!(null)),
         ("transition", moved),
         ("promoted", json!(null)),
     ] {
         let detail = json!({ "text": format!("about {kind}"), "transition": transition });
-        let event = BusEvent::event(kind, json!({ "service": "shop", "detail": detail }));
+        let event = BusEvent::event(
+            kind,
+            json!({ "id": 1, "at": 0, "service": "shop", "detail": detail }),
+        );
         events.send(Arc::new(event)).unwrap();
     }
     drop(events);
@@ -220,7 +223,8 @@ async fn slack_is_paced_obeyed_and_given_up_on() {
     let slack = slack_webhooks(&clients, &[server.url.parse().unwrap()], &metrics);
     let (events, receiver) = broadcast::channel(8);
     for _ in 0..2 {
-        let event = json!({ "service": "shop", "detail": { "text": "it began" } });
+        let event =
+            json!({ "id": 1, "at": 0, "service": "shop", "detail": { "text": "it began" } });
         events
             .send(Arc::new(BusEvent::event("begun", event)))
             .unwrap();
@@ -236,7 +240,7 @@ async fn slack_is_paced_obeyed_and_given_up_on() {
         panic!("{} requests", arrivals.len());
     };
     assert!(accepted - limited >= Duration::from_secs(2));
-    assert!(gone - accepted >= SLACK_PACE);
+    assert!(gone - accepted >= slack::PACE);
     assert_eq!(
         ["taken", "given_up"].map(|it| counted(&metrics, it)),
         [1, 1]

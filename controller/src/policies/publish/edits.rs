@@ -4,17 +4,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
+use ombre_api::history::HistoryEvent;
 use ombre_language::changes::{ChangeKind, FieldChange, ServiceChange, changed_services};
 use ombre_plan::decisions::DecisionTable;
 use ombre_release::duration::Moment;
-use serde_json::json;
 use tracing::warn;
 
 use super::{ActivePolicy, Publisher};
 use crate::clock::wall;
 use crate::files::StoredFiles;
 use crate::policies::preview::{InForce, Moved, decisions_under};
-use crate::store::{EntryKind, NewEntry, StoredRelease};
+use crate::store::{NewEntry, StoredRelease};
 use crate::terminal::escaped;
 
 /// The most fields that a sentence names.
@@ -74,13 +74,15 @@ fn entries(
         let file = files.next().map_or("the policy", |(_, file)| file);
         let commit = commit(file);
         let text = sentence(&change, file, commit.as_deref());
-        let entry = NewEntry {
-            at: now,
-            kind: EntryKind::Policy,
-            by: None,
-            detail: json!({ "text": text, "file": file, "commit": commit, "change": change }),
+        let event = HistoryEvent::Policy {
+            file: file.to_owned(),
+            commit,
+            change: (&change).into(),
         };
-        (change.service.clone(), entry)
+        (
+            change.service.clone(),
+            NewEntry::new(now, None, &text, &event),
+        )
     });
     entries.collect()
 }
@@ -140,6 +142,8 @@ fn commit(file: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::testing::policies::{publish, start, text};
 

@@ -4,13 +4,32 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use ombre_api::history::{AlertEvent, CommandEvent, HistoryEvent};
 use ombre_release::fleet::{Attempt, Proposal};
-use ombre_release::machine::{CommandRequest, MovedBy, Release};
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use ombre_release::machine::{CommandRequest, Expected, MovedBy, Release, Transition};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
 
 use super::{LastMove, MoveContext, alert, began, given, refused};
 use crate::store::{EntryKind, HistoryEntry, HistoryQuery, Store, StoreError};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum EventView {
+    Judged { assessment: Value },
+}
+
+#[derive(Deserialize)]
+struct JudgementView {
+    candidate: CountsView,
+}
+
+#[derive(Deserialize)]
+struct CountsView {
+    requests: u64,
+    errors: u64,
+    slow: u64,
+}
 
 /// Gives each imported entry its `detail.text`.
 pub fn add_sentences(store: &Store, entries: &mut [HistoryEntry]) -> Result<(), StoreError> {
@@ -26,7 +45,10 @@ pub fn add_sentences(store: &Store, entries: &mut [HistoryEntry]) -> Result<(), 
             })?),
         };
         let begun = begun.iter().find(|begun| begun.id <= entry.id);
-        let attempt = begun.and_then(|begun| field(begun, "attempt"));
+        let attempt = match begun.and_then(HistoryEntry::event) {
+            Some(HistoryEvent::Begun { attempt, .. }) => attempt.read(),
+            _ => None,
+        };
         let attempt = attempt.unwrap_or_else(|| Attempt {
             candidate: "the candidate".to_owned(),
             build_id: None,
@@ -45,7 +67,13 @@ pub fn add_sentences(store: &Store, entries: &mut [HistoryEntry]) -> Result<(), 
 
 /// The release after an entry. Imported ones lack fields that have no bearing on its phase and share.
 pub fn state_after(entry: &HistoryEntry) -> Option<Release> {
-    let mut state = entry.detail.get("state")?.as_object()?.clone();
+    let (HistoryEvent::Begun { state, .. }
+    | HistoryEvent::Transition { state, .. }
+    | HistoryEvent::Alert(AlertEvent::Release { state, .. })) = entry.event()?
+    else {
+        return None;
+    };
+    let mut state: Map<String, Value> = state.view()?;
     state.entry("weight").or_insert(json!(0));
     state.entry("moved_by").or_insert(json!(MovedBy::Policy));
     serde_json::from_value(state.into()).ok()
@@ -58,27 +86,42 @@ fn is_imported(entry: &HistoryEntry) -> bool {
 }
 
 fn sentence(entry: &HistoryEntry, attempt: Attempt) -> Option<String> {
-    if let Some(command) = entry.detail.get("command") {
-        let request = json!({ "command": command, "actor": entry.actor, "reason": entry.reason });
-        let request: CommandRequest = serde_json::from_value(request).ok()?;
-        return Some(match field(entry, "refusal") {
-            Some(refusal) => format!("{} ({})", refused(&request, refusal), request.reason),
-            None => given(&request, &attempt.candidate),
-        });
-    }
-    let after = state_after(entry)?;
-    if entry.kind == EntryKind::Begun.name() {
-        return Some(began(&attempt, &after));
-    }
-    if let Some(raised) = field(entry, "alert") {
-        return Some(alert(raised, &entry.service, &attempt, &after.phase));
-    }
+    let request = |command| {
+        Some(CommandRequest {
+            command,
+            actor: entry.actor.clone()?,
+            reason: entry.reason.clone()?,
+            expected: Expected::default(),
+            gate: None,
+            key: None,
+        })
+    };
+    Some(match entry.event()? {
+        HistoryEvent::Command(CommandEvent::Release { command, .. }) => {
+            given(&request(command)?, &attempt.candidate)
+        }
+        HistoryEvent::Refused { command, refusal } => {
+            let request = request(command.read()?)?;
+            let text = refused(&request, refusal.read()?);
+            format!("{text} ({})", request.reason)
+        }
+        HistoryEvent::Begun { .. } => began(&attempt, &state_after(entry)?),
+        HistoryEvent::Alert(AlertEvent::Release { alert: raised, .. }) => {
+            let phase = state_after(entry)?.phase;
+            alert(raised.read()?, &entry.service, &attempt, &phase)
+        }
+        HistoryEvent::Transition { transition, .. } => moved(entry, attempt, &transition.read()?)?,
+        _ => return None,
+    })
+}
+
+fn moved(entry: &HistoryEntry, attempt: Attempt, transition: &Transition) -> Option<String> {
     let proposal = Proposal {
         service: entry.service.clone(),
         event: None,
         attempt,
         before: None,
-        after,
+        after: state_after(entry)?,
         actions: Vec::new(),
     };
     let context = MoveContext {
@@ -86,7 +129,7 @@ fn sentence(entry: &HistoryEntry, attempt: Attempt) -> Option<String> {
         last: &LastMove::default(),
         now: entry.at,
     };
-    let moved = context.moved(&proposal, &field(entry, "transition")?, None);
+    let moved = context.moved(&proposal, transition, None);
     Some(match because(entry) {
         Some(because) => format!("{moved}: {because}"),
         None => moved,
@@ -97,22 +140,21 @@ fn because(entry: &HistoryEntry) -> Option<String> {
     if let (Some(actor), Some(reason)) = (&entry.actor, &entry.reason) {
         return Some(format!("{actor} asked for it ({reason})"));
     }
-    let assessment = entry.detail.pointer("/event/judged/assessment")?;
-    let count = |name| {
-        entry
-            .detail
-            .pointer("/judgement/candidate")?
-            .get(name)?
-            .as_u64()
+    let HistoryEvent::Transition {
+        event, judgement, ..
+    } = entry.event()?
+    else {
+        return None;
     };
-    let (requests, errors, slow) = (count("requests")?, count("errors")?, count("slow")?);
+    let EventView::Judged { assessment } = event.view()?;
+    let CountsView {
+        requests,
+        errors,
+        slow,
+    } = judgement.view::<JudgementView>()?.candidate;
     let counts = format!("of {requests} requests {errors} failed and {slow} were slow");
     match assessment.get("fired").and_then(Value::as_str) {
         Some(trigger) => Some(format!("the trigger `{trigger}` fired; {counts}")),
         None => (requests > 0).then_some(counts),
     }
-}
-
-fn field<T: DeserializeOwned>(entry: &HistoryEntry, name: &str) -> Option<T> {
-    T::deserialize(entry.detail.get(name)?).ok()
 }

@@ -1,11 +1,12 @@
 //! What a release did, and why.
 
+use ombre_api::history::HistoryEvent;
+use ombre_api::records::HistoryEntry;
 use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::judge::Assessment;
 use ombre_release::machine::{Blame, Event, GateAnswer, MovedBy, Phase, Release, Transition};
-use serde_json::Value;
 
 use super::alerts::aborted;
 use super::evidence::Evidence;
@@ -37,15 +38,17 @@ pub(in crate::releases) struct MoveContext<'a> {
 }
 
 impl LastMove {
-    /// The move in this detail of a history entry.
-    pub(in crate::releases) fn of(at: Moment, detail: &Value) -> Self {
-        let text = |name| detail.get(name).and_then(Value::as_str);
-        let reason = detail.pointer("/event/command/reason");
+    /// The move in this history entry.
+    pub(in crate::releases) fn of(entry: &HistoryEntry) -> Self {
+        let because = match entry.event() {
+            Some(HistoryEvent::Transition { because, .. }) => because,
+            _ => None,
+        };
         Self {
-            at,
-            text: text("text").unwrap_or_default().to_owned(),
-            because: text("because").map(str::to_owned),
-            reason: reason.and_then(Value::as_str).map(str::to_owned),
+            at: entry.at,
+            text: entry.sentence().to_owned(),
+            because,
+            reason: entry.reason.clone(),
         }
     }
 }

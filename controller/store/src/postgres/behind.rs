@@ -4,13 +4,14 @@
 
 use std::collections::BTreeMap;
 
+use ombre_api::history::{CommandEvent, HistoryEvent};
 use ombre_plan::document::Revision;
 use ombre_release::duration::Moment;
 use ombre_release::machine::{Pause, Release};
 
 use super::{BEGIN_READING, Postgres, PostgresServer, with_tables};
 use crate::sql::{Db, SqlResult};
-use crate::tables::history::{self, EntryKind, NewEntry};
+use crate::tables::history::{self, NewEntry};
 use crate::tables::{releases, revisions};
 use crate::{Store, StoreError, StoredRelease};
 
@@ -82,15 +83,10 @@ fn newest(db: &Db<'_>, lock: &str) -> SqlResult<Revision> {
     Ok(Revision::new(newest.unwrap_or_default().cast_unsigned()))
 }
 
-fn entry(release: &Release, (actor, reason): (&str, &str), at: Moment) -> NewEntry {
+fn entry(release: &Release, by: (&str, &str), at: Moment) -> NewEntry {
     let share = release.phase.share();
-    NewEntry {
-        at,
-        kind: EntryKind::Command,
-        by: Some((actor.to_owned(), reason.to_owned())),
-        detail: serde_json::json!({
-            "command": "accept_store",
-            "text": format!("the database went back in time, and the release goes on with {share}"),
-        }),
-    }
+    let text = format!("the database went back in time, and the release goes on with {share}");
+    let command = "accept_store".to_owned();
+    let event = HistoryEvent::Command(CommandEvent::Store { command });
+    NewEntry::new(at, Some(by), &text, &event)
 }

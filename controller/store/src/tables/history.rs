@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+pub use ombre_api::history::EntryKind;
+use ombre_api::history::HistoryEvent;
 pub use ombre_api::records::HistoryEntry;
 use ombre_release::duration::Moment;
 use serde::Deserialize;
 use serde_json::Value;
-use strum::{IntoStaticStr, VariantArray};
+use strum::VariantArray;
 use utoipa::IntoParams;
 
 use crate::sql::{Parameter, Row, SqlResult, Transaction};
@@ -38,36 +40,6 @@ pub struct NewEntry {
     pub detail: Value,
 }
 
-/// The kinds of events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
-#[strum(serialize_all = "snake_case")]
-pub enum EntryKind {
-    /// A release began.
-    Begun,
-    /// A release moved to another phase or share.
-    Transition,
-    /// A candidate has all users, and keeps them.
-    Promoted,
-    /// A gate gave another answer.
-    Gate,
-    /// A person should know of it.
-    Alert,
-    /// A command was followed.
-    Command,
-    /// A command was refused.
-    Refused,
-    /// The policy's weight was edited.
-    Edit,
-    /// An override was changed.
-    Override,
-    /// The policy was edited, and the service works otherwise.
-    Policy,
-    /// A fail-back does not wait any more for Envoys that have confirmed nothing.
-    NotAwaited,
-    /// An experiment was stopped, shipped or resumed.
-    Experiment,
-}
-
 /// Selects entries.
 #[derive(Clone, Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -85,6 +57,16 @@ pub struct HistoryQuery {
 }
 
 impl NewEntry {
+    /// An event with its sentence. `by` is the actor and the reason.
+    pub fn new(at: Moment, by: Option<(&str, &str)>, text: &str, event: &HistoryEvent) -> Self {
+        Self {
+            at,
+            kind: event.into(),
+            by: by.map(|(actor, reason)| (actor.to_owned(), reason.to_owned())),
+            detail: event.detail(text),
+        }
+    }
+
     /// The entry as it is read back.
     pub fn numbered(&self, service: &str, id: u64) -> HistoryEntry {
         let (actor, reason) = self.by.clone().unzip();
@@ -97,13 +79,6 @@ impl NewEntry {
             reason,
             detail: self.detail.clone(),
         }
-    }
-}
-
-impl EntryKind {
-    /// The name in the database, the API and events.
-    pub fn name(self) -> &'static str {
-        self.into()
     }
 }
 
