@@ -43,7 +43,7 @@ use crate::envoys::Envoys;
 use crate::evidence::cluster_traffic::ClusterTraffic;
 use crate::evidence::collector::{Collected, SourceStatus};
 use crate::evidence::guardrails::{GuardrailStore, Guardrails};
-use crate::evidence::samples::ClusterSamples;
+use crate::evidence::statistics::ClusterSamples;
 pub use crate::evidence::{collector, guardrails, pushed, pushed_filter, serving_clusters};
 pub use crate::ha::reports;
 use crate::http_clients::Clients;

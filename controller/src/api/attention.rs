@@ -11,7 +11,7 @@ use super::App;
 use super::auth::scoped::service_of;
 use super::envoy_views::EnvoyView;
 use crate::access::Principal;
-use crate::evidence::collector::PUSHED;
+use crate::evidence::source::SourceKind;
 use crate::policies::publish::{ActivePolicy, RejectedFile};
 use crate::releases::ReleaseSnapshot;
 use crate::timestamp;
@@ -86,9 +86,11 @@ fn sources(snapshot: &ReleaseSnapshot) -> impl Iterator<Item = Attention> {
         .iter()
         .filter_map(|source| Some((source, source.error.as_ref()?)));
     failed.map(|(source, error)| {
-        let text = match source.url.as_str() {
-            PUSHED => format!("statistics that Envoys push: {error}"),
-            url => format!("evidence from {url}: {error}"),
+        let text = match source.kind() {
+            SourceKind::Pushed => format!("statistics that Envoys push: {error}"),
+            SourceKind::Filter | SourceKind::Polled(_) => {
+                format!("evidence from {}: {error}", source.url)
+            }
         };
         Attention::new(&source.url, text)
     })

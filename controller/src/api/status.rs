@@ -16,7 +16,7 @@ use super::attention::{self, Attention, ServiceRequests};
 use super::envoy_views::EnvoyView;
 use crate::access::Principal;
 use crate::clock::wall;
-use crate::evidence::collector::FILTER;
+use crate::evidence::source::SourceKind;
 use crate::policies::overrides;
 use crate::policies::publish::{ActivePolicy, RejectedFile};
 use crate::releases::ReleaseSnapshot;
@@ -144,7 +144,7 @@ fn lanes<'a>(
         } else if snapshot
             .sources
             .iter()
-            .all(|it| it.envoys == 0 || it.url == FILTER)
+            .all(|source| source.envoys == 0 || source.kind() == SourceKind::Filter)
         {
             format!(
                 "{version} cannot fall back, because no Envoy's statistics are read: use `ombre serve --envoy-admin`"

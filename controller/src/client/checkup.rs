@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::clocks;
 use crate::envoys::config_dump;
-use crate::evidence::scrape::stat_name;
-use crate::evidence::{ClusterReader, Statistic};
+use crate::evidence::statistics::scrape::stat_name;
+use crate::evidence::statistics::{ClusterReader, Statistic};
 use crate::http_clients::address::admin_endpoint;
 use crate::http_clients::body::get;
 

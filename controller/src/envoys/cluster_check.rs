@@ -11,7 +11,7 @@ use reqwest::{Client, Url};
 use serde::Deserialize;
 use tracing::warn;
 
-use crate::evidence::scrape::stat_name;
+use crate::evidence::statistics::scrape::stat_name;
 use crate::http_clients::Clients;
 use crate::http_clients::address::{admin_endpoint, shown};
 use crate::http_clients::body::{BodyError, get};

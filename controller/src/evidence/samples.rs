@@ -1,41 +1,26 @@
-//! From reports and counters to samples: what both versions of each release, and each cluster with a breaker, did since
-//! the last tick.
+//! From reports and counters to samples: what both versions of each release did since the last tick.
 
 use std::collections::BTreeMap;
 
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, RouteSamples, Samples};
+use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, Samples};
 use ombre_release::samples::{CoverageMerge, Outcomes, Row, Sample};
-use ombre_release::settings::{EvidenceSource, Settings};
+use ombre_release::settings::EvidenceSource;
 
-use super::blind_spots::{self, Copies};
-use super::counter_deltas::CounterDeltas;
 use super::outcomes::{ReleaseTallies, Reported};
-use super::scrape::{Reading, Scrapes, stat_name};
+use super::statistics::{ReleaseStatistics, Scrapes, envoys_serving};
 
 /// Ticks may come early by this part of the interval: they follow the Envoys that push.
 const EARLY: u64 = 6;
 
-/// The counters of both versions of a release.
 #[derive(Clone, Default)]
 pub(crate) struct ReleaseCounters {
-    candidate: CounterDeltas,
-    stable: CounterDeltas,
-    clusters: (String, String),
-    /// The counters of critical routes, by their names in statistics.
-    routes: BTreeMap<String, CounterDeltas>,
+    statistics: ReleaseStatistics,
     /// What filters have reported since the last tick.
     tallies: ReleaseTallies,
     elsewhere: ReleaseTallies,
-    copies: Copies,
     due: Moment,
-}
-
-/// The counters of the clusters that have a breaker.
-#[derive(Default)]
-pub(crate) struct ClusterSamples {
-    clusters: BTreeMap<String, CounterDeltas>,
 }
 
 impl ReleaseCounters {
@@ -71,7 +56,7 @@ impl ReleaseCounters {
         } else if !all.early && is_due {
             self.due = now.after(evidence.interval);
             let (samples, outcomes) = self.since_last(spec, scrapes, judged);
-            self.copies = self.copies.after(shadow, &samples, scrapes);
+            self.statistics.count_copies(shadow, &samples, scrapes);
             if reported.is_some() && judged.is_none() {
                 let unjudged = std::mem::take(&mut self.tallies).into_outcomes(spec);
                 all.unjudged.insert(service.to_owned(), unjudged);
@@ -91,7 +76,7 @@ impl ReleaseCounters {
 
     /// What Envoy's statistics cannot show of the release, and how to change that.
     pub(crate) fn blind_spot(&self, member: &Member) -> Option<String> {
-        let sentence = || blind_spots::sentence(member, self.copies, &self.candidate, &self.routes);
+        let sentence = || self.statistics.blind_spot(member);
         member.is_judged().then(sentence)?
     }
 
@@ -102,12 +87,11 @@ impl ReleaseCounters {
         reported: Option<&Reported>,
     ) -> (ReleaseSamples, Option<Outcomes>) {
         let Some(reported) = reported else {
-            return (self.statistics(spec, scrapes), None);
+            return (self.statistics.tick(spec, scrapes), None);
         };
-        let mut samples = self.statistics(spec, &reported.statistics);
+        let mut samples = self.statistics.tick(spec, &reported.statistics);
         let outcomes = std::mem::take(&mut self.tallies).into_outcomes(spec);
-        let others = reported.statistics.values();
-        let others = others.filter(|reading| may_serve(reading, spec)).count();
+        let others = envoys_serving(spec, &reported.statistics);
         let add = |sample: &mut Sample, rows: &[Row], route: Option<&str>| {
             let rows = rows
                 .iter()
@@ -126,56 +110,6 @@ impl ReleaseCounters {
         }
         (samples, Some(outcomes))
     }
-
-    fn statistics(&mut self, spec: &ReleaseSpec, scrapes: &Scrapes) -> ReleaseSamples {
-        let clusters = (spec.candidate_cluster.clone(), spec.stable_cluster.clone());
-        // Counters of another cluster begin anew.
-        if self.clusters != clusters {
-            (self.candidate, self.stable) = Default::default();
-            self.clusters = clusters;
-        }
-        let (candidate, stable) = (&spec.candidate_cluster, &spec.stable_cluster);
-        let settings = &spec.settings;
-        let sample = self.stable.tick(stable, scrapes, settings, None);
-        let other = Some(&self.stable);
-        ReleaseSamples {
-            candidate: self.candidate.tick(candidate, scrapes, settings, other),
-            stable: sample,
-            critical: self.critical(spec, scrapes),
-        }
-    }
-
-    fn critical(
-        &mut self,
-        spec: &ReleaseSpec,
-        scrapes: &Scrapes,
-    ) -> BTreeMap<String, RouteSamples> {
-        let mut before = std::mem::take(&mut self.routes);
-        let mut tick = |statistic: &String, cluster: &str| {
-            let mut deltas = before.remove(statistic).unwrap_or_default();
-            let sample = deltas.tick_route((statistic, cluster), scrapes, &spec.settings);
-            self.routes.insert(statistic.clone(), deltas);
-            sample
-        };
-        let routes = spec.critical.iter().map(|(name, route)| {
-            let samples = RouteSamples {
-                candidate: tick(&route.candidate, &spec.candidate_cluster),
-                stable: tick(&route.stable, &spec.stable_cluster),
-            };
-            (name.clone(), samples)
-        });
-        routes.collect()
-    }
-}
-
-/// Whether these are the counters of an Envoy that may have requests of this release.
-fn may_serve(reading: &Reading, spec: &ReleaseSpec) -> bool {
-    let mut clusters = [&spec.stable_cluster, &spec.candidate_cluster].into_iter();
-    match reading {
-        Reading::Read(scrape) => clusters.any(|it| scrape.clusters.contains_key(&stat_name(it))),
-        Reading::Missing => true,
-        Reading::Left => false,
-    }
 }
 
 /// The samples of the clusters of these releases, for a controller that has no statistics.
@@ -190,28 +124,4 @@ pub(crate) fn by_cluster<'r>(
     }
     let clusters = clusters.into_iter();
     clusters.map(|(name, merge)| (name.clone(), merge.close(Share::FULL)))
-}
-
-impl ClusterSamples {
-    /// The samples of all clusters that `watched` names.
-    pub(crate) fn tick<'c>(
-        &mut self,
-        watched: impl Iterator<Item = &'c str>,
-        scrapes: &Scrapes,
-        settings: &Settings,
-    ) -> BTreeMap<String, Sample> {
-        let mut before = std::mem::take(&mut self.clusters);
-        let mut samples = BTreeMap::new();
-        for name in watched {
-            let mut deltas = before.remove(name).unwrap_or_default();
-            samples.insert(name.to_owned(), deltas.tick(name, scrapes, settings, None));
-            self.clusters.insert(name.to_owned(), deltas);
-        }
-        samples
-    }
-
-    /// Begins the counters of a cluster anew.
-    pub(crate) fn forget(&mut self, cluster: &str) {
-        self.clusters.remove(cluster);
-    }
 }

@@ -7,7 +7,7 @@ use ombre_language::policy::Policy;
 use ombre_release::fleet::ReleaseSpec;
 use ombre_release::settings::EvidenceSource;
 
-use super::scrape::ScrapeRequest;
+use super::statistics::ScrapeRequest;
 
 fn clusters(spec: &ReleaseSpec) -> (String, String) {
     (spec.candidate_cluster.clone(), spec.stable_cluster.clone())

@@ -8,7 +8,7 @@ use ombre_release::machine::HostStatus;
 use tracing::info;
 
 use super::Engine;
-use crate::evidence::scrape::{Reading, Scrapes};
+use crate::evidence::statistics::{Reading, Scrapes};
 use crate::policies::hosts::KnownHosts;
 
 impl Engine {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ombre_language::policy::Policy;
 use ombre_release::duration::{Millis, Moment};
 
-use crate::evidence::scrape::{ClusterTotals, Reading, Scrapes};
+use crate::evidence::statistics::scrape::{ClusterTotals, Reading, Scrapes};
 use crate::policies::hosts::KnownHosts;
 
 /// So many requests in a row reach no host of a cluster that refuses connections.

@@ -13,7 +13,7 @@ use super::runtime::Runtime;
 use super::sentences::{LastMove, add_sentences};
 use super::tick::jitter;
 use super::{Engine, confirmations};
-use crate::evidence::scrape::ScrapeRequest;
+use crate::evidence::statistics::ScrapeRequest;
 use crate::evidence::{serving_clusters, wanted_statistics};
 use crate::policies::compiled::Compiled;
 use crate::policies::overrides;

@@ -9,7 +9,7 @@ use super::Message;
 use crate::clock::Clock;
 use crate::envoys::Envoys;
 use crate::evidence::collector::Collector;
-use crate::evidence::scrape::ScrapeRequest;
+use crate::evidence::statistics::ScrapeRequest;
 
 /// A tick waits at most this long for counters; later answers belong to the next one.
 const PATIENCE: Duration = Duration::from_millis(400);

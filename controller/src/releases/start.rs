@@ -13,7 +13,7 @@ use super::sampler::Sampler;
 use super::{Engine, EngineParts, Handle, Inbox, stopped, sync_log_applier};
 use crate::evidence::cluster_traffic::ClusterTraffic;
 use crate::evidence::guardrails::Guardrails;
-use crate::evidence::samples::ClusterSamples;
+use crate::evidence::statistics::ClusterSamples;
 use crate::store::StoreError;
 
 /// The time between two attempts to open the store.

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use crate::clock::hand::Hand;
 use crate::envoys::EnvoyId;
 use crate::evidence::collector::{Collected, Collector};
-use crate::evidence::scrape::Scrapes;
+use crate::evidence::statistics::Scrapes;
 use crate::evidence::unseen::SeenEnvoys;
 use crate::releases::gates::GateClient;
 use crate::store::{HistoryQuery, Stored};

@@ -14,10 +14,11 @@ use tracing::info;
 
 use super::{BusEvent, Engine, confirmations};
 use crate::clock::wall;
-use crate::evidence::collector::{Collected, FILTER};
+use crate::evidence::collector::Collected;
 use crate::evidence::outcomes::Reported;
 use crate::evidence::samples::by_cluster;
-use crate::evidence::scrape::{ScrapeRequest, Scrapes};
+use crate::evidence::source::SourceKind;
+use crate::evidence::statistics::{ScrapeRequest, Scrapes};
 use crate::store::Store;
 
 /// The length of a tick when no policy says otherwise.
@@ -37,7 +38,7 @@ impl Engine {
             member.is_judged() && member.spec.settings.evidence.source == EvidenceSource::Filter
         });
         self.sources
-            .retain(|source| reads_reports || source.url != FILTER);
+            .retain(|source| reads_reports || source.kind() != SourceKind::Filter);
         // Before anything is judged, so that no step is taken without a look at every Envoy.
         let envoys = self.envoys.list();
         let reported = collected.reported.as_ref();

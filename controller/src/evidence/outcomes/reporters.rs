@@ -10,7 +10,7 @@ use ombre_release::samples::{Counts, CoverageMerge, Gap, Sample};
 
 use super::OutcomeInbox;
 use super::envoys::ByEnvoy;
-use crate::evidence::scrape::{Reading, Scrapes, TargetId};
+use crate::evidence::statistics::{Reading, Scrapes, TargetId};
 use crate::evidence::unseen::SeenEnvoys;
 
 /// Filters report twice a second. One that is silent for this long is missing.

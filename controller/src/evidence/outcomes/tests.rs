@@ -9,7 +9,7 @@ use ombre_release::duration::Moment;
 use ombre_release::samples::{Counts, Gap, Sample};
 
 use super::*;
-use crate::evidence::scrape::{Reading, Scrapes, TargetId};
+use crate::evidence::statistics::{Reading, Scrapes, TargetId};
 
 const POLICY: &str = "
 apiVersion: ombre/v1

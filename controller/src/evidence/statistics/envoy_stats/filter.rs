@@ -2,7 +2,7 @@
 //! Envoy that pushes.
 
 use super::{ACTIVE, BEGUN, GRPC_STATUSES, LATENCY, REQUESTS, STATUSES, endings};
-use crate::evidence::scrape::stat_name;
+use crate::evidence::statistics::scrape::stat_name;
 
 /// The regular expression for the counters of clusters, and of what `more` has.
 pub(super) fn filter(clusters: &[String], more: &str) -> String {

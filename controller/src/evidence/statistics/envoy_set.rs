@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ombre_release::duration::{Millis, Moment};
 
 use super::scrape::{EnvoyScrape, Reading, Scrape, Scrapes, TargetId};
-use super::unseen::SeenEnvoys;
+use crate::evidence::unseen::SeenEnvoys;
 
 /// As long as evidence may be unknown before people are alerted.
 const REMEMBERED: Millis = Millis::from_secs(60);

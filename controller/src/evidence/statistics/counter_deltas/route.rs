@@ -4,7 +4,7 @@ use ombre_release::samples::{CoverageMerge, Gap, Sample};
 use ombre_release::settings::Settings;
 
 use super::CounterDeltas;
-use crate::evidence::scrape::{Reading, Scrapes, stat_name};
+use crate::evidence::statistics::scrape::{Reading, Scrapes, stat_name};
 
 impl CounterDeltas {
     /// The difference since the last tick on the route with this name in statistics. `cluster` serves the version. An

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ombre_release::samples::Histogram;
 
 use super::{ClusterReader, FetchError, LATENCY, Origin, REQUESTS, STATUSES, Statistic, escaped};
-use crate::evidence::scrape::ClusterTotals;
+use crate::evidence::statistics::scrape::ClusterTotals;
 
 /// There from the start, unlike the other counters.
 const BEGUN: &str = "upstream_rq_total";

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::evidence::envoy_stats::{Statistic, micros};
+use crate::evidence::statistics::envoy_stats::{Statistic, micros};
 
 /// What the names of all series of clusters begin with.
 pub(super) const OF_CLUSTER: &str = "envoy_cluster_";

@@ -6,8 +6,8 @@ use ombre_release::duration::Millis;
 use ombre_release::samples::Bin;
 
 use super::*;
-use crate::evidence::envoy_stats::{Origin, StatsReader};
-use crate::evidence::scrape::ScrapeRequest;
+use crate::evidence::statistics::envoy_stats::{Origin, StatsReader};
+use crate::evidence::statistics::scrape::ScrapeRequest;
 
 /// The statistics that one request raises, each without `upstream_`. `time` is a latency.
 type Request = &'static str;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::ser::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::evidence::scrape::{ClusterTotals, Scrape, Signs};
+use crate::evidence::statistics::scrape::{ClusterTotals, Scrape, Signs};
 use crate::policies::hosts::EnvoyHosts;
 
 /// No route's name begins with this.

@@ -12,9 +12,9 @@ use serde::Deserialize;
 
 use super::complete::{self, CompleteScrape};
 use super::series::{BUCKETS, CLASSES, Counted, Counter, Counters, Kind, REQUESTS, Value};
-use crate::evidence::envoy_stats::{ClusterReader, Origin, Statistic};
 use crate::evidence::prometheus::{RequestError, is_about_data};
-use crate::evidence::scrape::{ClusterTotals, EnvoyScrape, Scrape, SourceScrapes};
+use crate::evidence::statistics::envoy_stats::{ClusterReader, Origin, Statistic};
+use crate::evidence::statistics::scrape::{ClusterTotals, EnvoyScrape, Scrape, SourceScrapes};
 use crate::http_clients::body::{BodyError, excerpt_of};
 
 /// With a larger difference of the clocks, the age of samples is not known.

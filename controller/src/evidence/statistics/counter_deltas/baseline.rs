@@ -5,7 +5,7 @@ use ombre_release::samples::{Counts, Gap, Sample, Statuses};
 use ombre_release::settings::Settings;
 
 use super::doubt::Doubts;
-use crate::evidence::scrape::{ClusterTotals, Scrape, Signs};
+use crate::evidence::statistics::scrape::{ClusterTotals, Scrape, Signs};
 
 /// The reading that the next one is compared with.
 #[derive(Clone, Debug)]

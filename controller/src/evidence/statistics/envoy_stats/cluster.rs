@@ -6,7 +6,7 @@ use ombre_release::samples::{Histogram, Statuses};
 
 use super::grpc::GrpcCalls;
 use super::statistic::Statistic;
-use crate::evidence::scrape::{ClusterTotals, Flaw, Signs};
+use crate::evidence::statistics::scrape::{ClusterTotals, Flaw, Signs};
 
 /// Envoy does not read its counters at one instant, so they may disagree by a few requests.
 const SKEW: u64 = 4;

@@ -11,8 +11,8 @@ use std::io::BufReader;
 use ombre_release::duration::{Millis, Moment};
 
 use super::envoy_stats::{GRPC_STATUSES, STATUSES, endings};
-use super::prometheus::Prometheus;
 use super::scrape::{Scrape, ScrapeRequest, SourceScrapes, stat_name};
+use crate::evidence::prometheus::Prometheus;
 use crate::http_clients::stream::parsed;
 pub(super) use answer::AnswerError;
 

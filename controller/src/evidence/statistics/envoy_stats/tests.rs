@@ -1,5 +1,5 @@
 use super::*;
-use crate::evidence::scrape::{ClusterTotals, Signs};
+use crate::evidence::statistics::scrape::{ClusterTotals, Signs};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::series::{Counted, Counter, Kind, Value};
-use crate::evidence::envoy_stats::Statistic;
+use crate::evidence::statistics::envoy_stats::Statistic;
 
 /// A cluster that is missing in this many scrapes, which are otherwise complete, was removed.
 const REMOVED_AFTER: usize = 3;

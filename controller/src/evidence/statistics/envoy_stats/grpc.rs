@@ -2,7 +2,7 @@
 
 use ombre_release::samples::Statuses;
 
-use crate::evidence::scrape::ClusterTotals;
+use crate::evidence::statistics::scrape::ClusterTotals;
 
 /// The calls of one cluster that did not end well.
 #[derive(Clone, Copy, Default)]

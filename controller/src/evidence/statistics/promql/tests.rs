@@ -19,7 +19,7 @@ use tokio::net::TcpListener;
 use crate::envoys::Envoys;
 use crate::evidence::collector::Collector;
 use crate::evidence::prometheus::StoreFiles;
-use crate::evidence::scrape::{ClusterTotals, Flaw, Reading, Scrape, Signs};
+use crate::evidence::statistics::scrape::{ClusterTotals, Flaw, Reading, Scrape, Signs};
 
 /// Two Envoys, scraped every five seconds, as Prometheus 2.42 writes them, shortened. The second one
 /// has answered nothing yet.

@@ -11,8 +11,10 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use serde::{Deserialize, Serialize};
 
 use super::export::ExportRequest;
-use crate::evidence::envoy_stats::{FetchError, LIVE, Origin, StatsReader, UPTIME, micros};
-use crate::evidence::scrape::{Scrape, ScrapeRequest};
+use crate::evidence::statistics::envoy_stats::{
+    FetchError, LIVE, Origin, StatsReader, UPTIME, micros,
+};
+use crate::evidence::statistics::scrape::{Scrape, ScrapeRequest};
 
 /// The attribute of the resource that names the Envoy.
 pub(super) const NODE: &str = "node";

@@ -1,0 +1,20 @@
+//! The fallback for Envoys whose filter does not report: cumulative counters that they push, or that their admin address
+//! or a Prometheus has. [`Statistics`] reads them, and [`ReleaseStatistics`] turns them into the samples of a release.
+
+mod blind_spots;
+mod counter_deltas;
+mod envoy_set;
+mod envoy_stats;
+mod poller;
+mod promql;
+pub mod pushed;
+mod samples;
+pub(crate) mod scrape;
+mod sources;
+
+pub use envoy_stats::pushed_filter;
+pub(crate) use envoy_stats::{ClusterReader, Statistic};
+pub(crate) use samples::ClusterSamples;
+pub(super) use samples::{ReleaseStatistics, envoys_serving};
+pub(crate) use scrape::{Reading, ScrapeRequest, Scrapes, TargetId};
+pub(super) use sources::Statistics;

@@ -1,0 +1,136 @@
+//! All sources of statistics, and the Envoys whose counters they have.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use reqwest::Url;
+use tokio::time::Instant;
+
+use super::envoy_set::EnvoySet;
+use super::envoy_stats::TIME_LIMIT;
+use super::poller::{Poller, Sampler};
+use super::promql::PromqlClient;
+use super::pushed::PushedStatistics;
+use super::scrape::{ScrapeRequest, Scrapes, TargetId};
+use crate::clock::Clock;
+use crate::envoys::Envoys;
+use crate::evidence::prometheus::Prometheus;
+use crate::evidence::source::{SourceKind, SourceStatus};
+use crate::evidence::unseen::SeenEnvoys;
+use crate::http_clients::Clients;
+use crate::http_clients::address::shown;
+
+#[derive(Debug, Default)]
+pub(in crate::evidence) struct Statistics {
+    /// The pushed ones come last, so that an Envoy whose admin address answers counts once.
+    sources: Vec<(Source, SourceStatus)>,
+    envoys: EnvoySet,
+    /// How long before the last read the last Envoy has pushed.
+    pub(in crate::evidence) since_push: Option<Duration>,
+}
+
+#[derive(Debug)]
+enum Source {
+    Polled(Poller),
+    Pushed(Arc<PushedStatistics>),
+}
+
+impl Statistics {
+    pub(in crate::evidence) fn of_envoys(
+        clients: &Clients,
+        admins: Vec<Url>,
+    ) -> reqwest::Result<Self> {
+        let (mut statistics, client) = (Self::default(), clients.direct(TIME_LIMIT)?);
+        for url in admins {
+            statistics.poll(&shown(&url), Sampler::Envoy(client.clone(), url));
+        }
+        Ok(statistics)
+    }
+
+    pub(in crate::evidence) fn of_prometheus(
+        address: &str,
+        store: Prometheus,
+        selector: &str,
+        node_label: Option<String>,
+    ) -> Self {
+        let mut statistics = Self::default();
+        let client = PromqlClient::new(store, selector, node_label);
+        statistics.poll(address, Sampler::Prometheus(client));
+        statistics
+    }
+
+    fn poll(&mut self, address: &str, sampler: Sampler) {
+        let status = SourceStatus::new(SourceKind::Polled(address));
+        self.sources
+            .push((Source::Polled(Poller::new(sampler)), status));
+    }
+
+    pub(in crate::evidence) fn add_pushed(&mut self, pushed: Arc<PushedStatistics>) {
+        self.sources
+            .retain(|(_, status)| status.kind() != SourceKind::Pushed);
+        let status = SourceStatus::new(SourceKind::Pushed);
+        self.sources.push((Source::Pushed(pushed), status));
+    }
+
+    /// The counters that arrive by `deadline`, and the Envoys whose counters are read. Later answers belong to a later tick.
+    pub(in crate::evidence) async fn read(
+        &mut self,
+        request: &ScrapeRequest,
+        envoys: &Envoys,
+        clock: &Clock,
+        deadline: Instant,
+    ) -> (Scrapes, SeenEnvoys) {
+        let now = clock.now();
+        for (source, _) in &mut self.sources {
+            if let Source::Polled(poller) = source {
+                poller.ask(request, clock);
+            }
+        }
+        self.envoys.begin_tick();
+        let mut polled = Vec::new();
+        for (number, (source, status)) in self.sources.iter_mut().enumerate() {
+            match source {
+                Source::Polled(poller) => {
+                    for found in poller.take(status, deadline).await {
+                        self.envoys.add(number, found, now);
+                    }
+                    polled.push(&poller.node);
+                }
+                Source::Pushed(pushed) => {
+                    let pushes = pushed.read(request, deadline).await;
+                    status.error = pushes.problem;
+                    self.since_push = pushes.last.map(|last| last.elapsed());
+                    for found in pushes.envoys {
+                        if polled.contains(&&found.node) {
+                            self.envoys.remove(number, &found.name);
+                        } else {
+                            status.answered = Some(now);
+                            self.envoys.add(number, found, now);
+                        }
+                    }
+                }
+            }
+        }
+        let grace = Duration::from_millis(request.interval.get());
+        let scrapes = self.envoys.end_tick(now, || envoys.connected(grace));
+        // One late answer does not hide an Envoy.
+        let since = now.before(request.interval.saturating_mul(2));
+        let mut seen = SeenEnvoys::default();
+        for (number, (_, status)) in self.sources.iter_mut().enumerate() {
+            let of_source = self.envoys.seen(number, since);
+            (status.envoys, status.nodes) = (of_source.len(), of_source.names());
+            seen.merge(of_source);
+        }
+        (scrapes, seen)
+    }
+
+    pub(in crate::evidence) fn statuses(&self) -> impl Iterator<Item = &SourceStatus> {
+        self.sources.iter().map(|(_, status)| status)
+    }
+
+    /// The `node.id`s that are known.
+    pub(in crate::evidence) fn nodes(&self) -> BTreeMap<TargetId, &str> {
+        self.envoys.nodes()
+    }
+}
