@@ -20,6 +20,7 @@ pub(crate) struct ReleaseCounters {
     /// What filters have reported since the last tick.
     tallies: ReleaseTallies,
     elsewhere: ReleaseTallies,
+    diverted: ReleaseTallies,
     due: Moment,
 }
 
@@ -40,8 +41,9 @@ impl ReleaseCounters {
         if let Some(reported) = reported {
             self.tallies.add(service, spec, reported);
             self.elsewhere.add_elsewhere(service, spec, reported);
+            self.diverted.add_diverted(service, spec, reported);
         } else {
-            (self.tallies, self.elsewhere) = Default::default();
+            (self.tallies, self.elsewhere, self.diverted) = Default::default();
         }
         let evidence = &spec.settings.evidence;
         let judged = reported.filter(|_| evidence.source == EvidenceSource::Filter);
@@ -64,6 +66,10 @@ impl ReleaseCounters {
             let elsewhere = std::mem::take(&mut self.elsewhere).into_outcomes(spec);
             if elsewhere != Outcomes::default() {
                 all.elsewhere.insert(service.to_owned(), elsewhere);
+            }
+            let diverted = std::mem::take(&mut self.diverted).into_outcomes(spec);
+            if !diverted.stable.is_empty() {
+                all.diverted.insert(service.to_owned(), diverted.stable);
             }
             (samples, outcomes)
         } else {

@@ -10,7 +10,7 @@ use ombre_language::experiments::ExperimentSpec;
 use ombre_language::load::{Loaded, SourceFile, load};
 use ombre_language::policy::{Policy, SlotTables};
 use ombre_language::problem::{Problem, Problems};
-use ombre_plan::decisions::DecisionTable;
+use ombre_plan::decisions::{DecisionTable, Diverted};
 use ombre_plan::document::FORMAT;
 use ombre_plan::plan::Plan;
 use ombre_release::duration::Moment;
@@ -45,6 +45,8 @@ pub struct Deciders {
     pub hostless: BTreeSet<String>,
     /// The clusters of lanes, and of their default versions, that have no host now.
     pub hostless_clusters: BTreeSet<String>,
+    /// By service, the requests that its release diverts for a test.
+    pub diversions: BTreeMap<String, Diverted>,
 }
 
 impl Compiled {
@@ -112,10 +114,13 @@ impl Compiled {
             overrides,
             hostless,
             hostless_clusters,
+            diversions,
         } = deciders;
         let decided =
             decisions::compile_without_hosts(&self.policy, releases, overrides, hostless, now);
-        decided.with_lanes(&self.policy, hostless_clusters)
+        decided
+            .with_lanes(&self.policy, hostless_clusters)
+            .with_diversions(&self.policy, releases, diversions)
     }
 
     /// Lets the lanes that have fallen back in stored decisions stay so: nothing else stores that.

@@ -16,6 +16,7 @@ use std::time::SystemTime;
 use ombre_language::decisions::{CandidateDecision, OverridesPatch};
 use ombre_language::policy::SlotTables;
 use ombre_language::problem::Problems;
+use ombre_plan::decisions::Diverted;
 use ombre_plan::document::Revision;
 use ombre_release::duration::Moment;
 use parking_lot::{Mutex, RwLock};
@@ -220,18 +221,33 @@ impl Publisher {
         releases: BTreeMap<String, CandidateDecision>,
         urgent: bool,
     ) -> Option<Revision> {
+        self.publish_with_diversions(releases, BTreeMap::new(), urgent)
+    }
+
+    /// [`Self::publish_releases`], with the requests that they divert for tests.
+    pub(crate) fn publish_with_diversions(
+        &self,
+        releases: BTreeMap<String, CandidateDecision>,
+        diversions: BTreeMap<String, Diverted>,
+        urgent: bool,
+    ) -> Option<Revision> {
         let mut state = self.state.lock();
         let active = self.status().active?;
         let now = wall();
         let ended = state.deciders.overrides.some_end(state.decided_at, now);
-        if state.deciders.releases == releases && !ended && !state.is_unstored {
+        let is_same =
+            state.deciders.releases == releases && state.deciders.diversions == diversions;
+        if is_same && !ended && !state.is_unstored {
             return Some(active.decisions_revision);
         }
-        let before = std::mem::replace(&mut state.deciders.releases, releases);
+        let before = (
+            std::mem::replace(&mut state.deciders.releases, releases),
+            std::mem::replace(&mut state.deciders.diversions, diversions),
+        );
         // An override ends in time, also when that cannot be stored.
         let decided = self.decide(&mut state, active, None, urgent || ended);
         decided
-            .inspect_err(|_| state.deciders.releases = before)
+            .inspect_err(|_| (state.deciders.releases, state.deciders.diversions) = before)
             .ok()
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ombre_language::decisions::CandidateDecision;
+use ombre_language::decisions::{CandidateDecision, diverted};
 use ombre_plan::document::Revision;
 use ombre_release::fleet::Proposal;
 use ombre_release::machine::{Action, CommandRefusal, Event, PhaseName, Release};
@@ -100,9 +100,13 @@ impl Engine {
             (service.to_owned(), decision)
         });
         let decisions: BTreeMap<String, CandidateDecision> = dormant.chain(members).collect();
+        let diversions = self.fleet.members();
+        let diversions = diversions
+            .filter_map(|(service, member)| Some((service.to_owned(), diverted(&member.release)?)))
+            .collect();
         let published = self
             .publisher
-            .run(move |it| it.publish_releases(decisions, urgent));
+            .run(move |publisher| publisher.publish_with_diversions(decisions, diversions, urgent));
         let revision = published.await.flatten();
         self.is_unpublished = revision.is_none();
         // A release that began under this policy has the share that the policy was published with.

@@ -13,6 +13,7 @@
 //! | | route disabled | requests to the route get 404 |
 //! | | blackout | a new candidate gets nobody yet; releases take no step |
 
+mod diversions;
 mod lanes;
 mod overrides;
 mod plan_names;
@@ -21,7 +22,7 @@ mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ombre_plan::decisions::{DecisionTable, FreezeEnd};
+use ombre_plan::decisions::{DecisionTable, Diverted, FreezeEnd};
 use ombre_plan::share::Share;
 use ombre_plan::turns;
 use ombre_release::duration::Moment;
@@ -36,6 +37,7 @@ use serde::{Deserialize, Serialize};
 use crate::policy::{Policy, Service};
 use crate::problem::Problem;
 use crate::report::{Field, Report};
+pub use diversions::diverted;
 pub use lanes::Lane;
 pub use overrides::{
     FreezeOverride, Overrides, OverridesPatch, RouteOverride, ServiceOverrides, ServicePatch,
@@ -77,6 +79,10 @@ pub struct ServiceDecisions {
     /// Routes whose requests get 404.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub disabled_routes: BTreeSet<String>,
+    /// The candidate's requests that a test diverts, and the version that serves them. The release shows the test, and
+    /// clients of earlier releases refuse unknown fields here.
+    #[serde(skip)]
+    pub diversion: Option<(Diverted, String)>,
 }
 
 /// The freezes of one version, each with its seconds in `Retry-After`. JSON has only the most seconds, because

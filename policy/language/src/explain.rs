@@ -283,6 +283,7 @@ fn why(routed: &RoutedTrace, trace: &Trace) -> String {
         Reason::Color => format!("the color {} maps to it", routed.color),
         Reason::Experiment => "the experiment group has it".to_owned(),
         Reason::Rollout => "the unit is in the candidate's share".to_owned(),
+        Reason::Diverted => "the unit is in the candidate's share, but a test serves this unit or route from the stable version".to_owned(),
         Reason::RouteVersion => "ROUTE_VERSION makes it the default".to_owned(),
         Reason::Default => "nothing else decides, it is the default".to_owned(),
         Reason::Rule => audiences::deciding_rule(trace),

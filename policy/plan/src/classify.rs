@@ -5,6 +5,7 @@ mod admission;
 mod cohort;
 mod color;
 mod disabled;
+mod diversion;
 mod evaluation;
 mod ranking;
 mod unit;
@@ -107,6 +108,7 @@ impl PlanSnapshot {
             segments: &segments,
             plan,
             route,
+            route_name,
             service,
             decision,
             switches,
@@ -157,6 +159,7 @@ struct Chooser<'a, 's, E> {
     segments: &'s Segments<'a>,
     plan: &'a Plan,
     route: &'a RoutePlan,
+    route_name: &'s str,
     service: &'a ServicePlan,
     decision: &'s ServiceDecision,
     switches: &'a Switches,
@@ -184,7 +187,8 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             color: &color,
             group_version: bucketed.group_version,
         };
-        let ((mut version, reason), rule) = match (verified, &self.service.extension.targeting) {
+        let ((mut version, mut reason), rule) = match (verified, &self.service.extension.targeting)
+        {
             (Some(version), _) => ((version, Reason::Verification), None),
             (None, None) => (self.pick(offers, Versions::NONE)?, None),
             (None, Some(targeting)) => self.pick_by_rules(targeting, offers)?,
@@ -199,6 +203,14 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         {
             degraded = self.service.version(version);
             version = fallback;
+        }
+        let fingerprint = self.fingerprint();
+        if let Some(diversion) = &self.decision.diversion
+            && reason == Reason::Rollout
+            && degraded.is_none()
+            && self.is_diverted(diversion, version, request, fingerprint)
+        {
+            (version, reason) = (diversion.to, Reason::Diverted);
         }
         if let Some(seconds) = self.decision.frozen(version)
             && self.may_write()
@@ -224,7 +236,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             request,
             unit: bucketed.unit,
             rollout: rollout.map(|rollout| rollout.slot),
-            fingerprint: self.fingerprint(),
+            fingerprint,
             is_minted: rollout.is_some_and(|rollout| {
                 matches!(rollout.unit, crate::verdict::ResolvedUnit::Minted(_))
             }),

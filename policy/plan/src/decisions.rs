@@ -25,6 +25,27 @@ pub struct ServiceDecision {
     pub frozen: Vec<Freeze>,
     /// Disabled routes by number, ascending.
     pub disabled_routes: Vec<u32>,
+    /// The test that runs. It is encoded in a section at the end of a document, which filters of earlier releases ignore.
+    #[serde(skip)]
+    pub diversion: Option<Diversion>,
+}
+
+/// A test: another version serves some of the requests that the rollout gives the candidate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Diversion {
+    /// The requests.
+    pub requests: Diverted,
+    /// The version that serves them.
+    pub to: u8,
+}
+
+/// The requests of a [`Diversion`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Diverted {
+    /// Those of the unit with this [`Fingerprint`](crate::outcomes::Fingerprint).
+    Unit(u32),
+    /// Those on the route with this name. The routes of a bound service may be Envoy's, which have no number.
+    Route(String),
 }
 
 /// Writes to a version are refused.
@@ -62,13 +83,18 @@ static NOTHING: ServiceDecision = ServiceDecision {
     degraded: Vec::new(),
     frozen: Vec::new(),
     disabled_routes: Vec::new(),
+    diversion: None,
 };
 
 impl DecisionTable {
     /// The body of a decisions document.
     pub fn encode(&self) -> Vec<u8> {
+        let encoded = match self.diversions().as_slice() {
+            [] => postcard::to_allocvec(self),
+            diversions => postcard::to_allocvec(&(self, diversions)),
+        };
         // Writing plain data to memory cannot fail.
-        postcard::to_allocvec(self).unwrap_or_default()
+        encoded.unwrap_or_default()
     }
 
     /// Reads the body of a decisions document.
@@ -76,7 +102,34 @@ impl DecisionTable {
     /// # Errors
     /// When the bytes are not decisions of this build.
     pub fn decode(body: &[u8]) -> Result<Self, DocumentError> {
-        postcard::from_bytes(body).map_err(|_| DocumentError::Body)
+        let decode = || {
+            let (mut table, rest) = postcard::take_from_bytes::<Self>(body)?;
+            table.take_diversions(rest)?;
+            Ok(table)
+        };
+        decode().map_err(|_: postcard::Error| DocumentError::Body)
+    }
+
+    /// The section with the diversions, each with the number of its service.
+    pub(crate) fn diversions(&self) -> Vec<(usize, &Diversion)> {
+        let services = self.services.iter().enumerate();
+        services
+            .filter_map(|(number, service)| Some((number, service.diversion.as_ref()?)))
+            .collect()
+    }
+
+    /// Reads that section, if there is one, and returns what follows it.
+    pub(crate) fn take_diversions<'b>(&mut self, bytes: &'b [u8]) -> postcard::Result<&'b [u8]> {
+        if bytes.is_empty() {
+            return Ok(bytes);
+        }
+        let (diversions, rest) = postcard::take_from_bytes::<Vec<(usize, Diversion)>>(bytes)?;
+        for (number, diversion) in diversions {
+            if let Some(service) = self.services.get_mut(number) {
+                service.diversion = Some(diversion);
+            }
+        }
+        Ok(rest)
     }
 
     /// Whether writes to any version are refused.

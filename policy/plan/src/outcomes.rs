@@ -18,7 +18,8 @@ mod users;
 pub use batch::Batch;
 pub(crate) use counted::CountingPlan;
 pub use counted::{
-    CountedRequest, CountedService, CountedVersion, CountingOptions, build_tag, elsewhere_of,
+    CountedRequest, CountedService, CountedVersion, CountingOptions, build_tag, diverted_to,
+    elsewhere_of,
 };
 pub use ending::Ending;
 pub use error_rule::ErrorRule;

@@ -105,6 +105,8 @@ pub enum Reason {
     Default,
     /// A rule puts the request's audience on it, or keeps that audience from another version.
     Rule,
+    /// The unit is in the candidate's share, and a test sends the request to the stable version.
+    Diverted,
 }
 
 /// The color of a request.
@@ -220,7 +222,7 @@ impl<'a> Routed<'a> {
         });
         let unit = self.choice.fingerprint;
         let decided = match self.choice.reason {
-            Reason::Rollout => true,
+            Reason::Rollout | Reason::Diverted => true,
             Reason::Default | Reason::RouteVersion => {
                 unit.is_some() && self.choice.admission.is_eligible
             }
@@ -232,6 +234,7 @@ impl<'a> Routed<'a> {
             version: self.choice.version,
             route: self.route_name.to_owned(),
             is_bound: self.is_bound,
+            is_diverted: self.choice.reason == Reason::Diverted,
             decided,
             unit,
             details: self.plan.counting.details(
@@ -274,6 +277,7 @@ impl Reason {
             Self::RouteVersion => "route_version",
             Self::Default => "default",
             Self::Rule => "rule",
+            Self::Diverted => "diverted",
         }
     }
 }

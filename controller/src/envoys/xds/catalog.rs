@@ -126,6 +126,7 @@ impl Offer {
             let now = deciders.releases.get(service);
             if !now.is_some_and(|now| now.attempt.is_same_candidate(&before.attempt)) {
                 deciders.releases.insert(service.clone(), before.clone());
+                deciders.diversions.remove(service);
             }
         }
         deciders

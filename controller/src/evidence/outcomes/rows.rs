@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ombre_plan::outcomes::{Batch, NamedUnits, Origin, Outcome, Tally, build_tag, elsewhere_of};
+use ombre_plan::outcomes::{
+    Batch, NamedUnits, Origin, Outcome, Tally, build_tag, diverted_to, elsewhere_of,
+};
 use ombre_release::fleet::ReleaseSpec;
 use ombre_release::samples::{Bin, Details, EnvoyOutcomes, Outcomes, Row};
 
@@ -59,6 +61,16 @@ impl ReleaseTallies {
         new: &Reported,
     ) {
         self.add_named(service, spec, new, elsewhere_of);
+    }
+
+    /// The same for the requests that a test diverted to the stable version.
+    pub(in crate::evidence) fn add_diverted(
+        &mut self,
+        service: &str,
+        spec: &ReleaseSpec,
+        new: &Reported,
+    ) {
+        self.add_named(service, spec, new, diverted_to);
     }
 
     fn add_named(

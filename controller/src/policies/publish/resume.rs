@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ombre_language::decisions::diverted;
 use ombre_language::decisions::{CandidateDecision, PlanNames};
 use ombre_plan::document::{Kind, open};
 use tracing::{error, warn};
@@ -72,7 +73,11 @@ impl Publisher {
             let decision = CandidateDecision::of(&record.attempt, &record.release);
             (record.service.clone(), decision)
         });
+        let diversions = stored.releases.values();
+        let diversions = diversions
+            .filter_map(|record| Some((record.service.clone(), diverted(&record.release)?)));
         state.deciders = Deciders {
+            diversions: diversions.collect(),
             releases: releases.collect(),
             overrides: overrides::of(&stored.overrides),
             ..Deciders::default()

@@ -1,6 +1,6 @@
 //! Decisions by number. Versions and routes have the same numbers as in the plan of the same policy.
 
-use ombre_plan::decisions::{DecisionTable, Freeze, ServiceDecision};
+use ombre_plan::decisions::{DecisionTable, Diversion, Freeze, ServiceDecision};
 
 use ombre_plan::share::Share;
 
@@ -82,5 +82,11 @@ pub(super) fn compile_service(holds: &ServiceDecisions, names: &Numbering<'_>) -
         disabled_routes: disabled
             .filter_map(|(at, _)| u32::try_from(names.first_route + at).ok())
             .collect(),
+        diversion: holds.diversion.as_ref().and_then(|(requests, to)| {
+            Some(Diversion {
+                requests: requests.clone(),
+                to: version(to)?,
+            })
+        }),
     }
 }

@@ -66,6 +66,7 @@ pub struct CountedRequest {
     pub(crate) route: String,
     /// Whether Envoy's route made it a request of its service.
     pub(crate) is_bound: bool,
+    pub(crate) is_diverted: bool,
     pub(crate) decided: bool,
     pub(crate) unit: Option<Fingerprint>,
     pub(crate) details: RequestDetails,
@@ -90,6 +91,11 @@ pub fn build_tag(build_id: Option<&str>) -> u32 {
 /// such a name, so earlier controllers skip these requests, whereas they reject a report with an unknown [`Ending`].
 pub fn elsewhere_of(version: &str) -> String {
     [version, " elsewhere"].concat()
+}
+
+/// The name under which a report has the requests that a test diverted to this version, as for [`elsewhere_of`].
+pub fn diverted_to(version: &str) -> String {
+    [version, " diverted"].concat()
 }
 
 impl CountingPlan {
@@ -170,6 +176,7 @@ impl CountedRequest {
         flags: impl FnOnce() -> String,
     ) {
         if Exemplar::rank(ending).is_some()
+            && !self.is_diverted
             && let Some(summary) = &self.details.summary
             && let Some((service, version)) = self.service.as_ref().zip(self.version())
             && let Some(tally) = batch.tally((&service.name, &version.name, version.build))
@@ -199,7 +206,9 @@ impl CountedRequest {
             ending,
             latency: is_answer.then(|| Latency::new(micros, service.limit)),
         };
-        let id = (&*service.name, &*version.name, version.build);
+        let diverted = self.is_diverted.then(|| diverted_to(&version.name));
+        let name = diverted.as_deref().unwrap_or(&version.name);
+        let id = (&*service.name, name, version.build);
         if self.details.options.is_none() {
             let ending = ending.plain();
             return batch.add(id, &Outcome { ending, ..outcome });

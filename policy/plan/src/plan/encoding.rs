@@ -38,25 +38,26 @@ impl Plan {
         let extensions: Vec<_> = self.services.iter().map(|it| &it.extension).collect();
         let absent = ServiceExtension::default();
         let sent: Vec<SentHeaders> = extensions.iter().map(|it| it.sent).collect();
-        let encoded = match extensions.iter().all(|it| **it == absent) {
-            _ if !self.counting.options.is_empty() => {
-                let earlier = (base, extensions, &self.counting, sent, &self.measuring);
-                postcard::to_allocvec(&(earlier, &self.counting.options))
-            }
-            _ if !self.measuring.is_empty() => {
-                postcard::to_allocvec(&(base, extensions, &self.counting, sent, &self.measuring))
-            }
-            _ if sent.contains(&SentHeaders::Routing) => {
-                postcard::to_allocvec(&(base, extensions, &self.counting, sent))
-            }
-            _ if self.counting.period().is_some() => {
-                postcard::to_allocvec(&(base, extensions, &self.counting))
-            }
-            true => postcard::to_allocvec(&base),
-            false => postcard::to_allocvec(&(base, extensions)),
-        };
-        // Writing plain data to memory cannot fail.
-        encoded.unwrap_or_default()
+        let diversions = decisions.diversions();
+        // Sections have no names, so a document has all of them up to the last one that it needs.
+        let sections = [
+            (true, encoded(&base)),
+            (
+                extensions.iter().any(|it| **it != absent),
+                encoded(&extensions),
+            ),
+            (self.counting.period().is_some(), encoded(&self.counting)),
+            (sent.contains(&SentHeaders::Routing), encoded(&sent)),
+            (!self.measuring.is_empty(), encoded(&self.measuring)),
+            (
+                !self.counting.options.is_empty(),
+                encoded(&self.counting.options),
+            ),
+            (!diversions.is_empty(), encoded(&diversions)),
+        ];
+        let last = sections.iter().rposition(|(is_needed, _)| *is_needed);
+        let sections = sections.into_iter().take(last.unwrap_or_default() + 1);
+        sections.flat_map(|(_, bytes)| bytes).collect()
     }
 
     /// Reads the body of a policy document.
@@ -65,7 +66,7 @@ impl Plan {
     /// When the bytes are not a plan of this build.
     pub fn decode(body: &[u8]) -> Result<(Self, DecisionTable), DocumentError> {
         let decode = || {
-            let ((mut plan, decisions), mut rest) =
+            let ((mut plan, mut decisions), mut rest) =
                 postcard::take_from_bytes::<(Self, DecisionTable)>(body)?;
             let mut first = FirstSection::Plain;
             if !rest.is_empty() {
@@ -92,8 +93,9 @@ impl Plan {
                 (plan.measuring, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                plan.counting.options = postcard::from_bytes(rest)?;
+                (plan.counting.options, rest) = postcard::take_from_bytes(rest)?;
             }
+            decisions.take_diversions(rest)?;
             plan.take_first_section(first);
             plan.collect_token_headers();
             Ok((plan, decisions))
@@ -140,6 +142,11 @@ impl Plan {
             }
         }
     }
+}
+
+fn encoded(section: &impl Serialize) -> Vec<u8> {
+    // Writing plain data to memory cannot fail.
+    postcard::to_allocvec(section).unwrap_or_default()
 }
 
 impl Audiences {

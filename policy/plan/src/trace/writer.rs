@@ -169,6 +169,7 @@ impl Bytes {
             Reason::RouteVersion => 6,
             Reason::Default => 7,
             Reason::Rule => 8,
+            Reason::Diverted => 9,
         });
         if let Reason::Requested(detector) = reason {
             self.number(detector as u32);
@@ -258,6 +259,7 @@ mod tests {
             Reason::RouteVersion,
             Reason::Default,
             Reason::Rule,
+            Reason::Diverted,
         ];
         for reason in reasons
             .into_iter()

@@ -7,10 +7,12 @@ use crate::vocabulary::{ColorSource, Detector, VersionSource};
 
 impl Choice<'_> {
     /// Whether no shared cache may store the response. `Vary` is not enough for a new cookie, a token, a tag that is set
-    /// behind the cache, or a tester's color, which must not leak through a CDN that ignores `Vary`.
+    /// behind the cache, a diversion, which ends unannounced, or a tester's color, which must not leak through a CDN that
+    /// ignores `Vary`.
     pub(super) fn is_personal(&self, service: &ServicePlan) -> bool {
         let is_lane = |source| self.reason == Reason::Color || source == &ColorSource::Tag;
         self.is_staged
+            || self.reason == Reason::Diverted
             || matches!(self.unit, ResolvedUnit::Minted(_))
             || self.recolored_by.is_some_and(is_lane)
             || self.depends_on_client(service)
