@@ -1,6 +1,8 @@
 //! Text from others in a terminal or a log. A line break or an escape sequence in it could forge a line, and a character
 //! that changes the direction of writing could hide one.
 
+pub(crate) mod exemplar;
+
 use std::borrow::Cow;
 
 /// Whether a character has an effect instead of a shape.

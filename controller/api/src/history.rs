@@ -5,6 +5,7 @@ use std::iter::once;
 use std::marker::PhantomData;
 
 use ombre_language::changes::ServiceChange;
+use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
 use ombre_release::fleet::Attempt;
 use ombre_release::guardrail::GuardrailStatus;
@@ -44,6 +45,9 @@ pub enum HistoryEvent {
         state: Recorded<Release>,
         judgement: Recorded<Judgement>,
         guardrails: Recorded<[GuardrailStatus]>,
+        /// In each step of a fail-back, the failed requests that led to it.
+        #[serde(skip_serializing_if = "Recorded::is_null")]
+        exemplars: Recorded<Vec<Exemplar>>,
     },
     /// A candidate has all users, and keeps them.
     Promoted { attempt: Recorded<Attempt> },
@@ -156,6 +160,10 @@ impl EntryKind {
 }
 
 impl<T: ?Sized> Recorded<T> {
+    fn is_null(&self) -> bool {
+        self.0.is_null()
+    }
+
     /// Parses the whole value.
     pub fn read(&self) -> Option<T>
     where

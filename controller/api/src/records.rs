@@ -1,5 +1,6 @@
 //! What the store keeps and the API returns unchanged.
 
+use ombre_plan::outcomes::Exemplar;
 use ombre_release::duration::Moment;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -145,6 +146,16 @@ impl HistoryEntry {
     pub fn sentence(&self) -> &str {
         let text = self.detail.get("text").and_then(Value::as_str);
         text.unwrap_or(&self.kind)
+    }
+
+    /// For a step of a fail-back, a few of the failed requests that led to it. Clients chose their text.
+    pub fn exemplars(&self) -> Vec<Exemplar> {
+        match self.event() {
+            Some(HistoryEvent::Transition { exemplars, .. }) => {
+                exemplars.read().unwrap_or_default()
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// For an edit of the policy, the percentage of users that it moved to another version.

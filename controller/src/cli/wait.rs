@@ -3,16 +3,20 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ombre_api::records::HistoryEntry;
+use ombre_api::views::Page;
+use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
 use ombre_release::machine::PhaseName;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::controller_client::{ControllerArgs, ControllerClient, Refused, service_path};
+use super::controller_client::{ControllerArgs, ControllerClient, Refused, service_path, typed};
 use super::exit::Ended;
 use super::output::OutputFormat;
 use super::values::duration;
+use crate::terminal::exemplar;
 
 /// The time between two questions.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -136,11 +140,22 @@ pub(super) fn until(
         if let Some(last) = &last
             && let Some(ended) = wanted.ended(last).or(is_late().then_some(Ended::TimeUp))
         {
-            wanted.print(last, ended, output)?;
+            let has_failed = ended != Ended::Done && last.phase == PhaseName::FailedBack;
+            let exemplars = has_failed
+                .then(|| exemplars(client, wanted.service))
+                .flatten();
+            wanted.print(last, ended, &exemplars.unwrap_or_default(), output)?;
             return Ok(ended);
         }
         sleep(PAUSE);
     }
+}
+
+/// The failed requests of the service's last move. The exit code does not depend on whether they can be read.
+fn exemplars(client: &ControllerClient, service: &str) -> Option<Vec<Exemplar>> {
+    let query = format!("/v1/history?service={service}&kind=transition&limit=1");
+    let page: Page<HistoryEntry> = typed(client.get(&query)).ok()?;
+    page.entries.first().map(HistoryEntry::exemplars)
 }
 
 impl<'a> Wanted<'a> {
@@ -171,7 +186,13 @@ impl<'a> Wanted<'a> {
         self.what.ended(standing.phase, standing.share)
     }
 
-    fn print(&self, last: &Standing, ended: Ended, output: OutputFormat) -> anyhow::Result<()> {
+    fn print(
+        &self,
+        last: &Standing,
+        ended: Ended,
+        exemplars: &[Exemplar],
+        output: OutputFormat,
+    ) -> anyhow::Result<()> {
         let Standing {
             phase,
             share,
@@ -188,7 +209,7 @@ impl<'a> Wanted<'a> {
             (PhaseName::FailedBack, _) => "has failed back".to_owned(),
             _ => format!("is {phase} at {share}"),
         };
-        let (outcome, text) = match ended {
+        let (outcome, mut text) = match ended {
             Ended::TimeUp => (
                 "time_up",
                 format!("{service}: timed out, and {candidate} {stands}: {next}"),
@@ -201,6 +222,9 @@ impl<'a> Wanted<'a> {
                 ),
             ),
         };
+        for failed in exemplars {
+            text = format!("{text}\n  {}", exemplar::line(failed));
+        }
         let answer = json!({
             "service": service,
             "outcome": outcome,
@@ -209,6 +233,7 @@ impl<'a> Wanted<'a> {
             "phase": phase,
             "share": share,
             "next": next,
+            "exemplars": exemplars,
         });
         output.print(&answer, text)
     }

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::controller_client::{ControllerArgs, ControllerClient, is_not_found};
 use super::history::Entries;
 use super::output::OutputFormat;
-use crate::terminal::escaped;
+use crate::terminal::{escaped, exemplar};
 use crate::timestamp::short;
 
 /// Whether an entry moves a release or asks for an operator. An edit of the policy does when it gave users another version.
@@ -54,10 +54,21 @@ pub fn run(args: &WhyArgs, output: OutputFormat) -> anyhow::Result<()> {
 }
 
 fn why(moves: &[Whole<HistoryEntry>], release: Option<&Release>) -> String {
-    let moves = moves
-        .iter()
-        .map(|entry| format!("{} {}", short(entry.at), escaped(entry.sentence())));
-    let mut lines: Vec<String> = moves.collect();
+    let mut lines = Vec::new();
+    let mut shown = Vec::new();
+    for entry in moves {
+        lines.push(format!("{} {}", short(entry.at), escaped(entry.sentence())));
+        // The steps of one fail-back have the same exemplars.
+        let exemplars = entry.exemplars();
+        if !exemplars.is_empty() && exemplars != shown {
+            lines.extend(
+                exemplars
+                    .iter()
+                    .map(|failed| format!("  {}", exemplar::line(failed))),
+            );
+            shown = exemplars;
+        }
+    }
     if lines.is_empty() {
         lines.push("nothing has moved its traffic yet".to_owned());
     }

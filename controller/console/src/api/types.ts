@@ -27,6 +27,7 @@ export interface Detail {
   transition?: { from: Schema["PhaseName"]; to: Schema["PhaseName"]; from_share: number; to_share: number };
   judgement?: Schema["Judgement"] | null;
   guardrails?: Schema["GuardrailStatus"][] | null;
+  exemplars?: Schema["Exemplar"][];
   change?: Schema["ServiceChange"];
 }
 

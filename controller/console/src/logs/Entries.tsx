@@ -7,7 +7,7 @@ import { addressOf } from "../parts/Experiments";
 import { Empty } from "../parts/Layout";
 import { Sentence, Time, Verbatim } from "../parts/Text";
 import { type Action, entriesOf, textsOf } from "./actions";
-import { Evidence, Fields } from "./EntryDetails";
+import { Evidence, Exemplars, Fields } from "./EntryDetails";
 
 const TONES: Record<string, Tone> = { alert: "warn", refused: "warn", promoted: "good" };
 const LABELS: Record<string, string> = { begun: "started" };
@@ -28,7 +28,7 @@ function Row({ action, named }: { action: Action; named?: boolean }) {
   const { cause } = action;
   const { change, experiment } = detailOf(cause);
   const move = entriesOf(action).findLast((it) => it.kind === "transition");
-  const { transition, judgement, guardrails } = move ? detailOf(move) : detailOf(cause);
+  const { transition, judgement, guardrails, exemplars } = move ? detailOf(move) : detailOf(cause);
   const [text, ...effects] = textsOf(action);
   const Text = quotesUsers(cause) ? Verbatim : Sentence;
   const address = experiment ? addressOf({ service: cause.service, name: experiment }) : `#/release/${cause.service}`;
@@ -55,6 +55,12 @@ function Row({ action, named }: { action: Action; named?: boolean }) {
           </small>
         ))}
         {judgement && <Evidence judgement={judgement} guardrails={guardrails} />}
+        {exemplars && (
+          <details>
+            <summary>Failed requests</summary>
+            <Exemplars exemplars={exemplars} />
+          </details>
+        )}
         {!!change?.fields?.length && <Fields fields={change.fields} />}
       </div>
     </li>

@@ -1,7 +1,7 @@
 // What a history entry stores beside its sentence: the evidence of a transition, and the fields of an edit.
 
 import type { Detail, Schema } from "../api/types";
-import { fraction, measured, number } from "../format";
+import { fraction, measured, number, words } from "../format";
 import { Table } from "../parts/Layout";
 import { Verbatim } from "../parts/Text";
 
@@ -47,6 +47,26 @@ export function Evidence({ judgement, guardrails }: { judgement: Schema["Judgeme
         )}
       </Table>
     </details>
+  );
+}
+
+/** Clients choose the path and the ids. */
+export function Exemplars({ exemplars }: { exemplars: Schema["Exemplar"][] }) {
+  return (
+    <Table label="Failed requests" columns={["Request", "Status", "Ending", "Request id", "Trace"]}>
+      {exemplars.map(({ method, path, status, ending, flags, request_id, trace_id }) => (
+        <tr>
+          <th scope="row">
+            <Verbatim text={`${method} ${path}`} />
+          </th>
+          {[status ? `${status}` : "", `${words(ending)} ${flags}`, request_id, trace_id].map((text) => (
+            <td>
+              <Verbatim text={text || "–"} />
+            </td>
+          ))}
+        </tr>
+      ))}
+    </Table>
   );
 }
 

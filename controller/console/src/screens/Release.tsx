@@ -4,11 +4,12 @@ import { useState } from "preact/hooks";
 import { CommandDialog, type Intent } from "../actions/CommandDialog";
 import { COMMANDS, type CommandName, offered } from "../actions/commands";
 import { useResource } from "../api/resource";
-import type { Session } from "../api/types";
+import { type HistoryEntry, type Session, detailOf } from "../api/types";
 import { ReleaseCharts } from "../charts/ReleaseCharts";
 import { share, words } from "../format";
 import { actionsOf } from "../logs/actions";
 import { Entries } from "../logs/Entries";
+import { Exemplars } from "../logs/EntryDetails";
 import { Phase } from "../parts/Badge";
 import { useKeys } from "../parts/keys";
 import { Card, Heading, Pending } from "../parts/Layout";
@@ -31,6 +32,7 @@ export function Release({ session, service }: { session: Session; service: strin
   const attempts = attemptsOf(begun.data?.entries ?? []);
   const past = (
     <>
+      <LastFailures history={entries} />
       <EarlierReleases {...{ service, attempts }} hasCurrent={!!release} />
       <Card title="History" aside={<a href={`#/history/${service}`}>All entries</a>}>
         {history.data ? <Entries actions={actionsOf(entries).slice(0, 6)} /> : <Pending of={history} />}
@@ -90,6 +92,17 @@ export function Release({ session, service }: { session: Session; service: strin
       {intent && <CommandDialog {...intent} close={() => setIntent(undefined)} />}
     </>
   );
+}
+
+/** The requests that led to the last fail-back, which may be that of an earlier build. */
+function LastFailures({ history }: { history: HistoryEntry[] }) {
+  const entry = history.find((entry) => detailOf(entry).exemplars);
+  const exemplars = entry && detailOf(entry).exemplars;
+  return exemplars ? (
+    <Card title="Failed requests of the last fail-back" aside={<Time at={entry.at} />}>
+      <Exemplars exemplars={exemplars} />
+    </Card>
+  ) : null;
 }
 
 /** With an override, the share is not all that decides where requests go. */

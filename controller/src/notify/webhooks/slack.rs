@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::rejection::Rejection;
 use super::sink::{Presentation, Sink};
 use crate::notify::BusEvent;
+use crate::terminal::exemplar;
 
 /// Slack accepts one message a second.
 pub(super) const PACE: Duration = Duration::from_secs(1);
@@ -52,10 +53,11 @@ fn message(entry: &HistoryEntry, console: Option<&Url>) -> Option<String> {
     let topic = Topic::of(&entry.event()?)?;
     let (service, sentence) = (escaped(&entry.service), entry.sentence());
     let heading = format!("{}*{service}*", topic.sign());
-    let mut blocks = vec![
-        markup(&heading),
-        json!({ "type": "section", "text": { "type": "plain_text", "emoji": false, "text": cut(&escaped(sentence)) } }),
-    ];
+    let mut blocks = vec![markup(&heading), plain(sentence)];
+    let failed: Vec<String> = entry.exemplars().iter().map(exemplar::line).collect();
+    if !failed.is_empty() {
+        blocks.push(plain(&failed.join("\n")));
+    }
     let why = format!("`ombre why {service}` shows the evidence.");
     match topic {
         Topic::FailingBack => blocks.push(markup(&why)),
@@ -102,6 +104,10 @@ impl Topic {
             Self::FailingBack | Self::FailedBack => ":rotating_light: ",
         }
     }
+}
+
+fn plain(text: &str) -> Value {
+    json!({ "type": "section", "text": { "type": "plain_text", "emoji": false, "text": cut(&escaped(text)) } })
 }
 
 /// A section with our own markup. Without `verbatim`, Slack would turn bare names into mentions and links.
@@ -166,6 +172,24 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn exemplars_are_plain_text() {
+        let exemplar = json!({
+            "method": "GET", "path": "/<!channel>", "status": 500, "ending": "server_error",
+            "flags": "", "request_id": "1f", "trace_id": "",
+        });
+        let detail = json!({ "transition": moved(20, 0, "failed_back"), "exemplars": [exemplar] });
+        let entry =
+            json!({ "id": 1, "at": 0, "service": "shop", "kind": "transition", "detail": detail });
+        let message = message(&HistoryEntry::deserialize(entry).unwrap(), None).unwrap();
+        let text = &serde_json::from_str::<Value>(&message).unwrap()["blocks"][2]["text"];
+        assert_eq!(text["type"], "plain_text");
+        assert_eq!(
+            text["text"],
+            "failed: GET /&lt;!channel&gt; -&gt; 500, request id 1f"
+        );
     }
 
     #[test]

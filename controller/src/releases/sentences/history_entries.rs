@@ -1,8 +1,9 @@
 //! What the history keeps of a proposal: what happened, in a sentence, and everything that led to it.
 
 use ombre_api::history::{AlertEvent, CommandEvent, HistoryEvent};
+use ombre_plan::outcomes::Exemplar;
 use ombre_release::fleet::{Member, Proposal};
-use ombre_release::machine::{Action, Event};
+use ombre_release::machine::{Action, Event, PhaseName, Transition};
 
 use crate::releases::sentences::{self, MoveContext};
 use crate::store::NewEntry;
@@ -86,6 +87,7 @@ fn of_action(
                     state: state.into(),
                     judgement: judgement.into(),
                     guardrails: guardrails.filter(|list| !list.is_empty()).into(),
+                    exemplars: exemplars(transition, known).into(),
                 },
             )
         }
@@ -105,4 +107,17 @@ fn of_action(
         ),
         _ => return None,
     })
+}
+
+/// The failed requests for a step of a fail-back. Later steps keep those of the first, whose evidence is forgotten by then.
+fn exemplars<'a>(transition: &Transition, known: &MoveContext<'a>) -> Option<&'a Vec<Exemplar>> {
+    use PhaseName::{Draining, FailedBack, Freezing, Lowering, Preparing, Probing};
+    let is_failing_back = matches!(
+        transition.to,
+        Probing | Lowering | Freezing | Draining | Preparing | FailedBack
+    );
+    let judgement = known.member.and_then(|member| member.judgement.as_ref());
+    let judged = judgement.and_then(|judgement| Some(&judgement.breakdown.as_ref()?.exemplars));
+    let mut lists = [Some(&known.last.exemplars), judged].into_iter().flatten();
+    lists.find(|list| is_failing_back && !list.is_empty())
 }

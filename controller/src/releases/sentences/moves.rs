@@ -2,6 +2,7 @@
 
 use ombre_api::history::HistoryEvent;
 use ombre_api::records::HistoryEntry;
+use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member, Proposal};
@@ -24,6 +25,8 @@ pub(in crate::releases) struct LastMove {
     pub(in crate::releases) because: Option<String>,
     /// The `reason` of the command that caused it, if one did.
     pub(in crate::releases) reason: Option<String>,
+    /// If it is a step of a fail-back, the failed requests that led to it.
+    pub(in crate::releases) exemplars: Vec<Exemplar>,
 }
 
 /// What is known when a release moves.
@@ -49,6 +52,7 @@ impl LastMove {
             text: entry.sentence().to_owned(),
             because,
             reason: entry.reason.clone(),
+            exemplars: entry.exemplars(),
         }
     }
 }
