@@ -11,7 +11,7 @@ use ombre_release::fleet::Attempt;
 use ombre_release::guardrail::GuardrailStatus;
 use ombre_release::judge::Judgement;
 use ombre_release::machine::{
-    Alert, Command, CommandRefusal, Event, GateAnswer, PendingEdit, Release, Transition,
+    Alert, Command, CommandRefusal, Event, GateAnswer, PendingEdit, Release, Test, Transition,
 };
 use serde::de::DeserializeOwned;
 use serde::de::value::{MapAccessDeserializer, MapDeserializer};
@@ -56,6 +56,8 @@ pub enum HistoryEvent {
         gate: String,
         answer: Recorded<GateAnswer>,
     },
+    /// A test began or ended.
+    Test { test: Recorded<Test> },
     /// An operator should know of it.
     Alert(AlertEvent),
     /// A command was followed.

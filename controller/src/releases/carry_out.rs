@@ -243,6 +243,7 @@ impl Engine {
             | Action::Publish(_)
             | Action::ForgetEvidence
             | Action::Promoted
+            | Action::ReportTest
             | Action::Refuse(_) => {}
         }
     }

@@ -12,14 +12,15 @@ mod scope;
 mod tick;
 mod units;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
+use crate::checks::{Parts, Profile};
 use crate::duration::{Millis, Moment};
-use crate::finding::{self, Check, Finding, Level, Measure};
+use crate::finding::{self, Check, Finding, Level, Measure, MeasureKind};
 use crate::samples::{Counts, Ending, Exemplar, Row, Sample, Sum};
 use crate::settings::Settings;
 pub use hits::Symptom;
@@ -32,6 +33,9 @@ pub(crate) use tick::TickRows;
 pub use tick::{Side, Sides};
 pub use units::Outlier;
 use units::Units;
+
+/// A judgement shows this many failed requests.
+const MOST_EXEMPLARS: usize = 5;
 
 /// What filters know about the requests of a judgement beyond their totals.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
@@ -68,6 +72,8 @@ pub enum Concern {
     Route,
     /// The candidate fails for a few users.
     Users,
+    /// Another check has found a difference.
+    Difference,
 }
 
 /// What is remembered of one release's rows.
@@ -77,6 +83,9 @@ pub(crate) struct EvidenceStage {
     service: Scope,
     critical: BTreeMap<String, Scope>,
     routes: Routes,
+    parts: Parts,
+    /// The newest first.
+    exemplars: VecDeque<(Moment, Exemplar)>,
     /// The recent requests that are not compared, and all.
     undecided: Sides<(Hits, Hits)>,
     /// All requests so far, by how they ended.
@@ -158,7 +167,8 @@ impl Concern {
         let concern = match finding.check {
             Check::Misrouted => Self::Misrouted,
             Check::User => Self::Users,
-            _ => Self::Route,
+            Check::Route => Self::Route,
+            _ => Self::Difference,
         };
         finding.holds() && self == concern
     }
@@ -173,6 +183,7 @@ impl EvidenceStage {
         tick: &TickRows<'_>,
     ) -> Vec<Retraction> {
         self.count(tick);
+        self.keep_exemplars(tick);
         let mut retractions = Vec::new();
         let is_unknown = |side: Side| matches!(totals[side], Sample::Unknown(_));
         if !self.has_rows() || Side::BOTH.into_iter().any(is_unknown) {
@@ -191,6 +202,9 @@ impl EvidenceStage {
                 && !units.is_set_aside(side, row)
         };
         self.routes.observe(tick, is_compared);
+        let is_compared =
+            |side, row: &Row| service.has(side, row) && !units.is_set_aside(side, row);
+        self.parts.observe(tick, is_compared);
         let [_, left, _] = fading(&tick.settings.evidence, tick.settings.evidence.interval);
         for side in Side::BOTH {
             let (others, all) = self.undecided[side];
@@ -209,6 +223,35 @@ impl EvidenceStage {
             scope.observe(*totals, tick, units);
         }
         retractions
+    }
+
+    /// Keeps the newest failures. A 4xx takes no failure's place within the window.
+    fn keep_exemplars(&mut self, tick: &TickRows<'_>) {
+        let (kept, evidence) = (&mut self.exemplars, &tick.settings.evidence);
+        kept.retain(|(at, _)| tick.now.since(*at) < evidence.longest);
+        for exemplar in tick.details.iter().flat_map(|details| &details.exemplars) {
+            kept.push_front((tick.now, exemplar.clone()));
+        }
+        while kept.len() > MOST_EXEMPLARS {
+            let is_minor = |(at, exemplar): &(Moment, Exemplar)| {
+                exemplar.ending.is_client_error() || tick.now.since(*at) >= evidence.window
+            };
+            kept.remove(kept.iter().rposition(is_minor).unwrap_or(MOST_EXEMPLARS));
+        }
+    }
+
+    pub(crate) const fn parts(&self) -> &Parts {
+        &self.parts
+    }
+
+    /// See [`Parts::begin_step`].
+    pub(crate) fn begin_step(&mut self, baseline: Option<&Profile>) {
+        self.parts.begin_step(baseline);
+    }
+
+    /// The requests of one of the candidate's users in the window that a measure applies to.
+    pub(crate) fn hits_in_window(&self, unit: u32, measure: MeasureKind) -> f64 {
+        self.units.hits_in_window(unit, measure.into())
     }
 
     fn count(&mut self, tick: &TickRows<'_>) {
@@ -301,10 +344,17 @@ impl EvidenceStage {
                 let (others, all) = self.undecided[side];
                 others.requests / all.requests.max(1.0)
             }),
-            routes: self
-                .routes
-                .checks(settings, self.service.is_settled(Side::Candidate, now)),
+            routes: self.routes.checks(
+                self.parts.budget(),
+                settings,
+                self.service.is_settled(Side::Candidate, now),
+            ),
             outliers: self.units.outliers(),
+            exemplars: self
+                .exemplars
+                .iter()
+                .map(|(_, exemplar)| exemplar.clone())
+                .collect(),
             ..Breakdown::default()
         })
     }
@@ -327,6 +377,8 @@ impl EvidenceStage {
     pub(crate) fn forget_candidate(&mut self) {
         self.units.forget_candidate();
         self.routes.forget_candidate();
+        self.parts = Parts::default();
+        self.exemplars.clear();
         self.service.forget_candidate();
         self.critical.values_mut().for_each(Scope::forget_candidate);
         self.undecided.candidate = Default::default();

@@ -9,7 +9,7 @@ use strum::IntoStaticStr;
 
 use crate::triggers::Trigger;
 use crate::triggers::relative::Comparison;
-pub use measure::Measure;
+pub use measure::{Measure, MeasureKind};
 
 /// A difference between the candidate and what it is compared with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -27,6 +27,8 @@ pub struct Finding {
     pub candidate: Count,
     /// The requests that they are compared with.
     pub reference: Count,
+    /// Whose those are.
+    pub against: Reference,
     /// Whether a fail-back would help. `None` until the check has fired.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub comparison: Option<Comparison>,
@@ -55,6 +57,41 @@ pub enum Check {
     Route,
     /// A user's requests fail while those of others succeed.
     User,
+    /// An Envoy, a zone or first visits have more errors, or all requests on top of a steady background.
+    Errors,
+    /// A small fraction of the requests takes much longer.
+    Tail,
+    /// Responses are empty, or differ in type or size.
+    Shape,
+    /// The candidate gets far fewer or far more requests than its share.
+    Volume,
+    /// Users are caught in a redirect loop.
+    Loop,
+    /// Requests got worse with the last step.
+    Baseline,
+    /// The stable version serves the requests in doubt for a while.
+    Test,
+}
+
+/// What the candidate is compared with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Reference {
+    /// The stable version over the same time.
+    Stable,
+    /// The last good step.
+    Baseline,
+}
+
+/// What a finding is about, without its numbers. Tests and `ombre accept` refer to it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Subject {
+    /// The check.
+    pub check: Check,
+    /// The part of the traffic.
+    pub scope: Scope,
+    /// What is counted.
+    pub measure: MeasureKind,
 }
 
 /// A part of the traffic.
@@ -67,6 +104,12 @@ pub enum Scope {
     Route(String),
     /// Those of the unit with this fingerprint.
     User(u32),
+    /// Those whose unit the filter minted: first visits, and clients that keep no cookies.
+    FirstVisits,
+    /// Those at the Envoys of this zone.
+    Zone(String),
+    /// Those at the Envoy with this `node.id`.
+    Envoy(String),
 }
 
 /// What a finding asks for, the mildest first.
@@ -75,8 +118,12 @@ pub enum Scope {
 pub enum Level {
     /// Nothing.
     Clear,
+    /// The next step waits until the difference is confirmed or gone.
+    Watch,
     /// The ramp holds, and an alert fires.
     Hold,
+    /// The same, and a test finds out whether the candidate is the cause.
+    Test,
     /// The release is suspect until the finding has been gone for a while.
     Suspect,
     /// The candidate fails back.
@@ -102,6 +149,7 @@ impl Finding {
             measure,
             candidate: Count::default(),
             reference: Count::default(),
+            against: Reference::Stable,
             comparison: None,
         }
     }
@@ -135,11 +183,42 @@ impl Finding {
     /// Whether it holds the ramp without making the release suspect.
     #[must_use]
     pub const fn holds(&self) -> bool {
-        matches!(self.level, Level::Hold)
+        matches!(self.level, Level::Hold | Level::Test)
+    }
+
+    /// Whether `ombre accept` settles it. A breach of the policy's limits stays.
+    #[must_use]
+    pub fn is_acceptable(&self) -> bool {
+        let has_fired = self.comparison.is_some() && self.check != Check::Shape;
+        self.level > Level::Clear
+            && !has_fired
+            && (self.check.is_optional() || self.check == Check::Drift)
+    }
+
+    pub(crate) fn subject(&self) -> Subject {
+        Subject {
+            check: self.check,
+            scope: self.scope.clone(),
+            measure: self.measure.kind(),
+        }
     }
 }
 
 impl Check {
+    /// Whether `degrade.disable` can name it. The triggers have settings of their own.
+    #[must_use]
+    pub const fn is_optional(self) -> bool {
+        !matches!(
+            self,
+            Self::Outage
+                | Self::Sustained
+                | Self::Score
+                | Self::Drift
+                | Self::Guardrail
+                | Self::Misrouted
+        )
+    }
+
     /// The trigger that a fail-back by this check is recorded under.
     pub(crate) const fn trigger(self) -> Trigger {
         match self {
@@ -149,6 +228,30 @@ impl Check {
             Self::Guardrail => Trigger::Guardrail,
             Self::Misrouted => Trigger::Misrouted,
             _ => Trigger::Drift,
+        }
+    }
+}
+
+impl Count {
+    /// The fraction of hits; 0 without requests.
+    #[must_use]
+    pub fn ratio(self) -> f64 {
+        self.hits as f64 / self.trials.max(1) as f64
+    }
+
+    /// Hits and trials, for [`crate::wilson`].
+    pub(crate) const fn pair(self) -> (u64, u64) {
+        (self.hits, self.trials)
+    }
+}
+
+impl std::ops::Add for Count {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            hits: self.hits.saturating_add(other.hits),
+            trials: self.trials.saturating_add(other.trials),
         }
     }
 }

@@ -6,6 +6,7 @@
 
 mod concerns;
 mod critical;
+mod findings;
 mod hosts;
 mod judging;
 mod member;
@@ -13,6 +14,7 @@ mod permits;
 mod reconcile;
 mod routing;
 mod samples;
+mod test_watch;
 
 use std::collections::BTreeMap;
 
@@ -25,7 +27,7 @@ use crate::duration::Moment;
 use crate::judge::Assessment;
 use crate::machine::{
     Action, Circuits, Context, Event, HostStatus, Jitter, MovePolicy, Outside, Permit, Release,
-    step,
+    step_by,
 };
 use crate::settings::Settings;
 pub use critical::CriticalRoute;
@@ -216,7 +218,18 @@ impl Fleet {
         let Some(member) = self.members.get_mut(&proposal.service) else {
             return;
         };
-        member.release = proposal.after.clone();
+        let before = std::mem::replace(&mut member.release, proposal.after.clone());
+        if before.phase.share() != member.release.phase.share() {
+            member.begin_step(before.phase.name());
+        } else if before.diversion().is_some() && member.release.diversion().is_none() {
+            member.begin_parts();
+        }
+        if before.test() != member.release.test() {
+            member.test = Default::default();
+        }
+        if before.accepted != member.release.accepted {
+            member.settle();
+        }
         member.attempt = proposal.attempt.clone();
         if proposal.actions.contains(&Action::ForgetEvidence) {
             member.forget();
@@ -283,15 +296,22 @@ impl Fleet {
                 ..member.outside(circumstances.outside, circumstances.now)
             },
         };
-        let (after, actions) = step(&member.release, &event, &context);
-        Proposal {
+        let (after, actions) = step_by(
+            &member.release,
+            &event,
+            &context,
+            member.evidence(circumstances.now),
+        );
+        let mut proposal = Proposal {
             service: service.to_owned(),
             event: Some(event),
             attempt: member.attempt.clone(),
             before: Some(member.release.clone()),
             after,
             actions,
-        }
+        };
+        member.note_baseline(&mut proposal, circumstances.now);
+        proposal
     }
 
     fn watch_hosts(&mut self, samples: &Samples, judged: &[Option<Assessment>], now: Moment) {

@@ -1,6 +1,8 @@
 //! Turns samples into judgements: windows, votes and triggers lead to one assessment.
-//! Of it only the evidence of a step is stored ([`StepEvidence`]): after a restart the windows start empty.
+//! Only the evidence of a step and the [`Baseline`] are stored: after a restart the windows start empty.
 
+mod background;
+mod baseline;
 mod breach;
 mod comparison;
 mod early;
@@ -14,12 +16,16 @@ mod votes;
 use super::settings::Settings;
 use super::triggers::drift::{self, DriftCheck};
 use super::triggers::outage::{self, OutageCheck};
+use super::triggers::relative::is_lower;
 use super::triggers::score::{self, ScoreCheck};
 use super::triggers::sustained::Breach;
 use crate::duration::{Millis, Moment};
 use crate::evidence::{Repeats, Retraction, Side, Sides};
+use crate::finding::Check;
 use crate::samples::{Histogram, Sample, Sum, Window};
 use crate::wilson;
+use background::Background;
+pub use baseline::Baseline;
 pub use judgement::{Assessment, Confidence, Judgement};
 pub use latency::{LatencyCheck, Percentiles};
 pub use recent::Recent;
@@ -41,6 +47,10 @@ pub struct Judge {
     stable_before: Option<Sum>,
     /// Its latencies then.
     usual_latency: Histogram,
+    background: Background,
+    /// When the share last changed by a step, which is where windows begin, and when it last changed at all.
+    stepped: Moment,
+    moved: Moment,
     trial: Trial,
     votes: Votes,
     runs: Runs,
@@ -69,6 +79,9 @@ impl Judge {
             stable: window(),
             stable_before: None,
             usual_latency: Histogram::default(),
+            background: Background::default(),
+            stepped: Moment::default(),
+            moved: Moment::default(),
             trial: Trial::new(settings.guards.ask_after),
             votes: Votes::default(),
             runs: Runs::default(),
@@ -116,10 +129,31 @@ impl Judge {
         self.stable_before = before;
     }
 
+    /// What an earlier run knew of the last good step.
+    pub(crate) fn remember(&mut self, baseline: &Baseline) {
+        self.background = Background::of(&baseline.stable);
+        self.usual_latency = baseline.latency.clone();
+    }
+
+    /// The share changed after the tick that ended at `at`.
+    pub(crate) const fn note_move(&mut self, at: Moment, is_step: bool) {
+        self.moved = at;
+        if is_step {
+            self.stepped = at;
+        }
+    }
+
+    /// A span before `at`, cut off at the last step. Before it the versions had other shares, so that a fault of both
+    /// would weigh more on the one that grew.
+    fn of_step(&self, at: Moment, span: Millis) -> Millis {
+        span.min(at.since(self.stepped))
+    }
+
     /// Forgets all evidence, so that a candidate starts again without its past.
     pub fn forget(&mut self) {
         *self = Self {
             stable_before: self.stable_before,
+            background: self.background,
             ..Self::new(self.settings.clone())
         };
     }
@@ -205,6 +239,9 @@ impl Judge {
         if has_traffic && !is_out && stable.requests >= self.settings.guards.min_requests {
             self.stable_before = Some(stable);
         }
+        let evidence = &self.settings.evidence;
+        let [window, new] = [evidence.window, evidence.judge].map(|span| self.stable.sum(at, span));
+        self.background.observe(&window, &new, &self.settings);
         let mut judgement = self.account(at, self.out);
         let (short, grown) = self.short(at);
         let latency = self.latency(at, judgement.span, short);
@@ -233,9 +270,9 @@ impl Judge {
     /// A judgement with the windows' counts, before any trigger is checked.
     pub(crate) fn account(&self, at: Moment, outage_tick: Option<OutageCheck>) -> Judgement {
         let evidence = &self.settings.evidence;
-        let (span, candidate) =
-            self.candidate
-                .grown(at, evidence.window, evidence.longest, evidence.enough);
+        let [window, longest] =
+            [evidence.window, evidence.longest].map(|span| self.of_step(at, span));
+        let (span, candidate) = self.candidate.grown(at, window, longest, evidence.enough);
         Judgement {
             at,
             route: None,
@@ -281,8 +318,16 @@ impl Judge {
     fn drift(&self, judgement: &Judgement) -> Option<DriftCheck> {
         let settings = self.settings.drift.as_ref()?;
         let (at, evidence) = (judgement.at, &self.settings.evidence);
-        let (judge, longest) = (evidence.judge, evidence.longest);
+        let [judge, longest] =
+            [evidence.judge, evidence.longest].map(|span| self.of_step(at, span));
         let (span, candidate) = self.candidate.grown(at, judge, longest, MIN_ANSWERS);
+        if judgement.stable.requests == 0 {
+            // Traffic changes over time, so only a large difference from the past counts.
+            let before = self
+                .stable_before
+                .filter(|_| self.settings.checks(Check::Baseline))?;
+            return drift::check(settings, &candidate, &before).filter(|check| check.above);
+        }
         let newest = drift::check(settings, &candidate, &self.stable.sum(at, span));
         newest.filter(|check| check.differs).or_else(|| {
             let check = drift::check(settings, &judgement.candidate, &judgement.stable)?;
@@ -301,8 +346,16 @@ impl Judge {
         let evidence = &self.settings.evidence;
         let sums = [evidence.window, evidence.longest].map(|span| self.stable.sum(at, span));
         let surely = sums.map(|sum| wilson::lower(sum.errors, sum.requests));
+        let step = self.of_step(at, evidence.longest);
+        let [own, stable] =
+            [&self.candidate, &self.stable].map(|window| window.sum(at, step).error_counts());
+        let background = self
+            .background
+            .limits(&self.settings)
+            .filter(|_| !is_lower(stable, own));
+        let limit = background.map_or(self.settings.limits.errors, |(_, allowed)| allowed);
         Allowed {
-            errors: self.settings.limits.errors.max(surely[0].min(surely[1])),
+            errors: limit.max(surely[0].min(surely[1])),
             slow,
             needs_latencies: !self.stable_usually(at).lacks_latencies(),
             least: self.settings.verify.requests,

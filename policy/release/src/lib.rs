@@ -4,6 +4,7 @@
 
 pub mod breaker;
 pub mod calendar;
+mod checks;
 pub mod duration;
 pub mod evidence;
 pub mod finding;

@@ -24,12 +24,14 @@ mod gate_rule;
 mod hold;
 mod hosts;
 mod phase;
+mod probe;
 mod reach;
 mod receiver;
 mod restart;
 mod rules;
 mod state;
 mod step_hold;
+mod test;
 mod weight;
 
 pub use crate::jitter::Jitter;
@@ -44,21 +46,40 @@ pub use hold::{Hold, HoldContext};
 pub use phase::{
     AbortReason, Cause, FailBack, Origin, Phase, PhaseName, ResumeTo, Turn, WriteOwner,
 };
+pub use probe::Probe;
 pub use reach::{Blame, Contact, HostEvidence, HostStatus, MissingHosts, Reach, Routing};
 pub(crate) use restart::OLDEST_EVIDENCE;
 pub use rules::{MovePolicy, Ramp, RolloutQuorum, ShadowStep};
 pub use state::{Pause, PendingEdit, Release, StableFailed, StepTime, Unconfirmed};
 pub use step_hold::{Outside, StepHold};
+pub use test::{Test, TestResult, TestVerdict};
 
 use ombre_plan::share::Share;
 
+use crate::evidence::Sides;
+use crate::finding::Finding;
 use crate::judge::{Assessment, Confidence};
+use crate::samples::Sum;
+
+/// What is known beside the assessment.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Evidence<'a> {
+    /// Those of the last judgement.
+    pub(crate) findings: &'a [Finding],
+    /// Whether the policy allows tests.
+    pub(crate) may_test: bool,
+    /// What the running test has shown.
+    pub(crate) test: Option<TestResult>,
+    /// Both versions since the share last changed, during a probe.
+    pub(crate) since_move: Sides<Sum>,
+}
 
 /// A step under way.
 struct Step<'a> {
     release: Release,
     actions: Vec<Action>,
     context: &'a Context<'a>,
+    evidence: Evidence<'a>,
     /// How well the event's judgement supports the candidate.
     confidence: Option<Confidence>,
 }
@@ -69,7 +90,18 @@ struct Step<'a> {
 /// a crash: each names the decision it belongs to.
 #[must_use]
 pub fn step(before: &Release, event: &Event, context: &Context<'_>) -> (Release, Vec<Action>) {
+    step_by(before, event, context, Evidence::default())
+}
+
+/// As [`step`], with findings. Without them nothing is tested or accepted.
+pub(crate) fn step_by(
+    before: &Release,
+    event: &Event,
+    context: &Context<'_>,
+    evidence: Evidence<'_>,
+) -> (Release, Vec<Action>) {
     let mut step = Step {
+        evidence,
         release: before.clone(),
         actions: Vec::new(),
         context,
@@ -119,6 +151,14 @@ pub fn step(before: &Release, event: &Event, context: &Context<'_>) -> (Release,
         } => step.gate_answered(name, *decision_id, answer),
         Event::Command(request) => step.command(request),
         Event::Edited => step.edited(),
+    }
+    step.watch_test(matches!(event, Event::Restarted));
+    if let Event::Judged { assessment, .. } = event
+        && !matches!(assessment, Assessment::Unknown(_) | Assessment::Fired(_))
+        && before.test().is_none()
+        && before.phase.share() == step.release.phase.share()
+    {
+        step.begin_test();
     }
     step.end_host_wait();
     step.expire();
@@ -171,7 +211,9 @@ impl Step<'_> {
         if by_evidence && decision.share != before.decision().share {
             self.release.moved_by = MovedBy::Evidence;
         }
-        if before.decision().differs_from(&decision) {
+        if before.decision().differs_from(&decision)
+            || before.diversion() != self.release.diversion()
+        {
             // INVARIANT: entering a freeze raises the number itself; every other change raises it here.
             if self.release.decision_id == before.decision_id {
                 self.release.decision_id = before.decision_id.next();

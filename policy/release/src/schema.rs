@@ -34,3 +34,12 @@ pub(crate) struct Exemplar {
     request_id: String,
     trace_id: String,
 }
+
+/// The kind and size of a response.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "the filter's crate has the type, and no schemas")]
+pub(crate) struct Shape {
+    content: String,
+    is_encoded: bool,
+    size: u8,
+}

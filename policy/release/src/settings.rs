@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::duration::Millis;
+use crate::finding::Check;
 
 /// All settings of a `degrade` block.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -34,6 +35,16 @@ pub struct Settings {
     pub drain: Drain,
     /// Where the candidate's writes are replayed; `None` when the versions share their data.
     pub sync_log: Option<SyncLog>,
+    /// The checks that are off, of those without settings of their own.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub disabled: Vec<Check>,
+}
+
+impl Settings {
+    /// Whether a check is not among the disabled ones.
+    pub(crate) fn checks(&self, check: Check) -> bool {
+        !self.disabled.contains(&check)
+    }
 }
 
 /// The weighted score. Each part is `min(value / full, 1) * weight`.

@@ -29,6 +29,8 @@ pub enum Trigger {
     Guardrail,
     /// Envoy sends the candidate's requests to another cluster.
     Misrouted,
+    /// A fault ended when the stable version served the requests in doubt.
+    Test,
 }
 
 #[cfg(test)]

@@ -6,6 +6,8 @@
     reason = "a test that cannot go on must stop"
 )]
 
+mod doubts;
+mod healthy;
 mod routing;
 mod traffic;
 mod world;

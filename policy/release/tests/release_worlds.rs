@@ -698,7 +698,10 @@ fn better_candidate_ramps_although_both_are_above_the_limit() {
     let mut equal = World::new(50, Ramp::Automatic);
     (equal.candidate, equal.stable) = (failing(0.03), failing(0.03));
     equal.run(120);
-    assert_eq!(equal.share(), 50.0);
+    assert_eq!(equal.share(), 100.0, "a steady background holds nothing");
+    let mut broken = World::new(50, Ramp::Automatic);
+    (broken.candidate, broken.stable) = (failing(0.3), failing(0.3));
+    assert_eq!(broken.run(600).share(), 50.0);
 }
 
 #[test]

@@ -19,7 +19,7 @@ pub(in crate::releases) fn alert(
     } = attempt;
     let command = |name: &str| command(name, service);
     let (rollback, promote) = (command("rollback"), command("promote"));
-    let share = phase.share();
+    let (accept, share) = (command("accept"), phase.share());
     match alert {
         Alert::EvidenceUnknown => format!(
             "the statistics of {candidate} and {stable} are missing or incomplete, so automatic steps and fail-backs are suspended: `ombre envoys` shows whose are missing"
@@ -65,16 +65,19 @@ pub(in crate::releases) fn alert(
             share.to_string().trim_end_matches('%')
         ),
         Alert::Concern(Concern::Users) => format!(
-            "a few users have problems with {candidate}, so its ramp is on hold: {promote} if they are bots, {rollback} if they have hit a bug"
+            "a few users have problems with {candidate}, so its ramp is on hold: {accept} or {promote} if they are bots, {rollback} if they have hit a bug"
         ),
         Alert::Concern(Concern::Route) => format!(
-            "a route is clearly worse with {candidate}, so its ramp is on hold: {promote} if that is intended, or {rollback}"
+            "a route is clearly worse with {candidate}, so its ramp is on hold: {accept} or {promote} if that is intended, or {rollback}"
+        ),
+        Alert::Concern(Concern::Difference) => format!(
+            "{candidate} behaves differently, and its ramp is on hold: {accept} if that is intended, or {rollback}"
         ),
         Alert::Concern(Concern::Misrouted) => format!(
             "{candidate} does not get all of its requests, so its ramp is on hold and it cannot be promoted: make Envoy's routes follow the filter's decision"
         ),
         Alert::FaultFollowed => format!(
-            "the fault followed its users to {stable}, so {candidate} did not cause it, and the fail-back does not count as a trip: {promote} tries {candidate} again now"
+            "the fault followed its users to {stable}, so {candidate} may not have caused it, and this fail-back does not count as a trip; check that {candidate} has not damaged their data: {promote} tries {candidate} again now"
         ),
         Alert::GuardrailHolds => format!(
             "a value of {candidate} is beyond its limit or missing, and its next step waits: `ombre status {service}` has the value; {promote} takes the step, {rollback} takes the users of {candidate} away"

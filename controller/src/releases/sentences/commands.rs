@@ -23,6 +23,7 @@ pub fn given(request: &CommandRequest, candidate: &str) -> String {
         Command::Rollback { force: true } => format!("rolled {candidate} back by force"),
         Command::SetWeight(share) => format!("gave {candidate} {share}"),
         Command::FollowPolicy => format!("let {candidate} follow the policy"),
+        Command::Accept => format!("accepted the differences of {candidate}"),
         Command::Unlock => format!("unlocked {candidate}"),
     };
     format!("{actor} {did} ({reason})")

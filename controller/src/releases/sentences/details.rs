@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 
 use ombre_release::evidence::{Breakdown, Concern, Outlier, Precedent, RouteCheck, Side, Symptom};
+use ombre_release::finding::Scope;
 use ombre_release::fleet::Attempt;
 use ombre_release::judge::{Judgement, LatencyCheck, Percentiles};
 use ombre_release::samples::Ending;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::findings::{differences, finding};
 use super::numbers::{fraction, percent, rounded};
 
 /// A smaller part of a version's requests that is not compared is not mentioned.
@@ -18,7 +20,7 @@ const NOTABLE: f64 = 0.01;
 /// One detail of the evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct DetailView {
-    /// What it is about: `latency`, `failures`, `route`, `user`, `misrouted` or `not compared`.
+    /// What it is about: `latency`, `failures`, `route`, `user`, `misrouted`, `not compared`, or the name of another check.
     pub topic: &'static str,
     /// What is known.
     pub text: String,
@@ -29,6 +31,13 @@ pub struct DetailView {
 /// All details of a judgement.
 pub fn details(judgement: &Judgement, attempt: &Attempt) -> Vec<DetailView> {
     let mut all = Vec::new();
+    // What is accepted or disabled has no finding.
+    let has = |scope: Scope| {
+        judgement
+            .findings
+            .iter()
+            .any(|finding| finding.scope == scope)
+    };
     let mut add = |topic, text: Option<String>, holds| {
         all.extend(text.map(|text| DetailView { topic, text, holds }));
     };
@@ -40,13 +49,21 @@ pub fn details(judgement: &Judgement, attempt: &Attempt) -> Vec<DetailView> {
     if let Some(breakdown) = &judgement.breakdown {
         add("failures", failures(breakdown, attempt), false);
         for check in &breakdown.routes {
-            add("route", Some(route(check, attempt)), check.holds);
+            let holds = check.holds && has(Scope::Route(check.route.clone()));
+            add("route", Some(route(check, attempt)), holds);
         }
         for found in &breakdown.outliers {
-            add("user", Some(outlier(found, attempt)), found.holds);
+            add(
+                "user",
+                Some(outlier(found, attempt)),
+                found.holds && has(Scope::User(found.unit)),
+            );
         }
         add("misrouted", misrouted(breakdown, attempt), true);
         add("not compared", undecided(breakdown, attempt), false);
+    }
+    for found in differences(judgement) {
+        add(found.check.into(), Some(finding(found, attempt)), true);
     }
     all
 }
@@ -57,8 +74,12 @@ pub(super) fn concern(
     judgement: &Judgement,
     attempt: &Attempt,
 ) -> Option<String> {
-    let breakdown = judgement.breakdown.as_ref()?;
+    let none = Breakdown::default();
+    let breakdown = judgement.breakdown.as_ref().unwrap_or(&none);
     let clauses: Vec<String> = match concern {
+        Concern::Difference => differences(judgement)
+            .map(|found| finding(found, attempt))
+            .collect(),
         Concern::Misrouted => misrouted(breakdown, attempt).into_iter().collect(),
         Concern::Route => {
             let routes = breakdown.routes.iter().filter(|it| it.holds);
@@ -93,7 +114,13 @@ const fn words(ending: Ending) -> (&'static str, &'static str) {
         Ending::TimedOut => ("timed out", "requests timed out"),
         Ending::Unreachable => ("unreachable", "hosts were unreachable"),
         Ending::Abandoned => ("abandoned", "clients gave up waiting"),
-        _ => ("with a server error", "it answered with server errors"),
+        Ending::Stalled => ("stalled", "streams stalled or were cancelled"),
+        Ending::PolicyError => (
+            "with an error by the policy",
+            "responses matched `degrade.errors`",
+        ),
+        Ending::ServerError => ("with a server error", "it answered with server errors"),
+        ending => (ending.name(), ending.name()),
     }
 }
 

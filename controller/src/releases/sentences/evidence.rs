@@ -12,7 +12,7 @@ use ombre_release::triggers::Trigger;
 use ombre_release::triggers::drift::{AnswerKind, DriftCheck};
 
 use super::numbers::{fraction, percent, rounded};
-use super::{details, guardrails};
+use super::{details, findings, guardrails};
 use crate::timestamp::span;
 
 /// Of fewer requests a percentage says less than their number.
@@ -34,6 +34,7 @@ impl Evidence<'_> {
             (Trigger::Sustained, self.breach()),
             (Trigger::Sustained, self.slower()),
             (Trigger::Drift, self.drift()),
+            (Trigger::Drift, self.differences()),
             (Trigger::Score, self.score()),
             (Trigger::Guardrail, self.guardrail()),
             (Trigger::Misrouted, self.misrouted()),
@@ -82,6 +83,11 @@ impl Evidence<'_> {
         // Requests for a cluster that Envoy lacks fail as unreachable.
         let clauses = kinds.into_iter().chain(self.misrouted());
         clauses.map(|clause| format!("; {clause}")).collect()
+    }
+
+    fn differences(self) -> Option<String> {
+        let found = findings::differences(self.judgement).max_by_key(|found| found.level)?;
+        Some(findings::finding(found, self.attempt))
     }
 
     fn misrouted(self) -> Option<String> {

@@ -97,6 +97,11 @@ fn of_action(
             let attempt = attempt.into();
             (text, HistoryEvent::Promoted { attempt })
         }
+        Action::ReportTest => {
+            let test = state.tests.last()?;
+            let text = sentences::test(test, attempt);
+            (text, HistoryEvent::Test { test: test.into() })
+        }
         Action::Alert(alert) => (
             sentences::alert_in_full(*alert, service, (attempt, &state.phase), judgement),
             HistoryEvent::Alert(AlertEvent::Release {

@@ -55,6 +55,7 @@ fn since(by: Hold, release: &Release) -> Option<Moment> {
         Hold::SharedFault => release.shared_fault,
         Hold::NoHost => release.reach.missing.map(|it| it.since),
         Hold::UnknownEvidence => release.unknown,
+        Hold::Test => release.test().map(|test| test.since),
         Hold::Approval => release.approval.ready,
         Hold::Gate => release.approval.asks_gates,
         Hold::TooFewEnvoys => release.unconfirmed.as_ref().map(|it| it.since),
@@ -117,6 +118,12 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
                 "requests to the cluster of {stable} have just failed: nothing fails back to it until some succeed"
             );
             (text, false)
+        }
+        Hold::Test => {
+            let text = release
+                .test()
+                .map(|test| super::test(test, &member.attempt));
+            (text.unwrap_or_default(), false)
         }
         Hold::NoHost => (hosts::held(service, member), false),
         Hold::Closed => (closed(member, around), false),

@@ -7,7 +7,9 @@ use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::judge::Assessment;
-use ombre_release::machine::{Blame, Event, GateAnswer, MovedBy, Phase, Release, Transition};
+use ombre_release::machine::{
+    Action, Blame, Event, GateAnswer, MovedBy, Phase, Release, Test, TestVerdict, Transition,
+};
 
 use super::alerts::aborted;
 use super::evidence::Evidence;
@@ -68,6 +70,9 @@ impl MoveContext<'_> {
                 request.actor, request.reason
             )),
             (Some(Event::Edited), _) => Some("the policy's `weight` was edited".to_owned()),
+            _ if let Some(test) = decisive_test(proposal) => {
+                Some(super::test(test, &proposal.attempt))
+            }
             _ if lacks.is_some() && proposal.after.is_unused() => lacks.map(str::to_owned),
             (_, Phase::Stable { share })
                 if lacked.is_some() && lacks.is_none() && *share == Share::ZERO =>
@@ -124,7 +129,19 @@ impl MoveContext<'_> {
         } = &proposal.attempt;
         let (from, to) = (transition.from_share, transition.to_share);
         let before = proposal.before.as_ref().map(|before| &before.phase);
+        let was_probed = proposal
+            .before
+            .as_ref()
+            .is_some_and(|before| before.probe.is_some());
         let what = match (before, &proposal.after.phase) {
+            (_, Phase::Suspect { .. }) if from != to && decisive_test(proposal).is_some() => {
+                format!("{candidate} went from {from} to {to}")
+            }
+            (Some(Phase::Probing { .. } | Phase::Lowering { .. }), Phase::Suspect { .. })
+                if was_probed && proposal.after.stable_failed.is_none() =>
+            {
+                return format!("{candidate} has {to} again, because the fault has ended");
+            }
             (Some(Phase::Probing { .. }), Phase::Suspect { .. }) => {
                 return format!(
                     "{candidate} has {to} again, because {stable} failed too when it got a part of the traffic"
@@ -218,6 +235,23 @@ impl MoveContext<'_> {
             _ => String::new(),
         }
     }
+}
+
+/// The test that begins or ends with this move, unless a trigger has overtaken it.
+fn decisive_test(proposal: &Proposal) -> Option<&Test> {
+    let is_fired = matches!(
+        proposal.event,
+        Some(Event::Judged {
+            assessment: Assessment::Fired(_),
+            ..
+        })
+    );
+    let test = proposal.after.tests.last()?;
+    let has_helped = test
+        .result
+        .is_some_and(|result| result.verdict == TestVerdict::Helped);
+    let has_moved = has_helped || test.lowered_to.is_some() && !is_fired;
+    (has_moved && proposal.actions.contains(&Action::ReportTest)).then_some(test)
 }
 
 /// Whether a release is being failed back because its hosts were unreachable. A suspect has not moved.

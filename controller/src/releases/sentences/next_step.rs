@@ -13,9 +13,9 @@ use super::{lacking, opens};
 use crate::timestamp::{short, span};
 
 /// The names of the holds that status and metrics list.
-pub const HOLDS: [&str; 19] = match Hold::VARIANTS.first_chunk() {
+pub const HOLDS: [&str; 20] = match Hold::VARIANTS.first_chunk() {
     Some(names) => *names,
-    None => [""; 19],
+    None => [""; 20],
 };
 
 const WITH_A_HOST: &str = "when it has a healthy host";
@@ -47,6 +47,9 @@ pub(in crate::releases) fn next(
     let now = around.now;
     let (release, rules) = (&member.release, &member.spec.rules);
     let closed = holds.contains(&Hold::Closed).then(|| later(member, around));
+    if holds.contains(&Hold::Test) {
+        return "fails back if the test helps, and otherwise goes on as before".to_owned();
+    }
     if let Some(held) = held_step(member, holds, around) {
         return held;
     }
@@ -230,6 +233,7 @@ fn held_step(member: &Member, holds: &[Hold], around: &Surroundings<'_>) -> Opti
                 "when the statistics of every Envoy are read, or by `ombre promote`"
             }
             Hold::Evidence => match member.concerns().next()? {
+                Concern::Difference => "when the difference is gone, or after `ombre accept`",
                 Concern::Misrouted => "when no requests are misrouted",
                 Concern::Route => "when all of its routes do well, or by `ombre promote`",
                 Concern::Users => "when all of its users do well, or by `ombre promote`",

@@ -1,6 +1,7 @@
 //! The `degrade` block.
 
 use ombre_release::duration::Millis;
+use ombre_release::finding::Check;
 use ombre_release::settings::{EvidenceSource, IdleStable};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
@@ -30,6 +31,9 @@ pub struct RawDegrade {
     /// Further responses that count as errors, such as a 200 with `errors` in its body.
     #[serde(default)]
     pub errors: Vec<RawErrorRule>,
+    /// The checks to turn off: `route`, `user`, `latency`, `errors`, `tail`, `shape`, `volume`, `loop`, `baseline`, `test`.
+    #[serde(default)]
+    pub disable: Vec<Check>,
     /// The conditions and limits of automatic moves.
     pub guards: Option<RawGuards>,
     /// How evidence is collected.

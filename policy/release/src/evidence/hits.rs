@@ -7,7 +7,7 @@ use serde::Serialize;
 use strum::IntoStaticStr;
 
 use crate::duration::Millis;
-use crate::finding::Measure;
+use crate::finding::{Measure, MeasureKind};
 use crate::samples::{Ending, Row};
 use crate::settings::{Evidence, RatioLimits};
 use crate::triggers::drift::NOTICEABLE;
@@ -76,12 +76,12 @@ impl Symptom {
     }
 }
 
-impl From<Measure> for Symptom {
-    fn from(measure: Measure) -> Self {
+impl From<MeasureKind> for Symptom {
+    fn from(measure: MeasureKind) -> Self {
         match measure {
-            Measure::Unfinished => Self::Abandoned,
-            Measure::Above(_) => Self::Slow,
-            Measure::Refused | Measure::Answered(_) => Self::Refused,
+            MeasureKind::Unfinished => Self::Abandoned,
+            MeasureKind::Above => Self::Slow,
+            MeasureKind::Refused | MeasureKind::Answered => Self::Refused,
             _ => Self::Failed,
         }
     }

@@ -8,14 +8,13 @@ use serde::Serialize;
 
 use super::hits::{Hits, Symptom, fading};
 use super::tick::{Side, Sides, TickRows};
+use crate::checks::Budget;
 use crate::duration::{Millis, Moment};
 use crate::samples::Row;
 use crate::settings::Settings;
 use crate::triggers::relative::is_lower;
 use crate::wilson;
 
-/// The evidence that holds a ramp, in nats, if there is one route. All routes share this budget of false alarms.
-const LIKELY: f64 = 11.0;
 /// Fewer hits hold nothing.
 const FEWEST: u64 = 3;
 /// Counts fade only beyond these many requests, so that a rare route keeps them: the newest few, and enough for a small
@@ -103,8 +102,12 @@ impl Routes {
 
     /// The routes that hold the ramp, then those with most failures. Clients give up late, so abandoned requests say
     /// nothing until a lowered share `is_settled`.
-    pub(super) fn checks(&self, settings: &Settings, is_settled: bool) -> Vec<RouteCheck> {
-        let budget = LIKELY + (self.routes.len() as f64).ln();
+    pub(super) fn checks(
+        &self,
+        Budget(budget): Budget,
+        settings: &Settings,
+        is_settled: bool,
+    ) -> Vec<RouteCheck> {
         let routes = self.routes.iter();
         let checks =
             routes.filter_map(|(name, route)| route.check(name, budget, settings, is_settled));

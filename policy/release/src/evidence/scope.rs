@@ -5,12 +5,17 @@ use std::collections::{BTreeMap, VecDeque};
 use ombre_plan::share::Share;
 
 use super::Repeats;
-use super::hits::Hits;
+use super::hits::Symptom::Failed;
+use super::hits::{Hits, fading};
 use super::impatience::Impatience;
 use super::tick::{Side, Sides, TickRows};
 use super::units::Units;
 use crate::duration::{Millis, Moment};
 use crate::samples::{Counts, Ending, Row, Sample};
+use crate::wilson;
+
+/// The evidence, in nats, that requests which minted a unit fail more often than the others.
+const MINTED_APART: f64 = 9.0;
 
 /// What is remembered of the requests that one judge gets.
 #[derive(Debug, Clone, Default)]
@@ -21,6 +26,10 @@ pub(super) struct Scope {
     decided: Sides<Option<Moment>>,
     /// Whether only such requests are compared.
     only_decided: Sides<bool>,
+    /// The stable version's recent requests that minted a unit, and its others.
+    minted: (Hits, Hits),
+    /// Whether the former fail much more often, as those of a bot without cookies do. Then they are compared apart.
+    is_minted_apart: bool,
     impatience: Impatience,
     /// The compared requests that failed or were abandoned, the newest last.
     failures: Sides<VecDeque<(Moment, Ending, u64)>>,
@@ -37,6 +46,7 @@ impl Scope {
     /// Takes one tick, in which both totals are known.
     pub(super) fn observe(&mut self, totals: Sides<&Sample>, tick: &TickRows<'_>, units: &Units) {
         self.choose(totals, tick);
+        self.separate_minted(tick);
         let oldest = tick.now.before(tick.settings.evidence.longest);
         let new = Sides::of(|side| {
             let (mut hits, mut failed) = (Hits::default(), BTreeMap::<Ending, u64>::new());
@@ -75,13 +85,38 @@ impl Scope {
         };
     }
 
+    fn separate_minted(&mut self, tick: &TickRows<'_>) {
+        let rows = tick
+            .rows
+            .stable
+            .iter()
+            .filter(|row| row.decided && self.is_within(row));
+        let of = |minted: bool| {
+            rows.clone()
+                .filter(|row| row.minted == minted)
+                .map(Hits::of)
+                .sum::<Hits>()
+        };
+        let (minted, others) = (of(true), of(false));
+        if minted.requests + others.requests == 0.0 {
+            return;
+        }
+        let [.., left] = fading(&tick.settings.evidence, tick.settings.evidence.interval);
+        self.minted = (self.minted.0 * left + minted, self.minted.1 * left + others);
+        let (minted, others) = self.minted;
+        self.is_minted_apart = minted.ratio(Failed) > 3.0 * others.ratio(Failed)
+            && wilson::contrast(minted.counts(Failed), others.counts(Failed)) > MINTED_APART;
+    }
+
     fn is_within(&self, row: &Row) -> bool {
         self.route.as_ref().is_none_or(|route| *route == row.route)
     }
 
     /// Whether a row is compared, unless its unit is set aside.
     pub(super) fn has(&self, side: Side, row: &Row) -> bool {
-        self.is_within(row) && (row.decided || !self.only_decided[side])
+        self.is_within(row)
+            && (row.decided || !self.only_decided[side])
+            && !(row.minted && self.is_minted_apart)
     }
 
     /// A total without the rows that are not `kept`, and with its abandoned requests as errors if the version hangs.

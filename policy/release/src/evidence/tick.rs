@@ -8,7 +8,7 @@ use serde::Serialize;
 use strum::IntoStaticStr;
 
 use crate::duration::Moment;
-use crate::samples::{Row, Sum};
+use crate::samples::{Details, Row, Sum};
 use crate::settings::Settings;
 
 /// The part that a version plays in a release.
@@ -36,6 +36,7 @@ pub struct Sides<T> {
 pub(crate) struct TickRows<'a> {
     pub(crate) now: Moment,
     pub(crate) rows: Sides<&'a [Row]>,
+    pub(crate) details: Option<&'a Details>,
     pub(crate) settings: &'a Settings,
     /// The candidate's share.
     pub(crate) share: Share,
@@ -89,7 +90,7 @@ impl<T> IndexMut<Side> for Sides<T> {
 }
 
 impl TickRows<'_> {
-    pub(super) fn is_warming(&self, side: Side) -> bool {
+    pub(crate) fn is_warming(&self, side: Side) -> bool {
         self.is_warmup && side == Side::Candidate
     }
 }

@@ -220,6 +220,11 @@ impl Units {
         repeats.into_iter().take(SLOTS).flatten().collect()
     }
 
+    pub(super) fn hits_in_window(&self, unit: u32, symptom: Symptom) -> f64 {
+        let unit = self.ledgers.candidate.units.get(&unit);
+        unit.map_or(0.0, |unit| unit.record.window().with(symptom))
+    }
+
     pub(super) fn outliers(&self) -> Vec<Outlier> {
         let of = |side: Side| self.slots[side].iter().filter_map(move |it| it.shown(side));
         Side::BOTH.into_iter().flat_map(of).collect()

@@ -2,13 +2,23 @@
 
 use std::fmt;
 
-use serde::{Serialize, Serializer};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize, Serializer};
+use strum::EnumDiscriminants;
 
+use super::Count;
 use crate::duration::Millis;
+use crate::samples::{Content, Ending, Row, Sample, Sum};
 use crate::triggers::drift::AnswerKind;
 
 /// A property of a request. It is displayed as the predicate of "3% of the requests".
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, EnumDiscriminants)]
+#[strum_discriminants(
+    name(MeasureKind),
+    doc = "A measure without its threshold.",
+    derive(Serialize, Deserialize, JsonSchema),
+    serde(rename_all = "snake_case")
+)]
 pub enum Measure {
     /// The version failed it.
     Failed,
@@ -22,8 +32,64 @@ pub enum Measure {
     Answered(AnswerKind),
     /// Envoy sent it to another cluster.
     Misrouted,
+    /// Its successful response had no body.
+    Empty,
+    /// Its response had this type.
+    Content(Content),
+    /// Its response had fewer bytes than this.
+    Smaller(u64),
+    /// Its response had at least this many bytes.
+    Larger(u64),
+    /// It was redirected, on a route with loops.
+    Looping,
+    /// It went to the candidate. The reference is the candidate's share.
+    Share,
     /// The check counts no requests, or has a view of its own.
     Other,
+}
+
+impl Measure {
+    pub(crate) fn kind(self) -> MeasureKind {
+        self.into()
+    }
+}
+
+impl MeasureKind {
+    /// Counts it in totals. Those know no shapes, and no unfinished requests.
+    pub(crate) fn count(self, sum: &Sum) -> Count {
+        let redirects = sum
+            .statuses
+            .redirects
+            .saturating_sub(sum.statuses.not_modified);
+        Count::from(match self {
+            Self::Failed => sum.error_counts(),
+            Self::Above => sum.slow_counts(),
+            Self::Refused | Self::Answered => (
+                sum.client_errors
+                    .saturating_add(redirects)
+                    .min(sum.requests),
+                sum.requests,
+            ),
+            Self::Looping => (redirects, sum.requests),
+            _ => (0, 0),
+        })
+    }
+
+    /// Counts it in a row of a test. A request that fails in another way is not cured.
+    pub(crate) fn count_row(self, row: &Row) -> Count {
+        let sum = Sum::of(&Sample::Counted(row.counts()), Millis::ZERO);
+        let empty = row.shapes.iter().filter(|(shape, _)| shape.size == 0);
+        let hits = match self {
+            Self::Failed => 0,
+            Self::Unfinished => row.count(Ending::is_unfinished),
+            Self::Empty => empty.fold(0, |sum, (_, count)| count.saturating_add(sum)),
+            _ => self.count(&sum).hits,
+        };
+        Count::from((
+            hits.saturating_add(sum.errors).min(sum.requests),
+            sum.requests,
+        ))
+    }
 }
 
 impl From<AnswerKind> for Measure {
@@ -44,6 +110,19 @@ impl fmt::Display for Measure {
             Self::Refused => f.write_str("got a 4xx or a redirect"),
             Self::Answered(answers) => write!(f, "got {answers}"),
             Self::Misrouted => f.write_str("went to another cluster"),
+            Self::Empty => f.write_str("got an empty response"),
+            Self::Content(content) => f.write_str(match content {
+                Content::Html => "got HTML",
+                Content::Json => "got JSON",
+                Content::Text => "got text",
+                Content::Media => "got media",
+                Content::Grpc => "got gRPC",
+                Content::Other => "got an unknown content type",
+            }),
+            Self::Smaller(bytes) => write!(f, "got fewer than {bytes} bytes"),
+            Self::Larger(bytes) => write!(f, "got {bytes} bytes or more"),
+            Self::Looping => f.write_str("were redirected, with several users in a loop"),
+            Self::Share => f.write_str("went to the candidate"),
             Self::Other => f.write_str("differ"),
         }
     }

@@ -70,6 +70,12 @@ impl CriticalRoutes {
         }
     }
 
+    pub(super) fn begin_step(&mut self, at: Moment) {
+        for (judge, _) in self.routes.values_mut() {
+            judge.note_move(at, true);
+        }
+    }
+
     pub(super) fn retract(&mut self, route: &str, retraction: &Retraction) {
         if let Some((judge, _)) = self.routes.get_mut(route) {
             judge.retract(retraction);

@@ -109,7 +109,7 @@ impl HostCounts {
             Trigger::Outage => self.failed > 0,
             Trigger::Sustained | Trigger::Score => failed > allowed,
             Trigger::Misrouted => return Blame::Routing,
-            Trigger::Drift | Trigger::Guardrail => false,
+            Trigger::Drift | Trigger::Guardrail | Trigger::Test => false,
         };
         match is_reason && is_most {
             true => Blame::Unreachable,

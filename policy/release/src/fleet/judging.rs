@@ -11,7 +11,7 @@ use crate::evidence::{Sides, TickRows};
 use crate::finding::{Check, Finding, Level, Measure, deciding};
 use crate::judge::{Assessment, Judge, Judgement};
 use crate::machine::{Action, Alert, Phase};
-use crate::samples::{Row, Sample};
+use crate::samples::{Details, Row, Sample};
 
 impl Member {
     /// The assessment of new samples, if there is one.
@@ -27,14 +27,16 @@ impl Member {
             stable: it.stable.as_slice(),
         });
         let rows = rows.unwrap_or_default();
-        let mut judgement = if all.early {
+        let judgement = if all.early {
             self.judge_early(totals(samples), rows, now)?
         } else {
             self.routing
                 .observe(service, all, &self.release, &self.spec, now);
-            self.judge_tick(samples, rows, all, now)?
+            let judgement = self.judge_tick(samples, rows, all.details.get(service), all, now);
+            self.watch_test(all.diverted.get(service).map_or(&[], Vec::as_slice), now);
+            judgement?
         };
-        self.explain(&mut judgement);
+        let judgement = self.explain(judgement);
         let assessment = judgement.assessment;
         // Between two judging ticks only outages are checked: that must not replace a whole judgement.
         if judgement.is_whole() {
@@ -63,6 +65,7 @@ impl Member {
         &mut self,
         samples: &ReleaseSamples,
         rows: Sides<&[Row]>,
+        details: Option<&Details>,
         all: &Samples,
         now: Moment,
     ) -> Option<Judgement> {
@@ -70,7 +73,7 @@ impl Member {
         let concerns: Vec<_> = self.concerns().collect();
         self.alerts.observe(&concerns, now, &self.spec.settings);
         let trial = self.release.trial(now, &self.spec.rules);
-        let critical = self.learn(samples, rows, trial.is_warmup);
+        let critical = self.learn(samples, rows, details, trial.is_warmup);
         let compared = self.stage.compared(None, totals(samples), rows);
         let repeats = |since| self.stage.repeats(None, since);
         let mut of_all = self.judge.observe_users(now, compared, trial, &repeats);
@@ -114,11 +117,13 @@ impl Member {
         &mut self,
         samples: &ReleaseSamples,
         rows: Sides<&[Row]>,
+        details: Option<&Details>,
         is_warmup: bool,
     ) -> BTreeMap<String, RouteSamples> {
         let tick = TickRows {
             now: self.ticked,
             rows,
+            details,
             settings: &self.spec.settings,
             share: self.release.phase.share(),
             is_warmup,
@@ -145,7 +150,7 @@ impl Member {
     }
 
     /// Adds what the stage knows.
-    fn explain(&mut self, judgement: &mut Judgement) {
+    fn explain(&mut self, mut judgement: Judgement) -> Judgement {
         let (at, settings) = (self.ticked, &self.spec.settings);
         let route = judgement.route.as_deref();
         judgement.breakdown = self.stage.breakdown(route, (at, judgement.span), settings);
@@ -153,16 +158,16 @@ impl Member {
         if !misrouted.is_empty() {
             judgement.breakdown.get_or_insert_default().misrouted = misrouted;
         }
-        let found = judgement.breakdown.as_ref();
-        judgement
-            .extend(found.map_or_else(Vec::new, |found| found.findings(settings.limits.latency)));
+        let judgement = self.add_findings(judgement);
         // Later the users who caused it have left.
         if matches!(judgement.assessment, Assessment::Fired(_))
             && self.release.watched_since().is_none()
             && let Some(finding) = deciding(&judgement.findings)
         {
-            self.stage.blame(finding.measure.into(), at, settings);
+            self.stage
+                .blame(finding.measure.kind().into(), at, settings);
         }
+        judgement
     }
 
     /// Adds to a tick's proposal what only the stage knows: new concerns, and that a fault has followed its users.

@@ -8,6 +8,7 @@ use super::concerns::ConcernAlerts;
 use super::critical::CriticalRoutes;
 use super::hosts::HostWatch;
 use super::routing::RoutingWatch;
+use super::test_watch::TestWatch;
 use super::{Attempt, ReleaseSpec};
 use crate::breaker::Watched;
 use crate::duration::Moment;
@@ -42,6 +43,7 @@ pub struct Member {
     pub(super) ticked: Moment,
     pub(super) hosts: HostWatch,
     pub(super) routing: RoutingWatch,
+    pub(super) test: TestWatch,
     /// Whether the stable version had requests when all of them were judged last.
     pub(super) stable_serves: bool,
     /// Why it does not fail back although a trigger fired.
@@ -56,7 +58,10 @@ impl Member {
             judge.resume(step);
         }
         judge.remember_stable(release.stable_before);
-        Self {
+        if let Some(baseline) = &release.baseline {
+            judge.remember(baseline);
+        }
+        let mut member = Self {
             attempt: spec.attempt.clone(),
             release,
             stage: EvidenceStage::default(),
@@ -73,7 +78,10 @@ impl Member {
             routing: RoutingWatch::default(),
             stable_serves: false,
             deferred: None,
-        }
+            test: TestWatch::default(),
+        };
+        member.begin_parts();
+        member
     }
 
     /// Why it does not fail back although a trigger fired: other services move, or too many fail at once.

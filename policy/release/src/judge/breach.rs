@@ -22,7 +22,9 @@ impl Judge {
         let longer = longer.map(|span| (span, self.candidate.sum(at, span)));
         let spans = std::iter::once((judgement.span, judgement.candidate)).chain(longer);
         let spans: Vec<_> = spans.collect();
+        let background = self.background.limits(&self.settings);
         let limits = RatioLimits {
+            errors: background.map_or(self.settings.limits.errors, |(limit, _)| limit),
             slow,
             ..self.settings.limits
         };

@@ -31,19 +31,26 @@ impl Judge {
         compared: ComparedRatios,
         since: &Sides<Sum>,
     ) -> Comparison {
-        let sums = |window: &Window, since: &Sum| {
+        let longest = self.settings.evidence.longest;
+        let sums = |window: &Window, since: &Sum, longest: Millis| {
             let mut sums = VersionSums {
-                same: window.sum(at, span),
-                long: window.sum(at, self.settings.evidence.longest),
+                same: window.sum(at, self.of_step(at, span)),
+                long: window.sum(at, longest),
             };
             sums.same.merge(since);
             sums.long.merge(since);
             sums
         };
-        let candidate = sums(&self.candidate, &since.candidate);
+        let step = self.of_step(at, longest);
+        let candidate = sums(&self.candidate, &since.candidate, step);
+        let is_thin = self.stable.sum(at, step).requests < self.settings.guards.min_requests;
+        // A version without traffic in this step is probed, whatever it did before.
+        let is_idle =
+            self.stable.sum(at, step).requests == 0 && step >= self.settings.evidence.short;
+        let stable_span = if is_thin && !is_idle { longest } else { step };
         let by = (&self.settings.guards, &self.settings.limits);
         let compare = |stable| relative::compare(compared, by, &candidate, &stable);
-        let mut comparison = compare(sums(&self.stable, &since.stable));
+        let mut comparison = compare(sums(&self.stable, &since.stable, stable_span));
         // One without traffic is taken for what it was, not for faultless.
         if comparison == Comparison::Thin
             && let Some(before) = self.stable_before

@@ -96,11 +96,17 @@ impl Judge {
         })
     }
 
-    /// This check is a comparison itself.
+    /// This check is a comparison itself, if only with the past of an idle stable version.
     fn drift_lasts(&self, judgement: &Judgement) -> Option<Finding> {
         let drift = judgement.drift?;
+        let is_idle = judgement.stable.requests == 0;
+        let comparison = if is_idle {
+            Comparison::Thin
+        } else {
+            Comparison::Worse
+        };
         (self.runs.drift >= self.settings.drift.as_ref()?.ticks)
-            .then(|| differs(Check::Drift, drift, judgement).fired(Comparison::Worse))
+            .then(|| differs(Check::Drift, drift, judgement).fired(comparison))
     }
 
     fn breach_of(&self, check: Check, judgement: &Judgement) -> Finding {
@@ -121,8 +127,13 @@ impl Judge {
 }
 
 pub(super) fn failed(check: Check, judgement: &Judgement) -> Finding {
+    let outage = judgement
+        .outage_tick
+        .filter(|tick| tick.out && check == Check::Outage);
     Finding::new(check, Level::Suspect, Measure::Failed).counting(
-        judgement.candidate.error_counts(),
+        outage.map_or(judgement.candidate.error_counts(), |tick| {
+            (tick.errors, tick.requests)
+        }),
         judgement.stable.error_counts(),
     )
 }

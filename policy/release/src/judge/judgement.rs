@@ -124,11 +124,33 @@ impl Judgement {
         self
     }
 
-    /// Adds findings that need more than the totals. One that holds takes away the confidence for a step.
-    pub(crate) fn extend(&mut self, findings: impl IntoIterator<Item = Finding>) {
-        self.findings.extend(findings);
-        if matches!(self.assessment, Assessment::Quiet(_)) && self.has(Level::Hold) {
+    /// Adds findings that need more than the totals. Any of them takes away the confidence for a step. `limit` is that of
+    /// the error ratio.
+    pub(crate) fn extended(mut self, findings: Vec<Finding>, limit: f64) -> Self {
+        for finding in findings {
+            if finding.level == Level::FailBack && self.fired.is_none() {
+                self = self.fired_by(finding, limit);
+            } else {
+                self.findings.push(finding);
+            }
+        }
+        if matches!(self.assessment, Assessment::Quiet(_)) && self.has(Level::Watch) {
             self.assessment = Assessment::Quiet(Confidence::Open);
+        }
+        self
+    }
+
+    /// Drops findings. Without the last suspicion, the evidence of the step decides again.
+    pub(crate) fn clear(&mut self, is_settled: impl Fn(&Finding) -> bool) {
+        let was_suspect = self.has(Level::Suspect);
+        self.findings.retain(|finding| !is_settled(finding));
+        if was_suspect && !self.has(Level::Suspect) && self.assessment == Assessment::Breached {
+            // A critical route has its own count of missing requests.
+            let confidence = self.trial.map(|trial| match trial.missing {
+                0 => Confidence::Clear,
+                _ => trial.confidence.min(Confidence::Passing),
+            });
+            self.assessment = Assessment::Quiet(confidence.unwrap_or(Confidence::Open));
         }
     }
 
@@ -160,6 +182,11 @@ impl Judgement {
             Assessment::Idle | Assessment::Quiet(_) | Assessment::Breached
         );
         if !says_less || stable_fails && is_lower(candidate, stable) {
+            let is_shown = finding.check.is_optional();
+            self.findings.extend(is_shown.then_some(Finding {
+                level: Level::Hold,
+                ..finding
+            }));
             return self;
         }
         let trigger = finding.check.trigger();

@@ -1,7 +1,8 @@
 //! What both versions did lately, for moves that depend on how the stable version serves.
 
 use super::{Judge, StepEvidence};
-use crate::duration::Moment;
+use crate::duration::{Millis, Moment};
+use crate::evidence::Sides;
 use crate::ppm::Ppm;
 use crate::samples::Sum;
 
@@ -53,6 +54,26 @@ impl Recent {
 }
 
 impl Judge {
+    /// Both versions since the share last changed.
+    pub(crate) fn since_move(&self, at: Moment) -> Sides<Sum> {
+        self.both(at, at.since(self.moved))
+    }
+
+    /// Both versions in the newest ticks of the step that hold enough requests.
+    pub(crate) fn newest(&self, at: Moment) -> Sides<Sum> {
+        let evidence = &self.settings.evidence;
+        let [base, longest] = [evidence.judge, evidence.longest].map(|span| self.of_step(at, span));
+        let (span, _) = self.stable.grown(at, base, longest, evidence.enough);
+        self.both(at, span)
+    }
+
+    fn both(&self, at: Moment, span: Millis) -> Sides<Sum> {
+        Sides {
+            candidate: self.candidate.sum(at, span),
+            stable: self.stable.sum(at, span),
+        }
+    }
+
     /// What both versions did before `at`. Nothing counts that was before `watched`, the time of a move.
     #[must_use]
     pub fn recent(&self, at: Moment, watched: Option<Moment>) -> Recent {

@@ -1,4 +1,5 @@
-//! A fault that follows its users to the stable version was not the candidate's.
+//! A fault that follows its users to the stable version may not be the candidate's. The candidate may also have
+//! damaged their data, so each build is excused once.
 
 use super::phase::{Cause, Phase};
 use super::state::Release;
@@ -17,7 +18,7 @@ impl Release {
         };
         // A trip from before the share last rose belongs to an earlier attempt.
         let is_its = |trip: &mut Moment| Some(*trip) >= self.raised;
-        if trigger == Trigger::Guardrail || self.is_acquitted() {
+        if trigger == Trigger::Guardrail || self.acquitted.is_some() {
             return false;
         }
         let Some(trip) = self.trips.pop_if(is_its) else {

@@ -38,6 +38,8 @@ pub enum Action {
     Promoted,
     /// Refuse the command for this reason.
     Refuse(CommandRefusal),
+    /// Report that the release's newest test began or ended.
+    ReportTest,
 }
 
 /// What needs a person's attention.
@@ -133,6 +135,8 @@ pub enum CommandRefusal {
         "Envoy does not route the candidate's requests to its cluster; run `ombre init` again and reload Envoy, then keep a share below 100% until requests reach the candidate"
     )]
     Unrouted,
+    #[error("no difference holds the ramp; a breach of the policy's limits cannot be accepted")]
+    NothingToAccept,
 }
 
 /// A change of a release's phase or share.
@@ -160,7 +164,7 @@ impl Action {
             Self::Publish(_) => 1,
             Self::StartDrain { .. } => 2,
             Self::ForgetEvidence => 3,
-            Self::Alert(_) => 4,
+            Self::Alert(_) | Self::ReportTest => 4,
             Self::Notify(_) => 5,
             Self::Promoted => 6,
             Self::Refuse(_) => 7,

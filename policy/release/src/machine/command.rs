@@ -73,6 +73,8 @@ pub enum Command {
     FollowPolicy,
     /// Unlock automatic moves, and forget the trips that locked them.
     Unlock,
+    /// Accept the differences that hold the ramp now, for this build.
+    Accept,
 }
 
 impl Command {
@@ -83,6 +85,7 @@ impl Command {
             Self::Rollback { .. } => Some(CommandRefusal::FailedBack),
             Self::Promote => Some(CommandRefusal::AtTarget),
             Self::Approve => Some(CommandRefusal::Approved),
+            Self::Accept => Some(CommandRefusal::NothingToAccept),
             Self::Resume | Self::Unlock => Some(CommandRefusal::Nothing),
             Self::Pause | Self::Unguard(_) | Self::SetWeight(_) | Self::FollowPolicy => None,
         }
@@ -108,6 +111,7 @@ impl Step<'_> {
             Command::SetWeight(share) => self.if_routed(|step| step.set_weight(share)),
             Command::FollowPolicy => self.if_routed(Self::follow_policy),
             Command::Unlock => self.unlock(),
+            Command::Accept => self.accept(),
         };
         if let Err(refusal) = followed {
             return self.actions.push(Action::Refuse(refusal));
@@ -122,7 +126,11 @@ impl Step<'_> {
             | Command::Rollback { .. }
             | Command::SetWeight(_) => self.overrule_policy(MovedBy::Command),
             Command::FollowPolicy => self.overrule_policy(MovedBy::Policy),
-            Command::Approve | Command::Pause | Command::Unguard(_) | Command::Unlock => {}
+            Command::Accept
+            | Command::Approve
+            | Command::Pause
+            | Command::Unguard(_)
+            | Command::Unlock => {}
         }
     }
 

@@ -60,14 +60,6 @@ pub enum MovedBy {
     Evidence,
 }
 
-impl super::Release {
-    /// The candidate's requests that the stable version serves now. No release runs a test yet.
-    #[must_use]
-    pub fn diversion(&self) -> Option<Diversion<'_>> {
-        None
-    }
-}
-
 impl DecisionId {
     /// The first decision of a release.
     pub(super) const FIRST: Self = Self(1);

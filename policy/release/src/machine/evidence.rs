@@ -172,6 +172,7 @@ impl Step<'_> {
                 trigger,
                 Trigger::Outage | Trigger::Drift | Trigger::Misrouted
             ) && self.release.is_guarded(now, trigger)
+                && self.is_attributed()
             {
                 self.note_blame();
                 self.trip(Cause::Trigger(trigger));

@@ -68,6 +68,8 @@ pub enum Hold {
     /// The candidate has no cluster, or no healthy host.
     #[strum(serialize = "no host")]
     NoHost,
+    /// A test is under way.
+    Test,
     /// Only an operator raises the share.
     Manual,
     /// The current step has not lasted long enough.
@@ -124,13 +126,16 @@ impl Move {
         use Hold::*;
         match self {
             Self::Shadow => &[Locked, Paused, NoHost],
-            Self::Begin => &[Locked, Paused, NoHost, Closed, Guardrail, Approval, Gate],
+            Self::Begin => &[Locked, Paused, NoHost, UnseenEnvoys, Closed, Guardrail, Approval, Gate],
             Self::Step => &[
                 Manual, Locked, Paused, Observing, NoHost, SharedFault, UnknownEvidence, CandidateBreaker, Propagation,
-                TooFewEnvoys, UnseenEnvoys, Time, Evidence, Closed, Guardrail, Approval, Gate,
+                TooFewEnvoys, UnseenEnvoys, Test, Time, Evidence, Closed, Guardrail, Approval, Gate,
             ],
             Self::Verify => &[Locked, Paused, Observing, NoHost],
-            Self::Return => &[Locked, Paused, Observing, NoHost, CandidateBreaker, Closed, Guardrail, Approval, Gate],
+            Self::Return => &[
+                Locked, Paused, Observing, NoHost, UnknownEvidence, CandidateBreaker, UnseenEnvoys, Closed, Guardrail,
+                Approval, Gate,
+            ],
             Self::Weight => &[Closed, NoHost],
             Self::Promote => &[Closed, NoHost, CandidateBreaker],
         }
@@ -140,11 +145,11 @@ impl Move {
 impl Hold {
     /// All holds, in the order of the status.
     #[rustfmt::skip]
-    const LISTED: [Self; 23] = [
+    const LISTED: [Self; 24] = [
         Self::Manual, Self::Locked, Self::Paused, Self::Observing, Self::NoHost, Self::SharedFault, Self::UnknownEvidence,
         Self::CandidateBreaker, Self::StableBreaker, Self::Propagation, Self::TooFewEnvoys, Self::PendingEdit,
-        Self::NoGuard, Self::StableFailed, Self::UnseenEnvoys, Self::OtherFailBacks, Self::ManyFaults, Self::Time,
-        Self::Evidence, Self::Closed, Self::Guardrail, Self::Approval, Self::Gate,
+        Self::NoGuard, Self::StableFailed, Self::UnseenEnvoys, Self::OtherFailBacks, Self::ManyFaults, Self::Test,
+        Self::Time, Self::Evidence, Self::Closed, Self::Guardrail, Self::Approval, Self::Gate,
     ];
 
     /// Whether it stops the next step. The others concern fail-backs or edits.
@@ -187,7 +192,8 @@ impl Release {
     pub fn holds(&self, context: &HoldContext<'_>) -> Vec<Hold> {
         let ramps = matches!(self.phase, Phase::Verifying { .. } | Phase::Ramping { .. });
         let is_listed = |hold: &Hold| match hold {
-            Hold::CandidateBreaker | Hold::UnseenEnvoys | Hold::TooFewEnvoys => ramps,
+            Hold::UnseenEnvoys => ramps || self.waits || self.phase.name() == PhaseName::FailedBack,
+            Hold::CandidateBreaker | Hold::TooFewEnvoys => ramps,
             hold => ramps || !hold.is_routine(),
         };
         let listed = Hold::LISTED.into_iter().filter(is_listed);
@@ -225,7 +231,8 @@ impl Release {
             Hold::StableFailed => {
                 self.stable_failed.is_some() && self.phase.name() != PhaseName::FailedBack
             }
-            Hold::UnseenEnvoys => context.unseen > 0,
+            Hold::UnseenEnvoys => context.unseen > 0 && policy.ramp != Ramp::Unguarded,
+            Hold::Test => self.test().is_some(),
             Hold::OtherFailBacks => permit == Some(Permit::Deferred),
             Hold::ManyFaults => permit == Some(Permit::PanicHold),
             Hold::Time => {

@@ -23,7 +23,7 @@ pub(super) const ANSWERS: u64 = 5;
 /// A probe takes a part of the traffic that brings these answers in about a second: at least 1 %, at most half.
 const PARTS: std::ops::RangeInclusive<f64> = 0.01..=0.5;
 /// A probe ends after this time, with as many answers as there are.
-const LONGEST_PROBE: Millis = Millis::from_secs(30);
+pub(super) const LONGEST_PROBE: Millis = Millis::from_secs(30);
 /// Another probe may follow a failed one after this time.
 pub(super) const PROBE_AGAIN: Millis = Millis::from_secs(300);
 /// The same while most requests fail: then a probe costs nothing.
@@ -44,6 +44,7 @@ impl Step<'_> {
         if !is_idle || share < NEARLY_ALL || self.context.policy.sync_log {
             return self.lower(cause);
         }
+        self.begin_probe();
         let part = probed_part(&self.context.recent.candidate);
         self.release.phase = Phase::Probing {
             share: part_of(share, 1.0 - part),
@@ -57,14 +58,7 @@ impl Step<'_> {
     /// Takes the next step of the way back. A candidate that fails most users, by errors or by answers that only it gives,
     /// has none, and neither has a person's command.
     fn lower(&mut self, cause: Cause) {
-        let next = match cause {
-            Cause::Trigger(Trigger::Outage | Trigger::Drift | Trigger::Misrouted)
-            | Cause::Command => None,
-            Cause::Trigger(_) => {
-                let share = self.release.phase.share();
-                self.context.policy.fail_back.below(share)
-            }
-        };
+        let next = self.step_down(cause, self.release.phase.share());
         let Some((share, origin)) = next.zip(self.origin(cause)) else {
             return self.trip(cause);
         };
@@ -74,6 +68,14 @@ impl Step<'_> {
             cause,
             origin,
         };
+    }
+
+    fn step_down(&self, cause: Cause, share: Share) -> Option<Share> {
+        match cause {
+            Cause::Trigger(Trigger::Outage | Trigger::Drift | Trigger::Misrouted)
+            | Cause::Command => None,
+            Cause::Trigger(_) => self.context.policy.fail_back.below(share),
+        }
     }
 
     /// Whether the stable version may get the candidate's traffic, if it failed with it before: when it has had time to
@@ -149,6 +151,7 @@ impl Step<'_> {
             return;
         }
         let now = self.context.now;
+        self.watch_probe();
         let stable = self.context.recent.stable;
         match self.release.phase {
             Phase::Probing {
@@ -163,6 +166,7 @@ impl Step<'_> {
                     self.stable_failed(PROBE_AGAIN);
                     self.suspect(before, resume_to);
                 }
+                false if !self.is_attributed() && self.step_down(cause, before).is_none() => {}
                 false => {
                     self.release.phase = Phase::on(resume_to, before, now);
                     self.lower(cause);
@@ -223,7 +227,7 @@ impl Step<'_> {
             (its_errors || looks(errors, before.0)) && (its_slow || looks(slow, before.1));
         let is_known = stable.requests >= ENOUGH && looks_well;
         let is_time = lasted >= self.context.policy.fail_back.every;
-        if is_time && (is_known || lasted >= LONGEST_PROBE) {
+        if is_time && self.is_attributed() && (is_known || lasted >= LONGEST_PROBE) {
             self.lower(cause);
         }
     }
@@ -248,7 +252,7 @@ impl Step<'_> {
     pub(super) fn keep_candidate(&mut self, origin: &Origin, pause: Millis, by_errors: bool) {
         self.stable_failed(pause);
         self.release.lowered_from = origin.first;
-        if matches!(self.release.phase, Phase::Lowering { .. }) {
+        if matches!(self.release.phase, Phase::Lowering { .. }) && self.is_attributed() {
             // It will fail again when it has its whole share.
             self.count_trip();
         }
@@ -274,7 +278,7 @@ impl Step<'_> {
 
     /// The stable version cannot take the candidate's traffic, or no more of it. A person is asked once, until it takes
     /// over or the candidate is well.
-    fn ask_for_stable(&mut self, cause: Cause) {
+    pub(super) fn ask_for_stable(&mut self, cause: Cause) {
         if let Cause::Trigger(trigger) = cause
             && self.release.stable_failed.is_none()
         {

@@ -119,6 +119,14 @@ impl Release {
             self.unconfirmed.as_mut().map(|it| &mut it.since),
         ];
         times.into_iter().flatten().for_each(past);
+        self.tests
+            .iter_mut()
+            .map(|test| &mut test.since)
+            .for_each(past);
+        self.baseline
+            .iter_mut()
+            .map(|baseline| &mut baseline.at)
+            .for_each(past);
         self.trips.iter_mut().for_each(past);
         self.reach.fail_backs.iter_mut().for_each(past);
         let answers = self.approval.gates.values_mut();

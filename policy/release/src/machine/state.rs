@@ -8,10 +8,13 @@ use super::approval::StepApproval;
 use super::decision::{DecisionId, Frozen, MovedBy, ReleaseDecision};
 use super::earlier::EarlierRelease;
 use super::phase::{Cause, Phase, PhaseName, ResumeTo, WriteOwner};
+use super::probe::Probe;
 use super::reach::{Contact, Reach};
 use super::rules::{MovePolicy, Ramp};
+use super::test::Test;
 use crate::duration::{Millis, Moment};
-use crate::judge::{StepEvidence, TrialSpan};
+use crate::finding::Subject;
+use crate::judge::{Baseline, StepEvidence, TrialSpan};
 use crate::ppm::Ppm;
 use crate::samples::Sum;
 use crate::schema::Percent;
@@ -94,6 +97,18 @@ pub struct Release {
     /// What the stable version did while it last had traffic, if it has none now.
     #[serde(default)]
     pub stable_before: Option<Sum>,
+    /// The last good step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub baseline: Option<Baseline>,
+    /// The tests of the last day, the newest last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tests: Vec<Test>,
+    /// A fault at 100 % that may be the stable version's too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probe: Option<Probe>,
+    /// The differences that an operator has accepted for this build.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted: Vec<Subject>,
     /// After a restart nothing but an outage causes a move before this time.
     pub observe_until: Option<Moment>,
 }
@@ -196,6 +211,10 @@ impl Release {
             unconfirmed: None,
             evidence: None,
             stable_before: None,
+            baseline: None,
+            tests: Vec::new(),
+            probe: None,
+            accepted: Vec::new(),
             observe_until: None,
         }
     }

@@ -75,9 +75,15 @@ pub fn compare(
             // A young fault shows in the short span, a small one in the long one.
             let evidence = wilson::evidence(candidate, usual).max(wilson::evidence(all, usual));
             // Both exceed the limit, so that this is looked at for as long as they do: by chance, one is sometimes worse.
-            match above && evidence < SURELY {
-                true => Comparison::Shared,
-                false => Comparison::Worse,
+            // A fault that has just reached both is not in the long span yet.
+            let is_young = same.0 >= 2 && good > 2.0 * limit;
+            let contrast = wilson::contrast(candidate, same).max(wilson::contrast(all, long));
+            if above && evidence < SURELY {
+                Comparison::Shared
+            } else if is_young && contrast < SURELY {
+                Comparison::NotWorse
+            } else {
+                Comparison::Worse
             }
         } else if apart && known.1 < guards.min_requests {
             Comparison::Thin

@@ -2,13 +2,21 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use ombre_release::samples::{Bin, Ending, Histogram, Row};
+use ombre_plan::outcomes::Fingerprint;
+use ombre_release::finding::Scope;
+use ombre_release::samples::{
+    Bin, Content, Details, Ending, EnvoyOutcomes, Histogram, Outcomes, Row, Shape, UserSketch,
+};
 
 use crate::random::Random;
 
 /// The units of the crowd. The busiest are drawn one by one, and the others together.
 const UNITS: u32 = 20_000;
 const BUSIEST: u32 = 12;
+/// So many of them are seen in a step.
+const ACTIVE: u32 = 400;
+/// The side of requests that a test sends to the stable version.
+const DIVERTED: usize = 2;
 /// After so many seconds clients give up.
 const PATIENCE: usize = 5;
 /// The buckets of the shipped `envoy.yaml`, in milliseconds.
@@ -23,14 +31,24 @@ pub(super) struct Answers {
     pub(super) fault: (Ending, f64),
     /// Their latency, give or take a quarter. Sockets have none.
     pub(super) millis: Option<u64>,
-    /// A fraction that takes 3 s.
+    /// A fraction that takes much longer, and how long.
     pub(super) streams: f64,
+    pub(super) stream_millis: u64,
+    /// Half of the bodies have this bit length of their size. The others are smaller or larger, unless all are empty.
+    pub(super) size: u8,
+    pub(super) content: Content,
+    /// How many requests clients send for one that they would send to a healthy version.
+    pub(super) calls: f64,
 }
 
 pub(super) const WELL: Answers = Answers {
     fault: (Ending::Ok, 0.0),
     millis: Some(20),
     streams: 0.005,
+    stream_millis: 3000,
+    size: 15,
+    content: Content::Html,
+    calls: 1.0,
 };
 
 pub(super) const fn ending(ending: Ending, fraction: f64) -> Answers {
@@ -70,6 +88,10 @@ pub(super) struct Clients {
     /// Requests per second.
     pub(super) rate: f64,
     pub(super) answers: [Answers; 2],
+    /// Whether they keep no cookies.
+    pub(super) minted: bool,
+    /// The Envoy that reports them, where that matters.
+    pub(super) envoy: Option<&'static str>,
 }
 
 impl Clients {
@@ -79,6 +101,8 @@ impl Clients {
             route: "pages",
             rate,
             answers,
+            minted: false,
+            envoy: None,
         }
     }
 
@@ -122,7 +146,12 @@ pub(super) struct Traffic {
     pub(super) limit: u64,
     /// Whether latencies are in the buckets of Envoy's statistics.
     pub(super) is_coarse: bool,
+    /// The requests that a test diverts, and their rows in the last second.
+    pub(super) diversion: Option<Scope>,
+    pub(super) diverted: Vec<Row>,
+    by_envoy: BTreeMap<&'static str, Outcomes>,
     random: Random,
+    sizes: Random,
     /// From which share on each of the busiest units has the candidate.
     from: Vec<f64>,
     waiting: VecDeque<Vec<Batch>>,
@@ -137,7 +166,11 @@ impl Traffic {
             limit: 800,
             is_coarse: false,
             from: (0..BUSIEST).map(|_| random.fraction() * 100.0).collect(),
+            diversion: None,
+            diverted: Vec::new(),
+            by_envoy: BTreeMap::new(),
             random,
+            sizes: Random(!seed),
             waiting: VecDeque::new(),
         }
     }
@@ -162,6 +195,37 @@ impl Traffic {
             (0..2).for_each(|side| keep_units(&mut batches, side, (24, 8)));
         }
         self.rows(batches)
+    }
+
+    /// What filters report of the last second beside its rows.
+    pub(super) fn details(&mut self, share: f64) -> Details {
+        let mut users = [UserSketch::default(); 2];
+        let mut add =
+            |side: usize, unit: u32| users[side].add(Fingerprint::new(Random(unit.into()).next()));
+        let has_crowd = self.clients.iter().any(|clients| clients.who == Who::Crowd);
+        for unit in 0..if has_crowd { ACTIVE } else { 0 } {
+            add(
+                usize::from(f64::from(unit) >= share / 100.0 * f64::from(ACTIVE)),
+                unit,
+            );
+        }
+        for clients in &self.clients {
+            if let Who::Unit(unit, from) = clients.who {
+                add(usize::from(share < from), unit);
+            }
+        }
+        let envoys = std::mem::take(&mut self.by_envoy).into_iter();
+        let envoys = envoys.map(|(node, outcomes)| EnvoyOutcomes {
+            node: node.to_owned(),
+            zone: format!("zone-of-{node}"),
+            outcomes,
+        });
+        Details {
+            candidate_users: users[0],
+            stable_users: users[1],
+            envoys: envoys.collect(),
+            exemplars: Vec::new(),
+        }
     }
 
     fn send(&mut self, index: usize, share: f64, report: &mut Vec<Batch>) {
@@ -195,14 +259,30 @@ impl Traffic {
         rate: f64,
         report: &mut Vec<Batch>,
     ) {
-        let Clients { who, answers, .. } = self.clients[index];
-        let mut left = self.random.arrivals(rate);
+        let Clients {
+            who,
+            answers,
+            route,
+            ..
+        } = self.clients[index];
+        let is_diverted = match &self.diversion {
+            Some(Scope::User(diverted)) => unit == Some(*diverted),
+            Some(Scope::Route(diverted)) => route == diverted,
+            _ => false,
+        };
+        let side = if side == 0 && is_diverted {
+            DIVERTED
+        } else {
+            side
+        };
+        let answers = answers[side.min(1)];
+        let mut left = self.random.arrivals(rate * answers.calls);
         let usual = [
             (Ending::ServerError, 0.001),
             (Ending::NotFound, 0.02),
             (Ending::Ok, 1.0),
         ];
-        for (ending, fraction) in [answers[side].fault].into_iter().chain(usual) {
+        for (ending, fraction) in [answers.fault].into_iter().chain(usual) {
             let mut count = self.draw(left, fraction);
             left -= count;
             let batch = |unit, count| Batch {
@@ -242,7 +322,7 @@ impl Traffic {
     fn rows(&mut self, mut batches: Vec<Batch>) -> [Vec<Row>; 2] {
         let key = |it: &Batch| (it.side, it.clients, it.unit);
         batches.sort_unstable_by_key(key);
-        let mut rows = [Vec::new(), Vec::new()];
+        let mut rows = [Vec::new(), Vec::new(), Vec::new()];
         for alike in batches.chunk_by(|one, other| key(one) == key(other)) {
             let (side, index, unit) = key(&alike[0]);
             let clients = self.clients[index];
@@ -250,17 +330,51 @@ impl Traffic {
                 route: clients.route.to_owned(),
                 decided: !matches!(clients.who, Who::Pinned(_)),
                 unit,
+                minted: clients.minted,
                 ..Row::default()
             };
             for batch in alike {
                 *row.endings.entry(batch.ending).or_default() += batch.count;
             }
             let answered = row.count(|it| it.is_success() || it.is_client_error());
-            row.latency = self.latencies(answered, clients.answers[side]);
+            let answers = clients.answers[side.min(1)];
+            row.latency = self.latencies(answered, answers);
             row.slow = row.latency.at_or_above(self.limit * 1000);
+            if let Some(envoy) = clients.envoy.filter(|_| side != DIVERTED) {
+                let Outcomes { candidate, stable } = self.by_envoy.entry(envoy).or_default();
+                [candidate, stable][side].push(row.clone());
+            }
+            row.shapes = self.shapes(row.count(|ending| ending == Ending::Ok), answers);
             rows[side].push(row);
         }
-        rows
+        let [candidate, stable, diverted] = rows;
+        self.diverted = diverted;
+        [candidate, stable]
+    }
+
+    fn shapes(&mut self, count: u64, answers: Answers) -> Vec<(Shape, u64)> {
+        // The sizes do not disturb the other draws of a seed.
+        std::mem::swap(&mut self.random, &mut self.sizes);
+        let mut left = count;
+        let shapes = [(-5, 0.2), (4, 0.125), (-1, 0.3), (0, 1.0)].map(|(octaves, part)| {
+            let drawn = self.draw(left, part);
+            left -= drawn;
+            let size = if answers.size == 0 {
+                0
+            } else {
+                answers.size.saturating_add_signed(octaves)
+            };
+            (
+                Shape {
+                    content: answers.content,
+                    is_encoded: false,
+                    size,
+                },
+                drawn,
+            )
+        });
+        std::mem::swap(&mut self.random, &mut self.sizes);
+        shapes.into_iter().filter(|(_, count)| *count > 0).collect()
     }
 
     fn latencies(&mut self, count: u64, answers: Answers) -> Histogram {
@@ -268,7 +382,7 @@ impl Traffic {
             return Histogram::default();
         };
         let streams = self.draw(count, answers.streams);
-        let mut bins = vec![(self.bin(3_000_000), streams)];
+        let mut bins = vec![(self.bin(answers.stream_millis * 1000), streams)];
         let mut left = count - streams;
         for (permille, part) in [(790, 0.25), (930, 1.0 / 3.0), (1070, 0.5), (1210, 1.0)] {
             let drawn = self.draw(left, part);

@@ -31,6 +31,10 @@ pub(super) struct World {
     pub(super) has_outcomes: bool,
     /// Whether misrouted requests go to a cluster of no version.
     pub(super) leaves: bool,
+    /// Whether the filters can divert a user or a route for a test.
+    pub(super) diverts: bool,
+    /// The Envoys that give no evidence.
+    pub(super) unseen: usize,
     pub(super) second: u64,
     pub(super) alerts: Vec<Alert>,
     /// The lowest share that the candidate has had.
@@ -69,6 +73,8 @@ impl World {
             critical: None,
             has_outcomes: true,
             leaves: false,
+            diverts: false,
+            unseen: 0,
             second: 0,
             alerts: Vec::new(),
             lowest: f64::from(weight),
@@ -115,7 +121,7 @@ impl World {
             now: Moment::from_unix_millis(1_000_000_000 + self.second * 1000),
             jitter: Jitter::new(0.0),
             confirmed: Some(Share::FULL),
-            unseen: 0,
+            unseen: self.unseen,
             outside: Outside::default(),
         }
     }
@@ -149,8 +155,12 @@ impl World {
     }
 
     pub(super) fn set_weight(&mut self, percent: u8) -> &mut Self {
+        self.command(Command::SetWeight(Share::whole_percent(percent)))
+    }
+
+    pub(super) fn command(&mut self, command: Command) -> &mut Self {
         let event = Event::Command(CommandRequest {
-            command: Command::SetWeight(Share::whole_percent(percent)),
+            command,
             actor: "ann".to_owned(),
             reason: "because".to_owned(),
             expected: Expected::default(),
@@ -184,8 +194,14 @@ impl World {
     fn samples(&mut self) -> Samples {
         let mut samples = Samples {
             interval: Millis::from_secs(1),
+            unseen: self.unseen,
             ..Samples::default()
         };
+        let release = &self.member().release;
+        let test = release
+            .test()
+            .filter(|_| self.diverts && release.diversion().is_some());
+        self.services[0].diversion = test.map(|test| test.subject.scope.clone());
         let seconds = self.services.iter_mut().zip(self.fleet.members());
         let seconds =
             seconds.map(|(it, (_, member))| it.second(member.release.phase.share().as_percent()));
@@ -226,6 +242,12 @@ impl World {
             };
             samples.releases.insert(number.to_string(), totals);
             if self.has_outcomes {
+                let (service, share) = (number.to_string(), self.share());
+                let traffic = &mut self.services[number];
+                samples
+                    .details
+                    .insert(service.clone(), traffic.details(share));
+                samples.diverted.insert(service, traffic.diverted.clone());
                 samples
                     .outcomes
                     .insert(number.to_string(), Outcomes { candidate, stable });

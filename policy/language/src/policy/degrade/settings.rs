@@ -1,6 +1,7 @@
 //! Fills in the defaults of the `degrade` block, and checks every number.
 
 use ombre_release::duration::Millis;
+use ombre_release::finding::Check;
 use ombre_release::settings::{
     Drain, Drift, Evidence, FailBackSteps, Guards, Outage, RatioLimits, Relative, Score, ScorePart,
     Settings, Sustained, SyncLog, Verify,
@@ -32,7 +33,23 @@ pub(super) fn settings(at: &Field<'_>, raw: &RawDegrade) -> Settings {
         verify: verify(&at.key("verify"), raw.verify.unwrap_or_default()),
         drain: drain(&at.key("drain"), raw.drain.unwrap_or_default()),
         sync_log: raw.sync_log.as_ref().map(|log| sync_log(at, log)),
+        disabled: disabled(&at.key("disable"), &raw.disable),
     }
+}
+
+fn disabled(at: &Field<'_>, checks: &[Check]) -> Vec<Check> {
+    for (at, check) in at.items(checks) {
+        let name: &str = check.into();
+        match check {
+            _ if check.is_optional() => {}
+            Check::Guardrail => at.error("remove a guardrail from `guardrails` instead"),
+            Check::Misrouted => at.error("`misrouted` cannot be turned off; fix Envoy's routes"),
+            _ => at.error(format!(
+                "write `{name}: {{ enabled: false }}` in `degrade` instead"
+            )),
+        }
+    }
+    checks.to_vec()
 }
 
 fn score(at: &Field<'_>, raw: RawScore) -> Option<Score> {

@@ -1,0 +1,101 @@
+//! Findings and tests in words. Nothing here names a check, so a new one needs no sentence.
+
+use ombre_release::evidence::Concern;
+use ombre_release::finding::{Count, Finding, Measure, MeasureKind, Reference, Scope};
+use ombre_release::fleet::Attempt;
+use ombre_release::judge::Judgement;
+use ombre_release::machine::{Test, TestVerdict};
+
+use super::numbers::percent;
+
+/// The findings that have no sentence of their own, and ask for more than patience.
+pub(super) fn differences(judgement: &Judgement) -> impl Iterator<Item = &Finding> {
+    let findings = judgement.findings.iter();
+    findings.filter(|finding| {
+        Concern::Difference.covers(finding)
+            || finding.comparison.is_some() && finding.is_acceptable()
+    })
+}
+
+/// `at the Envoy edge-2, 100% of 41 requests of v2 took longer than 400ms, of v1 none of 38`.
+pub(super) fn finding(finding: &Finding, attempt: &Attempt) -> String {
+    let (candidate, own, other) = (&attempt.candidate, finding.candidate, finding.reference);
+    if finding.measure == Measure::Share {
+        let expected = percent(other.hits, other.trials);
+        return format!(
+            "{candidate} got {} requests, and its share should bring {expected}",
+            of(own)
+        );
+    }
+    let reference = match finding.against {
+        Reference::Stable => format!("of {}", attempt.stable),
+        Reference::Baseline => "in the last good step".to_owned(),
+    };
+    let place = match &finding.scope {
+        Scope::All => String::new(),
+        scope => format!("{}, ", place(scope)),
+    };
+    format!(
+        "{place}{} requests of {candidate} {}, {reference} {}",
+        of(own),
+        finding.measure,
+        of(other)
+    )
+}
+
+/// The beginning of a test, or its end.
+pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
+    let Attempt {
+        candidate, stable, ..
+    } = attempt;
+    let how = match test.lowered_to {
+        Some(share) => format!("{candidate} goes back from {} to {share}", test.share),
+        None => format!(
+            "{stable} serves the requests of {candidate} {}",
+            place(&test.subject.scope)
+        ),
+    };
+    let fault = match test.subject.measure {
+        MeasureKind::Failed => "failed",
+        MeasureKind::Unfinished => "were abandoned or stalled",
+        MeasureKind::Above => "were slow",
+        MeasureKind::Empty => "got an empty response",
+        _ => "got a 4xx or a redirect",
+    };
+    let before = of(test.before);
+    let Some(result) = test.result else {
+        return format!("a test began: {how}, because {before} requests {fault}");
+    };
+    let numbers = format!(
+        "{} requests {fault} during it, and {before} before",
+        of(result.during)
+    );
+    match result.verdict {
+        TestVerdict::Helped if test.is_tentative => {
+            format!(
+                "the test helped, and is repeated if the fault returns at {}: {numbers}",
+                test.share
+            )
+        }
+        TestVerdict::Helped => format!("the test in which {how} helped: {numbers}"),
+        TestVerdict::Unchanged => {
+            format!("the test did not help, so it is undone and counts no trip: {numbers}")
+        }
+        TestVerdict::Inconclusive => "the test ended without a result".to_owned(),
+    }
+}
+
+fn of(count: Count) -> String {
+    format!("{} of {}", percent(count.hits, count.trials), count.trials)
+}
+
+fn place(scope: &Scope) -> String {
+    match scope {
+        Scope::All => "for all users".to_owned(),
+        Scope::Route(route) => format!("on the route {route}"),
+        Scope::User(unit) => format!("for one user ({unit:06x})"),
+        Scope::FirstVisits => "on first visits".to_owned(),
+        Scope::Zone(zone) => format!("in the zone {zone}"),
+        Scope::Envoy(node) => format!("at the Envoy {node}"),
+    }
+}

@@ -1,0 +1,44 @@
+//! The candidate gets far fewer or far more requests than its share should bring: its responses make clients stop, or
+//! repeat themselves.
+
+use super::Part;
+use super::profile::count;
+use crate::evidence::Side;
+use crate::finding::{Check, Finding, Level, Measure, Scope};
+use crate::wilson;
+
+/// The other version gets this many times the requests for its share: when the candidate has too few, and too many.
+const FEWER: f64 = 2.0;
+const MORE: f64 = 3.0;
+/// The evidence, in nats, with each user as one observation. The same users are looked at each time, so repeated looks
+/// add no false alarms. Less is needed if each user's rate differs too.
+const BY_USERS: f64 = 9.0;
+const BY_RATES: f64 = 4.0;
+
+pub(super) fn check(part: &Part<'_>) -> Option<Finding> {
+    let (requests, share) = part.volume.filter(|_| *part.scope == Scope::All)?;
+    let all = requests.candidate + requests.stable;
+    let users = (part.users.candidate + part.users.stable).min(all);
+    let lacks = |side: Side, expected: f64, times: f64| {
+        let other = side.other();
+        let evidence = |trials: f64| {
+            wilson::evidence(
+                count(requests[other] / all * trials, trials).pair(),
+                1.0 - expected,
+            )
+        };
+        let per_user = |side: Side| requests[side] / part.users[side].max(1.0);
+        let needed = if per_user(other) > 1.5 * per_user(side) {
+            BY_RATES
+        } else {
+            BY_USERS
+        };
+        requests[other] / (1.0 - expected) > times * requests[side] / expected
+            && evidence(all) > part.budget.0
+            && evidence(users) > needed
+    };
+    (lacks(Side::Candidate, share, FEWER) || lacks(Side::Stable, 1.0 - share, MORE)).then(|| {
+        let finding = Finding::new(Check::Volume, Level::Hold, Measure::Share);
+        finding.counting(count(requests.candidate, all), count(share * all, all))
+    })
+}

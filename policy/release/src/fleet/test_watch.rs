@@ -1,0 +1,81 @@
+//! Counts the requests of a running test, and decides whether it has helped.
+
+use super::Member;
+use crate::duration::{Millis, Moment};
+use crate::finding::{Count, Scope};
+use crate::machine::{Test, TestResult, TestVerdict};
+use crate::samples::Row;
+use crate::triggers::relative::is_lower;
+use crate::wilson;
+
+/// The evidence, in nats, that a fault has ended.
+const CERTAIN: f64 = 9.0;
+/// Fewer requests show no cure, and fewer hits no lasting fault.
+const FEWEST: Count = Count {
+    hits: 5,
+    trials: 10,
+};
+/// A test ends after this time without a request: its user has left, or the filters are too old to divert.
+const SILENCE: Millis = Millis::from_secs(60);
+
+/// What the running test has seen.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct TestWatch {
+    diverted: Count,
+    /// A user's hits per second before the test. Reports may leave out the user's good requests, but not the others.
+    rate: Option<f64>,
+    pub(super) result: Option<TestResult>,
+}
+
+impl Member {
+    /// Takes the diverted requests of a tick.
+    pub(super) fn watch_test(&mut self, rows: &[Row], now: Moment) {
+        let Some(test) = self.release.test() else {
+            return self.test = TestWatch::default();
+        };
+        let (watch, evidence) = (&mut self.test, &self.spec.settings.evidence);
+        let (measure, lasted) = (test.subject.measure, now.since(test.since));
+        if let (Scope::User(unit), None) = (&test.subject.scope, watch.rate) {
+            watch.rate =
+                Some(self.stage.hits_in_window(*unit, measure) / evidence.window.as_secs_f64());
+        }
+        let (during, may_help, may_fail) = if test.lowered_to.is_some() {
+            let both = self.judge.newest(now);
+            let (own, stable) = (measure.count(&both.candidate), measure.count(&both.stable));
+            // Queues take time to drain. A fault of the candidate alone is left to the triggers.
+            let is_shared =
+                lasted >= evidence.short.saturating_mul(2) && !is_lower(stable.pair(), own.pair());
+            (own + stable, lasted >= evidence.short, is_shared)
+        } else {
+            watch.diverted = rows
+                .iter()
+                .fold(watch.diverted, |sum, row| sum + measure.count_row(row));
+            (watch.diverted, true, true)
+        };
+        let most = watch.rate.map_or(1.0, |rate| {
+            rate * lasted.as_secs_f64() / during.trials.max(1) as f64
+        });
+        let verdict = match verdict(test, during, most) {
+            Some(TestVerdict::Helped) if may_help => Some(TestVerdict::Helped),
+            Some(TestVerdict::Unchanged) if may_fail => Some(TestVerdict::Unchanged),
+            _ => (during.trials == 0 && lasted >= SILENCE).then_some(TestVerdict::Inconclusive),
+        };
+        watch.result = verdict.map(|verdict| TestResult { verdict, during });
+    }
+}
+
+/// A test has helped when two thirds of the excess are gone beyond chance. Without it, at `most` this ratio was expected.
+fn verdict(test: &Test, during: Count, most: f64) -> Option<TestVerdict> {
+    let expected = wilson::lower(test.before.hits, test.before.trials).min(most);
+    let third = |before: f64| test.usual.ratio() + (before - test.usual.ratio()) / 3.0;
+    let good = (during.trials.saturating_sub(during.hits), during.trials);
+    if during.trials >= FEWEST.trials
+        && during.ratio() <= third(expected)
+        && wilson::evidence(good, 1.0 - expected) > CERTAIN
+    {
+        Some(TestVerdict::Helped)
+    } else {
+        let is_lasting = wilson::lower(during.hits, during.trials) > third(test.before.ratio());
+        (during.hits >= FEWEST.hits && is_lasting).then_some(TestVerdict::Unchanged)
+    }
+}

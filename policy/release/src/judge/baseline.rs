@@ -1,0 +1,120 @@
+//! What both versions did in the last good step. It is the only reference while the candidate has all users, and the
+//! only one that shows a candidate hurting both versions.
+
+use ombre_plan::share::Share;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Judge;
+use crate::checks::{Budget, Profile};
+use crate::duration::{Millis, Moment};
+use crate::finding::{Check, Count, Finding, Level, Measure, Reference};
+use crate::samples::{Histogram, Sum};
+use crate::schema::Percent;
+use crate::triggers::drift::{self, NOTICEABLE};
+use crate::triggers::relative::is_lower;
+
+/// The last step at which nothing spoke against the candidate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Baseline {
+    /// The candidate's share in that step.
+    #[schemars(with = "Percent")]
+    pub share: Share,
+    /// When the step ended.
+    pub at: Moment,
+    pub(crate) candidate: Sum,
+    pub(crate) stable: Sum,
+    /// The candidate's latencies.
+    #[schemars(with = "Vec<((u64, u64), u64)>")]
+    pub(crate) latency: Histogram,
+    /// Its tail and shapes, if filters report them.
+    pub(crate) profile: Option<Profile>,
+}
+
+impl Judge {
+    /// The step that ends at `at`. `None` if the candidate had too few requests in it.
+    pub(crate) fn baseline(
+        &self,
+        at: Moment,
+        share: Share,
+        profile: Option<&Profile>,
+    ) -> Option<Baseline> {
+        let span = self.of_step(at, self.settings.evidence.longest);
+        let candidate = self.candidate.sum(at, span);
+        (candidate.requests >= self.settings.guards.min_requests).then(|| Baseline {
+            share,
+            at,
+            candidate,
+            stable: self.stable.sum(at, span),
+            latency: self.candidate.latency(at, span),
+            profile: profile.cloned(),
+        })
+    }
+
+    /// What has got worse with the step, where the stable version cannot show it: that got worse too, or is idle.
+    pub(crate) fn against_baseline(
+        &self,
+        at: Moment,
+        baseline: &Baseline,
+        budget: Budget,
+    ) -> Option<Finding> {
+        let (evidence, limits) = (&self.settings.evidence, &self.settings.limits);
+        let (short, longest) = (
+            self.of_step(at, evidence.short),
+            self.of_step(at, evidence.longest),
+        );
+        let (span, candidate) = self
+            .candidate
+            .grown(at, short, longest, evidence.enough / 3);
+        let stable = self.stable.sum(at, span);
+        let measures = [
+            (Measure::Failed, limits.errors),
+            (Measure::Refused, 2.5 * NOTICEABLE),
+            (Measure::Above(limits.latency), limits.slow),
+        ];
+        let findings = measures.into_iter().filter_map(|(measure, margin)| {
+            let of = |sum: &Sum| measure.kind().count(sum);
+            let (own, before) = (of(&candidate), of(&baseline.candidate));
+            let least = self.settings.guards.relative.times * before.ratio() + margin;
+            let is_shared = is_lower(of(&baseline.stable).pair(), of(&stable).pair())
+                && 2.0 * of(&stable).ratio() > own.ratio();
+            let level = budget.level(own, before)?;
+            let level = match level {
+                Level::Hold if self.lasts(at, span, least, of) => Level::Test,
+                _ => Level::Watch,
+            };
+            (own.ratio() > least && (is_shared || stable.requests == 0))
+                .then(|| Finding::new(Check::Baseline, level, measure).counting(own, before))
+        });
+        let slower = || {
+            let latency = self.candidate.latency(at, span);
+            let slower = drift::slower(limits.latency, &latency, &baseline.latency)?;
+            let count = |ratio: f64, all: u64| ((ratio * all as f64).round() as u64, all);
+            Some(
+                Finding::new(Check::Baseline, Level::Hold, slower.answers.into()).counting(
+                    count(slower.candidate, latency.total()),
+                    count(slower.stable, baseline.latency.total()),
+                ),
+            )
+        };
+        let finding = findings
+            .max_by_key(|finding| finding.level)
+            .or_else(slower)?;
+        Some(Finding {
+            against: Reference::Baseline,
+            ..finding
+        })
+    }
+
+    /// Whether a ratio exceeds `least` in each of the newest three thirds of `span`: a fault that has ended by itself
+    /// would make any test succeed.
+    fn lasts(&self, at: Moment, span: Millis, least: f64, of: impl Fn(&Sum) -> Count) -> bool {
+        let thirds = [0, 1, 2, 3]
+            .map(|thirds| of(&self.candidate.sum(at, Millis::new(span.get() * thirds / 3))));
+        let mut pairs = thirds.iter().zip(thirds.iter().skip(1));
+        span >= self.settings.evidence.short
+            && pairs.all(|(newer, all)| {
+                Count::from((all.hits - newer.hits, all.trials - newer.trials)).ratio() > least
+            })
+    }
+}

@@ -1,0 +1,236 @@
+//! When in doubt, test. The stable version serves the requests in doubt for a while: those of one user or route, or those
+//! that the last step moved. If that helps, the candidate is the cause. If not, they return and no trip counts.
+
+use ombre_plan::share::Share;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Step;
+use super::action::{Action, CommandRefusal};
+use super::decision::{Diversion, MovedBy};
+use super::phase::{Cause, Phase, PhaseName, ResumeTo};
+use super::state::Release;
+use crate::duration::{Millis, Moment};
+use crate::finding::{Count, Finding, Level, Reference, Scope, Subject};
+use crate::schema::Percent;
+use crate::triggers::Trigger;
+
+/// No test takes longer.
+pub(super) const LONGEST_TEST: Millis = Millis::from_secs(300);
+/// The most tests of one build within a day.
+const MOST_TESTS: usize = 6;
+const DAY: Millis = Millis::from_secs(86_400);
+/// A fault that is found later than this after a step must come back with the step once more: it may have ended by chance.
+const WITH_THE_STEP: Millis = Millis::from_secs(20);
+const MOST_ACCEPTED: usize = 256;
+
+/// One test of a doubt.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Test {
+    /// The finding that it examines.
+    pub subject: Subject,
+    /// When it began.
+    pub since: Moment,
+    /// The candidate's share before it.
+    #[schemars(with = "Percent")]
+    pub share: Share,
+    /// The share to which it takes the step back. `None` if it moves one user or route.
+    #[schemars(with = "Option<Percent>")]
+    pub lowered_to: Option<Share>,
+    /// The candidate's requests before it.
+    pub before: Count,
+    /// What is usual for such requests.
+    pub usual: Count,
+    /// Whether a success needs a second test.
+    pub is_tentative: bool,
+    /// `None` while it runs.
+    pub result: Option<TestResult>,
+}
+
+/// How a test ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TestResult {
+    /// What it showed.
+    pub verdict: TestVerdict,
+    /// The requests during the test.
+    pub during: Count,
+}
+
+/// What a test showed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum TestVerdict {
+    /// The fault ended.
+    Helped,
+    /// The fault went on.
+    Unchanged,
+    /// It had too few requests, or was interrupted.
+    #[default]
+    Inconclusive,
+}
+
+impl Release {
+    /// The test under way.
+    #[must_use]
+    pub fn test(&self) -> Option<&Test> {
+        self.tests.last().filter(|test| test.result.is_none())
+    }
+
+    /// The candidate's requests that the stable version serves for a test.
+    #[must_use]
+    pub fn diversion(&self) -> Option<Diversion<'_>> {
+        let test = self.test().filter(|test| test.lowered_to.is_none())?;
+        match &test.subject.scope {
+            Scope::User(unit) => Some(Diversion::Unit(*unit)),
+            Scope::Route(route) => Some(Diversion::Route(route)),
+            _ => None,
+        }
+    }
+
+    /// The verdict on this subject at the present share. A first success of a tentative test is none.
+    pub(crate) fn tested(&self, subject: &Subject) -> Option<TestVerdict> {
+        let tests = self.tests.iter().rev();
+        let mut tests =
+            tests.filter(|test| test.subject == *subject && test.share == self.phase.share());
+        let verdict = tests.next()?.result?.verdict;
+        (verdict != TestVerdict::Helped).then_some(verdict)
+    }
+}
+
+impl Step<'_> {
+    /// Begins a test for the first finding that asks for one.
+    pub(super) fn begin_test(&mut self) {
+        let now = self.context.now;
+        let doubts = self.evidence.findings.iter();
+        let mut doubts = doubts
+            .filter(|finding| finding.level == Level::Test)
+            .peekable();
+        if doubts.peek().is_none() || !self.may_test() {
+            return;
+        }
+        self.release
+            .tests
+            .retain(|test| now.since(test.since) < DAY);
+        let test = doubts.find_map(|finding| self.test_of(finding));
+        let Some(test) = test.filter(|_| self.release.tests.len() < MOST_TESTS) else {
+            return;
+        };
+        if let Some(share) = test.lowered_to {
+            self.suspect_quietly(share);
+        }
+        self.release.tests.push(test);
+        self.actions.push(Action::ReportTest);
+    }
+
+    fn may_test(&self) -> bool {
+        let release = &self.release;
+        let is_set_by_operator = release.moved_by == MovedBy::Command
+            && release.phase.resume_to() == ResumeTo::Stable
+            && release.target == release.phase.share();
+        self.evidence.may_test
+            && release.test().is_none()
+            && release.may_fail_back(self.context.now, Trigger::Test)
+            && !(self.context.policy.sync_log || release.promoted || is_set_by_operator)
+    }
+
+    fn test_of(&self, finding: &Finding) -> Option<Test> {
+        let (release, now) = (&self.release, self.context.now);
+        let (subject, share) = (finding.subject(), release.phase.share());
+        let lowered_to = match (&finding.scope, finding.against) {
+            (Scope::All, Reference::Baseline) => Some(release.baseline.as_ref()?.share)
+                .filter(|good| *good < share)
+                .map(Some)?,
+            (Scope::User(_) | Scope::Route(_), _) => None,
+            _ => return None,
+        };
+        let is_late = release
+            .raised
+            .is_none_or(|raised| now.since(raised) > WITH_THE_STEP);
+        release.tested(&subject).is_none().then_some(Test {
+            subject,
+            since: now,
+            share,
+            lowered_to,
+            before: finding.candidate,
+            usual: finding.reference,
+            is_tentative: lowered_to.is_some() && is_late,
+            result: None,
+        })
+    }
+
+    /// Ends a test that has a verdict, has run out of time, or that something else has overtaken.
+    pub(super) fn watch_test(&mut self, is_restart: bool) {
+        let (now, release) = (self.context.now, &self.release);
+        let Some(test) = release.test().cloned() else {
+            return;
+        };
+        let is_in_place = release.phase.share() == test.lowered_to.unwrap_or(test.share)
+            && matches!(
+                release.phase.name(),
+                PhaseName::Stable | PhaseName::Suspect | PhaseName::Ramping
+            );
+        let is_overruled = test.lowered_to.is_some() && release.moved_by == MovedBy::Command;
+        let must_end = !is_in_place
+            || is_overruled
+            || is_restart
+            || !release.fails_back_by_itself(now)
+            || !self.evidence.may_test
+            || self.context.policy.sync_log
+            || release.accepted.contains(&test.subject)
+            || now.since(test.since) >= LONGEST_TEST;
+        let inconclusive = TestResult {
+            verdict: TestVerdict::Inconclusive,
+            during: Count::default(),
+        };
+        let Some(result) = must_end.then_some(inconclusive).or(self.evidence.test) else {
+            return;
+        };
+        if let Some(test) = self.release.tests.last_mut() {
+            test.result = Some(result);
+        }
+        self.actions.push(Action::ReportTest);
+        if result.verdict == TestVerdict::Helped && !test.is_tentative {
+            self.note_blame();
+            self.move_to_stable(Cause::Trigger(Trigger::Test));
+        } else if is_in_place && !is_overruled && test.lowered_to.is_some() {
+            self.suspect_quietly(test.share);
+        }
+    }
+
+    fn suspect_quietly(&mut self, share: Share) {
+        self.release.phase = Phase::Suspect {
+            share,
+            resume_to: self.release.phase.resume_to(),
+            since: self.context.now,
+            quiet: None,
+            asked: false,
+        };
+    }
+
+    /// Accepts the differences that hold the ramp, and one for which a test failed the candidate back.
+    pub(super) fn accept(&mut self) -> Result<(), CommandRefusal> {
+        let found = self
+            .evidence
+            .findings
+            .iter()
+            .filter(|finding| finding.is_acceptable());
+        let helped = self.release.tests.last().filter(|test| {
+            test.result
+                .is_some_and(|result| result.verdict == TestVerdict::Helped)
+        });
+        let subjects = found
+            .map(Finding::subject)
+            .chain(helped.map(|test| test.subject.clone()));
+        let accepted = &mut self.release.accepted;
+        let before = accepted.len();
+        for subject in subjects {
+            if !accepted.contains(&subject) && accepted.len() < MOST_ACCEPTED {
+                accepted.push(subject);
+            }
+        }
+        if accepted.len() == before {
+            return Err(CommandRefusal::NothingToAccept);
+        }
+        Ok(())
+    }
+}

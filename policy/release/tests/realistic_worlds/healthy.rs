@@ -1,0 +1,121 @@
+//! Healthy releases with a steady background of errors, daily load swings, mixed sizes and faults of both versions.
+
+use ombre_plan::share::Share;
+
+use super::*;
+
+const DAY: u64 = 86_400;
+
+/// A ramp with the default steps and holds. It runs for `seconds`, or until it is promoted if that is `None`. Returns when
+/// it was promoted.
+fn live(seed: u64, rate: f64, background: f64, seconds: Option<u64>) -> Option<u64> {
+    let mut random = Random(seed ^ rate.to_bits());
+    let mut pick = |of: u64| random.next() % of;
+    let mut world = World::new(pick(u64::MAX), 1, &[CROWD]);
+    world.spec.rules.steps = [1, 5, 10, 25, 50, 100].map(Share::whole_percent).into();
+    world.spec.rules.hold = Millis::from_secs(300);
+    world.diverts = true;
+    // A third of the weeks keep both versions at work.
+    if seconds.is_some() && seed.is_multiple_of(3) {
+        world.spec.rules.steps.pop();
+    }
+    let (noon, mut fault, mut promoted) = (pick(DAY), (0..0, WELL), None);
+    while world.second < seconds.unwrap_or(7 * DAY) && (seconds.is_some() || promoted.is_none()) {
+        if world.second >= fault.0.end {
+            // About four faults a day, of ten seconds to ten minutes.
+            let begins = world.second + pick(DAY / 2);
+            let kinds = [
+                failing(0.2),
+                failing(0.5),
+                failing(1.0),
+                taking(2000),
+                ending(Ending::TooMany, 0.4),
+            ];
+            fault = (begins..begins + 10 + pick(590), kinds[pick(5) as usize]);
+        }
+        let swing = (std::f64::consts::TAU * (world.second + noon) as f64 / DAY as f64).cos();
+        let usual = Answers {
+            millis: Some((25.0 + 5.0 * swing) as u64),
+            ..ending(Ending::Retried, background)
+        };
+        let answers = if fault.0.contains(&world.second) {
+            fault.1
+        } else {
+            usual
+        };
+        world.clients()[0] = Clients::crowd(rate * (1.0 + 0.6 * swing), [answers; 2]);
+        world.run(1);
+        let release = &world.member().release;
+        promoted = promoted.or(release.promoted.then_some(world.second));
+        assert!(
+            world.share() > 0.0 && release.trips.is_empty(),
+            "{rate} requests/s, seed {seed}, second {}, fault {fault:?}: {release:?}",
+            world.second
+        );
+    }
+    promoted
+}
+
+fn never_trips(rate: f64, seeds: Range<u64>, seconds: u64) {
+    for seed in seeds {
+        live(
+            seed,
+            rate,
+            [0.0, 0.01, 0.03, 0.03][seed as usize % 4],
+            Some(seconds),
+        );
+    }
+}
+
+fn ramps_finish(rate: f64, background: f64, seeds: Range<u64>) {
+    let ends: Vec<_> = seeds
+        .map(|seed| live(seed, rate, background, None))
+        .collect();
+    let mut minutes: Vec<_> = ends.iter().flatten().map(|second| second / 60).collect();
+    minutes.sort_unstable();
+    println!("{rate} requests/s, background {background}: promoted after {minutes:?} min");
+    assert!(minutes.len() * 20 >= ends.len() * 19, "{ends:?}");
+}
+
+#[test]
+fn shared_faults_never_trip_a_healthy_release() {
+    never_trips(20.0, seeds(0..3), DAY / 2);
+}
+
+#[test]
+fn healthy_ramps_finish_without_an_operator() {
+    ramps_finish(1000.0, 0.0, seeds(0..4));
+    ramps_finish(1000.0, 0.03, seeds(0..4));
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn twenty_ramps_finish() {
+        for (rate, background) in [
+            (1.0, 0.0),
+            (20.0, 0.0),
+            (1000.0, 0.0),
+            (20.0, 0.03),
+            (1000.0, 0.03),
+        ] {
+            ramps_finish(rate, background, seeds(2_000..2_020));
+        }
+    }
+
+    #[test]
+    fn weeks_at_1_request_a_second() {
+        never_trips(1.0, seeds(2_000..2_020), 7 * DAY);
+    }
+
+    #[test]
+    fn weeks_at_20_requests_a_second() {
+        never_trips(20.0, seeds(2_000..2_020), 7 * DAY);
+    }
+
+    #[test]
+    fn weeks_at_1000_requests_a_second() {
+        never_trips(1000.0, seeds(2_000..2_020), 7 * DAY);
+    }
+}
