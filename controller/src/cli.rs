@@ -181,6 +181,9 @@ pub enum Subcommand {
     /// Approve a release's next step, or open a gate. Applies to steps that require approval in the policy. The step is
     /// taken once the evidence allows it.
     Approve(commands::ApproveArgs),
+    /// Accept the differences that hold a release's ramp now, such as a new size of responses. This applies to the current
+    /// build only. A failing candidate is still failed back.
+    Accept(commands::CommandArgs),
     /// Pause a release's automatic steps until `resume`. A failing candidate is still failed back.
     Pause(commands::PauseArgs),
     /// Resume a paused release. After an aborted fail-back, return to the previous phase.
@@ -256,6 +259,7 @@ impl Cli {
             Subcommand::Envoys(args) => envoys::run(&args, output),
             Subcommand::Promote(args) => return commands::promote(&args, output),
             Subcommand::Approve(args) => return commands::approve(&args, output),
+            Subcommand::Accept(args) => return commands::run(&args, Command::Accept, output),
             Subcommand::Pause(args) => return commands::pause(&args, output),
             Subcommand::Resume(args) => return commands::run(&args, Command::Resume, output),
             Subcommand::FollowPolicy(args) => {

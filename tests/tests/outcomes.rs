@@ -1,6 +1,9 @@
 //! The filter counts how requests end, and releases are judged by that.
 
+mod accepting;
 mod counting;
+mod diversions;
+mod exemplars;
 mod judging;
 mod successes;
 mod unrouted;

@@ -1,4 +1,5 @@
-//! The commands to a release: `ombre promote`, `approve`, `pause`, `resume`, `rollback`, `set-weight`, `follow-policy` and `unlock`.
+//! The commands to a release: `ombre promote`, `approve`, `accept`, `pause`, `resume`, `rollback`, `set-weight`,
+//! `follow-policy` and `unlock`.
 
 use std::collections::BTreeMap;
 

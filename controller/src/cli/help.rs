@@ -19,7 +19,7 @@ const COMMANDS: [(&str, &str); 8] = [
     ),
     (
         "Move a release",
-        "promote approve pause resume rollback set-weight follow-policy unlock",
+        "promote approve accept pause resume rollback set-weight follow-policy unlock",
     ),
     ("Run experiments", "experiment"),
     ("Override", "override route blackout"),

@@ -16,7 +16,7 @@ const EXPERIMENT: &str =
     "    experiment: { experiment: look, groups: [{ name: dark, weight: 100 }] }\n";
 
 /// Each command in an order in which it has something to answer, and its exit code.
-const COMMANDS: [(&str, &[&str], i32); 51] = [
+const COMMANDS: [(&str, &[&str], i32); 52] = [
     ("validate", &["policy.yaml"], 0),
     ("plan", &["policy.yaml"], 0),
     ("plan", &["next.yaml"], 2),
@@ -45,6 +45,7 @@ const COMMANDS: [(&str, &[&str], i32); 51] = [
     ("blackout", &["--until", "1h"], 0),
     ("blackout", &["end"], 0),
     ("approve", &["shop"], 1),
+    ("accept", &["shop"], 1),
     ("completions", &["bash"], 0),
     ("completions", &["zsh"], 0),
     ("completions", &["fish"], 0),
@@ -197,6 +198,7 @@ fn every_command_answers_in_json_and_with_its_exit_code() {
             "route on",
             "blackout",
             "approve",
+            "accept",
             "experiment ship",
             "experiment stop",
             "experiment resume",

@@ -107,7 +107,7 @@ async fn pods_and_roles_have_the_least_rights() -> Result<()> {
     let viewer = api.account("shop", "viewer", "ombre-viewer").await?;
     has_rights(&cluster, &viewer, &[("releases", "get list watch")]).await?;
     let operator = api.account("shop", "operator", "ombre-operator").await?;
-    let verbs = "get list watch promote approve pause unguard resume rollback set-weight follow-policy unlock override experiment";
+    let verbs = "get list watch promote approve accept pause unguard resume rollback set-weight follow-policy unlock override experiment";
     has_rights(&cluster, &operator, &[("releases", verbs)]).await?;
     has_rights(&cluster, &api.token(NAMESPACE, "ombre-gateway").await?, &[]).await?;
 

@@ -1,6 +1,8 @@
 // The commands that the console offers, and when. The release itself decides whether it follows one.
 
-import type { Release } from "../api/types";
+import type { Release as Summary, Schema } from "../api/types";
+
+type Release = Summary & Partial<Pick<Schema["ServiceDetail"], "judgement">>;
 
 interface Offer {
   verb: string;
@@ -10,6 +12,9 @@ interface Offer {
 }
 
 export const isHeld = (release: Release, by: string) => release.holds.some((hold) => hold.by === by);
+/** A breach of the policy's limits cannot be accepted. Of the suspicions, only a changed shape is none. */
+const isDifference = ({ check, level }: Schema["Finding"]) =>
+  level === "hold" || level === "test" || (level === "suspect" && check === "shape");
 const isStopped = (release: Release) => isHeld(release, "paused") || release.phase === "aborted";
 
 export const COMMANDS = {
@@ -18,6 +23,12 @@ export const COMMANDS = {
     effect: "The release advances as soon as the evidence allows it.",
     reasons: ["The evidence looks good", "Tested manually"],
     fits: (release) => isHeld(release, "approval"),
+  },
+  accept: {
+    verb: "Accept",
+    effect: "The differences that hold the ramp now no longer hold this build. Automatic fail-backs stay active.",
+    reasons: ["The change is intended"],
+    fits: (release) => !!release.judgement?.findings?.some(isDifference),
   },
   unlock: {
     verb: "Unlock",

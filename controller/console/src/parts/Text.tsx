@@ -30,7 +30,7 @@ function Spans({ spans }: { spans: Span[] }) {
 
 /** A command line for which the console has a button is shown as its verb. */
 function Code({ text }: { text: string }) {
-  const verb = /^ombre (approve|promote|resume|rollback|unlock|follow-policy) (?!.*--(gate|force)).*WHY$/.exec(
+  const verb = /^ombre (accept|approve|promote|resume|rollback|unlock|follow-policy) (?!.*--(gate|force)).*WHY$/.exec(
     text,
   )?.[1];
   const short = verb ?? /^ombre experiment (\w+) \S+ \S+( \S+)? --reason WHY$/.exec(text)?.slice(1).join("");

@@ -46,4 +46,4 @@ metadata:
 rules:
   - apiGroups: [ombre.dev]
     resources: [releases]
-    verbs: [get, list, watch, promote, approve, pause, unguard, resume, rollback, set-weight, follow-policy, unlock, override, experiment]
+    verbs: [get, list, watch, promote, approve, accept, pause, unguard, resume, rollback, set-weight, follow-policy, unlock, override, experiment]
