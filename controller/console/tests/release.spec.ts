@@ -98,11 +98,19 @@ test("audiences are listed, and Explain names the deciding condition", async ({ 
   await expectAccessible(page);
 });
 
-test("a difference offers Accept, and failed requests stay text", async ({ demo, page }, info) => {
+test("a difference offers Accept, and failed requests stay text", async ({ demo, page }) => {
   await demo.start();
   await signIn(page, demo.address(), "alice");
   const path = "/pay/<b>7</b>";
-  const failed = { method: "GET", path, status: 500, ending: "server_error", flags: "", request_id: "1f", trace_id: "" };
+  const failed = {
+    method: "GET",
+    path,
+    status: 500,
+    ending: "server_error",
+    flags: "",
+    request_id: "1f",
+    trace_id: "",
+  };
   await page.route("**/history?service=shop", async (route) => {
     const { entries } = await demo.api("history?service=shop");
     entries[0].detail.exemplars = [failed];
@@ -113,10 +121,9 @@ test("a difference offers Accept, and failed requests stay text", async ({ demo,
   await expect(button(page, "Accept")).toHaveCount(0);
   await page.route("**/services/shop", async (route) => {
     const release = await demo.api("services/shop");
-    if (release.judgement) release.judgement.findings = [{ check: "shape", level: "hold" }];
+    release.judgement = { findings: [{ check: "shape", level: "hold" }] };
     await route.fulfill({ json: release });
   });
   await expect(button(page, "Accept")).toBeVisible();
   await expectAccessible(page);
-  await page.screenshot({ path: "/tmp/h/b-shot.png", fullPage: true });
 });

@@ -21,6 +21,7 @@ async fn failed_requests_outlast_their_build() -> Result<()> {
     let test = async |stack: &mut Stack| {
         let conduct =
             |path: &str, _| Conduct::Status(if path.contains("/pay/") { 500 } else { 200 });
+        let _v1 = Misbehaving::in_place_of(&stack.v1, |_, _| Conduct::Status(200)).await?;
         let _v2 = Misbehaving::in_place_of(&stack.v2, conduct).await?;
         let payments = (0..200).map(|user: u32| {
             let ask = Ask::get(&format!("/shop/pay/{user}?secret=hunter2"));
@@ -31,6 +32,13 @@ async fn failed_requests_outlast_their_build() -> Result<()> {
         let _users = Load::start(stack.envoy.address(), 4, PACE, users())?;
         phase(stack, "failed_back").await?;
         payments.stop().await?;
+        let history = stack.controller.json("/v1/history?kind=transition").await?;
+        let [last, before] =
+            [0, 1].map(|step| history.pointer(&format!("/entries/{step}/detail/exemplars")));
+        ensure!(
+            last.is_some() && last == before,
+            "each step has them: {history:#}"
+        );
         let waited = printed(stack, &["wait", "shop", "--timeout", "1s"])?;
         let next = policy.replace("cluster: demo_v2", "cluster: demo_v2, build_id: next");
         stack.change_policy(&next).await?;

@@ -28,7 +28,7 @@ export const COMMANDS = {
     verb: "Accept",
     effect: "The differences that hold the ramp now no longer hold this build. Automatic fail-backs stay active.",
     reasons: ["The change is intended"],
-    fits: (release) => !!release.judgement?.findings?.some(isDifference),
+    fits: (release) => !!(release.judgement?.findings as Schema["Finding"][] | undefined)?.some(isDifference),
   },
   unlock: {
     verb: "Unlock",

@@ -20,7 +20,12 @@ import { Ladder } from "../release/Ladder";
 import { Details, Experiments, SyncLog, Triggers } from "../release/SideCards";
 import { Standing } from "../release/Standing";
 
-const LOOKS: Partial<Record<CommandName, string>> = { approve: "primary", accept: "primary", unlock: "primary", rollback: "drastic" };
+const LOOKS: Partial<Record<CommandName, string>> = {
+  approve: "primary",
+  accept: "primary",
+  unlock: "primary",
+  rollback: "drastic",
+};
 
 export function Release({ session, service }: { session: Session; service: string }) {
   const detail = useResource<"service">(`services/${service}`, { every: 2000, events: service });
