@@ -100,6 +100,29 @@ spec:
                   How the candidate is judged and moved. Without this block ombre never moves
                   traffic by itself.
                 properties:
+                  disable:
+                    description: "The checks to turn off: `route`, `user`, `latency`, `errors`, `tail`, `shape`, `volume`, `loop`, `baseline`, `test`."
+                    items:
+                      description: A rule that compares the candidate with a limit or with other requests.
+                      enum:
+                      - outage
+                      - sustained
+                      - score
+                      - drift
+                      - latency
+                      - guardrail
+                      - misrouted
+                      - route
+                      - user
+                      - errors
+                      - tail
+                      - shape
+                      - volume
+                      - loop
+                      - baseline
+                      - test
+                      type: string
+                    type: array
                   drain:
                     description: How long a fail-back may refuse writes.
                     properties:
