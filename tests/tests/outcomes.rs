@@ -2,6 +2,7 @@
 
 mod accepting;
 mod counting;
+mod differences;
 mod diversions;
 mod exemplars;
 mod judging;
