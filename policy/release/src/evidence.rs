@@ -249,6 +249,17 @@ impl EvidenceStage {
         self.parts.begin_step(baseline);
     }
 
+    /// When the candidate last had a request like those of a finding about a route or a user.
+    pub(crate) fn last_hit(&self, finding: &Finding) -> Moment {
+        match &finding.scope {
+            finding::Scope::Route(route) => {
+                self.routes.last_hit(route, finding.measure.kind().into())
+            }
+            finding::Scope::User(unit) => self.units.last_hit(*unit),
+            _ => Moment::default(),
+        }
+    }
+
     /// The requests of one of the candidate's users in the window that a measure applies to.
     pub(crate) fn hits_in_window(&self, unit: u32, measure: MeasureKind) -> f64 {
         self.units.hits_in_window(unit, measure.into())

@@ -47,6 +47,8 @@ pub struct Judge {
     stable_before: Option<Sum>,
     /// Its latencies then.
     usual_latency: Histogram,
+    /// Both as they were before a probe, which may have met the stable version during a fault of both.
+    before_probe: Option<(Option<Sum>, Histogram)>,
     background: Background,
     /// When the share last changed by a step, which is where windows begin, and when it last changed at all.
     stepped: Moment,
@@ -79,6 +81,7 @@ impl Judge {
             stable: window(),
             stable_before: None,
             usual_latency: Histogram::default(),
+            before_probe: None,
             background: Background::default(),
             stepped: Moment::default(),
             moved: Moment::default(),
@@ -136,10 +139,14 @@ impl Judge {
     }
 
     /// The share changed after the tick that ended at `at`.
-    pub(crate) const fn note_move(&mut self, at: Moment, is_step: bool) {
+    pub(crate) fn note_move(&mut self, at: Moment, is_step: bool) {
         self.moved = at;
         if is_step {
-            self.stepped = at;
+            (self.stepped, self.before_probe) = (at, None);
+        } else if self.before_probe.is_none()
+            && self.stable.sum(at, self.settings.evidence.short).requests == 0
+        {
+            self.before_probe = Some((self.stable_before, self.usual_latency.clone()));
         }
     }
 
@@ -153,6 +160,7 @@ impl Judge {
     pub fn forget(&mut self) {
         *self = Self {
             stable_before: self.stable_before,
+            before_probe: self.before_probe.take(),
             background: self.background,
             ..Self::new(self.settings.clone())
         };
@@ -239,8 +247,11 @@ impl Judge {
         if has_traffic && !is_out && stable.requests >= self.settings.guards.min_requests {
             self.stable_before = Some(stable);
         }
-        let evidence = &self.settings.evidence;
+        let evidence = self.settings.evidence;
         let [window, new] = [evidence.window, evidence.judge].map(|span| self.stable.sum(at, span));
+        if stable.requests == 0 {
+            self.forget_probe(at);
+        }
         self.background.observe(&window, &new, &self.settings);
         let mut judgement = self.account(at, self.out);
         let (short, grown) = self.short(at);

@@ -72,6 +72,8 @@ pub(crate) struct Evidence<'a> {
     pub(crate) test: Option<TestResult>,
     /// Both versions since the share last changed, during a probe.
     pub(crate) since_move: Sides<Sum>,
+    /// Whether the candidate has been clearly slower since then.
+    pub(crate) is_slower: bool,
 }
 
 /// A step under way.

@@ -50,6 +50,8 @@ pub(super) struct Routes {
 #[derive(Debug, Clone, Default)]
 struct Route {
     hits: Sides<[Hits; 2]>,
+    /// When the candidate last had each symptom.
+    last_hits: BTreeMap<Symptom, Moment>,
 }
 
 impl Routes {
@@ -70,6 +72,12 @@ impl Routes {
                 if is_compared(side, row) {
                     let hits = Hits::of(row).warming(tick.is_warming(side));
                     route.hits[side] = route.hits[side].map(|sum| sum + hits);
+                    let symptoms = Symptom::ALL.into_iter();
+                    let symptoms = symptoms
+                        .filter(|symptom| side == Side::Candidate && hits.with(*symptom) > 0.0);
+                    route
+                        .last_hits
+                        .extend(symptoms.map(|symptom| (symptom, tick.now)));
                 }
             }
         }
@@ -92,6 +100,13 @@ impl Routes {
             let requests = route.hits.candidate[1].requests + route.hits.stable[1].requests;
             requests > 0.1
         });
+    }
+
+    pub(super) fn last_hit(&self, route: &str, symptom: Symptom) -> Moment {
+        let route = self.routes.get(route);
+        route
+            .and_then(|route| route.last_hits.get(&symptom).copied())
+            .unwrap_or_default()
     }
 
     pub(super) fn retract(&mut self, side: Side, row: &Row) {

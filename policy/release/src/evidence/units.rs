@@ -220,6 +220,11 @@ impl Units {
         repeats.into_iter().take(SLOTS).flatten().collect()
     }
 
+    pub(super) fn last_hit(&self, unit: u32) -> Moment {
+        let unit = self.ledgers.candidate.units.get(&unit);
+        unit.map(|unit| unit.hit[0]).unwrap_or_default()
+    }
+
     pub(super) fn hits_in_window(&self, unit: u32, symptom: Symptom) -> f64 {
         let unit = self.ledgers.candidate.units.get(&unit);
         unit.map_or(0.0, |unit| unit.record.window().with(symptom))

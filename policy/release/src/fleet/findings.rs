@@ -26,7 +26,12 @@ impl Member {
                 MeasureKind::Refused => settings.drift.is_some(),
                 _ => false,
             };
-            if may_be_broken && finding.candidate.ratio() - finding.reference.ratio() > BROKEN {
+            // A fault that has ended by itself would make any test succeed.
+            let since = judgement.at.before(settings.evidence.short);
+            if may_be_broken
+                && self.stage.last_hit(finding) > since
+                && finding.candidate.ratio() - finding.reference.ratio() > BROKEN
+            {
                 finding.level = Level::Test;
             }
         }
@@ -70,6 +75,7 @@ impl Member {
                 .map_or(&[], |judgement| &judgement.findings),
             may_test: self.is_judged() && self.spec.settings.checks(Check::Test),
             test: self.test.result,
+            is_slower: is_probed && self.judge.is_slower_since_move(now),
             since_move: if is_probed {
                 self.judge.since_move(now)
             } else {

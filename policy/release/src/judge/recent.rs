@@ -5,6 +5,7 @@ use crate::duration::{Millis, Moment};
 use crate::evidence::Sides;
 use crate::ppm::Ppm;
 use crate::samples::Sum;
+use crate::triggers::drift;
 
 /// How many of the newest ticks show what clients get now.
 const NEWEST: u64 = 2;
@@ -57,6 +58,12 @@ impl Judge {
     /// Both versions since the share last changed.
     pub(crate) fn since_move(&self, at: Moment) -> Sides<Sum> {
         self.both(at, at.since(self.moved))
+    }
+
+    pub(crate) fn is_slower_since_move(&self, at: Moment) -> bool {
+        let [candidate, stable] =
+            [&self.candidate, &self.stable].map(|window| window.latency(at, at.since(self.moved)));
+        drift::slower(self.settings.limits.latency, &candidate, &stable).is_some()
     }
 
     /// Both versions in the newest ticks of the step that hold enough requests.

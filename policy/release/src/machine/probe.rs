@@ -5,11 +5,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Step;
+use super::action::Action;
 use super::phase::Phase;
 use super::receiver::{ANSWERS, LONGEST_PROBE, PROBE_AGAIN, WORSE};
 use super::test::LONGEST_TEST;
 use crate::duration::{Millis, Moment};
-use crate::finding::{Check, Count, MeasureKind, deciding};
+use crate::finding::{Check, Count, Finding, MeasureKind, deciding};
 use crate::ppm::Ppm;
 use crate::triggers::relative::is_lower;
 use crate::wilson;
@@ -35,12 +36,18 @@ impl Step<'_> {
     pub(super) fn begin_probe(&mut self) {
         let ended = self.release.probe.and_then(|probe| probe.ended);
         let is_relapse = ended.is_some_and(|ended| self.context.now.since(ended) < RELAPSE);
-        let finding = deciding(self.evidence.findings).filter(|finding| {
+        let findings = self.evidence.findings;
+        let is_counted = |finding: &&Finding| {
             matches!(
                 finding.check,
-                Check::Outage | Check::Sustained | Check::Drift
+                Check::Outage | Check::Sustained | Check::Drift | Check::Latency
             )
-        });
+        };
+        // The score mixes errors and latency, so the finding beside it says which to compare.
+        let finding = match deciding(findings) {
+            Some(score) if score.check == Check::Score => findings.iter().find(is_counted),
+            finding => finding.filter(is_counted),
+        };
         let finding = finding.filter(|_| self.evidence.may_test && !is_relapse);
         self.release.probe = finding.map(|finding| Probe {
             measure: finding.measure.kind(),
@@ -87,6 +94,7 @@ impl Step<'_> {
         };
         let is_late = now.since(since) >= LONGEST_TEST;
         let is_own = wilson::contrast(candidate.pair(), stable.pair()) > CERTAIN
+            || probe.measure == MeasureKind::Above && self.evidence.is_slower
             || stable.hits == 0 && stable.trials >= ANSWERS && candidate.hits == candidate.trials
             || stable.trials < ANSWERS && now.since(since) >= LONGEST_PROBE
             || is_late && stable.hits == 0 && own.hits > 0;
@@ -104,6 +112,7 @@ impl Step<'_> {
                 ended: Some(now),
                 ..probe
             });
+            self.actions.push(Action::ForgetEvidence);
             self.suspect(share, resume_to);
         } else if is_shared || is_late {
             // Slow or refused requests of both versions are how the service is now.

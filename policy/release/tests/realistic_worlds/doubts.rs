@@ -183,6 +183,26 @@ fn j29_unrelated_fault_after_a_step_counts_no_trip() {
 }
 
 #[test]
+fn shared_fault_with_all_users_trips_nothing_and_excuses_nothing_later() {
+    for fault in [failing(0.2), taking(2000), ending(Ending::TooMany, 0.4)] {
+        let mut world = at_step(1, &[50, 100], 100.0);
+        world.run(600).clients()[0].answers = [fault; 2];
+        world.run(200).clients()[0].answers = [WELL; 2];
+        let release = &world.run(900).member().release;
+        assert_eq!(
+            (release.phase.share(), release.trips.len()),
+            (Share::FULL, 0),
+            "{fault:?}"
+        );
+        world.clients()[0].answers[0] = fault;
+        assert!(
+            world.until(90, |world| world.share() == 0.0).is_some(),
+            "{fault:?}"
+        );
+    }
+}
+
+#[test]
 fn nothing_is_tested_against_an_operator_or_a_sync_log() {
     let cases: [fn(&mut World); 4] = [
         |world| _ = world.set_weight(60),

@@ -1,6 +1,7 @@
 //! Healthy releases with a steady background of errors, daily load swings, mixed sizes and faults of both versions.
 
 use ombre_plan::share::Share;
+use ombre_release::finding::Check;
 
 use super::*;
 
@@ -8,12 +9,19 @@ const DAY: u64 = 86_400;
 
 /// A ramp with the default steps and holds. It runs for `seconds`, or until it is promoted if that is `None`. Returns when
 /// it was promoted.
-fn live(seed: u64, rate: f64, background: f64, seconds: Option<u64>) -> Option<u64> {
+fn live(
+    seed: u64,
+    rate: f64,
+    background: f64,
+    seconds: Option<u64>,
+    disabled: &[Check],
+) -> Option<u64> {
     let mut random = Random(seed ^ rate.to_bits());
     let mut pick = |of: u64| random.next() % of;
     let mut world = World::new(pick(u64::MAX), 1, &[CROWD]);
     world.spec.rules.steps = [1, 5, 10, 25, 50, 100].map(Share::whole_percent).into();
     world.spec.rules.hold = Millis::from_secs(300);
+    world.spec.settings.disabled = disabled.to_vec();
     world.diverts = true;
     // A third of the weeks keep both versions at work.
     if seconds.is_some() && seed.is_multiple_of(3) {
@@ -57,24 +65,35 @@ fn live(seed: u64, rate: f64, background: f64, seconds: Option<u64>) -> Option<u
 }
 
 fn never_trips(rate: f64, seeds: Range<u64>, seconds: u64) {
-    for seed in seeds {
-        live(
-            seed,
-            rate,
-            [0.0, 0.01, 0.03, 0.03][seed as usize % 4],
-            Some(seconds),
-        );
-    }
+    let tripped = seeds.filter(|&seed| {
+        let background = [0.0, 0.01, 0.03, 0.03][seed as usize % 4];
+        std::panic::catch_unwind(|| live(seed, rate, background, Some(seconds), &[])).is_err()
+    });
+    assert_eq!(tripped.collect::<Vec<_>>(), [0; 0]);
 }
 
+/// Compares the median with that of the same ramps without the checks that only hold.
 fn ramps_finish(rate: f64, background: f64, seeds: Range<u64>) {
-    let ends: Vec<_> = seeds
-        .map(|seed| live(seed, rate, background, None))
-        .collect();
-    let mut minutes: Vec<_> = ends.iter().flatten().map(|second| second / 60).collect();
-    minutes.sort_unstable();
-    println!("{rate} requests/s, background {background}: promoted after {minutes:?} min");
-    assert!(minutes.len() * 20 >= ends.len() * 19, "{ends:?}");
+    let holding = [
+        Check::Tail,
+        Check::Shape,
+        Check::Volume,
+        Check::Loop,
+        Check::Baseline,
+    ];
+    let [with, without] = [&[][..], &holding].map(|disabled| {
+        let ends = seeds
+            .clone()
+            .filter_map(|seed| live(seed, rate, background, None, disabled));
+        let mut minutes: Vec<_> = ends.map(|second| second / 60).collect();
+        minutes.sort_unstable();
+        minutes
+    });
+    println!(
+        "{rate} requests/s, background {background}: {with:?} min, and {without:?} without the checks"
+    );
+    assert!(with.len() * 20 >= seeds.count() * 19);
+    assert!(with[with.len() / 2] * 10 <= without[without.len() / 2] * 11);
 }
 
 #[test]
