@@ -54,7 +54,6 @@ pub struct Breakdown {
     /// By route, the requests for the candidate that Envoy sent to another cluster lately.
     pub misrouted: BTreeMap<String, u64>,
     /// A few recent failed requests of the candidate, the newest first.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<crate::schema::Exemplar>")]
     pub exemplars: Vec<Exemplar>,
 }

@@ -47,7 +47,7 @@ pub struct Judge {
     stable_before: Option<Sum>,
     /// Its latencies then.
     usual_latency: Histogram,
-    /// Both as they were before a probe, which may have met the stable version during a fault of both.
+    /// Both as they were before a probe or a test, which may have met the stable version during a fault of both.
     before_probe: Option<(Option<Sum>, Histogram)>,
     background: Background,
     /// When the share last changed by a step, which is where windows begin, and when it last changed at all.
@@ -128,7 +128,8 @@ impl Judge {
     }
 
     /// What an earlier run knew of a stable version without traffic.
-    pub(crate) const fn remember_stable(&mut self, before: Option<Sum>) {
+    pub(crate) fn remember_stable(&mut self, before: Option<Sum>) {
+        self.background = Background::of(&before.unwrap_or_default());
         self.stable_before = before;
     }
 
@@ -142,8 +143,9 @@ impl Judge {
     pub(crate) fn note_move(&mut self, at: Moment, is_step: bool) {
         self.moved = at;
         if is_step {
-            (self.stepped, self.before_probe) = (at, None);
-        } else if self.before_probe.is_none()
+            self.stepped = at;
+        }
+        if self.before_probe.is_none()
             && self.stable.sum(at, self.settings.evidence.short).requests == 0
         {
             self.before_probe = Some((self.stable_before, self.usual_latency.clone()));

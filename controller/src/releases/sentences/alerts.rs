@@ -65,10 +65,10 @@ pub(in crate::releases) fn alert(
             share.to_string().trim_end_matches('%')
         ),
         Alert::Concern(Concern::Users) => format!(
-            "a few users have problems with {candidate}, so its ramp is on hold: {accept} or {promote} if they are bots, {rollback} if they have hit a bug"
+            "a few users have problems with {candidate}, so its ramp is on hold: {promote} if they are bots, {rollback} if they have hit a bug; {accept} lets the ramp go on by itself"
         ),
         Alert::Concern(Concern::Route) => format!(
-            "a route is clearly worse with {candidate}, so its ramp is on hold: {accept} or {promote} if that is intended, or {rollback}"
+            "a route is clearly worse with {candidate}, so its ramp is on hold: {promote} if that is intended, or {rollback}; {accept} lets the ramp go on by itself"
         ),
         Alert::Concern(Concern::Difference) => format!(
             "{candidate} behaves differently, and its ramp is on hold: {accept} if that is intended, or {rollback}"

@@ -123,7 +123,10 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             let text = release
                 .test()
                 .map(|test| super::test(test, &member.attempt));
-            (text.unwrap_or_default(), false)
+            (
+                text.unwrap_or_else(|| "a test is under way".to_owned()),
+                false,
+            )
         }
         Hold::NoHost => (hosts::held(service, member), false),
         Hold::Closed => (closed(member, around), false),

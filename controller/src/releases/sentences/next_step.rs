@@ -47,7 +47,7 @@ pub(in crate::releases) fn next(
     let now = around.now;
     let (release, rules) = (&member.release, &member.spec.rules);
     let closed = holds.contains(&Hold::Closed).then(|| later(member, around));
-    if holds.contains(&Hold::Test) {
+    if release.test().is_some_and(|test| test.lowered_to.is_some()) {
         return "fails back if the test helps, and otherwise goes on as before".to_owned();
     }
     if let Some(held) = held_step(member, holds, around) {

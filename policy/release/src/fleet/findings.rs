@@ -138,7 +138,9 @@ impl Member {
         if was_good && share > Share::ZERO && proposal.after.phase.share() > share {
             let baseline = self.judge.baseline(now, share, self.stage.parts().whole());
             proposal.after.baseline = baseline.or(proposal.after.baseline.take());
-        } else if matches!(proposal.after.phase, Phase::FailedBack { .. }) {
+        } else if proposal.after.promoted
+            || matches!(proposal.after.phase, Phase::FailedBack { .. })
+        {
             proposal.after.baseline = None;
         }
     }

@@ -9,7 +9,7 @@ use crate::wilson;
 /// A higher ratio is a fault, however long it lasts.
 const HIGHEST: f64 = 0.15;
 /// The evidence, in nats, that the background has fallen.
-const FALLEN: f64 = 6.0;
+const FALLEN: f64 = 12.0;
 /// Older counts are halved only beyond this many requests.
 const ENOUGH: u64 = 5000;
 
@@ -40,6 +40,15 @@ impl Background {
             self.errors.hits = kept(known.hits).saturating_add(new.errors);
             self.errors.trials = kept(known.trials).saturating_add(new.requests);
             self.observed = Millis::new(kept(self.observed.get())).saturating_add(new.observed);
+        }
+    }
+
+    /// Puts the background in the place of the stable version's errors, of which a window at low traffic has too few.
+    pub(super) const fn in_place_of(&self, stable: Sum) -> Sum {
+        Sum {
+            errors: self.errors.hits,
+            requests: self.errors.trials,
+            ..stable
         }
     }
 

@@ -28,6 +28,8 @@ impl Judge {
             slow,
             ..self.settings.limits
         };
+        let stable = self.stable.sum(at, evidence.longest);
+        let stable = background.map_or(stable, |_| self.background.in_place_of(stable));
         let without = |repeats: Repeats| {
             let spans = spans.iter().map(|(span, sum)| {
                 let length = span.as_secs_f64() / evidence.window.as_secs_f64();
@@ -38,7 +40,7 @@ impl Judge {
                 grown,
                 short: &self.candidate.sum(at, evidence.short),
                 spans: &spans.collect::<Vec<_>>(),
-                stable: &self.stable.sum(at, evidence.longest),
+                stable: &stable,
             };
             sustained::breach(&limits, self.settings.guards.min_requests, &windows)
         };

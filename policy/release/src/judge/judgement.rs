@@ -93,7 +93,6 @@ pub struct Judgement {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub breakdown: Option<Breakdown>,
     /// What the checks found. The assessment follows from these; the other fields show the checks' numbers.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<Finding>,
 }
 
