@@ -1,9 +1,11 @@
 //! Shapes, baselines and tests of a step, with the default analysis where the module is `long`.
 
 use anyhow::{Result, ensure};
+use ombre_tests::client::Ask;
+use ombre_tests::load::{Load, Shot};
 use ombre_tests::misbehaving::{Conduct, Misbehaving};
 use ombre_tests::poll::eventually;
-use ombre_tests::release::{LONG, SHOP, phase, prints, release, text};
+use ombre_tests::release::{LONG, PACE, SHOP, phase, prints, release, text};
 use ombre_tests::stack::Stack;
 use ombre_tests::upstream::Faults;
 
@@ -32,8 +34,17 @@ async fn share_is(stack: &Stack, percent: f64) -> Result<()> {
 
 async fn empty_responses_fail_back(policy: &str) -> Result<()> {
     let test = async |stack: &mut Stack| {
-        let _v2 = Misbehaving::in_place_of(&stack.v2, |_: &str, _| Conduct::Status(204)).await?;
-        let _users = tokio::spawn(impatient_users(stack.envoy.address()));
+        let _v2 = Misbehaving::in_place_of(&stack.v2, |_: &str, _| Conduct::Status(200)).await?;
+        // The stable version echoes the headers.
+        let page = Ask::get("/shop/a").header("x-padding", "x".repeat(20_000));
+        let users = (0..200).map(|user| {
+            Shot::new(
+                "page",
+                page.clone().header("x-user-id", user.to_string()),
+                None,
+            )
+        });
+        let _users = Load::start(stack.envoy.address(), 2, PACE, users.collect())?;
         phase(stack, "failed_back").await?;
         prints(
             stack,
@@ -108,7 +119,7 @@ mod long {
         let test = async |stack: &mut Stack| {
             stack.v2.set_faults(Faults {
                 delay: Some(0.03),
-                delay_ms: 300,
+                delay_ms: 410,
                 ..Faults::default()
             });
             let _users = tokio::spawn(impatient_users(stack.envoy.address()));

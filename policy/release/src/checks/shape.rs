@@ -13,6 +13,8 @@ const NOTICEABLE: f64 = 0.1;
 const OCTAVES: u8 = 2;
 /// Bodies below 64 bytes are all alike, unless they are empty.
 const TINY: u8 = 6;
+/// Dropping a body below 1 KiB may be intended, as when an acknowledgement becomes a 204. It only holds the ramp.
+const SMALL: u8 = 10;
 /// One user's responses resemble each other, so they are at most this many observations.
 const PER_USER: f64 = 3.0;
 
@@ -27,7 +29,8 @@ pub(super) fn check(part: &Part<'_>) -> Option<Finding> {
         shape.size <= TINY / 2
     });
     if let Some(mut finding) = empty {
-        let difference = finding.candidate.ratio() - finding.reference.ratio();
+        let small = part.reference.shaped(|shape| shape.size <= SMALL);
+        let difference = finding.candidate.ratio() - small / part.reference.shaped(|_| true);
         let limit = part
             .settings
             .drift
