@@ -30,7 +30,7 @@ enum Target {
     /// One JSON object a line.
     File(PathBuf),
     /// One request for each entry.
-    Webhook(Webhook),
+    Webhook(Box<Webhook>),
 }
 
 /// A target, and the name under which the store knows how far it is.
@@ -58,7 +58,7 @@ impl AuditExport {
         let name = |url: &Url| format!("webhook {:016x}", xxh64(url.as_str().as_bytes(), 0));
         let posts = posts.map(|(url, webhook)| Self {
             name: name(url),
-            target: Target::Webhook(webhook),
+            target: Target::Webhook(Box::new(webhook)),
         });
         Ok(file.into_iter().chain(posts).collect())
     }
@@ -249,7 +249,7 @@ mod tests {
         let webhook = webhooks(&clients, &urls, None, &Arc::default()).unwrap();
         let export = webhook.into_iter().map(|webhook| AuditExport {
             name: "webhook".to_owned(),
-            target: Target::Webhook(webhook),
+            target: Target::Webhook(Box::new(webhook)),
         });
         let export = export.last().unwrap();
         assert!(export.export(&store).await.is_err(), "given up for now");

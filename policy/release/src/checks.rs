@@ -9,9 +9,9 @@ mod shape;
 mod tail;
 mod volume;
 
-use crate::evidence::Sides;
 use crate::finding::{Count, Finding, Level, Scope};
 use crate::settings::Settings;
+use crate::tick::Sides;
 use crate::wilson;
 pub(crate) use parts::Parts;
 pub(crate) use profile::Profile;

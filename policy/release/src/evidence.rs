@@ -9,7 +9,6 @@ mod outlier;
 mod pace;
 mod routes;
 mod scope;
-mod tick;
 mod units;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -23,14 +22,14 @@ use crate::duration::{Millis, Moment};
 use crate::finding::{self, Check, Finding, Level, Measure, MeasureKind};
 use crate::samples::{Counts, Ending, Exemplar, Row, Sample, Sum};
 use crate::settings::Settings;
+pub(crate) use crate::tick::TickRows;
+pub use crate::tick::{Side, Sides};
 pub use hits::Symptom;
 use hits::{Hits, fading};
 pub use outlier::Precedent;
 pub use routes::RouteCheck;
 use routes::Routes;
 use scope::Scope;
-pub(crate) use tick::TickRows;
-pub use tick::{Side, Sides};
 pub use units::Outlier;
 use units::Units;
 

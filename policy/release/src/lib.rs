@@ -4,6 +4,7 @@
 
 pub mod breaker;
 pub mod calendar;
+mod check;
 mod checks;
 pub mod duration;
 pub mod evidence;
@@ -17,6 +18,7 @@ pub mod ppm;
 pub mod samples;
 pub mod schema;
 pub mod settings;
+mod tick;
 pub mod triggers;
 mod unbounded;
 pub mod wilson;

@@ -15,6 +15,7 @@ mod after_fail_back;
 mod approval;
 mod command;
 mod decision;
+mod doubt;
 mod earlier;
 mod event;
 mod evidence;
@@ -23,6 +24,7 @@ mod gate;
 mod gate_rule;
 mod hold;
 mod hosts;
+mod moves;
 mod phase;
 mod probe;
 mod reach;
@@ -39,6 +41,7 @@ pub use action::{Action, Alert, CommandRefusal, Transition};
 pub use approval::{Approval, GateAnswer, StepApproval};
 pub use command::{Command, CommandRequest, Expected};
 pub use decision::{DecisionId, Diversion, Frozen, MovedBy, ReleaseDecision};
+pub use doubt::{Probe, Test, TestResult, TestVerdict};
 pub use earlier::{Beginning, EarlierRelease};
 pub use event::{Circuits, Context, Event, Permit};
 pub use gate_rule::{GateCall, GateMoment, GateRule, OnError};
@@ -46,13 +49,11 @@ pub use hold::{Hold, HoldContext};
 pub use phase::{
     AbortReason, Cause, FailBack, Origin, Phase, PhaseName, ResumeTo, Turn, WriteOwner,
 };
-pub use probe::Probe;
 pub use reach::{Blame, Contact, HostEvidence, HostStatus, MissingHosts, Reach, Routing};
 pub(crate) use restart::OLDEST_EVIDENCE;
 pub use rules::{MovePolicy, Ramp, RolloutQuorum, ShadowStep};
 pub use state::{Pause, PendingEdit, Release, StableFailed, StepTime, Unconfirmed};
 pub use step_hold::{Outside, StepHold};
-pub use test::{Test, TestResult, TestVerdict};
 
 use ombre_plan::share::Share;
 

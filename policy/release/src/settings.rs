@@ -7,8 +7,8 @@ use ombre_plan::share::Share;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::check::Check;
 use crate::duration::Millis;
-use crate::finding::Check;
 
 /// All settings of a `degrade` block.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]

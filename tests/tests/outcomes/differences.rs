@@ -24,7 +24,10 @@ async fn share_is(stack: &Stack, percent: f64) -> Result<()> {
     eventually(LONG, "the share changes", async || {
         let release = release(stack).await?;
         ensure!(
-            release["state"]["phase"]["share"].as_f64() == Some(percent),
+            release
+                .pointer("/state/phase/share")
+                .and_then(|share| share.as_f64())
+                == Some(percent),
             "{release:#}"
         );
         Ok(())

@@ -8,10 +8,10 @@ use ombre_plan::share::Share;
 use super::profile::Counters;
 use super::{Budget, CHECKS, Part, Profile};
 use crate::duration::Moment;
-use crate::evidence::{Side, Sides, TickRows};
 use crate::finding::{Finding, Level, Reference, Scope};
 use crate::samples::{Row, UserSketch};
 use crate::settings::Settings;
+use crate::tick::{Side, Sides, TickRows};
 
 const MOST_PARTS: usize = 4096;
 const MOST_UNITS: usize = 512;

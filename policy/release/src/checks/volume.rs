@@ -3,8 +3,8 @@
 
 use super::Part;
 use super::profile::count;
-use crate::evidence::Side;
 use crate::finding::{Check, Finding, Level, Measure, Scope};
+use crate::tick::Side;
 use crate::wilson;
 
 /// The other version gets this many times the requests for its share: when the candidate has too few, and too many.

@@ -5,8 +5,8 @@ use ombre_plan::share::Share;
 
 use super::hits::Symptom::Abandoned;
 use super::hits::{Hits, Horizons, each, fading};
-use super::tick::{Side, Sides, TickRows};
 use crate::duration::Moment;
+use crate::tick::{Side, Sides, TickRows};
 use crate::triggers::relative::is_lower;
 use crate::wilson;
 

@@ -7,11 +7,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::hits::{Hits, Symptom, fading};
-use super::tick::{Side, Sides, TickRows};
 use crate::checks::Budget;
 use crate::duration::{Millis, Moment};
 use crate::samples::Row;
 use crate::settings::Settings;
+use crate::tick::{Side, Sides, TickRows};
 use crate::triggers::relative::is_lower;
 use crate::wilson;
 

@@ -8,10 +8,10 @@ use super::Repeats;
 use super::hits::Symptom::Failed;
 use super::hits::{Hits, fading};
 use super::impatience::Impatience;
-use super::tick::{Side, Sides, TickRows};
 use super::units::Units;
 use crate::duration::{Millis, Moment};
 use crate::samples::{Counts, Ending, Row, Sample};
+use crate::tick::{Side, Sides, TickRows};
 use crate::wilson;
 
 /// The evidence, in nats, that requests which minted a unit fail more often than the others.

@@ -10,10 +10,10 @@ use super::hits::{Hits, Symptom};
 use super::ledger::{Ledger, Record};
 use super::outlier::{Examination, FEWEST, Finding, Precedent, is_alike};
 use super::pace;
-use super::tick::{Side, Sides, TickRows};
 use crate::duration::{Millis, Moment};
 use crate::samples::Row;
 use crate::settings::Settings;
+use crate::tick::{Side, Sides, TickRows};
 
 /// The most outliers of a version at one time. A fault of more units is the version's.
 const SLOTS: usize = 3;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Step;
 use super::action::{Action, Alert, CommandRefusal};
 use super::decision::MovedBy;
-use super::hold::Move;
+use super::moves::Move;
 use super::phase::{Cause, Phase, PhaseName, ResumeTo};
 use super::state::Pause;
 use crate::duration::Millis;

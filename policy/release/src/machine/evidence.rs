@@ -6,7 +6,7 @@ use super::Step;
 use super::action::Alert;
 use super::decision::MovedBy;
 use super::event::Permit;
-use super::hold::Move;
+use super::moves::Move;
 use super::phase::{Cause, Phase, PhaseName, ResumeTo};
 use super::rules::{Ramp, RolloutQuorum};
 use super::state::{StepTime, Unconfirmed};

@@ -6,6 +6,7 @@ use strum::{IntoStaticStr, VariantArray, VariantNames};
 use super::Step;
 use super::action::{Alert, CommandRefusal};
 use super::event::{Circuits, Permit};
+use super::moves::Move;
 use super::phase::{Phase, PhaseName};
 use super::rules::{MovePolicy, Ramp};
 use super::state::Release;
@@ -97,25 +98,6 @@ pub struct HoldContext<'a> {
     pub permit: Option<Permit>,
     /// How well the evidence supports the candidate. `None` when it does not.
     pub confidence: Option<Confidence>,
-}
-
-/// A way in which a candidate gets more traffic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Move {
-    /// A release that waited gets copies of requests.
-    Shadow,
-    /// A release that waited gets its first users.
-    Begin,
-    /// The next step of a ramp, or the first after a verification.
-    Step,
-    /// A verification after the cool-down.
-    Verify,
-    /// The first users after the cool-down.
-    Return,
-    /// The policy's weight is raised, or an operator follows it.
-    Weight,
-    /// An operator takes the next step.
-    Promote,
 }
 
 impl Move {

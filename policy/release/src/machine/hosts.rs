@@ -6,7 +6,7 @@ use ombre_plan::share::Share;
 use super::Step;
 use super::action::Action;
 use super::decision::MovedBy;
-use super::hold::Move;
+use super::moves::Move;
 use super::phase::{Phase, ResumeTo};
 use super::reach::{Contact, HostStatus, Routing};
 use super::rules::{MovePolicy, Ramp};

@@ -1,16 +1,14 @@
 //! A candidate that has all users fails, and nothing shows whether the stable version would too. Its way back then waits
 //! at the first step until the two can be compared.
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
 use super::Step;
 use super::action::Action;
+use super::doubt::Probe;
 use super::phase::Phase;
 use super::receiver::{ANSWERS, LONGEST_PROBE, PROBE_AGAIN, WORSE};
 use super::test::LONGEST_TEST;
-use crate::duration::{Millis, Moment};
-use crate::finding::{Check, Count, Finding, MeasureKind, deciding};
+use crate::duration::Millis;
+use crate::finding::{Check, Finding, MeasureKind, deciding};
 use crate::ppm::Ppm;
 use crate::triggers::relative::is_lower;
 use crate::wilson;
@@ -21,16 +19,6 @@ const CERTAIN: f64 = 10.0;
 const SHARED: u64 = 10;
 /// A fault that ends with a probe and is back within this time comes with the candidate's load.
 const RELAPSE: Millis = Millis::from_secs(180);
-
-/// A fault that is not yet known to be the candidate's.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Probe {
-    measure: MeasureKind,
-    /// The candidate's requests before the probe.
-    before: Count,
-    /// When the probe ended because the fault did.
-    ended: Option<Moment>,
-}
 
 impl Step<'_> {
     pub(super) fn begin_probe(&mut self) {

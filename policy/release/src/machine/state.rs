@@ -6,12 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::approval::StepApproval;
 use super::decision::{DecisionId, Frozen, MovedBy, ReleaseDecision};
+use super::doubt::{Probe, Test};
 use super::earlier::EarlierRelease;
 use super::phase::{Cause, Phase, PhaseName, ResumeTo, WriteOwner};
-use super::probe::Probe;
 use super::reach::{Contact, Reach};
 use super::rules::{MovePolicy, Ramp};
-use super::test::Test;
 use crate::duration::{Millis, Moment};
 use crate::finding::Subject;
 use crate::judge::{Baseline, StepEvidence, TrialSpan};

@@ -7,7 +7,7 @@ use super::Step;
 use super::action::{Alert, CommandRefusal};
 use super::approval::Approval;
 use super::command::CommandRequest;
-use super::hold::Move;
+use super::moves::Move;
 use super::phase::{PhaseName, ResumeTo};
 use super::reach::{HostEvidence, Routing};
 use super::rules::{MovePolicy, Ramp};

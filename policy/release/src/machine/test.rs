@@ -2,17 +2,15 @@
 //! that the last step moved. If that helps, the candidate is the cause. If not, they return and no trip counts.
 
 use ombre_plan::share::Share;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
 use super::Step;
 use super::action::{Action, CommandRefusal};
 use super::decision::{Diversion, MovedBy};
+use super::doubt::{Test, TestResult, TestVerdict};
 use super::phase::{Cause, Phase, PhaseName, ResumeTo};
 use super::state::Release;
-use crate::duration::{Millis, Moment};
+use crate::duration::Millis;
 use crate::finding::{Count, Finding, Level, Reference, Scope, Subject};
-use crate::schema::Percent;
 use crate::triggers::Trigger;
 
 /// No test takes longer.
@@ -23,51 +21,6 @@ const DAY: Millis = Millis::from_secs(86_400);
 /// A fault that is found later than this after a step must come back with the step once more: it may have ended by chance.
 const WITH_THE_STEP: Millis = Millis::from_secs(20);
 const MOST_ACCEPTED: usize = 256;
-
-/// One test of a doubt.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Test {
-    /// The finding that it examines.
-    pub subject: Subject,
-    /// When it began.
-    pub since: Moment,
-    /// The candidate's share before it.
-    #[schemars(with = "Percent")]
-    pub share: Share,
-    /// The share to which it takes the step back. `None` if it moves one user or route.
-    #[schemars(with = "Option<Percent>")]
-    pub lowered_to: Option<Share>,
-    /// The candidate's requests before it.
-    pub before: Count,
-    /// What is usual for such requests.
-    pub usual: Count,
-    /// Whether a success needs a second test.
-    pub is_tentative: bool,
-    /// `None` while it runs.
-    pub result: Option<TestResult>,
-}
-
-/// How a test ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct TestResult {
-    /// What it showed.
-    pub verdict: TestVerdict,
-    /// The requests during the test.
-    pub during: Count,
-}
-
-/// What a test showed.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum TestVerdict {
-    /// The fault ended.
-    Helped,
-    /// The fault went on.
-    Unchanged,
-    /// It had too few requests, or was interrupted.
-    #[default]
-    Inconclusive,
-}
 
 impl Release {
     /// The test under way.

@@ -4,7 +4,7 @@ use ombre_plan::share::Share;
 
 use super::Step;
 use super::decision::MovedBy;
-use super::hold::Move;
+use super::moves::Move;
 use super::phase::{Phase, PhaseName};
 use super::state::PendingEdit;
 
