@@ -152,6 +152,11 @@ impl Judge {
         }
     }
 
+    /// Whether the stable version has a steady background of errors.
+    pub(crate) fn has_background(&self) -> bool {
+        self.background.limits(&self.settings).is_some()
+    }
+
     /// A span before `at`, cut off at the last step. Before it the versions had other shares, so that a fault of both
     /// would weigh more on the one that grew.
     fn of_step(&self, at: Moment, span: Millis) -> Millis {

@@ -38,7 +38,9 @@ impl Member {
         let mut more = self.differences(judgement.at);
         more.retain(|finding| !self.is_settled(finding));
         Parts::cut(&mut more);
-        findings.retain(|finding| !self.is_settled(finding));
+        findings.retain(|finding| {
+            !self.is_settled(finding) && !self.is_background(finding, &judgement)
+        });
         findings.append(&mut more);
         // Diverting requests would hide them from a trigger that is about to fire.
         let is_left_to_triggers = judgement.drift.is_some_and(|drift| drift.above)
@@ -55,6 +57,19 @@ impl Member {
             }
         }
         judgement.extended(findings, settings.limits.errors)
+    }
+
+    /// Whether a user's errors may be those that everybody has. Reports name a user who is not among the four busiest only
+    /// when it fails, so over a background it seems to fail all the time. Such a user has under a fifth of the requests.
+    fn is_background(&self, finding: &Finding, judgement: &Judgement) -> bool {
+        let (Scope::User(unit), MeasureKind::Failed) = (&finding.scope, finding.measure.kind())
+        else {
+            return false;
+        };
+        let own = self.stage.hits_in_window(*unit, MeasureKind::Failed)
+            / self.spec.settings.evidence.window.as_secs_f64();
+        let others = judgement.candidate.errors as f64 / judgement.span.as_secs_f64();
+        self.judge.has_background() && own < others / 4.0
     }
 
     /// Drops the findings that have just been accepted from the last judgement.

@@ -27,8 +27,9 @@ fn live(
     if seconds.is_some() && seed.is_multiple_of(3) {
         world.spec.rules.steps.pop();
     }
+    let patience = if rate < 1000.0 { 7 * DAY } else { 2 * 3600 };
     let (noon, mut fault, mut promoted) = (pick(DAY), (0..0, WELL), None);
-    while world.second < seconds.unwrap_or(7 * DAY) && (seconds.is_some() || promoted.is_none()) {
+    while world.second < seconds.unwrap_or(patience) && (seconds.is_some() || promoted.is_none()) {
         if world.second >= fault.0.end {
             // About four faults a day, of ten seconds to ten minutes.
             let begins = world.second + pick(DAY / 2);
@@ -60,6 +61,11 @@ fn live(
             "{rate} requests/s, seed {seed}, second {}, fault {fault:?}: {release:?}",
             world.second
         );
+    }
+    if seconds.is_none() && promoted.is_none() {
+        let judgement = world.member().judgement.as_ref();
+        let found = judgement.map(|judgement| (&judgement.findings, judgement.trial));
+        println!("seed {seed} waits at {} %: {found:?}", world.share());
     }
     promoted
 }
