@@ -35,20 +35,22 @@ services:
     )
 }
 
-/// Gives Envoy the cluster of v3, whose host is that of v2.
-async fn add_cluster(stack: &mut Stack) -> Result<()> {
-    let port = stack.v2.address().port();
+const CLUSTERS: &str = "\n  clusters:\n";
+
+/// The head of Envoy's clusters, with that of v3.
+fn clusters_with_v3(port: u16) -> String {
     let host = format!("{{ socket_address: {{ address: 127.0.0.1, port_value: {port} }} }}");
     let hosts = format!("[{{ lb_endpoints: [{{ endpoint: {{ address: {host} }} }}] }}]");
-    let cluster = format!(
-        "    - {{ name: demo_v3, load_assignment: {{ cluster_name: demo_v3, endpoints: {hosts} }} }}\n"
-    );
-    reload(
-        stack,
-        "\n  clusters:\n",
-        &format!("\n  clusters:\n{cluster}"),
+    format!(
+        "{CLUSTERS}    - {{ name: demo_v3, load_assignment: {{ cluster_name: demo_v3, endpoints: {hosts} }} }}\n"
     )
-    .await
+}
+
+/// Envoy starts with the cluster of v3, or the controller would refuse the policy. Its host is that of v2, which has
+/// port 9002 in the examples.
+fn with_cluster(policy: &str, example: Example) -> Setup {
+    let setup = Setup::new(policy).example(example);
+    setup.edit(CLUSTERS, &clusters_with_v3(9002))
 }
 
 async fn add_route(stack: &mut Stack, route: &str) -> Result<()> {
@@ -112,7 +114,6 @@ async fn is_promoted_after_a_retry(stack: &Stack) -> Result<()> {
 
 async fn without_twin(setup: Setup, is_v1_dead: bool) -> Result<()> {
     let test = async |stack: &mut Stack| {
-        add_cluster(stack).await?;
         if is_v1_dead {
             stack.v1.close();
         }
@@ -124,7 +125,7 @@ async fn without_twin(setup: Setup, is_v1_dead: bool) -> Result<()> {
 }
 
 fn twins(v1: &str, source: &str) -> Setup {
-    Setup::new(&policy(v1, source)).example(Example::Entry)
+    with_cluster(&policy(v1, source), Example::Entry)
 }
 
 #[tokio::test]
@@ -134,13 +135,11 @@ async fn missing_twin_with_a_retired_original() -> Result<()> {
 
 async fn without_key(policy: &str) -> Result<()> {
     let test = async |stack: &mut Stack| {
-        add_cluster(stack).await?;
         is_withdrawn(stack).await?;
         add_key(stack).await?;
         is_promoted_after_a_retry(stack).await
     };
-    let setup = Setup::new(policy).example(Example::Specifier);
-    setup.run(test).await
+    with_cluster(policy, Example::Specifier).run(test).await
 }
 
 #[tokio::test]
@@ -152,7 +151,8 @@ async fn missing_key_judged_by_statistics() -> Result<()> {
 async fn missing_cluster_of_the_cluster_header() -> Result<()> {
     let test = async |stack: &mut Stack| {
         is_withdrawn(stack).await?;
-        add_cluster(stack).await?;
+        let clusters = clusters_with_v3(stack.v2.address().port());
+        reload(stack, CLUSTERS, &clusters).await?;
         is_promoted_after_a_retry(stack).await
     };
     let setup = super::without_statistics(&policy(V1, ""));
@@ -162,7 +162,6 @@ async fn missing_cluster_of_the_cluster_header() -> Result<()> {
 #[tokio::test]
 async fn routes_of_envoy_withdraw_nothing() -> Result<()> {
     let test = async |stack: &mut Stack| {
-        add_cluster(stack).await?;
         add_twin(stack).await?;
         for route in [
             "{ match: { path: /shop/own }, route: { cluster: demo_v1 } }",
@@ -178,7 +177,6 @@ async fn routes_of_envoy_withdraw_nothing() -> Result<()> {
 #[tokio::test]
 async fn internal_redirects_withdraw_nothing() -> Result<()> {
     let test = async |stack: &mut Stack| {
-        add_cluster(stack).await?;
         add_key(stack).await?;
         let redirects = "{ match: { path: /shop/old }, route: { cluster_specifier_plugin: shop, internal_redirect_policy: {} } }";
         add_route(stack, redirects).await?;
@@ -189,7 +187,7 @@ async fn internal_redirects_withdraw_nothing() -> Result<()> {
         let _v2 = Misbehaving::in_place_of(&stack.v2, conduct).await?;
         is_left_alone(stack, &["/shop/old"]).await
     };
-    let setup = Setup::new(&policy("", "")).example(Example::Specifier);
+    let setup = with_cluster(&policy("", ""), Example::Specifier);
     setup.run(test).await
 }
 
@@ -231,7 +229,6 @@ mod long {
             let packed = binaries::workspace().join("tests/compat/43b4065/ombre.wasm.gz");
             previous::gunzip(&packed, &released)?;
             reload(stack, &own.to_string_lossy(), &released.to_string_lossy()).await?;
-            add_cluster(stack).await?;
             is_withdrawn(stack).await
         };
         twins(V1, "").run(test).await
@@ -249,7 +246,6 @@ mod long {
     #[tokio::test]
     async fn missing_twin_on_one_of_two_envoys() -> Result<()> {
         let test = async |stack: &mut Stack| {
-            add_cluster(stack).await?;
             let stale = stack.another_envoy("envoy-2", &[]).await?;
             add_twin(stack).await?;
             let _load = Load::start(stale.address(), 2, PACE, users())?;
