@@ -1,10 +1,12 @@
 //! Whether one unit has a symptom clearly more often than the other users of its version.
 
+use std::cmp::Reverse;
+
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::hits::{Hits, Horizons, Symptom, each};
-use super::ledger::{Ledger, REMEMBERED, Record, Unit};
+use super::ledger::{Ledger, REMEMBERED, Record, Seen, Unit};
 use crate::duration::Moment;
 use crate::settings::Settings;
 use crate::wilson;
@@ -88,18 +90,29 @@ impl Examination<'_> {
 
     /// The strongest evidence that it is an outlier, and its requests in that horizon.
     fn evidence(&self, symptom: Symptom, tolerated: f64) -> Option<(f64, Hits)> {
+        let counts = |seen: &Seen| seen.hits.diluted(seen.hidden(symptom, 0.5)).counts(symptom);
+        let surely = |all: &Horizons<Hits>| {
+            let counts = all.iter().map(|it| it.counts(symptom));
+            counts.fold(0.0, |most, (hits, trials)| {
+                wilson::lower(hits, trials).max(most)
+            })
+        };
+        let stands_out = |seen: &Seen, usual| {
+            seen.hits.with(symptom) >= FEWEST && wilson::evidence(counts(seen), usual) > LIKELY
+        };
         if self.record.long().with(symptom) < FEWEST {
             return None;
         }
-        let (rest, others) = self.rest(symptom)?;
         // One busy unit without the symptom must not make outliers of the crowd.
-        let lately = rest
+        let least = (TIMES * surely(&self.ledger.crowd)).max(tolerated);
+        // Most suspects end here, before the costly search for their peers.
+        self.record
+            .seen
             .iter()
-            .chain(&self.ledger.crowd)
-            .map(|it| it.counts(symptom));
-        let lately = lately.map(|(hits, trials)| wilson::lower(hits, trials));
+            .find(|seen| stands_out(seen, least))?;
+        let (rest, others) = self.rest(symptom)?;
         let usual = (rest[2].with(symptom) + 0.25) / (others + rest[2].with(symptom) + 1.0);
-        let usual = (TIMES * lately.fold(usual, f64::max)).max(tolerated);
+        let usual = (TIMES * surely(&rest).max(usual)).max(least);
         if self
             .record
             .window()
@@ -110,14 +123,12 @@ impl Examination<'_> {
             return None;
         }
         let found = each(self.record.seen, rest, |seen, rest| {
-            let counts = seen.hits.diluted(seen.hidden(symptom, 0.5)).counts(symptom);
-            let evidence = wilson::evidence(counts, usual);
             let is_apart = || {
                 seen.hits.ratio(symptom) >= 0.5
-                    || wilson::contrast(counts, rest.counts(symptom)) > APART
+                    || wilson::contrast(counts(&seen), rest.counts(symptom)) > APART
             };
-            let is_outlier = seen.hits.with(symptom) >= FEWEST && evidence > LIKELY && is_apart();
-            is_outlier.then_some((evidence, seen.hits))
+            (stands_out(&seen, usual) && is_apart())
+                .then(|| (wilson::evidence(counts(&seen), usual), seen.hits))
         });
         let found = found.into_iter().flatten();
         found.max_by(|one, other| one.0.total_cmp(&other.0))
@@ -133,10 +144,8 @@ impl Examination<'_> {
         };
         let mut peers: Vec<_> = self.peers.iter().copied().filter(is_like).collect();
         let size = |peer: &Record| peer.window().with(symptom) + peer.long().with(symptom) / 20.0;
-        peers.sort_by(|one, other| {
-            let by_size = size(other).total_cmp(&size(one));
-            other.stood_out.cmp(&one.stood_out).then(by_size)
-        });
+        // The bits of positive numbers have their order.
+        peers.sort_by_cached_key(|peer| Reverse((peer.stood_out, size(peer).to_bits())));
         // Outliers that have left are still in the longest horizon.
         let known = peers.iter().filter(|peer| peer.stood_out).count();
         peers.truncate(known + 2);
