@@ -9,6 +9,7 @@ mod early;
 mod findings;
 mod judgement;
 mod latency;
+mod memory;
 mod recent;
 mod trial;
 mod votes;
@@ -24,10 +25,10 @@ use crate::evidence::{Repeats, Retraction, Side, Sides};
 use crate::finding::Check;
 use crate::samples::{Histogram, Sample, Sum, Window};
 use crate::wilson;
-use background::Background;
 pub use baseline::Baseline;
 pub use judgement::{Assessment, Confidence, Judgement};
 pub use latency::{LatencyCheck, Percentiles};
+use memory::Memory;
 pub use recent::Recent;
 use trial::{Allowed, Trial};
 pub use trial::{StepEvidence, TrialCheck, TrialSpan};
@@ -43,13 +44,7 @@ pub struct Judge {
     settings: Settings,
     candidate: Window,
     stable: Window,
-    /// What the stable version did while it last had traffic.
-    stable_before: Option<Sum>,
-    /// Its latencies then.
-    usual_latency: Histogram,
-    /// Both as they were before a probe or a test, which may have met the stable version during a fault of both.
-    before_probe: Option<(Option<Sum>, Histogram)>,
-    background: Background,
+    memory: Memory,
     /// When the share last changed by a step, which is where windows begin, and when it last changed at all.
     stepped: Moment,
     moved: Moment,
@@ -79,10 +74,7 @@ impl Judge {
         Self {
             candidate: window(),
             stable: window(),
-            stable_before: None,
-            usual_latency: Histogram::default(),
-            before_probe: None,
-            background: Background::default(),
+            memory: Memory::default(),
             stepped: Moment::default(),
             moved: Moment::default(),
             trial: Trial::new(settings.guards.ask_after),
@@ -122,21 +114,25 @@ impl Judge {
         self.judged = Some(judged);
     }
 
-    /// Goes on with the evidence that an earlier run had for the candidate's step.
-    pub(crate) const fn resume(&mut self, step: &StepEvidence) {
-        self.trial.resume(step);
+    /// Goes on with what a release has stored: the evidence of its step, its idle stable version and its baseline.
+    pub(crate) fn resume(
+        &mut self,
+        step: Option<&StepEvidence>,
+        stable: Option<Sum>,
+        baseline: Option<&Baseline>,
+    ) {
+        if let Some(step) = step {
+            self.trial.resume(step);
+        }
+        self.memory = Memory::restore(stable, baseline);
     }
 
-    /// What an earlier run knew of a stable version without traffic.
-    pub(crate) fn remember_stable(&mut self, before: Option<Sum>) {
-        self.background = Background::of(&before.unwrap_or_default());
-        self.stable_before = before;
-    }
-
-    /// What an earlier run knew of the last good step.
-    pub(crate) fn remember(&mut self, baseline: &Baseline) {
-        self.background = Background::of(&baseline.stable);
-        self.usual_latency = baseline.latency.clone();
+    /// Takes other settings. The windows start empty, and the stable version stays known.
+    pub(crate) fn reconfigure(&mut self, settings: Settings) {
+        *self = Self {
+            memory: std::mem::take(&mut self.memory),
+            ..Self::new(settings)
+        };
     }
 
     /// The share changed after the tick that ended at `at`.
@@ -145,16 +141,14 @@ impl Judge {
         if is_step {
             self.stepped = at;
         }
-        if self.before_probe.is_none()
-            && self.stable.sum(at, self.settings.evidence.short).requests == 0
-        {
-            self.before_probe = Some((self.stable_before, self.usual_latency.clone()));
+        if self.stable.sum(at, self.settings.evidence.short).requests == 0 {
+            self.memory.begin_probe();
         }
     }
 
     /// Whether the stable version has a steady background of errors.
     pub(crate) fn has_background(&self) -> bool {
-        self.background.limits(&self.settings).is_some()
+        self.memory.background.limits(&self.settings).is_some()
     }
 
     /// A span before `at`, cut off at the last step. Before it the versions had other shares, so that a fault of both
@@ -165,12 +159,7 @@ impl Judge {
 
     /// Forgets all evidence, so that a candidate starts again without its past.
     pub fn forget(&mut self) {
-        *self = Self {
-            stable_before: self.stable_before,
-            before_probe: self.before_probe.take(),
-            background: self.background,
-            ..Self::new(self.settings.clone())
-        };
+        self.reconfigure(self.settings.clone());
     }
 
     /// Takes the samples of both versions for one tick. Call it every interval, with
@@ -234,7 +223,7 @@ impl Judge {
             .is_none_or(|last| at.since(last) >= self.settings.evidence.judge);
         if due {
             self.judged = Some(at);
-            self.trial.close(at);
+            self.trial.close(at, self.stable_has_fault(at));
             return Some(self.judge(at, trial, repeats));
         }
         // Between two judging ticks only an outage counts.
@@ -247,19 +236,7 @@ impl Judge {
         trial: TrialSpan,
         repeats: &dyn Fn(Moment) -> Repeats,
     ) -> Judgement {
-        let stable = self.stable.sum(at, self.settings.evidence.longest);
-        let has_traffic = self.stable.sum(at, self.settings.evidence.short).requests > 0;
-        // One that was out will be repaired, and then it is no longer like this.
-        let is_out = stable.errors.saturating_mul(10) > stable.requests;
-        if has_traffic && !is_out && stable.requests >= self.settings.guards.min_requests {
-            self.stable_before = Some(stable);
-        }
-        let evidence = self.settings.evidence;
-        let [window, new] = [evidence.window, evidence.judge].map(|span| self.stable.sum(at, span));
-        if stable.requests == 0 {
-            self.forget_probe(at);
-        }
-        self.background.observe(&window, &new, &self.settings);
+        self.remember_stable(at);
         let mut judgement = self.account(at, self.out);
         let (short, grown) = self.short(at);
         let latency = self.latency(at, judgement.span, short);
@@ -283,6 +260,31 @@ impl Judge {
         judgement.trial = Some(account);
         let findings = self.findings(&judgement);
         judgement.assessed(findings, self.settings.guards.idle_stable)
+    }
+
+    fn remember_stable(&mut self, at: Moment) {
+        let evidence = self.settings.evidence;
+        let spans = [
+            evidence.longest,
+            evidence.window,
+            evidence.short,
+            evidence.judge,
+        ];
+        let [long, window, short, new] = spans.map(|span| self.stable.sum(at, span));
+        // One that was out will be repaired, and then it is no longer like this.
+        let is_out = long.errors.saturating_mul(10) > long.requests;
+        if long.requests == 0 {
+            self.memory
+                .forget_probe(&self.candidate.sum(at, evidence.longest));
+        } else if short.requests > 0
+            && !is_out
+            && long.requests >= self.settings.guards.min_requests
+        {
+            self.memory.last.sum = Some(long);
+        }
+        self.memory
+            .background
+            .observe(&window, &new, &self.settings);
     }
 
     /// A judgement with the windows' counts, before any trigger is checked.
@@ -342,7 +344,9 @@ impl Judge {
         if judgement.stable.requests == 0 {
             // Traffic changes over time, so only a large difference from the past counts.
             let before = self
-                .stable_before
+                .memory
+                .last
+                .sum
                 .filter(|_| self.settings.checks(Check::Baseline))?;
             return drift::check(settings, &candidate, &before).filter(|check| check.above);
         }
@@ -368,6 +372,7 @@ impl Judge {
         let [own, stable] =
             [&self.candidate, &self.stable].map(|window| window.sum(at, step).error_counts());
         let background = self
+            .memory
             .background
             .limits(&self.settings)
             .filter(|_| !is_lower(stable, own));

@@ -15,8 +15,6 @@ use crate::tick::{Side, Sides, TickRows};
 
 const MOST_PARTS: usize = 4096;
 const MOST_UNITS: usize = 512;
-/// The most findings of one judgement.
-const SHOWN: usize = 8;
 /// Counts fade with the window only beyond this many requests of the candidate, so that a rare part keeps them.
 const KEPT: f64 = 2000.0;
 /// A route's shapes are kept across steps while they are fewer than this.
@@ -207,14 +205,7 @@ impl Parts {
                 .filter(|finding| finding.level > Level::Hold);
             fired.for_each(|finding| finding.level = Level::Test);
         }
-        findings.retain(|finding| settings.checks(finding.check));
         findings
-    }
-
-    /// Cuts findings to the number that a judgement shows.
-    pub(crate) fn cut(findings: &mut Vec<Finding>) {
-        findings.sort_by_key(|finding| std::cmp::Reverse(finding.level));
-        findings.truncate(SHOWN);
     }
 
     /// The recent requests of a version, without those of its three heaviest users.

@@ -50,6 +50,9 @@ pub(super) struct Routes {
 #[derive(Debug, Clone, Default)]
 struct Route {
     hits: Sides<[Hits; 2]>,
+    /// The candidate's longer counts if it had always fared as the stable version did at the time. The version with fewer
+    /// requests keeps a fault of both for longer.
+    expected: Hits,
     /// When the candidate last had each symptom.
     last_hits: BTreeMap<Symptom, Moment>,
 }
@@ -61,7 +64,7 @@ impl Routes {
         is_compared: impl Fn(Side, &Row) -> bool,
     ) {
         self.fade(tick.now, tick.settings);
-        for side in Side::BOTH {
+        for side in [Side::Stable, Side::Candidate] {
             for row in tick.rows[side] {
                 if !self.routes.contains_key(&row.route) && self.routes.len() < MOST.0 {
                     self.routes.insert(row.route.clone(), Route::default());
@@ -70,14 +73,7 @@ impl Routes {
                     continue;
                 };
                 if is_compared(side, row) {
-                    let hits = Hits::of(row).warming(tick.is_warming(side));
-                    route.hits[side] = route.hits[side].map(|sum| sum + hits);
-                    let symptoms = Symptom::ALL.into_iter();
-                    let symptoms = symptoms
-                        .filter(|symptom| side == Side::Candidate && hits.with(*symptom) > 0.0);
-                    route
-                        .last_hits
-                        .extend(symptoms.map(|symptom| (symptom, tick.now)));
+                    route.add(side, Hits::of(row).warming(tick.is_warming(side)), tick.now);
                 }
             }
         }
@@ -92,10 +88,13 @@ impl Routes {
         let [_, quickly, _] = fading(evidence, elapsed);
         let slowly = (-elapsed.as_secs_f64() / FORGOTTEN.as_secs_f64()).exp();
         self.routes.retain(|_, route| {
-            for side in Side::BOTH {
-                for (hits, kept) in route.hits[side].iter_mut().zip(KEPT) {
-                    *hits = *hits * (kept / hits.requests).max(quickly).min(slowly);
-                }
+            let Sides { candidate, stable } = &mut route.hits;
+            let both = candidate
+                .iter_mut()
+                .zip(KEPT)
+                .chain(stable.iter_mut().zip(KEPT));
+            for (hits, kept) in both.chain([(&mut route.expected, KEPT[1])]) {
+                *hits = *hits * (kept / hits.requests).max(quickly).min(slowly);
             }
             let requests = route.hits.candidate[1].requests + route.hits.stable[1].requests;
             requests > 0.1
@@ -134,12 +133,24 @@ impl Routes {
 
     pub(super) fn forget_candidate(&mut self) {
         for route in self.routes.values_mut() {
-            route.hits.candidate = Default::default();
+            (route.hits.candidate, route.expected) = Default::default();
         }
     }
 }
 
 impl Route {
+    fn add(&mut self, side: Side, hits: Hits, now: Moment) {
+        self.hits[side] = self.hits[side].map(|sum| sum + hits);
+        if side == Side::Stable {
+            return;
+        }
+        let [stable, _] = self.hits.stable;
+        self.expected = self.expected + stable * (hits.requests / stable.requests.max(1.0));
+        let symptoms = Symptom::ALL.into_iter().filter(|it| hits.with(*it) > 0.0);
+        self.last_hits
+            .extend(symptoms.map(|symptom| (symptom, now)));
+    }
+
     fn check(
         &self,
         name: &str,
@@ -156,7 +167,9 @@ impl Route {
         let worse = symptoms.find_map(|symptom| {
             let is_worse = |hits: &Hits| is_worse(hits, &stable, symptom, budget, settings);
             let has_healed = || is_lower(newest.counts(symptom), long.counts(symptom));
-            let found = Some(long).filter(|it| is_worse(it) && !has_healed());
+            let times = settings.guards.relative.times;
+            let was_shared = long.with(symptom) <= times * self.expected.with(symptom);
+            let found = Some(long).filter(|it| is_worse(it) && !was_shared && !has_healed());
             let found = found.or_else(|| Some(newest).filter(is_worse))?;
             // The row of the other routes is a different mix in each report.
             (!name.is_empty()).then_some((symptom, found))
@@ -193,6 +206,8 @@ fn is_worse(
     }
     // A few requests of each version are enough for a route that was always good, and is always bad.
     let has_turned = usual.0 == 0 && is_lower(usual, own);
+    let lately = stable[0].counts(symptom);
     wilson::evidence(own, tolerated) > budget
+        && (lately.0 < FEWEST || wilson::contrast(own, lately) > budget)
         && (has_turned || wilson::contrast(own, usual) > budget)
 }

@@ -1,9 +1,10 @@
 //! Completes a judgement with the findings that need more than the totals, and with what operators and tests have settled.
 
+use std::cmp::Reverse;
+
 use ombre_plan::share::Share;
 
 use super::{Member, Proposal};
-use crate::checks::Parts;
 use crate::duration::Moment;
 use crate::evidence::Sides;
 use crate::finding::{Check, Finding, Level, MeasureKind, Reference, Scope};
@@ -12,6 +13,8 @@ use crate::machine::{Evidence, Phase, PhaseName, TestVerdict};
 
 /// A user or route is tested when this much more of its requests is affected. A milder fault would take too long to show.
 const BROKEN: f64 = 0.25;
+/// The most findings about parts of the traffic in one judgement.
+const SHOWN: usize = 8;
 
 impl Member {
     pub(super) fn add_findings(&self, mut judgement: Judgement) -> Judgement {
@@ -21,23 +24,14 @@ impl Member {
         let mut findings =
             breakdown.map_or_else(Vec::new, |found| found.findings(settings.limits.latency));
         for finding in &mut findings {
-            let may_be_broken = match finding.measure.kind() {
-                MeasureKind::Failed | MeasureKind::Unfinished => true,
-                MeasureKind::Refused => settings.drift.is_some(),
-                _ => false,
-            };
-            // A fault that has ended by itself would make any test succeed.
-            let since = judgement.at.before(settings.evidence.short);
-            if may_be_broken
-                && self.stage.last_hit(finding) > since
-                && finding.candidate.ratio() - finding.reference.ratio() > BROKEN
-            {
+            if self.is_worth_a_test(finding, judgement.at) {
                 finding.level = Level::Test;
             }
         }
         let mut more = self.differences(judgement.at);
         more.retain(|finding| !self.is_settled(finding));
-        Parts::cut(&mut more);
+        more.sort_by_key(|finding| Reverse(finding.level));
+        more.truncate(SHOWN);
         findings.retain(|finding| {
             !self.is_settled(finding) && !self.is_background(finding, &judgement)
         });
@@ -57,6 +51,24 @@ impl Member {
             }
         }
         judgement.extended(findings, settings.limits.errors)
+    }
+
+    /// Whether a user or route is broken now, and the rest of the traffic is not.
+    fn is_worth_a_test(&self, finding: &Finding, now: Moment) -> bool {
+        let (settings, measure) = (&self.spec.settings, finding.measure.kind());
+        let may_be_broken = match measure {
+            MeasureKind::Failed | MeasureKind::Unfinished => true,
+            MeasureKind::Refused => settings.drift.is_some(),
+            _ => false,
+        };
+        let own = finding.candidate;
+        // A fault that ends by itself makes any test succeed. Those of a whole service do so all the time.
+        let goes_on = self.stage.last_hit(finding) > now.before(settings.evidence.short);
+        let whole = || measure.count(&self.judge.candidate_lately(now, own.trials));
+        may_be_broken
+            && goes_on
+            && own.ratio() - finding.reference.ratio() > BROKEN
+            && (matches!(finding.scope, Scope::User(_)) || own.ratio() > 2.0 * whole().ratio())
     }
 
     /// Whether a user's errors may be those that everybody has. Reports name a user who is not among the four busiest only

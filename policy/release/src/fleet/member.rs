@@ -54,13 +54,8 @@ impl Member {
     pub(super) fn new(release: Release, spec: ReleaseSpec, now: Moment) -> Self {
         let mut judge = Judge::new(spec.settings.clone());
         let step = release.evidence.as_ref();
-        if let Some(step) = step.filter(|step| now.since(step.at) <= OLDEST_EVIDENCE) {
-            judge.resume(step);
-        }
-        judge.remember_stable(release.stable_before);
-        if let Some(baseline) = &release.baseline {
-            judge.remember(baseline);
-        }
+        let step = step.filter(|step| now.since(step.at) <= OLDEST_EVIDENCE);
+        judge.resume(step, release.stable_before, release.baseline.as_ref());
         let mut member = Self {
             attempt: spec.attempt.clone(),
             release,

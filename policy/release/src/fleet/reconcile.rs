@@ -242,10 +242,16 @@ impl Member {
             || spec.candidate_cluster != known.candidate_cluster
             || spec.stable_cluster != known.stable_cluster
         {
-            self.judge = Judge::new(spec.settings.clone());
+            let has_same_limit = spec.settings.limits.latency == known.settings.limits.latency;
+            if has_same_limit && spec.stable_cluster == known.stable_cluster {
+                self.judge.reconfigure(spec.settings.clone());
+            } else {
+                self.judge = Judge::new(spec.settings.clone());
+            }
             self.whole = Judge::of_outages(&spec.settings);
             self.stage.forget_candidate();
             self.critical = CriticalRoutes::default();
+            self.begin_parts();
         }
         // A build that is not named any more is still known: the next one may be another.
         let known_build = self.attempt.build_id.take();

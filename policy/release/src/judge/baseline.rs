@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Judge;
 use crate::checks::{Budget, Profile};
 use crate::duration::{Millis, Moment};
-use crate::finding::{Check, Count, Finding, Level, Measure, MeasureKind, Reference};
+use crate::finding::{Check, Count, Finding, Level, Measure, Reference};
 use crate::samples::{Histogram, Sum};
 use crate::schema::Percent;
 use crate::triggers::drift::{self, NOTICEABLE};
@@ -104,34 +104,6 @@ impl Judge {
             against: Reference::Baseline,
             ..finding
         })
-    }
-
-    /// Returns to what was known of the idle stable version before a probe, once the candidate is as good as that again.
-    /// Otherwise a past fault of both versions would excuse the candidate for ever.
-    pub(super) fn forget_probe(&mut self, at: Moment) {
-        let Some((before, _)) = &self.before_probe else {
-            return;
-        };
-        let (before, now) = (
-            before.unwrap_or_default(),
-            self.candidate.sum(at, self.settings.evidence.longest),
-        );
-        let is_usual = |kind: MeasureKind| {
-            kind.count(&now).ratio() <= kind.count(&before).ratio() + 2.5 * NOTICEABLE
-        };
-        let has_healed = [
-            MeasureKind::Failed,
-            MeasureKind::Above,
-            MeasureKind::Refused,
-        ]
-        .into_iter()
-        .all(is_usual);
-        if let Some(known) = self
-            .before_probe
-            .take_if(|_| has_healed && now.requests > 0)
-        {
-            (self.stable_before, self.usual_latency) = known;
-        }
     }
 
     /// Whether a ratio exceeds `least` in each of the newest three thirds of `span`: a fault that has ended by itself

@@ -22,14 +22,14 @@ impl Judge {
         let longer = longer.map(|span| (span, self.candidate.sum(at, span)));
         let spans = std::iter::once((judgement.span, judgement.candidate)).chain(longer);
         let spans: Vec<_> = spans.collect();
-        let background = self.background.limits(&self.settings);
+        let background = self.memory.background.limits(&self.settings);
         let limits = RatioLimits {
-            errors: background.map_or(self.settings.limits.errors, |(limit, _)| limit),
+            errors: self.error_limit(),
             slow,
             ..self.settings.limits
         };
         let stable = self.stable.sum(at, evidence.longest);
-        let stable = background.map_or(stable, |_| self.background.in_place_of(stable));
+        let stable = background.map_or(stable, |_| self.memory.background.in_place_of(stable));
         let without = |repeats: Repeats| {
             let spans = spans.iter().map(|(span, sum)| {
                 let length = span.as_secs_f64() / evidence.window.as_secs_f64();

@@ -6,6 +6,7 @@ use crate::evidence::Sides;
 use crate::samples::{Sum, Window};
 use crate::triggers::relative;
 use crate::triggers::relative::{ComparedRatios, Comparison, VersionSums};
+use crate::wilson;
 
 /// So many of the stable version's newest answers show whether it has just failed.
 const NEWEST: u64 = 3;
@@ -43,17 +44,17 @@ impl Judge {
         };
         let step = self.of_step(at, longest);
         let candidate = sums(&self.candidate, &since.candidate, step);
-        let is_thin = self.stable.sum(at, step).requests < self.settings.guards.min_requests;
+        let in_step = self.stable.sum(at, step).requests;
+        let is_thin = in_step < self.settings.guards.min_requests;
         // A version without traffic in this step is probed, whatever it did before.
-        let is_idle =
-            self.stable.sum(at, step).requests == 0 && step >= self.settings.evidence.short;
+        let is_idle = in_step == 0 && step >= self.settings.evidence.short;
         let stable_span = if is_thin && !is_idle { longest } else { step };
         let by = (&self.settings.guards, &self.settings.limits);
         let compare = |stable| relative::compare(compared, by, &candidate, &stable);
         let mut comparison = compare(sums(&self.stable, &since.stable, stable_span));
         // One without traffic is taken for what it was, not for faultless.
         if comparison == Comparison::Thin
-            && let Some(before) = self.stable_before
+            && let Some(before) = self.memory.last.sum
         {
             let (same, long) = (before, before);
             comparison = compare(VersionSums { same, long }).max(Comparison::Thin);
@@ -73,6 +74,19 @@ impl Judge {
             .stable
             .grown(at, evidence.interval, evidence.window, NEWEST);
         newest.requests >= NEWEST && newest.errors.saturating_mul(2) >= newest.requests
+    }
+
+    /// Whether the stable version surely exceeds a limit in the window.
+    pub(super) fn stable_has_fault(&self, at: Moment) -> bool {
+        let stable = self.stable.sum(at, self.settings.evidence.window);
+        wilson::lower(stable.errors, stable.requests) > self.error_limit()
+            || wilson::lower(stable.slow, stable.timed) > self.settings.limits.slow
+    }
+
+    /// The policy's limit, or the higher one over a background.
+    pub(super) fn error_limit(&self) -> f64 {
+        let background = self.memory.background.limits(&self.settings);
+        background.map_or(self.settings.limits.errors, |(limit, _)| limit)
     }
 
     /// Compares both versions over all ticks of an outage but the last, plus what was counted since.

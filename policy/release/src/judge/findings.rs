@@ -44,7 +44,7 @@ impl Judge {
             is_out.then(|| failed(Check::Outage, judgement)),
             errors.then(|| failed(Check::Sustained, judgement)),
             slow.then(|| self.slow(Check::Sustained, judgement)),
-            scores.then(|| failed(Check::Score, judgement)),
+            scores.then(|| self.scored(judgement)),
             drift.map(|drift| differs(Check::Drift, drift, judgement)),
             slower.map(|slower| differs(Check::Latency, slower, judgement)),
         ]
@@ -92,8 +92,18 @@ impl Judge {
     fn score_lasts(&self, judgement: &Judgement) -> Option<Finding> {
         (self.runs.score >= self.settings.score.as_ref()?.ticks).then(|| {
             let comparison = self.compare(judgement.at, self.settings.evidence.short, BOTH);
-            failed(Check::Score, judgement).fired(comparison)
+            self.scored(judgement).fired(comparison)
         })
+    }
+
+    /// The score mixes errors and latency. Its finding counts the more frequent of the two.
+    fn scored(&self, judgement: &Judgement) -> Finding {
+        let candidate = &judgement.candidate;
+        if candidate.slow > candidate.errors {
+            self.slow(Check::Score, judgement)
+        } else {
+            failed(Check::Score, judgement)
+        }
     }
 
     /// This check is a comparison itself, if only with the past of an idle stable version.

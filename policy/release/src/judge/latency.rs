@@ -64,7 +64,7 @@ impl Judge {
         let limits = &self.settings.limits;
         let is_idle = self.stable.sum(at, span).requests == 0;
         let usual = if is_idle {
-            &self.usual_latency
+            &self.memory.last.latency
         } else {
             &stable
         };
@@ -81,7 +81,7 @@ impl Judge {
             over_limit: over.is_some(),
         };
         if stable.total() >= self.settings.guards.min_requests {
-            self.usual_latency = stable;
+            self.memory.last.latency = stable;
         }
         check
     }
@@ -90,7 +90,7 @@ impl Judge {
     pub(super) fn stable_usually(&self, at: Moment) -> Sum {
         let long = self.stable.sum(at, self.settings.evidence.longest);
         let is_thin = long.requests < self.settings.guards.min_requests;
-        self.stable_before.filter(|_| is_thin).unwrap_or(long)
+        self.memory.last.sum.filter(|_| is_thin).unwrap_or(long)
     }
 
     /// The fraction of slow requests from which the candidate breaches the limit, and the one that it must stay below to

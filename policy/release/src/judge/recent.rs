@@ -74,6 +74,15 @@ impl Judge {
         self.both(at, span)
     }
 
+    /// The candidate's newest ticks that hold so many requests.
+    pub(crate) fn candidate_lately(&self, at: Moment, requests: u64) -> Sum {
+        let evidence = &self.settings.evidence;
+        let (_, sum) = self
+            .candidate
+            .grown(at, evidence.short, evidence.longest, requests);
+        sum
+    }
+
     fn both(&self, at: Moment, span: Millis) -> Sides<Sum> {
         Sides {
             candidate: self.candidate.sum(at, span),
@@ -93,7 +102,7 @@ impl Judge {
             newest_candidate: self.candidate.sum(at, newest),
             newest_stable: self.stable.sum(at, newest),
             stable_lately: self.stable.sum(at, evidence.short.min(span)),
-            stable_before: self.stable_before,
+            stable_before: self.memory.last.sum,
             step: self.trial.step(),
         }
     }

@@ -76,6 +76,8 @@ pub(super) struct Trial {
     closed: VecDeque<(Moment, Sum)>,
     /// The counts since `since` that are older than `keep`.
     older: Sum,
+    /// The counts since `since` from times at which the stable version had a fault.
+    disturbed: Sum,
     since: Moment,
 }
 
@@ -118,7 +120,10 @@ impl Trial {
     }
 
     /// Closes the counts since the last judgement.
-    pub(super) fn close(&mut self, at: Moment) {
+    pub(super) fn close(&mut self, at: Moment, is_disturbed: bool) {
+        if is_disturbed {
+            self.disturbed.merge(&self.open);
+        }
         self.closed.push_back((at, std::mem::take(&mut self.open)));
         let oldest = at.before(self.keep);
         let is_old = |(ended, _): &mut (Moment, Sum)| *ended <= oldest;
@@ -140,13 +145,13 @@ impl Trial {
     ) -> TrialCheck {
         if span.since > self.since {
             self.since = span.since;
-            self.older = Sum::default();
+            (self.older, self.disturbed) = Default::default();
         }
         let mut sum = Sum::default();
         let mut reach = span.base;
         for (at, part) in self.closed.iter().rev() {
             if *at <= span.since {
-                return check(&sum, allowed);
+                return self.check_step(&sum, allowed);
             }
             if now.since(*at) >= reach {
                 let account = check(&sum, allowed);
@@ -158,7 +163,17 @@ impl Trial {
             sum.merge(part);
         }
         sum.merge(&self.older);
-        check(&sum, allowed)
+        self.check_step(&sum, allowed)
+    }
+
+    /// A step may be proved by its undisturbed time alone. At low traffic, faults of both versions would otherwise come
+    /// faster than good requests make up for them.
+    fn check_step(&self, sum: &Sum, allowed: &Allowed) -> TrialCheck {
+        let mut undisturbed = *sum;
+        undisturbed.shrink(&self.disturbed, &Sum::default());
+        Some(check(&undisturbed, allowed))
+            .filter(|account| account.confidence == Confidence::Clear)
+            .unwrap_or_else(|| check(sum, allowed))
     }
 }
 

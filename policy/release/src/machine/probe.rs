@@ -1,14 +1,16 @@
-//! A candidate that has all users fails, and nothing shows whether the stable version would too. Its way back then waits
-//! at the first step until the two can be compared.
+//! A candidate fails, and too little shows whether the stable version would too: it has no users, or the difference may be
+//! chance. The fail-back then waits at its first step until the two can be compared.
+
+use ombre_plan::share::Share;
 
 use super::Step;
 use super::action::Action;
 use super::doubt::Probe;
 use super::phase::Phase;
-use super::receiver::{ANSWERS, LONGEST_PROBE, PROBE_AGAIN, WORSE};
+use super::receiver::{ANSWERS, ENOUGH, LONGEST_PROBE, NEARLY_ALL, PROBE_AGAIN, WORSE};
 use super::test::LONGEST_TEST;
 use crate::duration::Millis;
-use crate::finding::{Check, Finding, MeasureKind, deciding};
+use crate::finding::{Check, Finding, Level, Measure, MeasureKind, deciding};
 use crate::ppm::Ppm;
 use crate::triggers::relative::is_lower;
 use crate::wilson;
@@ -20,23 +22,29 @@ const SHARED: u64 = 10;
 /// A fault that ends with a probe and is back within this time comes with the candidate's load.
 const RELAPSE: Millis = Millis::from_secs(180);
 
+/// What a probe has shown of a fault.
+enum Verdict {
+    Own,
+    Ended,
+    /// The stable version has it too, or was not shown to be better in time. With the candidate's ratio.
+    Shared(f64),
+}
+
 impl Step<'_> {
     pub(super) fn begin_probe(&mut self) {
-        let ended = self.release.probe.and_then(|probe| probe.ended);
-        let is_relapse = ended.is_some_and(|ended| self.context.now.since(ended) < RELAPSE);
-        let findings = self.evidence.findings;
-        let is_counted = |finding: &&Finding| {
-            matches!(
+        let is_relapse = |finding: &Finding| {
+            let probe = self.release.probe;
+            let probe = probe.filter(|probe| probe.measure == finding.measure.kind());
+            let ended = probe.and_then(|probe| probe.ended);
+            ended.is_some_and(|ended| self.context.now.since(ended) < RELAPSE)
+        };
+        let finding = deciding(self.evidence.findings).filter(|finding| {
+            let is_counted = matches!(
                 finding.check,
-                Check::Outage | Check::Sustained | Check::Drift | Check::Latency
-            )
-        };
-        // The score mixes errors and latency, so the finding beside it says which to compare.
-        let finding = match deciding(findings) {
-            Some(score) if score.check == Check::Score => findings.iter().find(is_counted),
-            finding => finding.filter(is_counted),
-        };
-        let finding = finding.filter(|_| self.evidence.may_test && !is_relapse);
+                Check::Outage | Check::Sustained | Check::Drift | Check::Latency | Check::Score
+            );
+            is_counted && self.evidence.may_test && !is_relapse(finding)
+        });
         self.release.probe = finding.map(|finding| Probe {
             measure: finding.measure.kind(),
             before: finding.candidate,
@@ -44,12 +52,21 @@ impl Step<'_> {
         });
     }
 
+    /// Whether errors of both versions may have hit the candidate first by chance.
+    pub(super) fn may_be_chance(&self) -> bool {
+        deciding(self.evidence.findings).is_some_and(|finding| {
+            finding.measure == Measure::Failed
+                && finding.reference.trials >= self.context.policy.guards.min_requests
+                && wilson::contrast(finding.candidate.pair(), finding.reference.pair()) < CERTAIN
+        })
+    }
+
     /// Whether the way back may go beyond its first step.
     pub(super) fn is_attributed(&self) -> bool {
         self.release.probe.is_none_or(|probe| probe.ended.is_some())
     }
 
-    /// Compares both versions since the last move. Gives the candidate its share again unless the fault is its own.
+    /// Gives the candidate its share again unless the fault is its own.
     pub(super) fn watch_probe(&mut self) {
         let Some(probe) = self.release.probe.filter(|probe| probe.ended.is_none()) else {
             return;
@@ -70,58 +87,72 @@ impl Step<'_> {
             } => (since, cause, origin.first_share(), origin.resume_to),
             _ => return self.release.probe = None,
         };
-        let (now, moved) = (self.context.now, &self.evidence.since_move);
-        let (own, stable) = (
-            probe.measure.count(&moved.candidate),
-            probe.measure.count(&moved.stable),
-        );
-        let candidate = if own.trials < ANSWERS {
-            probe.before
-        } else {
-            own
-        };
-        let is_late = now.since(since) >= LONGEST_TEST;
-        let is_own = wilson::contrast(candidate.pair(), stable.pair()) > CERTAIN
+        let now = self.context.now;
+        match self.probe_verdict(&probe, share, now.since(since)) {
+            None => {}
+            Some(Verdict::Own) => self.release.probe = None,
+            Some(Verdict::Ended) => {
+                self.release.probe = Some(Probe {
+                    ended: Some(now),
+                    ..probe
+                });
+                self.actions.push(Action::ForgetEvidence);
+                self.suspect(share, resume_to);
+            }
+            Some(Verdict::Shared(ratio)) => {
+                // Slow or refused requests of both versions are how the service is now.
+                let fails = probe.measure == MeasureKind::Failed;
+                if fails {
+                    self.ask_for_stable(cause);
+                }
+                self.stable_failed(PROBE_AGAIN);
+                if let Some(failed) = &mut self.release.stable_failed {
+                    // Chance alone must not start the next probe.
+                    let ratio = if fails { (2.0 * ratio).min(0.5) } else { WORSE };
+                    failed.failure_rate = failed.failure_rate.max(Ppm::new((ratio * 1e6) as u64));
+                }
+                self.release.probe = None;
+                self.suspect(share, resume_to);
+            }
+        }
+    }
+
+    /// Compares both versions since the move away from `share`.
+    fn probe_verdict(&self, probe: &Probe, share: Share, lasted: Millis) -> Option<Verdict> {
+        let (moved, guards) = (&self.evidence.since_move, &self.context.policy.guards);
+        let own = probe.measure.count(&moved.candidate);
+        let stable = probe.measure.count(&moved.stable);
+        // A fault of both may end during the probe, so earlier requests count only once the candidate has no users left.
+        let has_left = own.trials == 0 && stable.trials >= ENOUGH;
+        let candidate = if has_left { probe.before } else { own };
+        let is_better = is_lower(stable.pair(), own.pair());
+
+        let is_opposite =
+            stable.hits == 0 && own.hits == own.trials && own.trials.min(stable.trials) >= ANSWERS;
+        let is_unreached = stable.trials == 0 && own.trials >= ENOUGH && lasted >= LONGEST_PROBE;
+        // Where the trigger has compared both versions, it is enough that the stable one stays well.
+        let is_confirmed = share < NEARLY_ALL && stable.hits == 0 && stable.trials >= ENOUGH;
+        let is_late = lasted >= LONGEST_TEST;
+        let mut findings = self.evidence.findings.iter();
+        let goes_on = findings.any(|finding| finding.level >= Level::Suspect);
+        if wilson::contrast(candidate.pair(), stable.pair()) > CERTAIN
             || probe.measure == MeasureKind::Above && self.evidence.is_slower
-            || stable.hits == 0 && stable.trials >= ANSWERS && candidate.hits == candidate.trials
-            || stable.trials < ANSWERS && now.since(since) >= LONGEST_PROBE
-            || is_late && stable.hits == 0 && own.hits > 0;
-        let guards = &self.context.policy.guards;
+            || is_opposite
+            || is_unreached
+            || is_confirmed
+            || is_late && goes_on && (stable.hits == 0 || is_better)
+        {
+            return Some(Verdict::Own);
+        }
+        if wilson::contrast(probe.before.pair(), own.pair()) > CERTAIN
+            && own.ratio() < probe.before.ratio() / 4.0
+            && !is_better
+        {
+            return Some(Verdict::Ended);
+        }
         let is_shared = stable.hits >= SHARED
             && stable.trials >= guards.min_requests
             && guards.relative.times * stable.ratio() >= candidate.ratio();
-        let has_ended = wilson::contrast(probe.before.pair(), own.pair()) > CERTAIN
-            && own.ratio() < probe.before.ratio() / 4.0
-            && !is_lower(stable.pair(), own.pair());
-        if is_own {
-            self.release.probe = None;
-        } else if has_ended {
-            self.release.probe = Some(Probe {
-                ended: Some(now),
-                ..probe
-            });
-            self.actions.push(Action::ForgetEvidence);
-            self.suspect(share, resume_to);
-        } else if is_shared || is_late {
-            // Slow or refused requests of both versions are how the service is now.
-            let fails = probe.measure == MeasureKind::Failed;
-            if fails {
-                self.ask_for_stable(cause);
-            }
-            self.stable_failed(PROBE_AGAIN);
-            if let Some(failed) = &mut self.release.stable_failed {
-                // Chance alone must not start the next probe.
-                let ratio = if fails {
-                    2.0 * candidate.ratio()
-                } else {
-                    WORSE
-                };
-                failed.failure_rate = failed
-                    .failure_rate
-                    .max(Ppm::new((ratio.min(0.5) * 1e6) as u64));
-            }
-            self.release.probe = None;
-            self.suspect(share, resume_to);
-        }
+        (is_shared || is_late).then_some(Verdict::Shared(candidate.ratio()))
     }
 }

@@ -17,7 +17,7 @@ use crate::triggers::relative::is_lower;
 use crate::wilson;
 
 /// From this share on, the stable version may have had no traffic to be judged by.
-const NEARLY_ALL: Share = Share::whole_percent(90);
+pub(super) const NEARLY_ALL: Share = Share::whole_percent(90);
 /// So many answers of a version end its probe.
 pub(super) const ANSWERS: u64 = 5;
 /// A probe takes a part of the traffic that brings these answers in about a second: at least 1 %, at most half.
@@ -40,8 +40,19 @@ impl Step<'_> {
     /// Fails back: at once, in steps, or after a probe.
     pub(super) fn move_to_stable(&mut self, cause: Cause) {
         let share = self.release.phase.share();
-        let is_idle = self.context.recent.stable.requests < ANSWERS;
-        if !is_idle || share < NEARLY_ALL || self.context.policy.sync_log {
+        let recent = &self.context.recent;
+        let is_idle = match share {
+            // Its older requests may be those of a test or a probe.
+            Share::FULL => recent.newest_stable.requests < self.context.policy.guards.min_requests,
+            _ => recent.stable.requests < ANSWERS,
+        };
+        if self.context.policy.sync_log {
+            return self.lower(cause);
+        }
+        if !is_idle || share < NEARLY_ALL {
+            if self.step_down(cause, share).is_some() && self.may_be_chance() {
+                self.begin_probe();
+            }
             return self.lower(cause);
         }
         self.begin_probe();

@@ -85,7 +85,7 @@ pub fn compare(
             } else {
                 Comparison::Worse
             }
-        } else if apart && known.1 < guards.min_requests {
+        } else if apart && long.1 < guards.min_requests {
             Comparison::Thin
         } else {
             Comparison::NotWorse

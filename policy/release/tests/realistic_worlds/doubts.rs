@@ -202,6 +202,67 @@ fn shared_fault_with_all_users_trips_nothing_and_excuses_nothing_later() {
     }
 }
 
+/// A release at `share` with few requests, after an hour over this background of errors.
+fn quiet_service(seed: u64, share: u8, rate: f64, usual: Answers) -> World {
+    let mut world = ramp(seed, &[50, 100], &[Clients::crowd(rate, [usual; 2])]).manual();
+    world.run(1800).set_weight(share).run(1800);
+    world
+}
+
+/// Gives both versions a fault for some seconds, and then their usual answers for ten minutes.
+fn after_shared_fault(world: &mut World, fault: Answers, seconds: u64) -> (f64, usize) {
+    let usual = std::mem::replace(&mut world.clients()[0].answers, [fault; 2]);
+    world.run(seconds).clients()[0].answers = usual;
+    (world.run(600).share(), world.member().release.trips.len())
+}
+
+#[test]
+fn shared_fault_that_ends_during_a_probe_trips_nothing() {
+    for fault in [failing(1.0), failing(0.5), taking(2000)] {
+        for seed in seeds(0..2) {
+            let mut world = quiet_service(seed, 100, 0.5, WELL);
+            for seconds in (30..150).step_by(7) {
+                let found = after_shared_fault(&mut world, fault, seconds);
+                assert_eq!(
+                    found,
+                    (100.0, 0),
+                    "{fault:?} for {seconds} s, seed {seed}: {:?}",
+                    world.member().release
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn route_is_not_blamed_for_a_past_fault_of_both_versions() {
+    for seed in seeds(0..3) {
+        let clients = [Clients::crowd(20.0, [ending(Ending::Retried, 0.03); 2])];
+        let mut world = ramp(seed, &[5], &clients);
+        let found = after_shared_fault(world.run(900), failing(1.0), 500);
+        assert_eq!((found, verdicts(&world)), ((5.0, 0), vec![]), "seed {seed}");
+    }
+}
+
+#[test]
+fn step_is_proved_by_the_time_between_shared_faults() {
+    let mut world = ramp(1, &[1, 100], &[Clients::crowd(20.0, [WELL; 2])]);
+    let has_stepped = (0..60).any(|_| {
+        after_shared_fault(world.run(1), failing(1.0), 10);
+        world.share() > 1.0
+    });
+    assert!(has_stepped);
+}
+
+#[test]
+fn edit_of_the_policy_keeps_the_background() {
+    let mut world = quiet_service(1, 100, 100.0, ending(Ending::Retried, 0.03));
+    world.spec.settings.guards.trips_per_day += 1;
+    world.edit();
+    assert_eq!(world.until(300, |world| world.share() < 100.0), None);
+    assert_eq!(world.member().release.phase.name(), PhaseName::Stable);
+}
+
 #[test]
 fn nothing_is_tested_against_an_operator_or_a_sync_log() {
     let cases: [fn(&mut World); 4] = [

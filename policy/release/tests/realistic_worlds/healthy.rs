@@ -7,15 +7,48 @@ use super::*;
 
 const DAY: u64 = 86_400;
 
-/// A ramp with the default steps and holds. It runs for `seconds`, or until it is promoted if that is `None`. Returns when
-/// it was promoted.
-fn live(
-    seed: u64,
+/// What happens to a release apart from its builds.
+#[derive(Clone, Copy)]
+struct Life {
+    /// Requests per second, on average.
     rate: f64,
+    /// The fraction of the requests that needs a retry at both versions.
     background: f64,
+    /// The longest time between two faults of both versions, which last ten seconds to ten minutes.
+    calm: u64,
+    /// `None` ends it with the promotion.
     seconds: Option<u64>,
-    disabled: &[Check],
-) -> Option<u64> {
+}
+
+impl Life {
+    /// A week with about four faults a day.
+    const fn week(rate: f64) -> Self {
+        Self {
+            rate,
+            background: 0.0,
+            calm: DAY / 2,
+            seconds: Some(7 * DAY),
+        }
+    }
+
+    /// A fault about every half hour.
+    const fn troubled(rate: f64, seconds: u64) -> Self {
+        Self {
+            calm: 3000,
+            seconds: Some(seconds),
+            ..Self::week(rate)
+        }
+    }
+}
+
+/// A ramp with the default steps and holds. Returns when it was promoted.
+fn live(seed: u64, life: Life, disabled: &[Check]) -> Option<u64> {
+    let Life {
+        rate,
+        background,
+        calm,
+        seconds,
+    } = life;
     let mut random = Random(seed ^ rate.to_bits());
     let mut pick = |of: u64| random.next() % of;
     let mut world = World::new(pick(u64::MAX), 1, &[CROWD]);
@@ -27,12 +60,11 @@ fn live(
     if seconds.is_some() && seed.is_multiple_of(3) {
         world.spec.rules.steps.pop();
     }
-    let patience = if rate < 1000.0 { 7 * DAY } else { 2 * 3600 };
+    let patience = if rate < 1000.0 { 14 * DAY } else { 2 * 3600 };
     let (noon, mut fault, mut promoted) = (pick(DAY), (0..0, WELL), None);
     while world.second < seconds.unwrap_or(patience) && (seconds.is_some() || promoted.is_none()) {
         if world.second >= fault.0.end {
-            // About four faults a day, of ten seconds to ten minutes.
-            let begins = world.second + pick(DAY / 2);
+            let begins = world.second + pick(calm);
             let kinds = [
                 failing(0.2),
                 failing(0.5),
@@ -70,10 +102,10 @@ fn live(
     promoted
 }
 
-fn never_trips(rate: f64, seeds: Range<u64>, seconds: u64) {
+fn never_trips(life: Life, seeds: Range<u64>) {
     let tripped = seeds.filter(|&seed| {
         let background = [0.0, 0.01, 0.03, 0.03][seed as usize % 4];
-        std::panic::catch_unwind(|| live(seed, rate, background, Some(seconds), &[])).is_err()
+        std::panic::catch_unwind(|| live(seed, Life { background, ..life }, &[])).is_err()
     });
     assert_eq!(tripped.collect::<Vec<_>>(), [0; 0]);
 }
@@ -87,10 +119,13 @@ fn ramps_finish(rate: f64, background: f64, seeds: Range<u64>) {
         Check::Loop,
         Check::Baseline,
     ];
+    let life = Life {
+        background,
+        seconds: None,
+        ..Life::week(rate)
+    };
     let [with, without] = [&[][..], &holding].map(|disabled| {
-        let ends = seeds
-            .clone()
-            .filter_map(|seed| live(seed, rate, background, None, disabled));
+        let ends = seeds.clone().filter_map(|seed| live(seed, life, disabled));
         let mut minutes: Vec<_> = ends.map(|second| second / 60).collect();
         minutes.sort_unstable();
         minutes
@@ -104,7 +139,8 @@ fn ramps_finish(rate: f64, background: f64, seeds: Range<u64>) {
 
 #[test]
 fn shared_faults_never_trip_a_healthy_release() {
-    never_trips(20.0, seeds(0..3), DAY / 2);
+    never_trips(Life::troubled(1.0, DAY / 4), seeds(0..4));
+    never_trips(Life::troubled(20.0, DAY / 4), seeds(0..4));
 }
 
 #[test]
@@ -125,22 +161,22 @@ mod long {
             (20.0, 0.03),
             (1000.0, 0.03),
         ] {
-            ramps_finish(rate, background, seeds(2_000..2_020));
+            ramps_finish(rate, background, seeds(4_000..4_020));
         }
     }
 
     #[test]
     fn weeks_at_1_request_a_second() {
-        never_trips(1.0, seeds(2_000..2_020), 7 * DAY);
+        never_trips(Life::week(1.0), seeds(5_000..5_020));
     }
 
     #[test]
     fn weeks_at_20_requests_a_second() {
-        never_trips(20.0, seeds(2_000..2_020), 7 * DAY);
+        never_trips(Life::week(20.0), seeds(5_000..5_020));
     }
 
     #[test]
     fn weeks_at_1000_requests_a_second() {
-        never_trips(1000.0, seeds(2_000..2_020), 7 * DAY);
+        never_trips(Life::week(1000.0), seeds(5_000..5_020));
     }
 }

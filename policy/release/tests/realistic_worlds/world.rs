@@ -146,6 +146,11 @@ impl World {
         for cluster in CLUSTERS {
             (self.fleet.breakers).update(cluster, Revision::default(), ClusterChange::Set);
         }
+        self.edit();
+    }
+
+    /// Hands the running controller the spec.
+    pub(super) fn edit(&mut self) {
         self.services[0].limit = self.spec.settings.limits.latency.get();
         let specs = (0..self.services.len()).map(|number| (number.to_string(), self.spec.clone()));
         let begun = self
