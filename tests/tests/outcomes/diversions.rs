@@ -92,3 +92,36 @@ async fn bot_that_fails_on_both_moves_no_share() -> Result<()> {
     })
     .await
 }
+
+mod long {
+    use ombre_tests::{binaries, previous};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn released_filter_ignores_a_diversion() -> Result<()> {
+        let dir = tempfile::tempdir()?;
+        let released = dir.path().join("released.wasm");
+        let packed = binaries::workspace().join("tests/compat/43b4065/ombre.wasm.gz");
+        previous::gunzip(&packed, &released)?;
+        let test = async |stack: &mut Stack| {
+            let diverted = Arc::default();
+            let _v1 = Misbehaving::in_place_of(&stack.v1, answering(200, &diverted)).await?;
+            let _v2 = Misbehaving::in_place_of(&stack.v2, answering(500, &Arc::default())).await?;
+            let _tenants = tenants(stack).await?;
+            eventually(3 * LONG, "the test has begun and ended", async || {
+                let tests = stack.controller.json("/v1/history?kind=test").await?;
+                ensure!(tests.to_string().contains("inconclusive"), "{tests:#}");
+                Ok(())
+            })
+            .await?;
+            ensure!(diverted.load(Ordering::Relaxed) == 0);
+            let moves = transitions(stack).await?;
+            ensure!(!format!("{moves:?}").contains("failed_back"), "{moves:#?}");
+            Ok(())
+        };
+        let setup = without_statistics(&format!("{SHOP}{RELEASE}"));
+        let setup = setup.edit("target/ombre.wasm", &released.to_string_lossy());
+        setup.run(test).await
+    }
+}

@@ -304,14 +304,18 @@ async fn users_and_envoys_are_reported() -> Result<()> {
 
 /// Lets the versions answer so, and waits for this phase.
 async fn ends_in(wanted: &str, hold: &str, v1: Script, v2: Script) -> Result<()> {
+    let policy = format!("{}      errors: {ERRORS}\n", policy(50, hold));
+    ends_under(&policy, wanted, v1, v2).await
+}
+
+async fn ends_under(policy: &str, wanted: &str, v1: Script, v2: Script) -> Result<()> {
     let test = async |stack: &mut Stack| {
         let _v1 = scripted(&stack.v1, move |_| v1).await?;
         let _v2 = scripted(&stack.v2, move |_| v2).await?;
         let _users = tokio::spawn(impatient_users(stack.envoy.address()));
         phase(stack, wanted).await.map(drop)
     };
-    let policy = format!("{}      errors: {ERRORS}\n", policy(50, hold));
-    with_http2(without_statistics(&policy), &["demo_v1", "demo_v2"])
+    with_http2(without_statistics(policy), &["demo_v1", "demo_v2"])
         .run(test)
         .await
 }
@@ -330,6 +334,14 @@ async fn candidate_without_grpc_status_fails_back() -> Result<()> {
         (GRPC, &[MESSAGE, Step::End]),
     )
     .await
+}
+
+#[tokio::test]
+async fn candidate_whose_only_message_comes_late_fails_back() -> Result<()> {
+    const LATE_CALL: Script = (GRPC, &[Step::Wait(300), MESSAGE, Step::Status(0)]);
+    let policy = policy(50, "1h").replace("slow: 0.1", "slow: 0.1, latency: 200ms");
+    let policy = format!("{policy}      guards: {{ warmup: 0s }}\n");
+    ends_under(&policy, "failed_back", GOOD_CALL, LATE_CALL).await
 }
 
 #[tokio::test]
