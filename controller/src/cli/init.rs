@@ -43,7 +43,7 @@ pub struct InitArgs {
     pub envoy_admin: Url,
     /// The output directory for `policy.yaml`, `ombre-envoy.yaml` and `ombre.wasm`. Only the files of an earlier
     /// run are overwritten. With `--envoy-config`, defaults to that file's directory. With `--for`, pass the route's manifest
-    /// file instead.
+    /// file instead, or `-` for standard input.
     #[arg(
         default_value = ".",
         default_value_if("mesh", ArgPredicate::IsPresent, None),

@@ -142,7 +142,7 @@ fn notes(route: &MeshRoute, rules: &[Rule], releases: &[Release], hosts: &[Strin
     notes.extend(named.filter_map(|rule| {
         let name = manifest::text(&rule.value, "/name")?;
         Some(format!(
-            "{}: a policy with `sectionName: {name}` does not cover the twins, so attach it to the whole route",
+            "{}: the retries, timeouts and other upstream settings of a BackendTrafficPolicy with `sectionName: {name}` miss the twins, so add them to its `targetRefs`",
             rule.place
         ))
     }));

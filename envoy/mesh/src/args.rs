@@ -6,6 +6,7 @@ use anyhow::ensure;
 use ombre_kubernetes::names::{CLUSTER_DOMAIN, Proxy};
 use url::Url;
 
+use crate::gateway;
 use crate::manifest::{Kind, is_label, is_name};
 
 /// A control plane that generates Envoy's configuration from Kubernetes resources.
@@ -85,7 +86,7 @@ impl Mesh {
     pub(crate) const fn plugin(self) -> Kind {
         match self {
             Self::Istio => Kind::new("extensions.istio.io", "WasmPlugin"),
-            Self::EnvoyGateway => Kind::new("gateway.envoyproxy.io", "EnvoyExtensionPolicy"),
+            Self::EnvoyGateway => gateway::EXTENSION,
         }
     }
 }

@@ -3,6 +3,7 @@
 pub mod adoption;
 pub mod args;
 mod coverage;
+mod gateway;
 mod http_route;
 mod manifest;
 mod plugin;

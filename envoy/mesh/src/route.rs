@@ -63,14 +63,6 @@ pub(crate) struct Backend {
 }
 
 impl MeshRoute {
-    /// Reads the one route of a manifest.
-    ///
-    /// # Errors
-    /// When the manifest does not have exactly one, with a name and a namespace.
-    pub fn read(mesh: Mesh, manifest: &[u8], args: &MeshArgs) -> anyhow::Result<Self> {
-        Self::find(mesh, &manifest::objects(manifest)?, args)
-    }
-
     /// The name of one of its files. A file name has at most 255 bytes.
     pub fn file_name(&self, kind: &str) -> String {
         format!("{}.{:.170}.{kind}.yaml", self.namespace, self.name)

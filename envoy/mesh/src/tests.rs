@@ -3,6 +3,7 @@ use serde_json::{Value, json};
 
 use crate::adoption::MeshAdoption;
 use crate::args::MeshArgs;
+use crate::gateway::{Platform, plugin_entry};
 use crate::manifest::{items, objects, to_yaml};
 use crate::plugin::{Proxies, secret_of};
 use crate::route::MeshRoute;
@@ -410,7 +411,19 @@ fn plugin_covers_only_the_proxies_that_it_was_written_for() {
         let [(first, args), (second, _)] =
             [first, &second].map(|it| read(it.as_bytes(), mesh).unwrap());
         let [first, second] = [first, second].map(|it| Proxies::of(&it).unwrap());
-        let plugins = first.plugins(&url, secret, &args);
+        let plugins = match &first {
+            Proxies::Gateways(gateways) => {
+                let platform = Platform {
+                    objects: &[],
+                    gateways,
+                };
+                platform
+                    .plugins(|| Ok(plugin_entry(&url, secret)))
+                    .unwrap()
+                    .objects
+            }
+            proxies => vec![proxies.wasm_plugin(&url, secret, &args)],
+        };
         assert_eq!(secret_of(&plugins).unwrap(), secret);
         assert_eq!(first.uncovered(&plugins), [""; 0]);
         assert!(

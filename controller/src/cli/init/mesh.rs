@@ -5,13 +5,14 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use ombre_mesh::adoption::MeshAdoption;
 use ombre_mesh::args::{Mesh, MeshArgs};
-use ombre_mesh::plugin_files::{PLUGIN, RouteProxies};
-use ombre_mesh::route::MeshRoute;
+use ombre_mesh::plugin_files::{CLIENT_TRAFFIC, Input, PLUGIN};
 use serde_json::json;
 
 use super::report::lines;
 use crate::cli::output::OutputFormat;
 use crate::envoy_files::{NewFile, read_bytes, secret, write};
+
+const REPAIR: &str = "with the objects of ombre 43b4065, twins bypass policies with a `sectionName`. To check and repair them, run `kubectl get gatewayclass,gateway,envoyproxy,clienttrafficpolicy,envoyextensionpolicy -A -o yaml | ombre init --for envoy-gateway - --out DIRECTORY`";
 
 pub(super) fn run(
     mesh: Mesh,
@@ -24,9 +25,13 @@ pub(super) fn run(
         format!("name the file with the {kind}: `ombre init --for {name} FILE`")
     })?;
     let unusable = |path: &Path| format!("cannot use `{}`", path.display());
-    let route = read_bytes(file).and_then(|bytes| MeshRoute::read(mesh, &bytes, args));
-    let route = route.with_context(|| unusable(file))?;
-    let proxies = RouteProxies::of(&route).with_context(|| unusable(file))?;
+    let source = if file == Path::new("-") {
+        Path::new("/dev/stdin")
+    } else {
+        file
+    };
+    let input = read_bytes(source).and_then(|bytes| Input::read(mesh, &bytes, args));
+    let input = input.with_context(|| unusable(file))?;
     let directory = args
         .out
         .as_deref()
@@ -36,45 +41,58 @@ pub(super) fn run(
         .plugin
         .clone()
         .unwrap_or_else(|| directory.join(PLUGIN));
-    let plugin = if args.plugin.is_some() || path.exists() {
+    let plugin = if input.route.is_some() && (args.plugin.is_some() || path.exists()) {
         let plugin = read_bytes(&path)
-            .and_then(|bytes| proxies.existing_plugin(&path.display().to_string(), &bytes));
-        plugin.with_context(|| unusable(&path))?
+            .and_then(|bytes| input.existing_plugin(&path.display().to_string(), &bytes));
+        let mut plugin = plugin.with_context(|| unusable(&path))?;
+        if mesh == Mesh::EnvoyGateway && !path.with_file_name(CLIENT_TRAFFIC).exists() {
+            plugin.notes.push(REPAIR.to_owned());
+        }
+        plugin
     } else {
-        proxies.new_plugin(secret()?, args, || {
-            args.delivery_ca.as_deref().map(certificates).transpose()
-        })?
+        let authority = args.delivery_ca.as_deref().map(certificates).transpose()?;
+        input.plugin(secret()?, args, authority.as_deref())?
     };
-    let adoption =
-        MeshAdoption::of(&route, &plugin.secret, args).with_context(|| unusable(file))?;
-
-    let own = ["route", "release"].map(|kind| directory.join(route.file_name(kind)));
-    let files = plugin
-        .files
-        .into_iter()
-        .map(|(name, text)| (directory.join(name), text));
-    let files = files.chain(own.clone().into_iter().zip(adoption.texts()?));
-    let files = Vec::from_iter(files.map(|(path, text)| NewFile::new(path, text)));
+    let shared = plugin.files.into_iter();
+    let mut files =
+        Vec::from_iter(shared.map(|(name, text)| NewFile::new(directory.join(name), text)));
+    let (mut notes, mut left, mut own) = (plugin.notes, Vec::new(), None);
+    if let Some(route) = &input.route {
+        let adoption =
+            MeshAdoption::of(route, &plugin.secret, args).with_context(|| unusable(file))?;
+        let paths = ["route", "release"].map(|kind| directory.join(route.file_name(kind)));
+        own = Some(paths.each_ref().map(|path| path.display().to_string()));
+        let texts = paths.into_iter().zip(adoption.texts()?);
+        files.extend(texts.map(|(path, text)| NewFile::new(path, text)));
+        notes.extend(adoption.notes);
+        left = adoption.left;
+    }
     write(&files)?;
 
     let written = Vec::from_iter(files.iter().map(|file| file.path.display().to_string()));
-    let [twinned, release] = own.map(|path| path.display().to_string());
-    let notes = [plugin.notes, adoption.notes].concat();
-    let text = format!(
-        "wrote `{}`\n{}{}next: replace `{}` by `{twinned}`\n      kubectl apply -f {}",
-        written.join("`, `"),
-        lines("note", &notes),
-        lines("left to the mesh", &adoption.left),
-        file.display(),
-        written.join(" -f ")
-    );
+    let (twinned, release) = own.map(Into::into).unzip();
+    let replace = twinned
+        .as_ref()
+        .map(|twinned: &String| format!("replace the {kind} by `{twinned}`\n      "));
+    let text = if written.is_empty() {
+        "nothing to change".to_owned()
+    } else {
+        format!(
+            "wrote `{}`\n{}{}next: {}kubectl apply -f {}",
+            written.join("`, `"),
+            lines("note", &notes),
+            lines("left to the mesh", &left),
+            replace.unwrap_or_default(),
+            written.join(" -f ")
+        )
+    };
     let answer = json!({
         "written": written,
         "plugin": path.display().to_string(),
         "route": twinned,
         "release": release,
         "notes": notes,
-        "left_to_mesh": adoption.left,
+        "left_to_mesh": left,
     });
     output.print(&answer, text)
 }
