@@ -6,6 +6,7 @@
 )]
 
 pub(crate) mod generated;
+mod real_gateway;
 mod shapes;
 mod world;
 

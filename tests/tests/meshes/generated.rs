@@ -78,32 +78,32 @@ impl Generated {
             .or(spec["wasm"][0]["config"]["secret"].as_str())
             .context("no secret")
     }
+}
 
-    /// The policy that the controller makes of the Release.
-    pub(crate) fn policy(&self) -> Result<String> {
-        let settings = Settings::load(SourceFile {
-            name: "kubernetes.yaml".to_owned(),
-            text: format!(
-                "proxy: {}\nnamespaces: {{ shop: {{ hosts: [shop.example.com] }} }}",
-                self.mesh
-            ),
-        })?;
-        let name = |field: &str| self.release["metadata"][field].as_str().unwrap_or_default();
-        let key = Key::new(name("namespace"), name("name"));
-        let release = Release {
-            spec: self.release["spec"].to_string(),
-            ..Release::default()
-        };
-        let mut objects = Objects::default();
-        objects.releases.items = Some([(key.clone(), Arc::new(release))].into());
-        objects.deployments.items = Some(BTreeMap::new());
-        objects.services.items = Some(BTreeMap::new());
-        let mut desired =
-            Reconciler::new(settings).desired(&objects, &BTreeMap::new(), &BTreeMap::new());
-        if let Some(problems) = desired.rejected.get(&key.document()) {
-            bail!("the Release is refused: {problems}");
-        }
-        let document = desired.documents.take().and_then(|mut all| all.pop());
-        Ok(document.context("no document")?.text)
+/// The policy that the controller makes of a Release.
+pub(crate) fn policy_of(mesh: &str, release: &Value) -> Result<String> {
+    let settings = Settings::load(SourceFile {
+        name: "kubernetes.yaml".to_owned(),
+        text: format!(
+            "proxy: {}\nnamespaces: {{ shop: {{ hosts: [shop.example.com] }} }}",
+            mesh
+        ),
+    })?;
+    let name = |field: &str| release["metadata"][field].as_str().unwrap_or_default();
+    let key = Key::new(name("namespace"), name("name"));
+    let release = Release {
+        spec: release["spec"].to_string(),
+        ..Release::default()
+    };
+    let mut objects = Objects::default();
+    objects.releases.items = Some([(key.clone(), Arc::new(release))].into());
+    objects.deployments.items = Some(BTreeMap::new());
+    objects.services.items = Some(BTreeMap::new());
+    let mut desired =
+        Reconciler::new(settings).desired(&objects, &BTreeMap::new(), &BTreeMap::new());
+    if let Some(problems) = desired.rejected.get(&key.document()) {
+        bail!("the Release is refused: {problems}");
     }
+    let document = desired.documents.take().and_then(|mut all| all.pop());
+    Ok(document.context("no document")?.text)
 }

@@ -19,7 +19,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 
-use super::generated::{Generated, ISTIO};
+use super::generated::{Generated, ISTIO, policy_of};
 use super::shapes::{self, Ports};
 
 pub(super) const SERVICE: &str = "shop.checkout";
@@ -84,7 +84,10 @@ impl Setup {
                 axum::serve(TcpListener::bind(helper.address()).await?, server).into_future(),
             );
         }
-        fs::write(dir.join("policy.yaml"), self.generated.policy()?)?;
+        fs::write(
+            dir.join("policy.yaml"),
+            policy_of(self.generated.mesh, &self.generated.release)?,
+        )?;
         let mut controller = Controller::start(Settings {
             program: None,
             policy: dir.join("policy.yaml"),
