@@ -48,6 +48,18 @@ impl MeshAdoption {
             "spec.{list} has no rule that leads to a Service and that a Release can take over{}",
             String::from_iter(left.iter().map(|it| format!("; {it}")))
         );
+        let backends = match route.mesh {
+            Mesh::Istio => "route",
+            Mesh::EnvoyGateway => "backendRefs",
+        };
+        for release in &releases {
+            let [stable, _] = &release.versions;
+            let own = rules
+                .iter_mut()
+                .enumerate()
+                .filter(|(at, _)| release.rules.contains(at));
+            own.for_each(|(_, rule)| rule.settle(backends, &stable.service));
+        }
         let hosts = hosts(route, &args.hosts)?;
         let mut object = route.object.clone();
         *field(&mut object, &["spec", list]).context("spec: write a map")? = match route.mesh {
@@ -119,6 +131,13 @@ fn notes(route: &MeshRoute, rules: &[Rule], releases: &[Release], hosts: &[Strin
         notes.push(format!(
             "{missing} for the candidate of `{}`. To use another one, add it to the rules with `weight: 0`",
             release.name
+        ));
+    }
+    for release in releases.iter().filter(|release| release.share > 0) {
+        let [stable, _] = &release.versions;
+        notes.push(format!(
+            "the weights of `{}` have moved to its Release: `{}` gets all requests until the filter has that, so it needs the capacity",
+            release.name, stable.cluster
         ));
     }
     let (namespace, mesh) = (&route.namespace, route.mesh.name());

@@ -25,7 +25,8 @@ pub struct MeshArgs {
     /// Read a route manifest for this mesh, and write the plugin, the route with twin rules, and its Release.
     #[arg(long = "for", value_name = "MESH")]
     pub mesh: Option<Mesh>,
-    /// The `oci://`, `https://` or `http://` URL from which the mesh downloads the filter. Required for a new plugin.
+    /// The `oci://`, `https://` or `http://` URL from which the mesh downloads the filter, or for Istio a `file://`
+    /// URL. Required for a new plugin.
     #[arg(long, value_name = "URL", value_parser = filter_url, requires = "mesh")]
     pub filter_url: Option<Url>,
     /// Reuse this plugin and its secret instead of writing a new one. Defaults to `ombre-plugin.yaml` in the output
@@ -93,9 +94,14 @@ impl Mesh {
 
 fn filter_url(text: &str) -> anyhow::Result<Url> {
     let url = Url::parse(text).ok();
-    let url = url.filter(|it| ["oci", "https", "http"].contains(&it.scheme()) && it.has_host());
+    let url = url.filter(|url| match url.scheme() {
+        "oci" | "https" | "http" => url.has_host(),
+        scheme => scheme == "file",
+    });
     url.ok_or_else(|| {
-        anyhow::anyhow!("write a URL that begins with `oci://`, `https://` or `http://`")
+        anyhow::anyhow!(
+            "write a URL that begins with `oci://`, `https://`, `http://` or, for Istio, `file://`"
+        )
     })
 }
 

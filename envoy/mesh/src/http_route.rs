@@ -179,7 +179,7 @@ fn is_outranked(at: usize, rule: &Rule, rules: &[Rule], release: &Release) -> bo
     })
 }
 
-/// A rule that forwards removes the secret, and names its backend. A split between two versions has no name.
+/// A rule that forwards removes the secret, and names its backend.
 fn original(route: &MeshRoute, rule: &Rule, has_twins: bool) -> Option<Value> {
     let mut original = rule.value.clone();
     if matches!(rule.target, Target::Answer) {

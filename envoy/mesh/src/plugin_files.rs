@@ -122,6 +122,12 @@ impl Input {
             objects: &self.objects,
             gateways,
         };
+        ensure!(
+            args.filter_url
+                .as_ref()
+                .is_none_or(|url| url.scheme() != "file"),
+            "Envoy Gateway cannot load a `file://` URL: publish the filter, and name it with `oci://`, `https://` or `http://`"
+        );
         let known = self.objects.iter().find_map(gateway::entry_of);
         let secret = known.map_or(Ok(secret), |_| secret_of(&self.objects))?;
         let entry = || match known {

@@ -37,7 +37,7 @@ pub(crate) struct Release {
     pub(crate) is_candidate_new: bool,
     paths: Vec<String>,
     /// The candidate's, in thousandths of a percent.
-    share: u64,
+    pub(crate) share: u64,
 }
 
 pub(crate) struct Version {

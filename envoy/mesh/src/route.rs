@@ -177,6 +177,26 @@ impl Rule {
         Some(model)
     }
 
+    /// Gives all weight in its list `field` to the stable version. Requests that ombre does not decide follow this rule, and
+    /// must not reach a candidate that has failed back.
+    pub(crate) fn settle(&mut self, field: &str, stable: &ServiceRef) {
+        let Target::Backends(backends) = &mut self.target else {
+            return;
+        };
+        let listed = self.value.get_mut(field).and_then(Value::as_array_mut);
+        let listed = listed
+            .filter(|listed| listed.len() > 1)
+            .into_iter()
+            .flatten();
+        for (backend, item) in backends
+            .iter_mut()
+            .zip(listed.filter_map(Value::as_object_mut))
+        {
+            backend.weight = if backend.service == *stable { 100 } else { 0 };
+            item.insert("weight".to_owned(), json!(backend.weight));
+        }
+    }
+
     /// The error for a rule that could not be extended.
     pub(crate) fn malformed(&self) -> String {
         let place = &self.place;

@@ -6,6 +6,7 @@ use crate::args::MeshArgs;
 use crate::gateway::{Platform, plugin_entry};
 use crate::manifest::{items, objects, to_yaml};
 use crate::plugin::{Proxies, secret_of};
+use crate::plugin_files::Input;
 use crate::route::MeshRoute;
 
 const ISTIO: &str = include_str!("../../../tests/meshes/istio.yaml");
@@ -153,6 +154,55 @@ fn splits_keep_their_share() {
             expected,
             "{name}"
         );
+    }
+}
+
+#[test]
+fn fallback_of_a_split_leads_to_the_stable_version_alone() {
+    let destination = |name, weight| {
+        format!("{{ destination: {{ host: {name}, port: {{ number: 80 }} }}, weight: {weight} }}")
+    };
+    let of_istio = format!(
+        "{{ route: [{}, {}] }}",
+        destination("web", 80),
+        destination("next", 20)
+    );
+    let of_gateway =
+        "{ backendRefs: [{ name: web, port: 80, weight: 4 }, { name: next, port: 80 }] }";
+    for (text, mesh, fallback) in [
+        (istio(&of_istio), "istio", "/spec/http/2/route"),
+        (
+            gateway(of_gateway),
+            "envoy-gateway",
+            "/spec/rules/0/backendRefs",
+        ),
+    ] {
+        let adoption = adopt(text, mesh).unwrap();
+        let weights = items(&adoption.route, fallback)
+            .iter()
+            .map(|backend| backend["weight"].clone());
+        assert_eq!(Value::from_iter(weights), json!([100, 0]), "{mesh}");
+        assert_eq!(
+            releases(&adoption)[0]["spec"]["rollout"]["weight"],
+            20,
+            "{mesh}"
+        );
+    }
+}
+
+#[test]
+fn only_istio_loads_the_filter_from_a_file() {
+    for (text, mesh, is_loaded) in [(ISTIO, "istio", true), (GATEWAY, "envoy-gateway", false)] {
+        let (_, args) = read(
+            text.as_bytes(),
+            &format!("{mesh} --filter-url file:///opt/ombre.wasm"),
+        )
+        .unwrap();
+        let input = Input::read(args.mesh.unwrap(), text.as_bytes(), &args).unwrap();
+        let plugin = input.plugin("s".to_owned(), &args, None);
+        let written =
+            plugin.map(|plugin| plugin.files[0].1.contains("url: file:///opt/ombre.wasm"));
+        assert_eq!(written.ok(), is_loaded.then_some(true), "{mesh}");
     }
 }
 
