@@ -239,3 +239,38 @@ fn missing((hits, trials): (u64, u64), limit: f64) -> u64 {
     }
     many
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_errors_beside_a_faulty_stable_version_are_left_out() {
+        let allowed = Allowed {
+            errors: 0.005,
+            slow: 0.01,
+            needs_latencies: true,
+            least: 20,
+        };
+        let span = TrialSpan {
+            since: Moment::default(),
+            base: Millis::from_secs(300),
+            is_warmup: false,
+        };
+        for (is_disturbed, expected) in [(true, Confidence::Clear), (false, Confidence::Open)] {
+            let (mut trial, mut now) = (Trial::new(span.base), span.since);
+            for minute in 0..200 {
+                let errors = if minute % 50 == 0 { 10 } else { 0 };
+                trial.add(&Sum {
+                    requests: 10,
+                    errors,
+                    timed: 10 - errors,
+                    ..Sum::default()
+                });
+                now = now.after(Millis::from_secs(60));
+                trial.close(now, is_disturbed && errors > 0);
+            }
+            assert_eq!(trial.account(now, span, &allowed).confidence, expected);
+        }
+    }
+}

@@ -245,16 +245,6 @@ fn route_is_not_blamed_for_a_past_fault_of_both_versions() {
 }
 
 #[test]
-fn step_is_proved_by_the_time_between_shared_faults() {
-    let mut world = ramp(1, &[1, 100], &[Clients::crowd(20.0, [WELL; 2])]);
-    let has_stepped = (0..60).any(|_| {
-        after_shared_fault(world.run(1), failing(1.0), 10);
-        world.share() > 1.0
-    });
-    assert!(has_stepped);
-}
-
-#[test]
 fn edit_of_the_policy_keeps_the_background() {
     let mut world = quiet_service(1, 100, 100.0, ending(Ending::Retried, 0.03));
     world.spec.settings.guards.trips_per_day += 1;
