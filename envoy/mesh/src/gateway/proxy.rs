@@ -65,6 +65,9 @@ impl Platform<'_> {
             changes.notes.push(
                 "all wasm filters of these proxies now run after authorization and rate limits, so that a policy with a `sectionName` also covers a rule's twins: none of those policies may depend on another wasm filter".to_owned(),
             );
+            changes.notes.push(
+                "a twin can take the requests of another route with the same host and path that matches on a header or query parameter. They pass only that route's policies, so give it the same SecurityPolicy".to_owned(),
+            );
         }
         Ok(changes)
     }
