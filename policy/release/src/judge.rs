@@ -262,31 +262,6 @@ impl Judge {
         judgement.assessed(findings, self.settings.guards.idle_stable)
     }
 
-    fn remember_stable(&mut self, at: Moment) {
-        let evidence = self.settings.evidence;
-        let spans = [
-            evidence.longest,
-            evidence.window,
-            evidence.short,
-            evidence.judge,
-        ];
-        let [long, window, short, new] = spans.map(|span| self.stable.sum(at, span));
-        // One that was out will be repaired, and then it is no longer like this.
-        let is_out = long.errors.saturating_mul(10) > long.requests;
-        if long.requests == 0 {
-            self.memory
-                .forget_probe(&self.candidate.sum(at, evidence.longest));
-        } else if short.requests > 0
-            && !is_out
-            && long.requests >= self.settings.guards.min_requests
-        {
-            self.memory.last.sum = Some(long);
-        }
-        self.memory
-            .background
-            .observe(&window, &new, &self.settings);
-    }
-
     /// A judgement with the windows' counts, before any trigger is checked.
     pub(crate) fn account(&self, at: Moment, outage_tick: Option<OutageCheck>) -> Judgement {
         let evidence = &self.settings.evidence;

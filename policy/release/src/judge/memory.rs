@@ -1,8 +1,10 @@
 //! What a judge knows of the stable version beyond its windows. It outlasts the candidate's evidence, and stands in for a
 //! stable version without traffic.
 
+use super::Judge;
 use super::background::Background;
 use super::baseline::Baseline;
+use crate::duration::Moment;
 use crate::finding::MeasureKind;
 use crate::samples::{Histogram, Sum};
 use crate::triggers::drift::NOTICEABLE;
@@ -44,7 +46,7 @@ impl Memory {
 
     /// Returns to what was known before the probe, once the `candidate` is as good as that again. Otherwise a past fault
     /// of both versions would excuse the candidate for ever.
-    pub(super) fn forget_probe(&mut self, candidate: &Sum) {
+    fn forget_probe(&mut self, candidate: &Sum) {
         let has_healed = |before: &mut Served| {
             let before = before.sum.unwrap_or_default();
             let is_usual = |kind: &MeasureKind| {
@@ -60,5 +62,32 @@ impl Memory {
         if let Some(before) = self.before_probe.take_if(has_healed) {
             self.last = before;
         }
+    }
+}
+
+impl Judge {
+    pub(super) fn remember_stable(&mut self, at: Moment) {
+        let evidence = self.settings.evidence;
+        let spans = [
+            evidence.longest,
+            evidence.window,
+            evidence.short,
+            evidence.judge,
+        ];
+        let [long, window, short, new] = spans.map(|span| self.stable.sum(at, span));
+        // One that was out will be repaired, and then it is no longer like this.
+        let is_out = long.errors.saturating_mul(10) > long.requests;
+        if long.requests == 0 {
+            self.memory
+                .forget_probe(&self.candidate.sum(at, evidence.longest));
+        } else if short.requests > 0
+            && !is_out
+            && long.requests >= self.settings.guards.min_requests
+        {
+            self.memory.last.sum = Some(long);
+        }
+        self.memory
+            .background
+            .observe(&window, &new, &self.settings);
     }
 }
