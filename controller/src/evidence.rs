@@ -9,6 +9,7 @@ mod prometheus;
 pub(crate) mod samples;
 pub(crate) mod source;
 pub(crate) mod statistics;
+mod totals;
 pub(crate) mod unseen;
 mod wanted;
 

@@ -35,6 +35,8 @@ pub(crate) struct Collected {
     pub(crate) scrapes: Scrapes,
     /// What filters have reported, if that counts.
     pub(crate) reported: Option<Reported>,
+    /// With reports: the counters of the Envoys that do not report.
+    pub(crate) unreported: Scrapes,
     /// How each source answered.
     pub(crate) sources: Vec<SourceStatus>,
     /// The Envoys whose counters are read.
@@ -125,12 +127,14 @@ impl Collector {
             .read(&request, envoys, clock, deadline)
             .await;
         let grace = Duration::from_millis(request.interval.get());
-        let reported = self.take_reported(&scrapes, || envoys.connected(grace), now);
+        let divided = self.take_reported(&scrapes, || envoys.connected(grace), now);
+        let (reported, unreported) = divided.unzip();
         let of_filters = self.reporters.iter().map(|(_, status)| status);
         let sources = self.statistics.statuses().chain(of_filters);
         Collected {
             scrapes,
             reported,
+            unreported: unreported.unwrap_or_default(),
             sources: sources
                 .filter(|source| source.is_in_use())
                 .cloned()
@@ -145,14 +149,18 @@ impl Collector {
         scrapes: &Scrapes,
         serving: impl FnOnce() -> BTreeSet<String>,
         now: Moment,
-    ) -> Option<Reported> {
+    ) -> Option<(Reported, Scrapes)> {
         let (reporters, status) = self.reporters.as_mut()?;
-        let reported = reporters.take(scrapes, &self.statistics.nodes(), serving, now);
+        let reported = reporters.take(serving, now).and_then(|reported| {
+            let others =
+                (self.statistics).without(scrapes, &reported.nodes, reported.is_complete)?;
+            Some((reported, others))
+        });
         let has_left = |reading: &Reading| *reading == Reading::Left;
         self.all_report = reported
             .as_ref()
-            .is_some_and(|it| it.statistics.values().all(has_left));
-        let fresh = reported.as_ref().map(|it| &it.fresh);
+            .is_some_and(|(_, others)| others.values().all(has_left));
+        let fresh = reported.as_ref().map(|(reported, _)| &reported.fresh);
         (status.envoys, status.nodes) = fresh.map(|it| (it.len(), it.names())).unwrap_or_default();
         status.answered = match (&reported, status.envoys) {
             (None, _) => None,

@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, Samples};
-use ombre_release::samples::{CoverageMerge, Outcomes, Row, Sample};
+use ombre_release::samples::{CoverageMerge, Outcomes, Sample};
 use ombre_release::settings::EvidenceSource;
 
-use super::outcomes::{ReleaseTallies, Reported};
-use super::statistics::{ReleaseStatistics, Scrapes, envoys_serving};
+use super::collector::Collected;
+use super::outcomes::ReleaseTallies;
+use super::source::Source;
+use super::statistics::ReleaseStatistics;
+use super::totals::{itemized, totals};
 
 /// Ticks may come early by this part of the interval: they follow the Envoys that push.
 const EARLY: u64 = 6;
@@ -30,13 +33,14 @@ impl ReleaseCounters {
     pub(crate) fn tick(
         &mut self,
         (service, member): (&str, &Member),
-        (scrapes, reported): (&Scrapes, Option<&Reported>),
+        collected: &Collected,
         all: &mut Samples,
         now: Moment,
     ) {
         let spec = &member.spec;
         // Copies of requests never pass the filter.
         let shadow = member.release.decision().shadow;
+        let reported = collected.reported.as_ref();
         let reported = reported.filter(|_| member.is_judged() && shadow == Share::ZERO);
         if let Some(reported) = reported {
             self.tallies.add(service, spec, reported);
@@ -54,11 +58,12 @@ impl ReleaseCounters {
         all.details
             .extend(details.map(|details| (service.to_owned(), details)));
         let (samples, outcomes) = if all.early && member.is_judged() {
-            self.clone().since_last(spec, scrapes, judged)
+            self.clone().since_last(spec, collected, judged.is_some())
         } else if !all.early && is_due {
             self.due = now.after(evidence.interval);
-            let (samples, outcomes) = self.since_last(spec, scrapes, judged);
-            self.statistics.count_copies(shadow, &samples, scrapes);
+            let (samples, outcomes) = self.since_last(spec, collected, judged.is_some());
+            self.statistics
+                .count_copies(shadow, &samples, &collected.scrapes);
             if reported.is_some() && judged.is_none() {
                 let unjudged = std::mem::take(&mut self.tallies).into_outcomes(spec);
                 all.unjudged.insert(service.to_owned(), unjudged);
@@ -89,32 +94,20 @@ impl ReleaseCounters {
     fn since_last(
         &mut self,
         spec: &ReleaseSpec,
-        scrapes: &Scrapes,
-        reported: Option<&Reported>,
+        collected: &Collected,
+        uses_reports: bool,
     ) -> (ReleaseSamples, Option<Outcomes>) {
-        let Some(reported) = reported else {
-            return (self.statistics.tick(spec, scrapes), None);
+        let sources = match collected.reported.as_ref().filter(|_| uses_reports) {
+            Some(reported) => vec![
+                self.tallies.rows(spec, reported),
+                self.statistics.rows(spec, &collected.unreported),
+            ],
+            None => vec![self.statistics.rows(spec, &collected.scrapes)],
         };
-        let mut samples = self.statistics.tick(spec, &reported.statistics);
-        let outcomes = std::mem::take(&mut self.tallies).into_outcomes(spec);
-        let others = envoys_serving(spec, &reported.statistics);
-        let add = |sample: &mut Sample, rows: &[Row], route: Option<&str>| {
-            let rows = rows
-                .iter()
-                .filter(|row| route.is_none_or(|it| it == row.route));
-            *sample = reported.total(
-                rows.collect(),
-                (sample, others),
-                spec.settings.evidence.coverage,
-            );
-        };
-        add(&mut samples.candidate, &outcomes.candidate, None);
-        add(&mut samples.stable, &outcomes.stable, None);
-        for (name, route) in &mut samples.critical {
-            add(&mut route.candidate, &outcomes.candidate, Some(name));
-            add(&mut route.stable, &outcomes.stable, Some(name));
-        }
-        (samples, Some(outcomes))
+        (
+            totals(spec, &sources),
+            uses_reports.then(|| itemized(sources)),
+        )
     }
 }
 

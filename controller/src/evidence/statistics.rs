@@ -1,5 +1,6 @@
 //! The fallback for Envoys whose filter does not report: cumulative counters that they push, or that their admin address
-//! or a Prometheus has. [`Statistics`] reads them, and [`ReleaseStatistics`] turns them into the samples of a release.
+//! or a Prometheus has. [`Statistics`] reads them, and [`ReleaseStatistics`] is the `Source` that turns them into
+//! the rows of a release.
 
 mod blind_spots;
 mod counter_deltas;
@@ -15,6 +16,6 @@ mod sources;
 pub use envoy_stats::pushed_filter;
 pub(crate) use envoy_stats::{ClusterReader, Statistic};
 pub(crate) use samples::ClusterSamples;
-pub(super) use samples::{ReleaseStatistics, envoys_serving};
-pub(crate) use scrape::{Reading, ScrapeRequest, Scrapes, TargetId};
+pub(super) use samples::ReleaseStatistics;
+pub(crate) use scrape::{Reading, ScrapeRequest, Scrapes};
 pub(super) use sources::Statistics;

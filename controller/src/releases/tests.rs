@@ -113,6 +113,7 @@ impl Fixture {
         self.engine.check_store().await;
         let nothing = Collected {
             reported: None,
+            unreported: Scrapes::default(),
             scrapes: Scrapes::default(),
             sources: Vec::new(),
             seen: SeenEnvoys::default(),

@@ -15,10 +15,9 @@ use tracing::info;
 use super::{BusEvent, Engine, confirmations};
 use crate::clock::wall;
 use crate::evidence::collector::Collected;
-use crate::evidence::outcomes::Reported;
 use crate::evidence::samples::by_cluster;
 use crate::evidence::source::SourceKind;
-use crate::evidence::statistics::{ScrapeRequest, Scrapes};
+use crate::evidence::statistics::ScrapeRequest;
 use crate::store::Store;
 
 /// The length of a tick when no policy says otherwise.
@@ -30,9 +29,9 @@ const CLEARED: u32 = 1000;
 
 impl Engine {
     /// Does one tick, or an early look between two ticks, and returns the time until the next samples.
-    pub(super) async fn tick(&mut self, collected: Collected) -> Duration {
+    pub(super) async fn tick(&mut self, mut collected: Collected) -> Duration {
         let is_early = self.sampler.answered();
-        self.sources = collected.sources;
+        self.sources = std::mem::take(&mut collected.sources);
         // Reports that only show how Envoy routes are no source of evidence.
         let reads_reports = self.fleet.members().any(|(_, member)| {
             member.is_judged() && member.spec.settings.evidence.source == EvidenceSource::Filter
@@ -41,10 +40,10 @@ impl Engine {
             .retain(|source| reads_reports || source.kind() != SourceKind::Filter);
         // Before anything is judged, so that no step is taken without a look at every Envoy.
         let envoys = self.envoys.list();
-        let reported = collected.reported.as_ref();
-        self.find_unseen(&envoys, collected.seen, reported);
+        let (seen, reported) = (collected.seen.clone(), collected.reported.as_ref());
+        self.find_unseen(&envoys, seen, reported);
         let now = self.now();
-        let samples = self.samples(&collected.scrapes, reported, is_early, now);
+        let samples = self.samples(&collected, is_early, now);
         let line = || json!({ "at": now, "tick": samples });
         self.handle.events.send_recording(line);
         let ticked = self.fleet.tick(&samples, now);
@@ -90,13 +89,8 @@ impl Engine {
     }
 
     /// What the fleet needs to know of this tick.
-    fn samples(
-        &mut self,
-        scrapes: &Scrapes,
-        reported: Option<&Reported>,
-        early: bool,
-        now: Moment,
-    ) -> Samples {
+    fn samples(&mut self, collected: &Collected, early: bool, now: Moment) -> Samples {
+        let scrapes = &collected.scrapes;
         let circumstances = self.circumstances(None);
         let mut samples = Samples {
             interval: self.scrape_request().interval,
@@ -116,7 +110,7 @@ impl Engine {
             let confirmed = confirmed.map(|share| (service.to_owned(), share));
             samples.confirmed.extend(confirmed);
             let counters = &mut runtime.counters;
-            counters.tick((service, member), (scrapes, reported), &mut samples, now);
+            counters.tick((service, member), collected, &mut samples, now);
         }
         if !early {
             let mut settings = Settings::default();

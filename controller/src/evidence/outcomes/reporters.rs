@@ -1,16 +1,13 @@
-//! The Envoys whose filter reports: counts each report once, and takes these Envoys out of the statistics.
+//! The Envoys whose filter reports. Each report counts once.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use ombre_plan::outcomes::{Batch, NamedUnits, Report};
-use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::samples::{Counts, CoverageMerge, Gap, Sample};
 
 use super::OutcomeInbox;
 use super::envoys::ByEnvoy;
-use crate::evidence::statistics::{Reading, Scrapes, TargetId};
 use crate::evidence::unseen::SeenEnvoys;
 
 /// Filters report twice a second. One that is silent for this long is missing.
@@ -45,9 +42,11 @@ pub(crate) struct Reported {
     /// The Envoys that report.
     pub(crate) fresh: SeenEnvoys,
     /// The number of those that serve, and have stopped reporting a moment ago.
-    silent: usize,
-    /// The counters of the Envoys that do not report. The others have left.
-    pub(in crate::evidence) statistics: Scrapes,
+    pub(super) silent: usize,
+    /// The `node.id`s of the fresh and the silent ones. No other source may count their requests.
+    pub(in crate::evidence) nodes: BTreeSet<String>,
+    /// Whether every Envoy that serves is among them.
+    pub(in crate::evidence) is_complete: bool,
 }
 
 impl Reporters {
@@ -58,13 +57,9 @@ impl Reporters {
         }
     }
 
-    /// Empties the inbox. `nodes` has the `node.id`s of `scrapes`, and `serving` those of the Envoys that are served.
-    /// `None` when statistics alone count: no filter reports, or the statistics have no names and are needed for some
-    /// Envoy, so that they cannot be divided.
+    /// Empties the inbox. `serving` has the `node.id`s of the Envoys that are served. `None` when no filter reports.
     pub(in crate::evidence) fn take(
         &mut self,
-        scrapes: &Scrapes,
-        nodes: &BTreeMap<TargetId, &str>,
         serving: impl FnOnce() -> BTreeSet<String>,
         now: Moment,
     ) -> Option<Reported> {
@@ -84,15 +79,6 @@ impl Reporters {
         }
         let serving = serving();
         let serving = serving.iter().map(|node| is_fresh.get(node.as_str()));
-        let all_report = serving.clone().all(|it| it.is_some());
-        let statistics = scrapes.iter().map(|(id, reading)| {
-            let reading = match nodes.get(id) {
-                Some(node) if !is_fresh.contains_key(node) => reading.clone(),
-                None if !all_report && *reading != Reading::Left => return None,
-                _ => Reading::Left,
-            };
-            Some((*id, reading))
-        });
         Some(Reported {
             batch,
             envoys: if is_fresh.len() > 1 {
@@ -101,8 +87,9 @@ impl Reporters {
                 ByEnvoy::default()
             },
             fresh,
+            is_complete: serving.clone().all(|known| known.is_some()),
             silent: serving.filter(|it| *it == Some(&false)).count(),
-            statistics: statistics.collect::<Option<_>>()?,
+            nodes: is_fresh.keys().map(|node| (*node).to_owned()).collect(),
         })
     }
 
@@ -133,43 +120,5 @@ impl Reporters {
             }
         }
         (sum, envoys)
-    }
-}
-
-impl Reported {
-    /// The sample of all Envoys: what filters have `counted`, and the sample that the statistics of so many other
-    /// Envoys give. An Envoy that is missing is taken to be as busy as one that reports.
-    pub(in crate::evidence) fn total(
-        &self,
-        counted: Counts,
-        (statistics, others): (&Sample, usize),
-        coverage: Share,
-    ) -> Sample {
-        let (fresh, requests) = (self.fresh.len() as u64, counted.requests);
-        let each = requests.checked_div(fresh).unwrap_or(0).max(1);
-        let missing = Sample::Unknown(Gap::Missing);
-        let of_others = match statistics {
-            Sample::Counted(counts) => counts.requests,
-            Sample::Idle | Sample::Unknown(_) => each.saturating_mul(others as u64),
-        };
-        let mut merge = CoverageMerge::default();
-        for (sample, envoys, weight) in [
-            (
-                &Sample::fresh(counted),
-                self.fresh.len(),
-                requests.max(fresh),
-            ),
-            (
-                &missing,
-                self.silent,
-                each.saturating_mul(self.silent as u64),
-            ),
-            (statistics, others, of_others),
-        ] {
-            if envoys > 0 {
-                merge.add(sample, weight);
-            }
-        }
-        merge.close(coverage)
     }
 }

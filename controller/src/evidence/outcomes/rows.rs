@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use ombre_plan::outcomes::{
     Batch, NamedUnits, Origin, Outcome, Tally, build_tag, diverted_to, elsewhere_of,
 };
+use ombre_release::evidence::Sides;
 use ombre_release::fleet::ReleaseSpec;
 use ombre_release::samples::{Bin, Details, EnvoyOutcomes, Outcomes, Row};
 
 use super::Reported;
 use super::envoys::ByEnvoy;
+use crate::evidence::source::{Rows, Source, SourceRow};
 
 /// The units that have rows of their own in a tick.
 const JUDGED: NamedUnits = NamedUnits::new(24, 8);
@@ -114,6 +116,21 @@ impl ReleaseTallies {
         Outcomes {
             candidate: rows(self.candidate, JUDGED, spec),
             stable: rows(self.stable, JUDGED, spec),
+        }
+    }
+}
+
+impl Source for ReleaseTallies {
+    type Input = Reported;
+
+    fn rows(&mut self, spec: &ReleaseSpec, reported: &Reported) -> Rows {
+        let Outcomes { candidate, stable } = std::mem::take(self).into_outcomes(spec);
+        let [candidate, stable] =
+            [candidate, stable].map(|rows| rows.into_iter().map(SourceRow::Itemized).collect());
+        Rows {
+            sides: Sides { candidate, stable },
+            envoys: reported.fresh.len(),
+            silent: reported.silent,
         }
     }
 }

@@ -1,15 +1,12 @@
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ombre_language::load::load_text;
 use ombre_plan::outcomes::{Batch, Ending, Latency, Outcome, Report, ReportHead, build_tag};
-use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
-use ombre_release::samples::{Counts, Gap, Sample};
+use ombre_release::samples::Counts;
 
 use super::*;
-use crate::evidence::statistics::{Reading, Scrapes, TargetId};
 
 const POLICY: &str = "
 apiVersion: ombre/v1
@@ -55,19 +52,10 @@ impl Leader {
         Self { inbox, reporters }
     }
 
-    /// `scraped` are the names of the Envoys that have statistics, if known.
-    fn take(
-        &mut self,
-        second: u64,
-        scraped: &[Option<&str>],
-        serving: &[&str],
-    ) -> Option<Reported> {
-        let ids = (0..).map(TargetId).zip(scraped);
-        let scrapes: Scrapes = ids.clone().map(|(id, _)| (id, Reading::Missing)).collect();
-        let nodes: BTreeMap<_, _> = ids.filter_map(|(id, node)| Some((id, (*node)?))).collect();
+    fn take(&mut self, second: u64, serving: &[&str]) -> Option<Reported> {
         let serving = || serving.iter().map(|it| (*it).to_owned()).collect();
         let now = Moment::from_unix_millis(second * 1000);
-        self.reporters.take(&scrapes, &nodes, serving, now)
+        self.reporters.take(serving, now)
     }
 }
 
@@ -90,7 +78,7 @@ fn each_report_counts_once_for_its_service_and_build() {
     assert!(!leader.inbox.take_over(b"\x03abc"));
     let spec = &load_text(POLICY).unwrap().policy.releases()["shop"];
     let mut tallies = ReleaseTallies::default();
-    tallies.add("shop", spec, &leader.take(1, &[], &["a"]).unwrap());
+    tallies.add("shop", spec, &leader.take(1, &["a"]).unwrap());
     let outcomes = tallies.into_outcomes(spec);
     let [v2, v1] = [outcomes.candidate, outcomes.stable].map(|rows| Counts::from_iter(&rows));
     assert_eq!((v2.requests, v2.slow, v1.requests), (2, 2, 1));
@@ -98,69 +86,21 @@ fn each_report_counts_once_for_its_service_and_build() {
 }
 
 #[test]
-fn statistics_count_for_envoys_that_do_not_report() {
-    let (a, b) = (Some("a"), Some("b"));
-    for (name, second, scraped, serving, counting) in [
-        (
-            "by name",
-            1,
-            &[a, b][..],
-            &["a", "b"][..],
-            Some(vec![false, true]),
-        ),
-        (
-            "nameless and not needed",
-            1,
-            &[None],
-            &["a"],
-            Some(vec![false]),
-        ),
-        ("nameless and needed", 1, &[None, None], &["a", "b"], None),
-        ("silent for a moment", 9, &[a], &["a"], Some(vec![false])),
-        ("silent for long", 10, &[a], &["a"], None),
+fn envoy_is_silent_while_it_serves_and_then_forgotten() {
+    for (name, second, serving, expected) in [
+        ("it reports", 1, &["a"][..], Some((1, 0, true))),
+        ("another does not", 1, &["a", "b"], Some((1, 0, false))),
+        ("it is silent", 3, &["a"], Some((0, 1, true))),
+        ("it has left", 3, &[], Some((0, 0, true))),
+        ("it is forgotten", 10, &["a"], None),
     ] {
         let mut leader = Leader::new();
-        leader
-            .inbox
-            .keep(report("a", 1, ("shop", "v1", "")), 40, Instant::now());
-        leader.take(0, &[], &[]);
-        let reported = leader.take(second, scraped, serving);
-        let is_counted = |reading: &Reading| *reading != Reading::Left;
-        let found = reported.map(|it| it.statistics.values().map(is_counted).collect());
-        assert_eq!(found, counting, "{name}");
-    }
-}
-
-#[test]
-fn silent_envoy_is_missing_while_it_serves() {
-    let counts = |requests, absent| Counts {
-        requests,
-        absent,
-        ..Counts::default()
-    };
-    let (seven, unknown) = (Sample::Counted(counts(7, 0)), Sample::Unknown(Gap::Missing));
-    for (name, serving, statistics, expected) in [
-        ("it has left", &["a"][..], (&unknown, 0), counts(10, 0)),
-        ("it serves", &["a", "b"], (&unknown, 0), counts(10, 10)),
-        (
-            "an Envoy with statistics",
-            &["a"],
-            (&seven, 1),
-            counts(17, 0),
-        ),
-        ("these are missing", &["a"], (&unknown, 1), counts(10, 10)),
-    ] {
-        let mut leader = Leader::new();
-        leader
-            .inbox
-            .keep(report("b", 1, ("shop", "v1", "")), 40, Instant::now());
-        leader.take(0, &[], serving);
-        leader
-            .inbox
-            .keep(report("a", 1, ("shop", "v1", "")), 40, Instant::now());
-        let reported = leader.take(3, &[], serving).unwrap();
-        let total = reported.total(counts(10, 0), statistics, Share::whole_percent(80));
-        assert_eq!(total, Sample::Counted(expected), "{name}");
+        let report = report("a", 1, ("shop", "v1", ""));
+        leader.inbox.keep(report, 40, Instant::now());
+        leader.take(0, serving);
+        let found = leader.take(second, serving);
+        let found = found.map(|found| (found.fresh.len(), found.silent, found.is_complete));
+        assert_eq!(found, expected, "{name}");
     }
 }
 
@@ -214,7 +154,7 @@ fn tick_is_bounded_at_many_routes_and_envoys() {
     assert!(leader.inbox.take_over(&follower.news()));
     let spec = &load_text(POLICY).unwrap().policy.releases()["shop"];
     let mut tallies = ReleaseTallies::default();
-    tallies.add("shop", spec, &leader.take(1, &[], &[]).unwrap());
+    tallies.add("shop", spec, &leader.take(1, &[]).unwrap());
     let details = tallies.details(spec).unwrap();
     assert_eq!(details.envoys.len(), envoys::MOST);
     for envoy in &details.envoys {
@@ -250,7 +190,7 @@ fn envoys_have_rows_where_several_report() {
                 .inbox
                 .keep(report(node, 1, ("shop", "v1", "")), 40, Instant::now());
         }
-        tallies.add("shop", spec, &leader.take(1, &[], nodes).unwrap());
+        tallies.add("shop", spec, &leader.take(1, nodes).unwrap());
         assert_eq!(
             tallies.details(spec).map(|details| details.envoys.len()),
             expected

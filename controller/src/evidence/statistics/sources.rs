@@ -1,6 +1,6 @@
 //! All sources of statistics, and the Envoys whose counters they have.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::envoy_stats::TIME_LIMIT;
 use super::poller::{Poller, Sampler};
 use super::promql::PromqlClient;
 use super::pushed::PushedStatistics;
-use super::scrape::{ScrapeRequest, Scrapes, TargetId};
+use super::scrape::{Reading, ScrapeRequest, Scrapes, TargetId};
 use crate::clock::Clock;
 use crate::envoys::Envoys;
 use crate::evidence::prometheus::Prometheus;
@@ -24,14 +24,14 @@ use crate::http_clients::address::shown;
 #[derive(Debug, Default)]
 pub(in crate::evidence) struct Statistics {
     /// The pushed ones come last, so that an Envoy whose admin address answers counts once.
-    sources: Vec<(Source, SourceStatus)>,
+    sources: Vec<(Feed, SourceStatus)>,
     envoys: EnvoySet,
     /// How long before the last read the last Envoy has pushed.
     pub(in crate::evidence) since_push: Option<Duration>,
 }
 
 #[derive(Debug)]
-enum Source {
+enum Feed {
     Polled(Poller),
     Pushed(Arc<PushedStatistics>),
 }
@@ -63,14 +63,14 @@ impl Statistics {
     fn poll(&mut self, address: &str, sampler: Sampler) {
         let status = SourceStatus::new(SourceKind::Polled(address));
         self.sources
-            .push((Source::Polled(Poller::new(sampler)), status));
+            .push((Feed::Polled(Poller::new(sampler)), status));
     }
 
     pub(in crate::evidence) fn add_pushed(&mut self, pushed: Arc<PushedStatistics>) {
         self.sources
             .retain(|(_, status)| status.kind() != SourceKind::Pushed);
         let status = SourceStatus::new(SourceKind::Pushed);
-        self.sources.push((Source::Pushed(pushed), status));
+        self.sources.push((Feed::Pushed(pushed), status));
     }
 
     /// The counters that arrive by `deadline`, and the Envoys whose counters are read. Later answers belong to a later tick.
@@ -83,7 +83,7 @@ impl Statistics {
     ) -> (Scrapes, SeenEnvoys) {
         let now = clock.now();
         for (source, _) in &mut self.sources {
-            if let Source::Polled(poller) = source {
+            if let Feed::Polled(poller) = source {
                 poller.ask(request, clock);
             }
         }
@@ -91,13 +91,13 @@ impl Statistics {
         let mut polled = Vec::new();
         for (number, (source, status)) in self.sources.iter_mut().enumerate() {
             match source {
-                Source::Polled(poller) => {
+                Feed::Polled(poller) => {
                     for found in poller.take(status, deadline).await {
                         self.envoys.add(number, found, now);
                     }
                     polled.push(&poller.node);
                 }
-                Source::Pushed(pushed) => {
+                Feed::Pushed(pushed) => {
                     let pushes = pushed.read(request, deadline).await;
                     status.error = pushes.problem;
                     self.since_push = pushes.last.map(|last| last.elapsed());
@@ -129,8 +129,59 @@ impl Statistics {
         self.sources.iter().map(|(_, status)| status)
     }
 
-    /// The `node.id`s that are known.
-    pub(in crate::evidence) fn nodes(&self) -> BTreeMap<TargetId, &str> {
-        self.envoys.nodes()
+    /// The counters of the Envoys that are not among the `reporting` ones, which count as having left. `None` if counters
+    /// without a `node.id` are needed for some Envoy, because they cannot be divided.
+    pub(in crate::evidence) fn without(
+        &self,
+        scrapes: &Scrapes,
+        reporting: &BTreeSet<String>,
+        all_report: bool,
+    ) -> Option<Scrapes> {
+        without(scrapes, &self.envoys.nodes(), reporting, all_report)
+    }
+}
+
+fn without(
+    scrapes: &Scrapes,
+    nodes: &BTreeMap<TargetId, &str>,
+    reporting: &BTreeSet<String>,
+    all_report: bool,
+) -> Option<Scrapes> {
+    let others = scrapes.iter().map(|(id, reading)| {
+        let reading = match nodes.get(id) {
+            Some(node) if !reporting.contains(*node) => reading.clone(),
+            None if !all_report && *reading != Reading::Left => return None,
+            _ => Reading::Left,
+        };
+        Some((*id, reading))
+    });
+    others.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statistics_count_for_envoys_that_do_not_report() {
+        let reporting = BTreeSet::from(["a".to_owned()]);
+        for (name, scraped, all_report, expected) in [
+            (
+                "by name",
+                &[Some("a"), Some("b")][..],
+                false,
+                Some(vec![false, true]),
+            ),
+            ("no names, and all report", &[None], true, Some(vec![false])),
+            ("no names, and one does not", &[None, None], false, None),
+        ] {
+            let ids = (0..).map(TargetId).zip(scraped);
+            let scrapes = ids.clone().map(|(id, _)| (id, Reading::Missing)).collect();
+            let nodes = ids.filter_map(|(id, node)| Some((id, (*node)?))).collect();
+            let others = without(&scrapes, &nodes, &reporting, all_report);
+            let counts = |reading: &Reading| *reading != Reading::Left;
+            let found = others.map(|others| others.values().map(counts).collect());
+            assert_eq!(found, expected, "{name}");
+        }
     }
 }
