@@ -98,6 +98,10 @@ pub trait Exchange: Clock {
     fn response_header(&self, _name: &str, buffer: &mut Vec<u8>) {
         buffer.clear();
     }
+    /// As [`HttpStream::route_property`], for the route that Envoy chose in the end.
+    fn final_route_property(&self, _path: &str, buffer: &mut Vec<u8>) {
+        buffer.clear();
+    }
     /// Replaces the content of the buffer by the first bytes of the part of the response's body that has just come. By
     /// default there are none.
     fn body_start(&self, _bytes: usize, buffer: &mut Vec<u8>) {
@@ -150,6 +154,11 @@ pub trait HttpStream {
     }
     /// As [`Client::route_name`](ombre_plan::targeting::Client::route_name). By default the route has none.
     fn route_name(&self, buffer: &mut Vec<u8>) {
+        buffer.clear();
+    }
+    /// Replaces the content of the buffer by an attribute of the request's route. `path` has a zero between its parts.
+    /// By default there is none.
+    fn route_property(&self, _path: &str, buffer: &mut Vec<u8>) {
         buffer.clear();
     }
     /// Answers the request instead of the upstream.

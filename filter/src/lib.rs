@@ -12,6 +12,7 @@ pub mod election;
 pub mod entry;
 pub mod host;
 mod lease;
+mod mark;
 pub mod metrics;
 pub mod outcomes;
 pub mod poller;

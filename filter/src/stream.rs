@@ -12,6 +12,7 @@ use ombre_plan::verdict::{Edit, Refusal, Routed, Verdict};
 use crate::config::Token;
 use crate::entry::{Form, ResponseHeaders};
 use crate::host::{Counters, Entropy, HttpStream};
+use crate::mark::{self, MarkedRule};
 use crate::metrics::{FilterEvent, FilterMetrics};
 
 /// The headers by which every configuration finds the route of a request.
@@ -42,6 +43,10 @@ pub enum Edited {
 pub struct RequestBuffers {
     headers: Vec<u8>,
     cluster: Vec<u8>,
+    /// In Envoy Gateway, the name of the marked rule.
+    rule: Vec<u8>,
+    /// Whether Envoy's clusters have other names than in the policy.
+    pub(crate) has_other_names: bool,
     scratch: Scratch,
     counted: Option<CountedRequest>,
     route: Vec<u8>,
@@ -52,6 +57,30 @@ impl RequestBuffers {
     /// The headers of the last request, before the filter changed them.
     pub fn headers(&self) -> HeaderMap<'_> {
         HeaderMap::new(&self.headers)
+    }
+
+    /// Finds the cluster that the request's route leads to, and returns whether the route has a mark.
+    fn read_route(&mut self, form: &Form, host: &impl HttpStream, plan: &PlanSnapshot) -> bool {
+        self.cluster.clear();
+        self.rule.clear();
+        let may_have_marks = matches!(form, Form::Match(_));
+        // Also for services that are not bound, so that a route can be converted before its Release.
+        if may_have_marks && self.has_other_names {
+            host.route_property(mark::OF_GATEWAY, &mut self.route);
+            if let Some(rule) = MarkedRule::read(&self.route).map(MarkedRule::original) {
+                rule.write_cluster(&mut self.cluster);
+                rule.write_name(&mut self.rule);
+                return true;
+            }
+        }
+        if plan.binds_clusters() {
+            host.route_cluster(&mut self.cluster);
+        }
+        let is_of_istio = may_have_marks && mark::is_of_istio(&self.cluster);
+        if is_of_istio {
+            host.route_property(mark::OF_ISTIO, &mut self.cluster);
+        }
+        is_of_istio && !self.cluster.is_empty()
     }
 
     /// The last request, if it went to a version of a counted service.
@@ -88,10 +117,7 @@ pub fn decide_in(
     buffers: &mut RequestBuffers,
 ) -> Flow {
     let meter = metrics.on(host);
-    buffers.cluster.clear();
-    if plan.binds_clusters() {
-        host.route_cluster(&mut buffers.cluster);
-    }
+    let is_marked = buffers.read_route(form, host, plan);
     // A request of no service stays as it is: after an edit, Envoy would select its route again.
     let is_foreign = plan.passes(&buffers.cluster);
     if is_foreign && !plan.has_tokens() {
@@ -116,8 +142,15 @@ pub fn decide_in(
     }
     let headers = HeaderMap::new(&buffers.headers);
     let is_traced = plan.is_traced(headers);
-    let cluster = &buffers.cluster;
-    let (client, entropy) = (HostClient { host, cluster }, || host.entropy());
+    let (cluster, rule) = (&buffers.cluster, &buffers.rule);
+    let (client, entropy) = (
+        HostClient {
+            host,
+            cluster,
+            rule,
+        },
+        || host.entropy(),
+    );
     let mut verdict = plan.decide_for(
         form.routing(),
         headers,
@@ -131,7 +164,8 @@ pub fn decide_in(
     let mut writer = Writer {
         host,
         form,
-        fallback: (has_specifier && edited == Edited::Nothing).then_some(cluster),
+        fallback: (is_marked || has_specifier && edited == Edited::Nothing).then_some(cluster),
+        rule,
         trace: is_traced.then(|| TraceWriter::new(&verdict)),
         route: &mut buffers.route,
         response: &mut buffers.response,
@@ -160,6 +194,7 @@ pub fn decide_in(
 struct HostClient<'h, H> {
     host: &'h H,
     cluster: &'h [u8],
+    rule: &'h [u8],
 }
 
 impl<H: HttpStream> Client for HostClient<'_, H> {
@@ -176,7 +211,12 @@ impl<H: HttpStream> Client for HostClient<'_, H> {
     }
 
     fn route_name(&self, buffer: &mut Vec<u8>) {
-        self.host.route_name(buffer);
+        if self.rule.is_empty() {
+            self.host.route_name(buffer);
+        } else {
+            // Envoy Gateway's own names change with the position of a rule.
+            self.rule.clone_into(buffer);
+        }
     }
 }
 
@@ -184,8 +224,10 @@ impl<H: HttpStream> Client for HostClient<'_, H> {
 struct Writer<'w, H> {
     host: &'w H,
     form: &'w Form,
-    /// The cluster that the specifier chooses without a header, if it is known.
+    /// The cluster that the route leads to without a header, if it is known.
     fallback: Option<&'w [u8]>,
+    /// The marked rule, whose twins match its name in place of the service's. Empty without one.
+    rule: &'w [u8],
     trace: Option<TraceWriter>,
     route: &'w mut Vec<u8>,
     response: &'w mut ResponseHeaders,
@@ -217,7 +259,10 @@ impl<H: HttpStream> Writer<'_, H> {
         match (self.form, name.strip_prefix("x-ombre-")) {
             (Form::Listener, _) => self.host.set_request_header(name, value),
             (Form::Match(Token(secret)), Some("cluster")) => {
-                self.set_route(&route_value(secret, service, ""), value);
+                let rule = str::from_utf8(self.rule)
+                    .ok()
+                    .filter(|rule| !rule.is_empty());
+                self.set_route(&route_value(secret, rule.unwrap_or(service), ""), value);
             }
             (Form::Specifier(Token(secret)), Some("cluster")) => {
                 self.set_route(&specifier_value(secret, ""), value);

@@ -177,9 +177,11 @@ impl Vm {
         let (Some(worker), Some((_, form))) = (&mut self.worker, found) else {
             return Flow::Continue(Edited::Nothing);
         };
+        let has_other_names = self.backend_roots.contains(&root);
+        worker.expect_other_names(has_other_names);
         let flow = worker.on_request_headers_in(form);
         if let Some(counted) = worker.take_counted() {
-            let naming = match self.backend_roots.contains(&root) {
+            let naming = match has_other_names {
                 true => ClusterNaming::BackendHeader,
                 false => ClusterNaming::Envoy,
             };

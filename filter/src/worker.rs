@@ -134,6 +134,12 @@ impl<H: EnvoyHost> Worker<H> {
         stream::decide_in(form, &self.host, plan, &self.metrics, &mut self.buffers)
     }
 
+    /// Says whether the Envoy of the next requests has other names for the policy's clusters.
+    #[cfg(target_arch = "wasm32")]
+    pub(crate) const fn expect_other_names(&mut self, has_other_names: bool) {
+        self.buffers.has_other_names = has_other_names;
+    }
+
     /// Whether it has applied any policy.
     pub fn has_policy(&self) -> bool {
         self.documents.active().policy_revision() != Revision::default()

@@ -170,6 +170,10 @@ impl Exchange for WasmHost {
         read_header(MapType::HttpResponseHeaders, name, buffer);
     }
 
+    fn final_route_property(&self, path: &str, buffer: &mut Vec<u8>) {
+        read_property(path, buffer);
+    }
+
     fn body_start(&self, bytes: usize, buffer: &mut Vec<u8>) {
         header_buffer::fill(buffer, |data, size| {
             #[expect(unsafe_code, reason = "an import of the ABI")]
@@ -258,6 +262,10 @@ impl HttpStream for WasmHost {
 
     fn route_name(&self, buffer: &mut Vec<u8>) {
         read_property("xds\0route_name", buffer);
+    }
+
+    fn route_property(&self, path: &str, buffer: &mut Vec<u8>) {
+        read_property(path, buffer);
     }
 
     fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]) {

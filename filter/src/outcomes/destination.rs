@@ -5,13 +5,15 @@ use ombre_plan::routing::BACKEND_HEADER;
 
 use super::ending::{Destination, Head};
 use crate::host::{Exchange, ExchangeNumber, ExchangeText};
+use crate::mark::{self, MarkedRule};
 
 /// Where the filter reads the cluster that served a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClusterNaming {
     /// Envoy's clusters have the names that the policy uses.
     Envoy,
-    /// They have other names, such as one for each route. Routes set [`BACKEND_HEADER`] to the policy's name.
+    /// They have other names, such as one for each route. Routes give the policy's name in [`BACKEND_HEADER`], or in
+    /// Envoy Gateway by their mark.
     BackendHeader,
 }
 
@@ -33,6 +35,9 @@ impl ClusterNaming {
             (Self::BackendHeader, None) => Some(true),
             (Self::BackendHeader, Some(_)) => {
                 host.text(ExchangeText::Header(BACKEND_HEADER), buffer);
+                if buffer.is_empty() {
+                    marked_cluster(host, buffer);
+                }
                 // A route that was added without twins has no header either.
                 let is_unnamed = buffer.is_empty();
                 request.is_served_by(buffer).or(is_unnamed.then_some(false))
@@ -50,6 +55,14 @@ impl ClusterNaming {
             (Some(true), 1) => Destination::Chosen,
             (Some(true), _) => Destination::Retried,
         }
+    }
+}
+
+fn marked_cluster(host: &impl Exchange, buffer: &mut Vec<u8>) {
+    let mut metadata = Vec::new();
+    host.final_route_property(mark::OF_GATEWAY, &mut metadata);
+    if let Some(rule) = MarkedRule::read(&metadata) {
+        rule.write_cluster(buffer);
     }
 }
 

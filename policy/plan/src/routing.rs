@@ -35,3 +35,14 @@ pub const fn route_value<'a>(secret: &'a str, service: &'a str, cluster: &'a str
 pub const fn specifier_value<'a>(secret: &'a str, cluster: &'a str) -> [&'a str; 3] {
     [secret, "/", cluster]
 }
+
+/// The annotation that marks the adopted rules of an Envoy Gateway route, which copies it into the metadata of Envoy's
+/// routes. Its value has a group for each rule, separated by commas: the rule and then its twins, each as
+/// `RULE=SERVICE:PORT`, separated by spaces.
+pub const RULES_ANNOTATION: &str = "gateway.envoyproxy.io/ombre";
+
+/// The value of [`ROUTE_HEADER`] for a twin of one rule, which is named `ROUTE/RULE`. Such a twin takes no request from
+/// another rule.
+pub fn twin_value(secret: &str, rule: &str, cluster: &str) -> String {
+    route_value(secret, rule, cluster).concat()
+}
