@@ -49,7 +49,6 @@ pub use crate::ha::reports;
 use crate::http_clients::Clients;
 use crate::metrics::Metrics;
 pub use crate::notify::{BusEvent, EventBus, webhooks};
-use crate::policies::hosts::KnownHosts;
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EnvoyName, Role, Store, StoreError};
@@ -182,7 +181,7 @@ impl Engine {
             }
             self.publish_snapshot();
         }
-        self.publisher.know_hosts(KnownHosts::default());
+        self.publisher.know_hosts(|hosts| hosts.envoys.clear());
         for runtime in self.runtimes.values_mut() {
             runtime.stop_applier().await;
         }

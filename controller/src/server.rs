@@ -193,7 +193,8 @@ fn start_kubernetes(
     files: FileSource,
     (client, settings): (Client, Settings),
 ) -> ReleaseSource {
-    let source = ReleaseSource::new(files, client.clone(), settings, Arc::clone(&app.publisher));
+    let (publisher, envoys) = (Arc::clone(&app.publisher), Arc::clone(&app.envoys));
+    let source = ReleaseSource::new(files, client.clone(), settings, publisher, envoys);
     let reporter = Reporter {
         client,
         reconciled: source.subscribe(),

@@ -9,7 +9,6 @@
 mod chart;
 mod control_plane;
 mod lifecycle;
-mod meshes;
 mod outages;
 mod shop;
 mod templates;

@@ -1,23 +1,24 @@
-//! The output of `ombre init --for`, on Envoy configurations shaped as Istio and Envoy Gateway generate them.
+//! The output of `ombre init --for`, on the configurations that Istio and Envoy Gateway have made of it.
 
 #![expect(
     clippy::indexing_slicing,
     reason = "a test that cannot go on must stop"
 )]
 
-pub(crate) mod generated;
-mod real_gateway;
-mod shapes;
+mod command;
+mod generated;
+mod real;
+mod recording;
 mod world;
 
-use std::fs;
-
-use anyhow::{Context, Result, ensure};
-use generated::{FILTER, GATEWAY, Generated, ISTIO, example, init};
+use anyhow::{Result, ensure};
+use generated::{
+    BETA, CANDIDATE, DOCS, GATEWAY, ISTIO, SECRET, SERVICE, STABLE, neighbor, twin_value,
+};
 use ombre_tests::client::Ask;
 use ombre_tests::upstream::Faults;
-use serde_json::json;
-use world::{BETA, CANDIDATE, SERVICE, STABLE, Setup, World};
+use serde_json::{Value, json};
+use world::{Setup, World};
 
 const USERS: usize = 100;
 
@@ -41,20 +42,14 @@ macro_rules! in_both_meshes {
 in_both_meshes!(
     routes_by_share_and_fails_open,
     ramps_and_fails_back,
-    missing_twin_fails_back_and_is_named,
-    second_route_reuses_the_plugin
+    rule_that_misses_the_candidate_fails_back
 );
 
-/// A release at 50 % whose next step is due after two good seconds.
 fn judged(mesh: &'static str) -> Result<Setup> {
     let mut setup = Setup::new(mesh)?;
-    let spec = &mut setup.generated.release["spec"];
-    spec["rollout"] = json!({ "candidate": "candidate", "weight": 50, "steps": [50, 60, 70, 80, 90, 100], "hold": "2s" });
-    spec["degrade"] = json!({
-        "sustained": { "for": "1s", "errors": 0.05, "slow": 0.2 },
-        "evidence": { "interval": "250ms", "judge": "500ms", "short": "2s", "window": "4s", "longest": "12s" },
-        "fail_back": { "steps": [] },
-    });
+    for name in ["rollout", "degrade"] {
+        setup.release["spec"][name] = generated::judged()[name].take();
+    }
     Ok(setup)
 }
 
@@ -64,25 +59,27 @@ fn pages() -> [Ask; 2] {
 
 /// The number of users that the candidate serves. Each request must have the settings of its rule, and show no secret.
 async fn on_candidate(world: &World, forged: Option<&str>) -> Result<usize> {
-    let (secret, mut count) = (world.generated.secret()?, 0);
+    let mut count = 0;
     for user in 0..USERS {
         let mut served = Vec::new();
+        let forge = |ask: Ask| {
+            forged
+                .into_iter()
+                .fold(ask, |ask, value| ask.header("x-ombre-route", value))
+        };
         for ask in pages()
+            .map(forge)
             .into_iter()
             .chain([Ask::get("/cart").header("x-beta", "yes")])
         {
-            let ask = forged
-                .into_iter()
-                .fold(ask, |ask, it| ask.header("x-ombre-route", it));
             let answer = world
                 .ask(&ask.header("x-user-id", user.to_string()))
                 .await?;
             let (echo, seen) = (answer.echo()?, answer.seen());
             ensure!(
-                echo.header("x-ombre-route").is_none() && !seen.contains(secret),
+                echo.header("x-ombre-route").is_none() && !seen.contains(SECRET),
                 "{seen}"
             );
-            ensure!(answer.header("x-ombre-backend").is_none(), "{seen}");
             ensure!(
                 echo.header("x-rule").is_some() == (echo.path == "/api/orders"),
                 "{seen}"
@@ -100,16 +97,10 @@ async fn on_candidate(world: &World, forged: Option<&str>) -> Result<usize> {
 }
 
 async fn routes_by_share_and_fails_open(mesh: &'static str) -> Result<()> {
-    let mut world = Setup::new(mesh)?.start().await?;
-    let cluster = match mesh {
-        ISTIO => "outbound|80||checkout-candidate.shop.svc.cluster.local",
-        _ => "checkout-candidate.shop.svc:80",
-    };
-    let forged = format!("{}/{SERVICE}/{cluster}", world.generated.secret()?);
-    ensure!(
-        world.generated.route.to_string().contains(&forged),
-        "no twin matches `{forged}`"
-    );
+    let setup = Setup::new(mesh)?;
+    ensure!(setup.recording.0.to_string().contains(&twin_value(mesh)));
+    let mut world = setup.start().await?;
+    let forged = twin_value(mesh);
     ensure!(
         on_candidate(&world, Some(&forged)).await? == 0,
         "the Release has moved requests"
@@ -124,6 +115,17 @@ async fn routes_by_share_and_fails_open(mesh: &'static str) -> Result<()> {
     let moved = on_candidate(&world, None).await?;
     ensure!((15..=45).contains(&moved), "{moved} of {USERS} users");
     ensure!(on_candidate(&world, Some(&forged)).await? == moved);
+
+    for user in 0..USERS {
+        let answer = world
+            .ask(&neighbor(mesh).header("x-user-id", user.to_string()))
+            .await?;
+        ensure!(
+            answer.echo()?.version == DOCS && !answer.seen().contains("x-ombre"),
+            "{}",
+            answer.seen()
+        );
+    }
 
     world.lose_controller().await?;
     ensure!(
@@ -155,64 +157,38 @@ async fn ramps_and_fails_back(mesh: &'static str) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the candidate has lost its share, and returns what `ombre status` prints.
-async fn withdrawn_status(world: &World) -> Result<String> {
+/// The controller does not see this drift, so only the filter's counts can show it.
+async fn rule_that_misses_the_candidate_fails_back(mesh: &'static str) -> Result<()> {
+    let mut setup = judged(mesh)?;
+    recording::walk(&mut setup.recording.0["routes"], &mut |route| {
+        let is_api = route
+            .get("match")
+            .is_some_and(|matched| matched.to_string().contains("/api"));
+        for part in route.values_mut().filter(|_| is_api) {
+            *part = serde_json::from_str::<Value>(&part.to_string().replace(SECRET, "another"))
+                .unwrap_or_default();
+        }
+    });
+    let world = setup.start().await?;
     let _load = world.load(&pages())?;
     world
         .release("it fails back", |release| release["phase"] == "failed_back")
         .await?;
-    Ok(String::from_utf8(
-        world.controller.cli(&["status", SERVICE])?.output()?.stdout,
-    )?)
-}
-
-async fn missing_twin_fails_back_and_is_named(mesh: &'static str) -> Result<()> {
-    let mut setup = judged(mesh)?;
-    let routes = setup.generated.release["spec"]["routes"].as_array();
-    let route = routes
-        .into_iter()
-        .flatten()
-        .find(|it| it["path"] == "/api/{*rest}");
-    let route = route
-        .and_then(|it| it["name"].as_str())
-        .context("no route for /api")?
-        .to_owned();
-    setup.generated.rules()?.retain(|rule| {
-        !["/api", CANDIDATE]
-            .iter()
-            .all(|it| rule.to_string().contains(it))
-    });
-    let status = withdrawn_status(&setup.start().await?).await?;
-    let named = format!(
-        "on the route {SERVICE}.{route}; where routes have twins, add the twin for candidate"
-    );
-    ensure!(status.contains(&named), "{status}");
+    let status = String::from_utf8(world.controller.cli(&["status", SERVICE])?.output()?.stdout)?;
+    let rule = if mesh == ISTIO {
+        "api.shop.checkout"
+    } else {
+        "checkout/api"
+    };
+    ensure!(status.contains(&format!("on the route {rule}")), "{status}");
     Ok(())
 }
 
 #[tokio::test]
-async fn new_gateway_rule_without_twins_fails_back() -> Result<()> {
-    let mut setup = judged(GATEWAY)?;
-    let rule = json!({ "matches": [{ "path": { "value": "/cart" } }], "backendRefs": [{ "name": STABLE, "port": 80 }] });
-    setup.generated.rules()?.push(rule);
-    let status = withdrawn_status(&setup.start().await?).await?;
-    ensure!(status.contains("add the twin for candidate"), "{status}");
-    Ok(())
-}
-
-#[tokio::test]
-async fn gateway_counts_missing_endpoints_and_no_denials() -> Result<()> {
+async fn gateway_counts_missing_endpoints() -> Result<()> {
     let mut setup = judged(GATEWAY)?;
     setup.services.retain(|it| *it != CANDIDATE);
     let world = setup.start().await?;
-    let mut denied = Vec::new();
-    for user in 0..USERS {
-        let ask = Ask::get("/cart")
-            .header("x-deny", "1")
-            .header("x-user-id", user.to_string());
-        denied.push(world.ask(&ask).await?.status);
-    }
-    ensure!(denied == [403; USERS], "{denied:?}");
     let _load = world.load(&pages())?;
     world
         .release("it fails back", |it| it["phase"] == "failed_back")
@@ -232,36 +208,5 @@ async fn gateway_counts_missing_endpoints_and_no_denials() -> Result<()> {
             ],
         "{counted:?}"
     );
-    Ok(())
-}
-
-async fn second_route_reuses_the_plugin(mesh: &'static str) -> Result<()> {
-    let (dir, other) = (tempfile::tempdir()?, tempfile::tempdir()?);
-    let (dir, other) = (dir.path(), other.path());
-    let refusal = |result: Result<_>| result.map_or_else(|it| it.to_string(), |_| String::new());
-    ensure!(refusal(init(mesh, &example(mesh), dir, &[])).contains("--filter-url"));
-    let first = Generated::new(mesh, dir, &[])?;
-    let (plugin, second) = (dir.join("ombre-plugin.yaml"), other.join("second.yaml"));
-    let before = fs::read(&plugin)?;
-    ensure!(refusal(init(mesh, &example(mesh), dir, &FILTER)).contains("route.yaml` exists"));
-
-    fs::write(
-        &second,
-        fs::read_to_string(example(mesh))?.replace("checkout", "search"),
-    )?;
-    let named = ["--plugin", plugin.to_str().context("not UTF-8")?];
-    for (out, more) in [(dir, &[][..]), (other, &named)] {
-        let answer = init(mesh, &second, out, more)?;
-        ensure!(
-            answer["written"] == json!([answer["route"], answer["release"]]),
-            "{answer:#}"
-        );
-        let route = fs::read_to_string(out.join("shop.search.route.yaml"))?;
-        ensure!(
-            route.contains(&format!("{}/shop.search/", first.secret()?)),
-            "{route}"
-        );
-    }
-    ensure!(fs::read(&plugin)? == before);
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! The API server: watches, writes of statuses and Events, and reviews of tokens and permissions.
 
+mod mesh_watch;
+mod mirror;
 mod object;
 mod watch;
 
@@ -15,6 +17,7 @@ use kube::runtime::events::{self, EventType, Recorder};
 use serde_json::json;
 use tokio::time::timeout;
 
+use crate::mesh::{Kind, MeshObjects};
 use crate::names::{API_VERSION, GROUP, Key, Proxy};
 use crate::objects::{Objects, Release};
 use crate::status::{Event, Status};
@@ -77,13 +80,22 @@ impl Client {
     pub async fn new() -> Result<Self, Error> {
         let mut config = kube::Config::infer().await?;
         config.connect_timeout = Some(TIME_LIMIT);
-        config.read_timeout = Some(watch::SILENCE);
+        config.read_timeout = Some(mirror::SILENCE);
         Ok(Self(config.try_into()?))
     }
 
     /// Keeps `objects` up to date, and never returns. It notifies only of changes that may change a document.
     pub async fn watch(self, proxy: Proxy, objects: tokio::sync::watch::Sender<Objects>) {
         watch::all(self.0, releases(), proxy, &objects).await;
+    }
+
+    /// Keeps the objects of these kinds up to date, and never returns. A kind without a CRD has no objects.
+    pub async fn watch_mesh(
+        self,
+        kinds: &[Kind],
+        objects: tokio::sync::watch::Sender<MeshObjects>,
+    ) {
+        mesh_watch::all(self.0, kinds, &objects).await;
     }
 
     /// Replaces the status, and returns whether it did: a Release that has changed meanwhile is left alone.

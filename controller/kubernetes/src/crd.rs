@@ -20,6 +20,14 @@ const KEYWORDS: [&str; 7] = [
     "pattern",
 ];
 
+/// With a mesh: the Services whose routing rules the Release takes. Without `routes`, defaults to that of the first version.
+#[derive(JsonSchema)]
+struct Bind(#[expect(dead_code, reason = "only its schema is used")] Vec<ServiceRef>);
+
+/// Rules that keep leading to a bound Service alone, as `ROUTE/RULE`, or `ROUTE` for all rules of a route.
+#[derive(JsonSchema)]
+struct ExceptRules(#[expect(dead_code, reason = "only its schema is used")] Vec<String>);
+
 /// The definition.
 pub fn definition() -> Value {
     let column = |name, kind, path: &str, priority| json!({ "name": name, "type": kind, "jsonPath": path, "priority": priority });
@@ -66,16 +74,11 @@ pub fn definition() -> Value {
 fn spec() -> Value {
     let mut spec = Value::from(schema::<RawService>());
     replace(&mut spec, "name", "deployments", schema::<Deployments>());
-    // A Release takes its requests by `routes`.
-    if let Some(Value::Object(properties)) = spec.get_mut("properties") {
-        properties.remove("bind");
-        if let Some(Value::Object(routes)) = properties.get_mut("routes") {
-            let description = json!("The requests that belong to the service.");
-            routes.insert("description".to_owned(), description);
-        }
-    }
-    if let Some(Value::Array(required)) = spec.get_mut("required") {
-        required.insert(0, json!("routes"));
+    replace(&mut spec, "bind", "bind", schema::<Bind>());
+    replace(&mut spec, "", "except_rules", schema::<ExceptRules>());
+    if let Some(Value::Object(routes)) = spec.pointer_mut("/properties/routes") {
+        let description = "The requests that belong to the service. With `bind` they are optional, and only name parts of it.";
+        routes.insert("description".to_owned(), description.into());
     }
     if let Some(version) = spec.pointer_mut("/properties/versions/items") {
         replace(version, "cluster", "service", schema::<ServiceRef>());

@@ -13,6 +13,8 @@ pub const GROUP: &str = "ombre.dev";
 pub const API_VERSION: &str = "ombre.dev/v1";
 /// The default DNS domain of a cluster.
 pub const CLUSTER_DOMAIN: &str = "cluster.local";
+/// The `port` of a [`ServiceRef`] that has none: the version serves each rule on that rule's port.
+pub const ANY_PORT: u16 = 0;
 /// The name of the document that all Releases share, and the prefix of their own.
 pub const DOCUMENTS: &str = "kubernetes:";
 
@@ -43,12 +45,17 @@ pub enum Proxy {
 pub struct ServiceRef {
     /// Its name.
     pub name: String,
-    /// One of its ports.
+    /// One of its ports. With Istio, a bound Release may omit it.
+    #[serde(default, skip_serializing_if = "is_any_port")]
     #[schemars(with = "NonZeroU16")]
     pub port: u16,
     /// With Istio: a subset of its DestinationRule.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subset: Option<String>,
+}
+
+const fn is_any_port(port: &u16) -> bool {
+    *port == ANY_PORT
 }
 
 /// The name of a Release's service. A namespace has no dot.

@@ -1,6 +1,7 @@
 //! The client of a build without the feature `client`. It cannot be created.
 #![expect(missing_docs, reason = "client.rs documents the same items")]
 
+use crate::mesh::{Kind, MeshObjects};
 use crate::names::{Key, Proxy};
 use crate::objects::{Objects, Release};
 use crate::status::{Event, Status};
@@ -29,6 +30,8 @@ impl Client {
     }
 
     pub async fn watch(self, _: Proxy, _: tokio::sync::watch::Sender<Objects>) {}
+
+    pub async fn watch_mesh(self, _: &[Kind], _: tokio::sync::watch::Sender<MeshObjects>) {}
 
     pub async fn write_status(&self, _: &Key, _: &Release, _: &Status) -> Result<bool, Error> {
         Err(Error)

@@ -7,6 +7,7 @@ use ombre_language::load::SourceFile;
 use ombre_language::problem::{Problem, Problems};
 use serde_json::{Value, json};
 
+use crate::binding::Binding;
 use crate::document::{self, Origin};
 use crate::names::{DOCUMENTS, Key, Proxy, ServiceRef};
 use crate::objects::{Edition, Objects, Release};
@@ -52,12 +53,29 @@ pub struct Standing {
     pub(crate) is_in_force: bool,
 }
 
+impl Standing {
+    /// Whether the Release has, or had, a good spec.
+    pub const fn has_document(&self) -> bool {
+        self.origin.is_some()
+    }
+}
+
 impl Desired {
     fn add(&mut self, key: &Key, standing: Standing) {
         if let Err(problems) = &standing.verdict {
             self.rejected.insert(key.document(), problems.clone());
         }
         self.standings.insert(key.clone(), standing);
+    }
+
+    /// The Services of each Release that has a document.
+    pub fn bindings(&self) -> Vec<Binding> {
+        let standings = self.standings.iter();
+        let specs =
+            standings.filter_map(|(key, standing)| Some((key, &standing.origin.as_ref()?.spec)));
+        specs
+            .map(|(key, spec)| Binding::of(key.clone(), spec))
+            .collect()
     }
 
     /// Whether both have the same documents and rejections.

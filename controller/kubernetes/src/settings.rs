@@ -59,6 +59,11 @@ impl Settings {
         })
     }
 
+    /// The cluster's DNS domain.
+    pub fn cluster_domain(&self) -> &str {
+        &self.cluster_domain
+    }
+
     /// What configures the Envoys.
     pub const fn proxy(&self) -> Proxy {
         self.proxy

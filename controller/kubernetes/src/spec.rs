@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::names::{Key, Proxy, ServiceRef, is_label};
+use crate::names::{ANY_PORT, Key, Proxy, ServiceRef, is_label};
 use crate::settings::Settings;
 use crate::track::Track;
 
@@ -22,6 +22,11 @@ pub(crate) struct Spec {
     /// The Service of each version.
     pub(crate) backends: Vec<ServiceRef>,
     pub(crate) deployments: Option<Deployments>,
+    /// The Services whose rules it takes. Empty if its `routes` say which requests it takes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) bind: Vec<ServiceRef>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) except_rules: Vec<String>,
     /// The size of its plan, with its compiled regexes and lists.
     #[serde(default)]
     pub(crate) plan_bytes: usize,
@@ -36,6 +41,8 @@ pub(crate) struct Deployments {
     /// The Deployment behind the rollout's `candidate`.
     pub(crate) candidate: String,
 }
+
+const NO_PORT: &str = "has no `port`: name a port of the Service";
 
 /// A mistake: its path below `spec`, and the message.
 pub(crate) type Mistake = (String, String);
@@ -59,11 +66,19 @@ impl Spec {
         for (index, version) in items(service.get_mut("versions")).enumerate() {
             backends.push(backend(version, &format!(".versions[{index}]"), proxy)?);
         }
+        let bind = bound(&mut service, &backends, proxy)?;
+        let portless = backends.iter().position(|backend| backend.port == ANY_PORT);
+        if let Some(index) = portless.filter(|_| bind.is_empty()) {
+            return mistake(&format!(".versions[{index}].service"), NO_PORT);
+        }
+        let except_rules = take(&mut service, "", "except_rules")?.unwrap_or_default();
         qualify(key, &mut service)?;
         let spec = Self {
             service,
             backends,
             deployments,
+            bind,
+            except_rules,
             plan_bytes: 0,
         };
         spec.check_deployments()?;
@@ -98,14 +113,53 @@ impl Spec {
                 }
             }
         }
-        for (version, backend) in items(service.get_mut("versions")).zip(backends) {
-            let cluster =
-                settings
-                    .proxy()
-                    .cluster(backend, &key.namespace, &settings.cluster_domain);
-            version.insert("cluster".to_owned(), cluster.into());
+        let proxy = settings.proxy();
+        let cluster = |backend| proxy.cluster(backend, &key.namespace, &settings.cluster_domain);
+        let falls_back =
+            proxy != Proxy::Gateway && service.contains_key("rollout") && self.may_fall_back();
+        for (at, (version, backend)) in items(service.get_mut("versions")).zip(backends).enumerate()
+        {
+            version.insert("cluster".to_owned(), cluster(backend).into());
+            if falls_back && candidate == Some(at) {
+                version.entry("on_no_hosts").or_insert(json!("default"));
+            }
+        }
+        if !self.bind.is_empty() {
+            service.insert("bind".to_owned(), self.bind.iter().map(cluster).collect());
         }
         service.into()
+    }
+
+    /// Whether the default version may serve the users of a candidate without endpoints. With `degrade` a fail-back
+    /// moves them.
+    fn may_fall_back(&self) -> bool {
+        let rules = self.service.get("rules").and_then(Value::as_array);
+        let is_barred = |rule: &Value| rule.get("never") == self.service.get("default");
+        !self.service.contains_key("degrade")
+            && self.stable() != self.candidate()
+            && !rules.into_iter().flatten().any(is_barred)
+    }
+
+    pub(crate) fn version_names(&self) -> impl Iterator<Item = &str> {
+        let versions = self.service.get("versions").and_then(Value::as_array);
+        let versions = versions
+            .into_iter()
+            .flatten()
+            .filter(|version| version.is_object());
+        versions.map(|version| {
+            version
+                .get("name")
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+        })
+    }
+
+    pub(crate) fn default_backend(&self) -> Option<&ServiceRef> {
+        self.backends.get(self.position(self.stable())?)
+    }
+
+    pub(crate) fn candidate_backend(&self) -> Option<&ServiceRef> {
+        self.backends.get(self.position(self.candidate())?)
     }
 
     /// The name of the default version.
@@ -187,19 +241,67 @@ fn backend(
     let problem = match found {
         _ if version.contains_key("cluster") => "takes the place of `cluster`: remove that field",
         None => "is missing: write it like `{ name: checkout, port: 80 }`",
-        Some(it) if !is_label(&it.name) => {
-            "has no valid `name`: name a Service of this namespace, without a domain"
-        }
-        Some(it) if it.port == 0 => "has the port 0: name a port of the Service",
-        Some(it) if it.subset.is_some() && proxy != Proxy::Istio => {
-            "has a `subset`, which needs Istio: use a Service of its own"
-        }
-        Some(it) if !it.subset.as_deref().is_none_or(is_label) => {
-            "has no valid `subset`: use lower-case letters, digits and `-`"
-        }
-        Some(it) => return Ok(it),
+        Some(service) => match problem_of(&service, proxy) {
+            Some(problem) => problem,
+            None => return Ok(service),
+        },
     };
     mistake(&format!("{at}.service"), problem)
+}
+
+fn problem_of(service: &ServiceRef, proxy: Proxy) -> Option<&'static str> {
+    Some(match service {
+        _ if !is_label(&service.name) => {
+            "has no valid `name`: name a Service of this namespace, without a domain"
+        }
+        ServiceRef { port: ANY_PORT, .. } if proxy != Proxy::Istio => NO_PORT,
+        ServiceRef { subset: None, .. } => return None,
+        _ if proxy != Proxy::Istio => "has a `subset`, which needs Istio: use a Service of its own",
+        _ if service.subset.as_deref().is_some_and(is_label) => return None,
+        _ => "has no valid `subset`: use lower-case letters, digits and `-`",
+    })
+}
+
+/// Takes `bind`. A Release with neither that nor `routes` is bound to the Service of its first version.
+fn bound(
+    service: &mut Map<String, Value>,
+    backends: &[ServiceRef],
+    proxy: Proxy,
+) -> Result<Vec<ServiceRef>, Mistake> {
+    let has_routes = service.contains_key("routes");
+    if proxy == Proxy::Gateway {
+        return match (service.contains_key("bind"), has_routes) {
+            (true, _) => mistake(
+                ".bind",
+                "needs the routes of Istio or Envoy Gateway: list `routes` instead",
+            ),
+            (_, false) => mistake(
+                ".routes",
+                "is missing: list the hosts and paths that the Release takes",
+            ),
+            _ => Ok(Vec::new()),
+        };
+    }
+    let Some(listed) = take::<Vec<ServiceRef>>(service, "", "bind")? else {
+        return Ok(backends
+            .first()
+            .filter(|_| !has_routes)
+            .into_iter()
+            .cloned()
+            .collect());
+    };
+    if listed.is_empty() {
+        return mistake(
+            ".bind",
+            "is empty: list the Service that the mesh's rules lead to, or remove it",
+        );
+    }
+    for (index, service) in listed.iter().enumerate() {
+        if let Some(problem) = problem_of(service, proxy) {
+            return mistake(&format!(".bind[{index}]"), problem);
+        }
+    }
+    Ok(listed)
 }
 
 /// Adds the namespace to the names that all services of a policy share, and to gates.

@@ -11,8 +11,8 @@ use crate::document::in_release;
 use crate::names::Key;
 use crate::objects::{Objects, Release};
 use crate::reconcile::Standing;
+pub use situation::{Fault, FaultKind, Inspection, Phase, Progress, Revision};
 use situation::{Outlook, Situation};
-pub use situation::{Phase, Progress, Revision};
 
 /// The limit of an Event's note, in bytes.
 const LONGEST_MESSAGE: usize = 1024;
@@ -33,7 +33,7 @@ pub struct Status {
     pub candidate: Option<Revision>,
     /// The candidate while it is promoted, otherwise the default version. Pipelines wait for this.
     pub promoted: Option<Revision>,
-    /// Accepted, Ready, Reconciling and Stalled.
+    /// Accepted, Ready, Reconciling and Stalled, and with a mesh Routed.
     pub conditions: Vec<Condition>,
 }
 
@@ -93,11 +93,27 @@ impl Status {
         progress: Option<&Progress>,
         now: &str,
     ) -> Option<Self> {
+        self.next_in_mesh(key, standing, objects, progress, None, now)
+    }
+
+    /// [`Self::next`], with what the objects of a mesh show, if they are known.
+    pub fn next_in_mesh(
+        &self,
+        key: &Key,
+        standing: &Standing,
+        objects: &Objects,
+        progress: Option<&Progress>,
+        inspection: Option<&Inspection>,
+        now: &str,
+    ) -> Option<Self> {
         let is_current = objects.releases.get(key)?.edition == standing.edition;
         if !is_current || !standing.is_in_force && standing.verdict.is_ok() {
             return None;
         }
         let mut situation = Situation::of(key, standing.origin.as_deref(), objects, progress);
+        if let Some((inspection, origin)) = inspection.zip(standing.origin.as_deref()) {
+            situation.follow_mesh(&origin.spec, inspection);
+        }
         let accepted = match &standing.verdict {
             Ok(warnings) => ("Valid", sentences(warnings.iter())),
             Err(problems) => {
@@ -133,6 +149,10 @@ impl Status {
             condition(outlook.into(), holds, (situation.reason, message))
         });
         let accepted = condition("Accepted", standing.verdict.is_ok(), accepted);
+        let routed = inspection.map(|inspection| match &inspection.fault {
+            Some(fault) => condition("Routed", false, (fault.kind.into(), fault.message.clone())),
+            None => condition("Routed", true, ("Routed", String::new())),
+        });
         let is_promoted = matches!(situation.phase, Phase::Promoted | Phase::Finishing);
         Some(Self {
             observed_generation: generation,
@@ -146,7 +166,11 @@ impl Status {
             .clone(),
             stable: situation.stable,
             candidate: situation.candidate,
-            conditions: [accepted].into_iter().chain(outlooks).collect(),
+            conditions: [accepted]
+                .into_iter()
+                .chain(outlooks)
+                .chain(routed)
+                .collect(),
         })
     }
 
@@ -178,7 +202,7 @@ impl Status {
                 || self.observed_generation == before.observed_generation);
         let is_stalled = self.condition("Stalled")?.status == "True";
         (!is_same).then(|| Event {
-            is_warning: is_stalled || ready.reason == situation::NEEDS_ATTENTION,
+            is_warning: is_stalled || situation::WARNINGS.contains(&ready.reason.as_str()),
             reason: ready.reason.clone(),
             note: ready.message.clone(),
         })

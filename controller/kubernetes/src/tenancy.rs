@@ -19,12 +19,11 @@ pub(crate) struct Tenant<'s> {
 impl Tenant<'_> {
     /// Reports what the namespace may not do.
     pub(crate) fn check(&self, at: &Field<'_>, service: &RawService) {
-        if service.bind.is_some() {
-            at.key("bind")
-                .error("could take the requests of other namespaces: list `routes` instead");
-        }
         for (at, route) in at.key("routes").items(&service.routes) {
-            self.check_hosts(&at.key("hosts"), &route.hosts);
+            // The routes of a bound Release only name parts of what goes to its own Services.
+            if service.bind.is_none() {
+                self.check_hosts(&at.key("hosts"), &route.hosts);
+            }
             check_methods(&at, route);
         }
         if matches!(&service.verification, RawVerification::Token(it) if it.header.is_some()) {

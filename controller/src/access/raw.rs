@@ -192,10 +192,6 @@ fn check_name(at: &Field<'_>, name: &str) {
 fn services(at: &Field<'_>, raw: &RawPrincipal) -> ServicePatterns {
     match (&raw.services, raw.role) {
         (None, Role::Envoy) => ServicePatterns::all(),
-        (Some(_), Role::Envoy) => {
-            at.error("has no meaning for an Envoy, which gets the whole policy: remove it");
-            ServicePatterns::all()
-        }
         (services, _) => patterns(at, services.as_deref().unwrap_or_default()),
     }
 }

@@ -157,9 +157,12 @@ pub(super) fn signature(
 const fn result(done: &Result<(), CommandError>) -> CommandResult {
     match done {
         Ok(()) => CommandResult::Followed,
-        Err(CommandError::NoRelease(_) | CommandError::Refused(_) | CommandError::Repeated(_)) => {
-            CommandResult::Refused
-        }
+        Err(
+            CommandError::NoRelease(_)
+            | CommandError::Refused(_)
+            | CommandError::Unrouted(_)
+            | CommandError::Repeated(_),
+        ) => CommandResult::Refused,
         Err(CommandError::Store(_) | CommandError::Stopped) => CommandResult::Failed,
     }
 }

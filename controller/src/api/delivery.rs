@@ -1,6 +1,7 @@
 //! `POST /v1/delivery/{kind}`: the long poll by which filters get documents. It is answered at once when there is a newer
 //! one, else as soon as there is, else with 304 after half a minute.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use axum::Extension;
@@ -17,6 +18,7 @@ use utoipa::ToSchema;
 
 use super::errors::{ApiError, Forbidden, Invalid, NotFound};
 use super::{App, body};
+use crate::access::Principal;
 use crate::envoys::long_poll::{self, Poll};
 use crate::envoys::{EnvoyId, PendingPoll};
 use crate::logging::LogLimit;
@@ -50,6 +52,7 @@ pub fn poll(
     Path(kind): Path<String>,
     peer: Option<Extension<Peer>>,
     connection: Option<Extension<Hangup>>,
+    principal: Option<Extension<Arc<Principal>>>,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> impl Future<Output = Result<Response, ApiError>> + Send {
@@ -69,6 +72,13 @@ pub fn poll(
             // The next poll finds a controller that knows more.
             () = app.store.dismissal() => None,
         };
+        let document = match (document, principal) {
+            (Some(whole), Some(Extension(principal))) if !principal.services.are_all() => {
+                // Boxed, because every pending poll would have its size.
+                Box::pin(limited(&app, kind, whole, principal)).await
+            }
+            (document, _) => document,
+        };
         // Not reached when the client disconnects first.
         if let Some(pending) = pending {
             pending.answered();
@@ -84,6 +94,22 @@ pub fn poll(
             }
         }
     }
+}
+
+/// The part of a document with the principal's services. Without one the filter polls again.
+async fn limited(
+    app: &App,
+    kind: Kind,
+    whole: PublishedDocument,
+    principal: Arc<Principal>,
+) -> Option<PublishedDocument> {
+    let part = app.publisher.run(move |publisher| {
+        let services = &principal.services;
+        publisher.limited_document(kind, &whole, services.to_string(), |name| {
+            services.contain(name)
+        })
+    });
+    part.await.flatten()
 }
 
 /// Checks a poll and registers it.

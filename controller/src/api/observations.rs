@@ -96,6 +96,7 @@ pub(super) async fn events(
 pub(super) async fn report(
     State(app): State<App>,
     peer: Option<Extension<Peer>>,
+    Extension(principal): Extension<Arc<Principal>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<StatusCode, ApiError> {
     let mut report = ObservationReport::decode(&body::bytes(body)?).map_err(|error| {
@@ -105,14 +106,18 @@ pub(super) async fn report(
         ApiError::bad_request(error.to_string())
     })?;
     check_node(peer.as_deref(), || &report.head.node)?;
-    if !report.observed.iter().all(known(&app)?) {
+    if !report
+        .observed
+        .iter()
+        .all(known(&app, Arc::clone(&principal))?)
+    {
         // The Envoy may have a policy that this controller has not read yet.
         if !app.store.catches_up().await {
             return Err(ApiError::unavailable(
                 "this controller may not know the newest policy; try again",
             ));
         }
-        let is_known = known(&app)?;
+        let is_known = known(&app, Arc::clone(&principal))?;
         report.observed.retain(|it| is_known(it));
     }
     if !report.observed.is_empty() {
@@ -124,8 +129,11 @@ pub(super) async fn report(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Tells whether the policy has the experiment of some observations.
-fn known(app: &App) -> Result<impl Fn(&Observations) -> bool + use<>, ApiError> {
+/// Tells whether the principal's services have the experiment of some observations.
+fn known(
+    app: &App,
+    principal: Arc<Principal>,
+) -> Result<impl Fn(&Observations) -> bool + use<>, ApiError> {
     let active = app
         .active()
         .map_err(|error| ApiError::unavailable(error.detail()))?;
@@ -134,6 +142,7 @@ fn known(app: &App) -> Result<impl Fn(&Observations) -> bool + use<>, ApiError> 
             .compiled
             .experiments
             .iter()
+            .filter(|experiment| principal.services.contain(&experiment.service))
             .flat_map(|it| &it.measured);
         measured.any(|it| it.stratum.run == observed.stratum.run)
     })

@@ -1,5 +1,6 @@
 //! `POST /v1/delivery/outcomes`: filters report how the requests of judged services ended.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use axum::Extension;
@@ -13,6 +14,7 @@ use tracing::warn;
 use super::App;
 use super::delivery::check_node;
 use super::errors::{ApiError, Forbidden, Invalid};
+use crate::access::Principal;
 use crate::logging::LogLimit;
 use crate::metrics::ReportResult;
 use crate::schemas;
@@ -27,9 +29,10 @@ static REFUSED: LogLimit = LogLimit::new();
 pub async fn post(
     State(app): State<App>,
     peer: Option<Extension<Peer>>,
+    Extension(principal): Extension<Arc<Principal>>,
     body: Body,
 ) -> Result<StatusCode, ApiError> {
-    let kept = keep(&app, peer.as_deref(), body).await;
+    let kept = keep(&app, peer.as_deref(), &principal, body).await;
     let result = match kept {
         Ok(()) => ReportResult::Accepted,
         Err(_) => ReportResult::Refused,
@@ -38,11 +41,17 @@ pub async fn post(
     kept.map(|()| StatusCode::NO_CONTENT)
 }
 
-async fn keep(app: &App, peer: Option<&Peer>, body: Body) -> Result<(), ApiError> {
+async fn keep(
+    app: &App,
+    peer: Option<&Peer>,
+    principal: &Principal,
+    body: Body,
+) -> Result<(), ApiError> {
     // A body that broke off has no client to read the answer.
     let bytes = to_bytes(body, Report::LARGEST).await;
     let bytes = bytes.map_err(|_| refusal(ReportError::TooLarge))?;
-    let report = Report::decode(&bytes).map_err(refusal)?;
+    let mut report = Report::decode(&bytes).map_err(refusal)?;
+    (report.batch).retain_services(|service| principal.services.contain(service));
     check_node(peer, || &report.head.node)?;
     let has_room = app.outcomes.keep(report, bytes.len(), Instant::now());
     let full = || ApiError::unavailable("too many reports are waiting; try again");

@@ -41,9 +41,9 @@ pub(super) fn all() -> Routes {
     let decisions = served_by(routes!(decisions::get), get(answers::decisions));
     let document = served_by(routes!(openapi::document), get(answers::openapi));
     Routes::new(OpenApiRouter::with_openapi(openapi::head()))
-        .add(Deliver, All, routes!(delivery::poll))
-        .add(Deliver, All, routes!(outcomes::post))
-        .add(Deliver, All, routes!(observations::report))
+        .add(Deliver, Any, routes!(delivery::poll))
+        .add(Deliver, Any, routes!(outcomes::post))
+        .add(Deliver, Any, routes!(observations::report))
         .add_to_leader(Administer, All, routes!(recover::post))
         .add_to_leader(Read, Any, status)
         .add_to_leader(Read, Any, routes!(status::envoys))
@@ -96,15 +96,15 @@ fn served_by(route: Route, handler: MethodRouter<App>) -> Route {
 /// The routes for Envoys.
 pub(super) fn delivery() -> Routes {
     reports()
-        .add(Deliver, Scope::All, routes!(delivery::poll))
+        .add(Deliver, Scope::Any, routes!(delivery::poll))
         .add(Open, Scope::Any, routes!(health::delivers))
 }
 
 /// The routes that Envoys need beside xDS.
 pub(super) fn reports() -> Routes {
     Routes::new(OpenApiRouter::new())
-        .add(Deliver, Scope::All, routes!(outcomes::post))
-        .add(Deliver, Scope::All, routes!(observations::report))
+        .add(Deliver, Scope::Any, routes!(outcomes::post))
+        .add(Deliver, Scope::Any, routes!(observations::report))
 }
 
 impl Routes {

@@ -20,6 +20,7 @@ mod access;
 mod audit;
 mod delivery_port;
 mod experiments;
+mod limited_envoys;
 mod other_releases;
 mod pending_polls;
 mod previews;

@@ -42,8 +42,8 @@ pub struct InitArgs {
     )]
     pub envoy_admin: Url,
     /// The output directory for `policy.yaml`, `ombre-envoy.yaml` and `ombre.wasm`. Only the files of an earlier
-    /// run are overwritten. With `--envoy-config`, defaults to that file's directory. With `--for`, pass the route's manifest
-    /// file instead, or `-` for standard input.
+    /// run are overwritten. With `--envoy-config`, defaults to that file's directory. With `--for`, pass a manifest
+    /// file or a directory of them instead, or `-` for standard input.
     #[arg(
         default_value = ".",
         default_value_if("mesh", ArgPredicate::IsPresent, None),
@@ -61,11 +61,12 @@ pub struct InitArgs {
     #[arg(long, value_name = "CLUSTERS", conflicts_with_all = ["convert", "remove", "policy", "mesh"])]
     pub versions: Vec<String>,
     /// Replace twin routes or `cluster_header` with cluster specifiers, and add `bind` to the policy where that moves no
-    /// request.
-    #[arg(long, conflicts_with_all = ["remove", "mesh"])]
+    /// request. With `--for`, twins are always converted.
+    #[arg(long, conflicts_with = "remove")]
     pub convert: bool,
-    /// Write `plain-envoy.yaml`: the configuration without ombre, leading to today's stable versions.
-    #[arg(long, conflicts_with = "mesh")]
+    /// Write `plain-envoy.yaml`: the configuration without ombre, leading to today's stable versions. With `--for`, write
+    /// the routes without ombre, and list the objects to delete.
+    #[arg(long)]
     pub remove: bool,
     /// An existing policy file. May be repeated. Defaults to `policy.yaml` in the output directory, if Envoy has ombre
     /// already.
@@ -82,7 +83,13 @@ pub struct InitArgs {
 /// Writes the files, and prints what differs from the original.
 pub fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
     if let Some(mesh) = args.meshes.mesh {
-        return mesh::run(mesh, args.directory.as_deref(), &args.meshes, output);
+        return mesh::run(
+            mesh,
+            args.directory.as_deref(),
+            &args.meshes,
+            args.remove,
+            output,
+        );
     }
     let beside = args.envoy_config.as_deref().and_then(Path::parent);
     let directory = args

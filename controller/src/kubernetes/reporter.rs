@@ -8,7 +8,7 @@ use futures_util::{StreamExt, stream};
 use ombre_kubernetes::client::{Client, Error};
 use ombre_kubernetes::names::Key;
 use ombre_kubernetes::objects::Release;
-use ombre_kubernetes::status::{Change, Progress, Status};
+use ombre_kubernetes::status::{Change, Inspection, Progress, Status};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
@@ -58,7 +58,7 @@ struct Attempt {
 #[derive(Default)]
 struct Verified {
     under: Weak<Reconciled>,
-    releases: HashMap<Key, (Arc<Release>, Option<Progress>)>,
+    releases: HashMap<Key, (Arc<Release>, Option<Progress>, Option<Inspection>)>,
 }
 
 struct Update {
@@ -170,6 +170,10 @@ fn updates(
         reconciled.objects.borrow().clone(),
         short_time(SystemTime::now()),
     );
+    let inspections = reconciled
+        .inspector
+        .as_ref()
+        .map(|inspector| inspector.inspections());
     let updates = reconciled
         .desired
         .standings
@@ -178,16 +182,34 @@ fn updates(
             let release = objects.releases.items.as_ref()?.get(key)?;
             let progress = views.get(key.service().as_str()).map(|it| progress(it));
             let known = verified.releases.get(key);
-            if known.is_some_and(|known| Arc::ptr_eq(&known.0, release) && known.1 == progress) {
+            let inspection = inspections.as_ref().and_then(|all| all.get(key));
+            // Until the mesh is listed, a new leader would drop the fault from the status for a moment.
+            if inspections.is_some() && inspection.is_none() && standing.has_document() {
+                return None;
+            }
+            let is_known = known.is_some_and(|known| {
+                Arc::ptr_eq(&known.0, release)
+                    && known.1 == progress
+                    && known.2.as_ref() == inspection
+            });
+            if is_known {
                 return None;
             }
             let before = Status::of(release);
-            let status = before.next(key, standing, &objects, progress.as_ref(), &now)?;
+            let status = before.next_in_mesh(
+                key,
+                standing,
+                &objects,
+                progress.as_ref(),
+                inspection,
+                &now,
+            )?;
             let is_due = match (status.change(&before), attempts.get(key)) {
                 (Change::None, _) => {
-                    verified
-                        .releases
-                        .insert(key.clone(), (Arc::clone(release), progress));
+                    verified.releases.insert(
+                        key.clone(),
+                        (Arc::clone(release), progress, inspection.cloned()),
+                    );
                     false
                 }
                 (_, None) => true,

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+use futures_util::FutureExt;
+use futures_util::future::{OptionFuture, join};
 use ombre_kubernetes::client::Client;
 use ombre_kubernetes::names::DOCUMENTS;
 use ombre_kubernetes::objects::Objects;
@@ -14,6 +16,8 @@ use tokio::sync::watch;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::inspector::Inspector;
+use crate::envoys::Envoys;
 use crate::files::NewestFile;
 use crate::policies::compiled::Compiled;
 use crate::policies::publish::{Publisher, PublisherStatus};
@@ -26,6 +30,7 @@ pub(crate) struct ReleaseSource {
     client: Client,
     settings: Settings,
     publisher: Arc<Publisher>,
+    inspector: Option<Arc<Inspector>>,
     changes: watch::Receiver<()>,
     term: Option<Term>,
     reconciled: watch::Sender<Option<Arc<Reconciled>>>,
@@ -37,6 +42,7 @@ struct Term {
     objects: watch::Receiver<Objects>,
     _watches: AbortOnDropHandle<()>,
     reconciler: Arc<Mutex<Reconciler>>,
+    inspector: Option<Arc<Inspector>>,
     /// Whether the objects have changed, or a selection was made, since the last look.
     is_dirty: bool,
     /// The active policy at that look.
@@ -54,6 +60,7 @@ pub(crate) struct Reconciled {
     pub(super) desired: Desired,
     pub(super) policy: Weak<Compiled>,
     pub(super) objects: watch::Receiver<Objects>,
+    pub(super) inspector: Option<Arc<Inspector>>,
 }
 
 impl PolicySource for ReleaseSource {
@@ -98,6 +105,7 @@ impl PolicySource for ReleaseSource {
             desired,
             policy,
             objects,
+            inspector: self.inspector.clone(),
         };
         self.reconciled.send_replace(Some(Arc::new(reconciled)));
         Ok(false)
@@ -150,8 +158,10 @@ impl ReleaseSource {
         client: Client,
         settings: Settings,
         publisher: Arc<Publisher>,
+        envoys: Arc<Envoys>,
     ) -> Self {
         Self {
+            inspector: Inspector::new(&settings, Arc::clone(&publisher), envoys).map(Arc::new),
             files,
             client,
             settings,
@@ -176,7 +186,13 @@ impl ReleaseSource {
         self.term = wanted.map(|reloads| {
             let (sender, objects) = watch::channel(Objects::default());
             let watches = self.client.clone().watch(self.settings.proxy(), sender);
+            let mesh = self
+                .inspector
+                .clone()
+                .map(|inspector| inspector.run(self.client.clone()));
+            let watches = join(watches, OptionFuture::from(mesh)).map(drop);
             Term {
+                inspector: self.inspector.clone(),
                 reloads,
                 objects,
                 _watches: AbortOnDropHandle::new(tokio::spawn(watches)),
@@ -207,11 +223,17 @@ impl Term {
     ) -> Result<Desired, JoinError> {
         let (reconciler, objects) = (Arc::clone(&self.reconciler), self.objects.borrow().clone());
         let files = Arc::clone(status.last_good());
+        let inspector = self.inspector.clone();
         spawn_blocking(move || {
             let in_force = files.iter().map(|it| (it.path.as_str(), it.text.as_str()));
-            reconciler
-                .lock()
-                .desired(&objects, &BTreeMap::from_iter(in_force), &refused)
+            let desired =
+                reconciler
+                    .lock()
+                    .desired(&objects, &BTreeMap::from_iter(in_force), &refused);
+            if let Some(inspector) = inspector {
+                inspector.inspect(Some(desired.bindings()));
+            }
+            desired
         })
         .await
     }

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ombre_kubernetes::status::Fault;
 use ombre_language::policy::{Health, Hosts, Policy};
 use ombre_language::problem::Problem;
 use ombre_release::fleet::ReleaseSpec;
@@ -19,9 +20,22 @@ const WORKERS_STARTED: &str = "listener_manager.workers_started";
 /// 2 or 3 until then. Envoy sets it at each flush, so it is current only in a push.
 const STATE: &str = "server.state";
 
-/// What each Envoy has reported last. Empty where no statistics are read.
+/// What is known of hosts, from all sources.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KnownHosts(pub(crate) BTreeMap<u64, Arc<EnvoyHosts>>);
+pub(crate) struct KnownHosts {
+    /// What each Envoy has reported last. Empty where no statistics are read.
+    pub(crate) envoys: BTreeMap<u64, Arc<EnvoyHosts>>,
+    pub(crate) mesh: Arc<MeshState>,
+}
+
+/// What the objects of a mesh show. Empty without a mesh.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct MeshState {
+    /// For each inspected service, what keeps its requests from following the filter.
+    pub(crate) faults: BTreeMap<String, Option<Fault>>,
+    /// By cluster, whether it has a ready endpoint.
+    pub(crate) endpoints: BTreeMap<String, bool>,
+}
 
 /// The clusters of one Envoy, sorted by key. Names would take several times the memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,13 +106,27 @@ impl KnownHosts {
     ) -> BTreeMap<String, HostStatus> {
         let declared = declared(policy);
         let known = releases.into_iter().filter_map(|(service, spec)| {
-            let status = self.status(
+            let hosts = self.status(
                 clusters(spec),
                 declared.get(&*spec.candidate_cluster).copied(),
-            )?;
+            );
+            let routes = self
+                .mesh
+                .faults
+                .get(service.as_ref())
+                .map(|fault| match fault {
+                    Some(_) => HostStatus::NoCluster,
+                    None => HostStatus::Available,
+                });
+            let status = hosts.max(routes)?;
             Some((service.as_ref().to_owned(), status))
         });
         known.collect()
+    }
+
+    /// What keeps the requests of a service from following the filter.
+    pub(crate) fn fault(&self, service: &str) -> Option<&Fault> {
+        self.mesh.faults.get(service)?.as_ref()
     }
 
     /// For the cluster of each lane and of its default version, whether it is known to lack hosts or to have some.
@@ -131,8 +159,15 @@ impl KnownHosts {
         {
             return Some(HostStatus::NoEndpoint);
         }
+        let listed = self.mesh.endpoints.get(candidate).map(|is_ready| {
+            if *is_ready {
+                HostStatus::Available
+            } else {
+                HostStatus::NoHealthyHost
+            }
+        });
         let (candidate, stable) = (key(candidate), key(stable));
-        let reported = self.0.values().filter_map(|envoy| {
+        let reported = self.envoys.values().filter_map(|envoy| {
             match (envoy.get(candidate), declared) {
                 // The cluster or its endpoints are on their way.
                 (None, Some(_)) | (Some(Membership::Empty), Some(Hosts::Endpoints(_))) => None,
@@ -142,7 +177,7 @@ impl KnownHosts {
                 (Some(_), _) => Some(HostStatus::NoHealthyHost),
             }
         });
-        reported.max()
+        reported.chain(listed).max()
     }
 
     /// The services whose candidate is known to have no host.
@@ -154,7 +189,7 @@ impl KnownHosts {
 
     /// One warning for each version whose cluster an Envoy is known to lack.
     pub(super) fn warnings(&self, policy: &Policy) -> Vec<Problem> {
-        let envoys = || self.0.values().filter(|envoy| !envoy.0.is_empty());
+        let envoys = || self.envoys.values().filter(|envoy| !envoy.0.is_empty());
         if !policy.clusters().is_empty() || envoys().next().is_none() {
             return Vec::new();
         }

@@ -5,6 +5,7 @@ mod commit;
 mod edits;
 mod follow;
 mod intervene;
+mod limited;
 mod raise;
 mod resume;
 mod status;
@@ -36,6 +37,7 @@ use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EntryKind, OverrideEntry, PolicyFile, PublishedPolicy, Revisions, Store};
 use commit::{Change, OverridesChange};
 pub(crate) use intervene::InterveneError;
+use limited::LimitedPlans;
 use raise::Raises;
 pub use raise::RecoverError;
 pub use status::{ActivePolicy, PublisherStatus, RejectedFile};
@@ -45,6 +47,7 @@ pub struct Publisher {
     store: Arc<StoreAccess>,
     documents: Arc<PublishedDocuments>,
     provisional: ProvisionalPolicy,
+    limited: LimitedPlans,
     metrics: Arc<Metrics>,
     state: Mutex<State>,
     status: RwLock<PublisherStatus>,
@@ -100,6 +103,7 @@ impl Publisher {
             provisional: ProvisionalPolicy::new(store.dir()),
             store,
             documents: Arc::default(),
+            limited: LimitedPlans::default(),
             metrics,
             state: Mutex::default(),
             status: RwLock::default(),
@@ -134,8 +138,8 @@ impl Publisher {
     }
 
     /// From now on a policy gives no users to a new candidate that lacks a host by these reports.
-    pub(crate) fn know_hosts(&self, hosts: KnownHosts) {
-        self.hosts.send_replace(Arc::new(hosts));
+    pub(crate) fn know_hosts(&self, update: impl FnOnce(&mut KnownHosts)) {
+        self.hosts.send_modify(|hosts| update(Arc::make_mut(hosts)));
     }
 
     /// The slots from which the next policy is planned.

@@ -18,6 +18,9 @@ pub enum CommandError {
     /// The phase of the release does not allow it.
     #[error("{0}")]
     Refused(CommandRefusal),
+    /// It would raise the share while the mesh does not follow the filter.
+    #[error("the share cannot rise, because {0}")]
+    Unrouted(String),
     /// The caller has sent it before with the same id.
     #[error("this command was carried out at {}, and is not repeated", short(*.0))]
     Repeated(Moment),
@@ -51,6 +54,7 @@ impl Engine {
                 return Err(CommandError::Repeated(at));
             }
         }
+        self.check_routed(service, request.command)?;
         let forced = matches!(request.command, Command::Rollback { force: true });
         let gives_up = forced && self.owns_writes(service);
         let (command, actor, reason) = (
@@ -71,5 +75,21 @@ impl Engine {
             self.give_up(service).await;
         }
         done
+    }
+
+    /// An operator may overrule a missing host, but in a mesh with a fault a higher share would not hold for all requests.
+    fn check_routed(&self, service: &str, command: Command) -> Result<(), CommandError> {
+        let share = self
+            .fleet
+            .member(service)
+            .map(|member| member.release.phase.share());
+        let rises = match command {
+            Command::SetWeight(wanted) => Some(wanted) > share,
+            command => command == Command::Promote,
+        };
+        match self.publisher.hosts().fault(service).filter(|_| rises) {
+            Some(fault) => Err(CommandError::Unrouted(fault.message.clone())),
+            None => Ok(()),
+        }
     }
 }

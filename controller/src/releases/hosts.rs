@@ -9,7 +9,6 @@ use tracing::info;
 
 use super::Engine;
 use crate::evidence::statistics::{Reading, Scrapes};
-use crate::policies::hosts::KnownHosts;
 
 impl Engine {
     /// Takes the gauges of a tick, and returns what is known of each service's candidate.
@@ -19,17 +18,18 @@ impl Engine {
             let hosts = match reading {
                 Reading::Read(scrape) => &scrape.hosts,
                 // A late answer does not give an Envoy the host that it lacked.
-                Reading::Missing => before.0.get(&id.0)?,
+                Reading::Missing => before.envoys.get(&id.0)?,
                 Reading::Left => return None,
             };
             Some((id.0, Arc::clone(hosts)))
         });
-        let known = KnownHosts(envoys.collect());
+        let envoys = envoys.collect();
+        self.publisher.know_hosts(|hosts| hosts.envoys = envoys);
+        let known = self.publisher.hosts();
         let specs = self.fleet.members();
         let specs = specs.map(|(service, member)| (service, &member.spec));
         let policy = self.followed.as_ref().map(|it| &it.compiled.policy);
         let hosts = policy.map(|policy| known.of(policy, specs));
-        self.publisher.know_hosts(known);
         hosts.unwrap_or_default()
     }
 

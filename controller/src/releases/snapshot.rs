@@ -200,6 +200,11 @@ impl Engine {
             unseen: &self.unseen,
             bypassed: &self.bypassed,
             harmful_group: self.handle.harmful_groups.read().get(service).cloned(),
+            fault: self
+                .publisher
+                .hosts()
+                .fault(service)
+                .map(|fault| fault.message.clone()),
             blackout,
             outside: self.outside(blackout),
             guardrail_problems,

@@ -123,6 +123,7 @@ impl Story {
         let unseen = ["edge-9".to_owned()];
         let around = Surroundings {
             harmful_group: None,
+            fault: None,
             bypassed: &[],
             now: self.now,
             circuits: Circuits::default(),

@@ -1,169 +1,184 @@
-//! From a mesh's route to the same route with twins, and its Releases.
+//! Lets the rules of a route follow the Releases that claim them. `init` writes the result, and the controller compares it
+//! with the cluster.
+
+use std::collections::BTreeSet;
 
 use anyhow::{Context, ensure};
+use ombre_kubernetes::binding::Binding;
+use ombre_kubernetes::names::ServiceRef;
 use serde_json::Value;
 
-use crate::args::{Mesh, MeshArgs};
-use crate::manifest::{self, field};
-use crate::releases::{self, Release};
-use crate::route::{MeshRoute, Rule, Target};
-use crate::{http_route, virtual_service};
-use ombre_envoy::paths::policy_host;
+use crate::args::Mesh;
+use crate::catalog::{ENVOY_FILTER, GATEWAY, SERVICE};
+use crate::claim::Claim;
+use crate::gateway::{self, twins};
+use crate::istio;
+use crate::istio::patch::{self, Filters};
+use crate::manifest::described;
+use crate::outcome::{File, Outcome};
+use crate::route::{Route, RouteKind};
+use crate::setup::{Port, Setup};
+use crate::target::{Backend, Target};
 
-const HEAD: &str = "# Written by `ombre init`: every request goes where it went before.\n";
-
-/// The result.
-pub struct MeshAdoption {
-    pub(crate) route: Value,
-    pub(crate) releases: String,
-    /// The rules that stay the mesh's own.
-    pub left: Vec<String>,
-    /// What the operator has to do beside applying the files.
-    pub notes: Vec<String>,
-}
-
-impl MeshAdoption {
-    /// The texts of the route and of its Releases.
-    ///
-    /// # Errors
-    /// When the route cannot be written as YAML.
-    pub fn texts(&self) -> anyhow::Result<[String; 2]> {
-        let route = manifest::to_yaml(std::slice::from_ref(&self.route))?;
-        Ok([&route, &self.releases].map(|text| format!("{HEAD}{text}")))
-    }
-
-    /// Adds twins with this secret.
-    ///
-    /// # Errors
-    /// When a Release can take over no rule.
-    pub fn of(route: &MeshRoute, secret: &str, args: &MeshArgs) -> anyhow::Result<Self> {
-        let (list, mut rules) = match route.mesh {
-            Mesh::Istio => (virtual_service::RULES, virtual_service::rules(route)?),
-            Mesh::EnvoyGateway => (http_route::RULES, http_route::rules(route)?),
-        };
-        choose(&mut rules, &args.services)?;
-        let (releases, left) = releases::find(route, &rules)?;
-        ensure!(
-            !releases.is_empty(),
-            "spec.{list} has no rule that leads to a Service and that a Release can take over{}",
-            String::from_iter(left.iter().map(|it| format!("; {it}")))
-        );
-        let backends = match route.mesh {
-            Mesh::Istio => "route",
-            Mesh::EnvoyGateway => "backendRefs",
-        };
-        for release in &releases {
-            let [stable, _] = &release.versions;
-            let own = rules
-                .iter_mut()
-                .enumerate()
-                .filter(|(at, _)| release.rules.contains(at));
-            own.for_each(|(_, rule)| rule.settle(backends, &stable.service));
-        }
-        let hosts = hosts(route, &args.hosts)?;
-        let mut object = route.object.clone();
-        *field(&mut object, &["spec", list]).context("spec: write a map")? = match route.mesh {
-            Mesh::Istio => virtual_service::with_twins(&rules, &releases, secret)?.into(),
-            Mesh::EnvoyGateway => http_route::with_twins(route, &rules, &releases, secret)?.into(),
-        };
-        let texts = Vec::from_iter(releases.iter().map(|it| it.to_yaml(route, &hosts)));
-        Ok(Self {
-            route: object,
-            releases: texts.join("---\n"),
-            left,
-            notes: notes(route, &rules, &releases, &hosts),
-        })
-    }
-}
-
-/// Leaves the rules to the mesh that lead to none of these Services.
-fn choose(rules: &mut [Rule], services: &[String]) -> anyhow::Result<()> {
-    let leads_to =
-        |rule: &Rule, name: &String| rule.backends().iter().any(|it| it.service.name == *name);
-    for name in services {
-        ensure!(
-            rules.iter().any(|rule| leads_to(rule, name)),
-            "no rule that a Release can take over leads to `{name}`: without --service, `ombre init` says why"
-        );
-    }
-    for rule in rules
+/// Where each rule of a route leads, as far as this mesh lets it follow the filter.
+pub(crate) fn targets(route: &Route, setup: &Setup<'_>) -> anyhow::Result<Vec<Target>> {
+    let mut targets = route.targets(setup)?;
+    for (index, target) in targets
         .iter_mut()
-        .filter(|it| !services.is_empty() && !it.backends().is_empty())
+        .enumerate()
+        .filter(|(_, target)| !target.backends().is_empty())
     {
-        if !services.iter().any(|name| leads_to(rule, name)) {
-            rule.target = Target::Left("--service does not name its backend".to_owned());
-        }
-    }
-    Ok(())
-}
-
-fn hosts(route: &MeshRoute, given: &[String]) -> anyhow::Result<Vec<String>> {
-    let (place, named) = match route.mesh {
-        _ if !given.is_empty() => ("--host", given.to_vec()),
-        Mesh::Istio => ("spec.hosts", virtual_service::hosts(route)?),
-        Mesh::EnvoyGateway => (
-            "spec.hostnames",
-            manifest::list(&route.spec, "spec", "hostnames")?,
-        ),
-    };
-    let fix = "a Release needs the hosts that clients send, so name each with --host";
-    ensure!(!named.is_empty(), "{place} is empty: {fix}");
-    let mut hosts = Vec::new();
-    for name in named {
-        let host = policy_host(&name)
-            .with_context(|| format!("{place}: `{name}` is not a host name: {fix}"))?;
-        if !hosts.contains(&host) {
-            hosts.push(host);
-        }
-    }
-    Ok(hosts)
-}
-
-fn notes(route: &MeshRoute, rules: &[Rule], releases: &[Release], hosts: &[String]) -> Vec<String> {
-    let mut notes = Vec::new();
-    for release in releases.iter().filter(|it| it.is_candidate_new) {
-        let [_, candidate] = &release.versions;
-        let name = &candidate.service.name;
-        let missing = match &candidate.service.subset {
-            Some(subset) => format!("add the subset `{subset}` to the DestinationRule of `{name}`"),
-            None => format!("create the Service `{name}`"),
+        let obstacle = match setup.mesh {
+            Mesh::Istio => istio::obstacle(route, index, target.backends(), setup),
+            Mesh::EnvoyGateway => gateway::gateways_of(route)
+                .is_empty()
+                .then_some("spec.parentRefs names no Gateway: add the one that serves the route"),
         };
-        notes.push(format!(
-            "{missing} for the candidate of `{}`. To use another one, add it to the rules with `weight: 0`",
-            release.name
-        ));
+        if let Some(reason) = obstacle {
+            *target = Target::Left(reason.to_owned());
+        }
     }
-    for release in releases.iter().filter(|release| release.share > 0) {
-        let [stable, _] = &release.versions;
-        notes.push(format!(
-            "the weights of `{}` have moved to its Release: `{}` gets all requests until the filter has that, so it needs the capacity",
-            release.name, stable.cluster
-        ));
+    Ok(targets)
+}
+
+pub(crate) fn claims<'s>(route: &Route, setup: &'s Setup<'_>) -> anyhow::Result<Vec<Claim<'s>>> {
+    Ok(Claim::all(route, &targets(route, setup)?, setup))
+}
+
+/// The Services of a namespace whose default route in sidecars is in effect, if it is patched or `is_wanted`.
+pub(crate) fn default_routes(
+    namespace: &str,
+    routes: &[Route],
+    setup: &Setup<'_>,
+    is_wanted: impl Fn(&Route) -> bool,
+) -> Vec<Route> {
+    let services = setup
+        .catalog
+        .within(SERVICE, namespace)
+        .into_iter()
+        .filter(|_| setup.mesh == Mesh::Istio);
+    let is_patched = |service: &Route| {
+        !setup
+            .catalog
+            .named(ENVOY_FILTER, &patch::filter_name(service))
+            .is_empty()
+    };
+    let is_in_effect = |service: &Route| {
+        !routes
+            .iter()
+            .any(|route| istio::replaces_default(route, service, setup))
+    };
+    let services = services.map(|service| Route::new(RouteKind::Service, service));
+    services
+        .filter(|service| (is_patched(service) || is_wanted(service)) && is_in_effect(service))
+        .collect()
+}
+
+/// A route on its way to following its Releases.
+pub(crate) struct Adoption<'s> {
+    route: Route,
+    filters: Filters,
+    /// As they are about to be.
+    plugins: &'s [Value],
+    setup: &'s Setup<'s>,
+}
+
+impl<'s> Adoption<'s> {
+    pub(crate) fn new(route: Route, plugins: &'s [Value], setup: &'s Setup<'s>) -> Self {
+        Self {
+            filters: Filters::of(&route, setup),
+            route,
+            plugins,
+            setup,
+        }
     }
-    let (namespace, mesh) = (&route.namespace, route.mesh.name());
-    let own = [
-        format!(".{namespace}.svc"),
-        format!(".{namespace}.svc.{}", route.cluster_domain),
-    ];
-    let foreign = hosts
-        .iter()
-        .filter(|host| !own.iter().any(|it| host.ends_with(it)));
-    let foreign = Vec::from_iter(foreign.map(String::as_str)).join("`, `");
-    notes.push(match foreign.is_empty() {
-        true => format!("the controller needs `proxy: {mesh}`"),
-        false => format!("the controller needs `proxy: {mesh}`, and `{foreign}` in `namespaces.{namespace}.hosts`"),
-    });
-    let twinned = releases
-        .iter()
-        .flat_map(|it| &it.rules)
-        .filter_map(|at| rules.get(*at));
-    let named = twinned.filter(|_| route.mesh == Mesh::EnvoyGateway);
-    notes.extend(named.filter_map(|rule| {
-        let name = manifest::text(&rule.value, "/name")?;
-        Some(format!(
-            "{}: the retries, timeouts and other upstream settings of a BackendTrafficPolicy with `sectionName: {name}` miss the twins, so add them to its `targetRefs`",
-            rule.place
-        ))
-    }));
-    notes
+
+    /// Adopts the rules that a Release claims and abandons its others. Returns the Services that its versions must have for them.
+    pub(crate) fn follow(
+        &mut self,
+        release: &Binding,
+        outcome: &mut Outcome,
+    ) -> anyhow::Result<BTreeSet<[ServiceRef; 2]>> {
+        let (route, plugins, setup) = (&mut self.route, self.plugins, self.setup);
+        let claims = claims(route, setup)?;
+        let claims = Vec::from_iter(
+            claims
+                .iter()
+                .filter(|claim| claim.release.key == release.key),
+        );
+        let mut backends = claims.iter().flat_map(|claim| &claim.backends);
+        if let Some(Backend { name, .. }) = backends.find(|backend| backend.port == Port::Unknown) {
+            outcome.note(format!(
+                "{} is not patched for `{name}`, because its port is in the Service: run `ombre init` again with that Service in the input, or with `--service {name}:PORT`. Or apply these files, and run the command in the Release's status",
+                described(&route.object)
+            ));
+            return Ok(BTreeSet::new());
+        }
+        for claim in claims.iter().filter(|claim| claim.is_split()) {
+            route.settle(claim.index, claim.stable);
+        }
+        match setup.mesh {
+            Mesh::Istio => self
+                .filters
+                .adopt(route, release, &claims, plugins, setup)?,
+            Mesh::EnvoyGateway if claims.is_empty() => {
+                twins::adopt(route, release, &[], "", setup)?
+            }
+            Mesh::EnvoyGateway => {
+                twins::adopt(
+                    route,
+                    release,
+                    &claims,
+                    gateway_secret(route, plugins, setup)?,
+                    setup,
+                )?;
+                gateway::merge_route_policies(route, setup.catalog, outcome)?;
+            }
+        }
+        Ok(claims
+            .iter()
+            .flat_map(|claim| claim.legs())
+            .flat_map(|leg| leg.versions)
+            .collect())
+    }
+
+    /// Keeps what has changed.
+    pub(crate) fn finish(self, outcome: &mut Outcome) {
+        let Self {
+            route,
+            filters,
+            plugins,
+            setup,
+        } = self;
+        filters.finish(Some(&route), plugins, setup, outcome);
+        let original = setup
+            .catalog
+            .find(route.kind.kind(), &route.namespace, &route.name);
+        outcome.write(File::Route(route.stem()), original, route.object);
+    }
+}
+
+/// The one secret of the plugins of a route's Gateways.
+fn gateway_secret<'p>(
+    route: &Route,
+    plugins: &'p [Value],
+    setup: &Setup<'_>,
+) -> anyhow::Result<&'p str> {
+    let gateways = setup.catalog.all(GATEWAY);
+    let (mut secrets, catalog) = (BTreeSet::new(), plugins.iter().chain(gateways).collect());
+    for key in gateway::gateways_of(route) {
+        let covering = gateway::covering(&key, &catalog);
+        ensure!(
+            !covering.is_empty(),
+            "no EnvoyExtensionPolicy loads the filter into the Gateway `{key}`"
+        );
+        let own = plugins.iter().filter(|plugin| covering.contains(plugin));
+        secrets.extend(own.map(|plugin| gateway::secret_of(plugin).unwrap_or_default()));
+    }
+    ensure!(
+        secrets.len() == 1,
+        "the plugins of {} have different secrets: give all of them one",
+        described(&route.object)
+    );
+    secrets.pop_first().context("no secret")
 }

@@ -1,20 +1,20 @@
 //! The options of `ombre init --for`.
 
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use ombre_kubernetes::names::{CLUSTER_DOMAIN, Proxy};
 use url::Url;
 
-use crate::gateway;
-use crate::manifest::{Kind, is_label, is_name};
+use crate::manifest::{is_label, is_name};
 
 /// A control plane that generates Envoy's configuration from Kubernetes resources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Mesh {
-    /// Reads a VirtualService.
+    /// Reads VirtualServices, HTTPRoutes, GRPCRoutes and Services.
     Istio,
-    /// Reads an HTTPRoute.
+    /// Reads HTTPRoutes and GRPCRoutes.
     EnvoyGateway,
 }
 
@@ -22,28 +22,29 @@ pub enum Mesh {
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Istio and Envoy Gateway")]
 pub struct MeshArgs {
-    /// Read a route manifest for this mesh, and write the plugin, the route with twin rules, and its Release.
+    /// Read manifests for this mesh, and write the plugin, the Releases and what lets their rules follow the filter.
     #[arg(long = "for", value_name = "MESH")]
     pub mesh: Option<Mesh>,
     /// The `oci://`, `https://` or `http://` URL from which the mesh downloads the filter, or for Istio a `file://`
-    /// URL. Required for a new plugin.
+    /// URL. Required for a new plugin, and replaces that of an existing one.
     #[arg(long, value_name = "URL", value_parser = filter_url, requires = "mesh")]
     pub filter_url: Option<Url>,
     /// Reuse this plugin and its secret instead of writing a new one. Defaults to `ombre-plugin.yaml` in the output
     /// directory, if it exists.
     #[arg(long, value_name = "FILE", requires = "mesh", conflicts_with_all = ["filter_url", "delivery_ca"])]
     pub plugin: Option<PathBuf>,
-    /// The output directory. Defaults to the directory of the route's manifest.
+    /// The output directory. Defaults to the directory of the manifests.
     #[arg(long, value_name = "DIRECTORY", requires = "mesh")]
     pub out: Option<PathBuf>,
-    /// The route's namespace, if the manifest does not set one.
+    /// Adopt only the routes of this namespace. It is also that of routes and Services that do not set one.
     #[arg(long, value_name = "NAME", value_parser = label, requires = "mesh")]
     pub namespace: Option<String>,
-    /// A host for the Release, replacing the route's hosts. May be repeated.
+    /// Has no effect: a Release that is bound to its Service needs no hosts.
     #[arg(long = "host", value_name = "HOST", requires = "mesh")]
     pub hosts: Vec<String>,
-    /// Adopt only the rules that route to this Service. May be repeated.
-    #[arg(long = "service", value_name = "NAME", value_parser = label, requires = "mesh")]
+    /// Adopt only the rules that route to this Service. May be repeated. `NAME:PORT` also gives the port of Istio
+    /// destinations that have none, if the input lacks the Service.
+    #[arg(long = "service", value_name = "NAME", value_parser = service, requires = "mesh")]
     pub services: Vec<String>,
     /// The namespace of the controller's `ombre` Service.
     #[arg(long, value_name = "NAME", default_value = "ombre", value_parser = label, requires = "mesh")]
@@ -74,21 +75,38 @@ impl Mesh {
 
     /// The `kind` of its routes.
     pub const fn route_kind(self) -> &'static str {
-        self.route().name
-    }
-
-    pub(crate) const fn route(self) -> Kind {
         match self {
-            Self::Istio => Kind::new("networking.istio.io", "VirtualService"),
-            Self::EnvoyGateway => Kind::new("gateway.networking.k8s.io", "HTTPRoute"),
+            Self::Istio => "VirtualService",
+            Self::EnvoyGateway => "HTTPRoute",
         }
     }
+}
 
-    pub(crate) const fn plugin(self) -> Kind {
-        match self {
-            Self::Istio => Kind::new("extensions.istio.io", "WasmPlugin"),
-            Self::EnvoyGateway => gateway::EXTENSION,
-        }
+impl MeshArgs {
+    pub(crate) fn includes(&self, namespace: &str) -> bool {
+        self.namespace
+            .as_ref()
+            .is_none_or(|chosen| chosen == namespace)
+    }
+
+    pub(crate) fn chooses(&self, service: &str) -> bool {
+        self.services.is_empty() || self.chosen_services().any(|(name, _)| name == service)
+    }
+
+    /// The names of `--service`, each with its port.
+    pub(crate) fn chosen_services(&self) -> impl Iterator<Item = (&str, Option<u16>)> {
+        self.services
+            .iter()
+            .map(|service| match service.split_once(':') {
+                Some((name, port)) => (name, port.parse().ok()),
+                None => (service.as_str(), None),
+            })
+    }
+
+    pub(crate) fn required_filter_url(&self) -> anyhow::Result<&Url> {
+        self.filter_url.as_ref().context(
+            "the mesh has to download the filter: publish the file of `ombre filter` and name it with --filter-url, or name an existing plugin with --plugin",
+        )
     }
 }
 
@@ -111,6 +129,15 @@ fn label(text: &str) -> anyhow::Result<String> {
         "write up to 63 lower-case letters, digits and `-`"
     );
     Ok(text.to_owned())
+}
+
+fn service(text: &str) -> anyhow::Result<String> {
+    let (name, port) = text.split_once(':').unwrap_or((text, "1"));
+    ensure!(
+        port.parse::<NonZeroU16>().is_ok(),
+        "write a port from 1 to 65535 after the `:`"
+    );
+    label(name).map(|_| text.to_owned())
 }
 
 fn domain(text: &str) -> anyhow::Result<String> {

@@ -1,15 +1,25 @@
-//! The Istio and Envoy Gateway resources that add ombre to a route. Nothing here reads or writes a file.
+//! Adds ombre to the routes of Istio and Envoy Gateway. [`init`] says which objects to write, and [`drift`] asks the same
+//! code what it would change in a cluster. Nothing here reads or writes a file.
 
-pub mod adoption;
+mod adoption;
 pub mod args;
-mod coverage;
+mod catalog;
+mod claim;
+pub mod drift;
+mod endpoints;
+pub mod files;
 mod gateway;
-mod http_route;
+pub mod init;
+mod input;
+mod istio;
+mod legacy;
 mod manifest;
-mod plugin;
-pub mod plugin_files;
-mod releases;
-pub mod route;
+mod outcome;
+mod plugins;
+mod proposal;
+mod removal;
+mod route;
+mod setup;
+mod target;
 #[cfg(test)]
-mod tests;
-mod virtual_service;
+mod testing;

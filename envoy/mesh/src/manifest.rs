@@ -1,8 +1,9 @@
 //! Kubernetes objects in files, as people and `kubectl get` write them.
 
 use anyhow::{Context, anyhow, bail};
+use ombre_kubernetes::mesh::Kind;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 /// The fields of `metadata` that the API server sets.
 const OF_THE_SERVER: [&str; 6] = [
@@ -14,30 +15,6 @@ const OF_THE_SERVER: [&str; 6] = [
     "uid",
 ];
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-
-/// A kind of object, in any version.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Kind {
-    group: &'static str,
-    pub(crate) name: &'static str,
-}
-
-impl Kind {
-    pub(crate) const fn new(group: &'static str, name: &'static str) -> Self {
-        Self { group, name }
-    }
-
-    pub(crate) fn is_of(self, object: &Value) -> bool {
-        let group = text(object, "/apiVersion").and_then(|it| it.split('/').next());
-        group == Some(self.group) && text(object, "/kind") == Some(self.name)
-    }
-
-    /// The error for a file without such an object.
-    pub(crate) fn missing(self) -> anyhow::Error {
-        let Self { group, name } = self;
-        anyhow!("it has no object with `kind: {name}` and `apiVersion: {group}/..`")
-    }
-}
 
 /// All objects of a file with several documents or a `List`, without what the API server has added.
 pub(crate) fn objects(bytes: &[u8]) -> anyhow::Result<Vec<Value>> {
@@ -51,7 +28,48 @@ pub(crate) fn objects(bytes: &[u8]) -> anyhow::Result<Vec<Value>> {
             _ => vec![document],
         }
     });
-    Ok(objects.map(as_applied).collect())
+    Ok(objects.filter(Value::is_object).map(as_applied).collect())
+}
+
+/// What tells objects apart: group, kind, namespace and name. A missing part is empty.
+pub(crate) fn identity(object: &Value) -> [&str; 4] {
+    let [version, kind, namespace, name] = [
+        "/apiVersion",
+        "/kind",
+        "/metadata/namespace",
+        "/metadata/name",
+    ]
+    .map(|pointer| text(object, pointer).unwrap_or_default());
+    let group = version.split_once('/').map_or("", |(group, _)| group);
+    [group, kind, namespace, name]
+}
+
+/// Whether an object is of this kind, in any version.
+pub(crate) fn is(kind: Kind, object: &Value) -> bool {
+    let [group, name, ..] = identity(object);
+    (group, name) == (kind.group, kind.name)
+}
+
+pub(crate) fn new_object(kind: Kind, namespace: &str, name: &str) -> Value {
+    json!({
+        "apiVersion": kind.api_version(),
+        "kind": kind.name,
+        "metadata": { "name": name, "namespace": namespace },
+    })
+}
+
+/// Such as "the EnvoyProxy `edge/internal`".
+pub(crate) fn described(object: &Value) -> String {
+    match identity(object) {
+        [_, kind, "", name] => format!("the {kind} `{name}`"),
+        [_, kind, namespace, name] => format!("the {kind} `{namespace}/{name}`"),
+    }
+}
+
+/// Whether `labels` has all that `wanted` has.
+pub(crate) fn has_labels(labels: Option<&Value>, wanted: Option<&Value>) -> bool {
+    let mut wanted = wanted.and_then(Value::as_object).into_iter().flatten();
+    wanted.all(|(key, value)| labels.and_then(|labels| labels.get(key)) == Some(value))
 }
 
 fn as_applied(mut object: Value) -> Value {
@@ -115,6 +133,23 @@ pub(crate) fn list<T: DeserializeOwned>(
 pub(crate) fn remove(value: &mut Value, pointer: &str, field: &str) {
     if let Some(Value::Object(fields)) = value.pointer_mut(pointer) {
         fields.remove(field);
+    }
+}
+
+/// Removes the items of a list that `is_removed` accepts. If that empties it, the list and the maps on its path go too.
+pub(crate) fn remove_items(value: &mut Value, path: &[&str], is_removed: &impl Fn(&Value) -> bool) {
+    match (value, path) {
+        (Value::Array(items), []) => items.retain(|item| !is_removed(item)),
+        (Value::Object(fields), [name, rest @ ..]) => {
+            let is_empty = |value: &Value| *value == json!([]) || *value == json!({});
+            if let Some(inner) = fields.get_mut(*name).filter(|inner| !is_empty(inner)) {
+                remove_items(inner, rest, is_removed);
+                if is_empty(inner) {
+                    fields.remove(*name);
+                }
+            }
+        }
+        _ => {}
     }
 }
 

@@ -1,232 +1,231 @@
-//! What a VirtualService and an HTTPRoute have in common: rules that match paths and lead to Services.
+//! What VirtualServices, HTTPRoutes and GRPCRoutes have in common: rules that lead to Services. What a rule matches does not
+//! matter, because the mesh keeps matching. In Istio a Service without a route is one too, with a single rule.
 
-use std::collections::BTreeSet;
-
-use anyhow::{Context, bail, ensure};
-use ombre_kubernetes::names::ServiceRef;
+use ombre_kubernetes::mesh::Kind;
 use ombre_plan::routing::ROUTE_HEADER;
 use serde_json::{Value, json};
 
-use crate::args::{Mesh, MeshArgs};
-use crate::manifest::{self, field, is_label, is_name, text};
+use crate::args::Mesh;
+use crate::catalog::{GRPC_ROUTE, HTTP_ROUTE, SERVICE, VIRTUAL_SERVICE};
+use crate::manifest::{described, identity, items, text};
+use crate::setup::NAME;
 
-/// The route of a file.
-pub struct MeshRoute {
-    pub(crate) mesh: Mesh,
-    pub(crate) namespace: String,
-    pub(crate) name: String,
-    pub(crate) cluster_domain: String,
-    pub(crate) object: Value,
-    pub(crate) spec: Value,
-}
+/// The name of a sidecar's route to a Service without rules.
+pub(crate) const DEFAULT_RULE: &str = "default";
 
-pub(crate) struct Rule {
-    /// Such as `spec.rules[2]`.
-    pub(crate) place: String,
-    pub(crate) value: Value,
-    /// At least one.
-    pub(crate) matches: Vec<Match>,
-    pub(crate) target: Target,
-}
+/// The host of the VirtualServices that only name clusters.
+pub(crate) const PLACEHOLDER_HOST: &str = "ombre.invalid";
 
 #[derive(Clone)]
-pub(crate) struct Match {
-    pub(crate) path: Path,
-    /// Whether a request needs more than its path, such as a header.
-    pub(crate) is_conditional: bool,
-    /// Envoy tries higher ranks first, and equal ones in the order of the file.
-    pub(crate) rank: (u8, usize, bool),
+pub(crate) struct Route {
+    pub(crate) kind: RouteKind,
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+    pub(crate) object: Value,
 }
 
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) enum Path {
-    Exact(String),
-    Prefix(String),
-    /// A path, and all below it.
-    Segments(String),
-    /// A regex, or a match that ignores case.
-    Pattern(String),
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RouteKind {
+    VirtualService,
+    Http,
+    Grpc,
+    Service,
 }
 
-pub(crate) enum Target {
-    /// The proxy answers by itself.
-    Answer,
-    /// A Release cannot take the rule over: why, and what to change.
-    Left(String),
-    /// One or two.
-    Backends(Vec<Backend>),
-}
-
-pub(crate) struct Backend {
-    pub(crate) service: ServiceRef,
-    pub(crate) weight: u32,
-}
-
-impl MeshRoute {
-    /// The name of one of its files. A file name has at most 255 bytes.
-    pub fn file_name(&self, kind: &str) -> String {
-        format!("{}.{:.170}.{kind}.yaml", self.namespace, self.name)
+impl RouteKind {
+    /// The kinds with rules that a mesh serves.
+    pub(crate) const fn of(mesh: Mesh) -> &'static [Self] {
+        match mesh {
+            Mesh::Istio => &[Self::VirtualService, Self::Http, Self::Grpc],
+            Mesh::EnvoyGateway => &[Self::Http, Self::Grpc],
+        }
     }
 
-    /// The one route among the objects of a file.
-    pub(crate) fn find(mesh: Mesh, objects: &[Value], args: &MeshArgs) -> anyhow::Result<Self> {
-        let mut object = only_route(mesh, objects)?.clone();
-        let name = text(&object, "/metadata/name").filter(|it| is_name(it));
-        let name = name.context("metadata.name: write lower-case letters, digits, `-` and `.`")?;
-        let name = name.to_owned();
-        let own = object.pointer("/metadata/namespace");
-        let namespace = match (
-            own.map(|it| it.as_str().unwrap_or_default()),
-            &args.namespace,
-        ) {
-            (Some(own), Some(given)) if own != given => {
-                bail!("metadata.namespace is `{own}`, not `{given}`: leave --namespace out")
-            }
-            (Some(own), _) => own.to_owned(),
-            (None, Some(given)) => given.clone(),
-            (None, None) => bail!("metadata.namespace is missing: name it with --namespace"),
-        };
-        ensure!(
-            is_label(&namespace),
-            "metadata.namespace: write up to 63 lower-case letters, digits and `-`"
-        );
-        *field(&mut object, &["metadata", "namespace"]).context("metadata")? = json!(namespace);
-        let spec = object.get("spec").cloned().unwrap_or_default();
-        Ok(Self {
-            mesh,
+    pub(crate) const fn kind(self) -> Kind {
+        match self {
+            Self::VirtualService => VIRTUAL_SERVICE,
+            Self::Http => HTTP_ROUTE,
+            Self::Grpc => GRPC_ROUTE,
+            Self::Service => SERVICE,
+        }
+    }
+
+    /// The field of the spec with the rules.
+    pub(crate) const fn rules_field(self) -> &'static str {
+        match self {
+            Self::VirtualService => "http",
+            Self::Http | Self::Grpc | Self::Service => "rules",
+        }
+    }
+
+    /// The field of a rule with its backends.
+    pub(crate) const fn backends_field(self) -> &'static str {
+        match self {
+            Self::VirtualService => "route",
+            Self::Http | Self::Grpc | Self::Service => "backendRefs",
+        }
+    }
+}
+
+impl Route {
+    pub(crate) fn new(kind: RouteKind, object: &Value) -> Self {
+        let [_, _, namespace, name] = identity(object).map(str::to_owned);
+        Self {
+            kind,
             namespace,
             name,
-            cluster_domain: args.cluster_domain.clone(),
-            object,
-            spec,
-        })
+            object: object.clone(),
+        }
     }
 
-    /// The name of a Service's cluster in policies and twins.
-    pub(crate) fn cluster(&self, service: &ServiceRef) -> String {
-        let proxy = self.mesh.proxy();
-        proxy.cluster(service, &self.namespace, &self.cluster_domain)
-    }
-
-    /// The items of `spec.FIELD`, each as `read` sees it.
-    pub(crate) fn rules(
-        &self,
-        field: &str,
-        read: impl Fn(&Value, &str) -> anyhow::Result<(Vec<Match>, Target)>,
-    ) -> anyhow::Result<Vec<Rule>> {
-        let rule = |(at, value): (usize, Value)| {
-            let place = format!("spec.{field}[{at}]");
-            ensure!(value.is_object(), "{place}: write a map");
-            let matched = value.get("match").or_else(|| value.get("matches"));
-            ensure!(
-                !matched.is_some_and(|it| it.to_string().contains(ROUTE_HEADER)),
-                "{place} is a twin already: name the route as it was before `ombre init`"
-            );
-            let (matches, target) = read(&value, &place)?;
-            Ok(Rule {
-                place,
-                value,
-                matches,
-                target,
-            })
+    /// The routes with rules among the `objects` of each kind.
+    pub(crate) fn all<'a>(mesh: Mesh, objects: impl Fn(Kind) -> Vec<&'a Value>) -> Vec<Self> {
+        let of_kind = |&kind: &RouteKind| {
+            let objects = objects(kind.kind()).into_iter();
+            objects
+                .filter(|object| text(object, "/spec/hosts/0") != Some(PLACEHOLDER_HOST))
+                .map(move |object| Self::new(kind, object))
         };
-        let values: Vec<Value> = manifest::list(&self.spec, "spec", field)?;
-        values.into_iter().enumerate().map(rule).collect()
+        RouteKind::of(mesh).iter().flat_map(of_kind).collect()
     }
-}
 
-fn only_route(mesh: Mesh, objects: &[Value]) -> anyhow::Result<&Value> {
-    let of = |mesh: Mesh| objects.iter().filter(move |it| mesh.route().is_of(it));
-    let other = [Mesh::Istio, Mesh::EnvoyGateway].into_iter();
-    let other = other
-        .filter(|it| *it != mesh)
-        .find(|it| of(*it).count() > 0);
-    match (Vec::from_iter(of(mesh)).as_slice(), other) {
-        ([only], _) => Ok(only),
-        ([], Some(other)) => bail!(
-            "it has no {}: --for {} reads its {}",
-            mesh.route().name,
-            other.name(),
-            other.route().name
-        ),
-        ([], None) => Err(mesh.route().missing()),
-        (several, _) => {
-            let names = several.iter().filter_map(|it| text(it, "/metadata/name"));
-            bail!(
-                "it has the routes `{}`: run `ombre init` on a file with one of them",
-                Vec::from_iter(names).join("`, `")
-            )
-        }
+    /// What the names of its files begin with.
+    pub(crate) fn stem(&self) -> String {
+        format!("{}.{}", self.namespace, self.name)
     }
-}
 
-impl Rule {
-    pub(crate) fn backends(&self) -> &[Backend] {
-        match &self.target {
-            Target::Backends(backends) => backends,
-            Target::Answer | Target::Left(_) => &[],
+    pub(crate) fn rules(&self) -> &[Value] {
+        items(&self.object, &format!("/spec/{}", self.kind.rules_field()))
+    }
+
+    pub(crate) fn rules_mut(&mut self) -> Option<&mut Vec<Value>> {
+        self.object
+            .get_mut("spec")?
+            .get_mut(self.kind.rules_field())?
+            .as_array_mut()
+    }
+
+    pub(crate) fn rule_mut(&mut self, index: usize) -> Option<&mut Value> {
+        self.rules_mut()?.get_mut(index)
+    }
+
+    pub(crate) fn rule_name(&self, index: usize) -> Option<&str> {
+        match self.kind {
+            RouteKind::Service => Some(DEFAULT_RULE),
+            _ => text(self.rules().get(index)?, "/name").filter(|name| !name.is_empty()),
         }
     }
 
-    /// The item of its list `field` whose settings a twin for this Service gets: the Service's own, or the busiest one.
-    pub(crate) fn model(&self, field: &str, service: &ServiceRef) -> Option<Value> {
-        let backends = self.backends().iter().enumerate();
-        let (at, _) = backends.max_by_key(|(_, it)| (it.service == *service, it.weight))?;
-        let mut model = self.value.get(field)?.get(at)?.clone();
-        manifest::remove(&mut model, "", "weight");
-        Some(model)
+    /// Such as "the HTTPRoute `shop/cart`: spec.rules[2]".
+    pub(crate) fn place(&self, index: usize) -> String {
+        match self.kind {
+            RouteKind::Service => described(&self.object),
+            kind => format!(
+                "{}: spec.{}[{index}]",
+                described(&self.object),
+                kind.rules_field()
+            ),
+        }
     }
 
-    /// Gives all weight in its list `field` to the stable version. Requests that ombre does not decide follow this rule, and
-    /// must not reach a candidate that has failed back.
-    pub(crate) fn settle(&mut self, field: &str, stable: &ServiceRef) {
-        let Target::Backends(backends) = &mut self.target else {
+    /// Tells it from all other routes, also from those of another kind with its name.
+    pub(crate) fn id(&self) -> String {
+        let Self {
+            namespace, name, ..
+        } = self;
+        match self.kind {
+            RouteKind::VirtualService => format!("{namespace}.{name}"),
+            kind => format!(
+                "{namespace}.{name}.{}",
+                kind.kind().name.to_ascii_lowercase()
+            ),
+        }
+    }
+
+    /// Gives a rule a name that ends with `suffix`, and that no rule before it has.
+    pub(crate) fn name_rule(&mut self, index: usize, suffix: &str) -> String {
+        let is_taken = |name: &str, rules: usize| {
+            (0..rules).any(|other| other != index && self.rule_name(other) == Some(name))
+        };
+        let own = self.rule_name(index);
+        if let Some(own) = own.filter(|own| own.ends_with(suffix) && !is_taken(own, index)) {
+            return own.to_owned();
+        }
+        // A GRPCRoute may have the name of an HTTPRoute.
+        let prefix = if self.kind == RouteKind::Grpc {
+            "grpc-"
+        } else {
+            ""
+        };
+        let own = own.map(|own| format!("{}{suffix}", own.strip_suffix(suffix).unwrap_or(own)));
+        let numbered = (index..).map(|number| format!("{NAME}-{prefix}{number}{suffix}"));
+        let mut names = own.into_iter().chain(numbered);
+        let name = names
+            .find(|name| !is_taken(name, self.rules().len()))
+            .unwrap_or_default();
+        if let Some(Value::Object(rule)) = self.rule_mut(index) {
+            rule.insert("name".to_owned(), json!(name));
+        }
+        name
+    }
+
+    /// Undoes [`Self::name_rule`].
+    pub(crate) fn unname_rule(&mut self, index: usize, suffix: &str) {
+        let Some(name) = self.rule_name(index) else {
             return;
         };
-        let listed = self.value.get_mut(field).and_then(Value::as_array_mut);
-        let listed = listed
-            .filter(|listed| listed.len() > 1)
-            .into_iter()
-            .flatten();
-        for (backend, item) in backends
-            .iter_mut()
-            .zip(listed.filter_map(Value::as_object_mut))
-        {
-            backend.weight = if backend.service == *stable { 100 } else { 0 };
-            item.insert("weight".to_owned(), json!(backend.weight));
+        let own = name.strip_suffix(suffix).unwrap_or(name).to_owned();
+        let number = own
+            .strip_prefix("ombre-")
+            .map(|rest| rest.trim_start_matches("grpc-"));
+        let is_generated = number.is_some_and(|number| number.parse::<usize>().is_ok());
+        if let Some(Value::Object(rule)) = self.rule_mut(index) {
+            if is_generated {
+                rule.remove("name");
+            } else {
+                rule.insert("name".to_owned(), json!(own));
+            }
         }
     }
 
-    /// The error for a rule that could not be extended.
-    pub(crate) fn malformed(&self) -> String {
-        let place = &self.place;
-        format!(
-            "{place}: its headers have the wrong form; `kubectl apply --dry-run=server` names the field"
-        )
+    /// Gives all weight of a rule to one backend. Requests that ombre does not decide follow the rule, and must not reach a
+    /// candidate that has failed back.
+    pub(crate) fn settle(&mut self, index: usize, stable: usize) {
+        let field = self.kind.backends_field();
+        let listed = self
+            .rule_mut(index)
+            .and_then(|rule| rule.get_mut(field)?.as_array_mut());
+        let listed = listed
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_object_mut);
+        for (position, backend) in listed.enumerate() {
+            backend.insert(
+                "weight".to_owned(),
+                json!(if position == stable { 100 } else { 0 }),
+            );
+        }
+    }
+
+    /// The Service of the route's namespace that a host of Istio names. Istio completes only hosts without a dot.
+    pub(crate) fn service_of<'h>(&self, host: &'h str, domain: &str) -> Option<&'h str> {
+        let suffix = format!(".{}.svc.{domain}", self.namespace);
+        Some(host.strip_suffix(&suffix).unwrap_or(host)).filter(|name| !name.contains(['.', '*']))
     }
 }
 
-impl Target {
-    /// Of a rule with these backends. An `Err` is the reason why one of them is no version.
-    pub(crate) fn of(backends: impl Iterator<Item = Result<Backend, String>>) -> Self {
-        let backends = match backends.collect::<Result<Vec<_>, _>>() {
-            Ok(backends) => backends,
-            Err(reason) => return Self::Left(reason),
-        };
-        let distinct = BTreeSet::from_iter(backends.iter().map(|it| &it.service));
-        let is_named = |it: &Backend| {
-            is_label(&it.service.name) && it.service.subset.as_deref().is_none_or(is_label)
-        };
-        let reason = match backends.len() {
-            0 => return Self::Answer,
-            3.. => "it splits over more than two backends: keep two",
-            count if distinct.len() < count => "it names one backend twice: join both",
-            _ if backends.iter().all(|it| it.weight == 0) => "all of its weights are 0: raise one",
-            _ if !backends.iter().all(is_named) => {
-                "a backend has no valid name: write lower-case letters, digits and `-`"
-            }
-            _ => return Self::Backends(backends),
-        };
-        Self::Left(reason.to_owned())
-    }
+/// The value of [`ROUTE_HEADER`] that a rule matches, if it is a twin.
+pub(crate) fn twin_value(rule: &Value) -> Option<&str> {
+    let mut of_istio = items(rule, "/match").iter();
+    let of_istio =
+        of_istio.find_map(|matched| text(matched.get("headers")?.get(ROUTE_HEADER)?, "/exact"));
+    let mut headers = items(rule, "/matches")
+        .iter()
+        .flat_map(|matched| items(matched, "/headers"));
+    of_istio.or_else(|| {
+        text(
+            headers.find(|header| text(header, "/name") == Some(ROUTE_HEADER))?,
+            "/value",
+        )
+    })
 }

@@ -23,6 +23,8 @@ pub const SETUPS: [&str; 6] = [
 
 const YES: &str = "yes";
 const NO: &str = "no";
+const ENDPOINTS: &str = "`on_no_hosts` uses EndpointSlices";
+const DRIFT: &str = "no, the Release reports drift";
 const FALLBACK: &str = "last policy if local, else the fallback";
 
 const fn row(
@@ -42,21 +44,21 @@ const fn row(
 pub const FEATURES: &[Feature] = &[
     row("Start with", ["`ombre init`", "`ombre init --twins`", "`ombre example eight-places`", "`ombre bootstrap`", "`ombre init --for istio`", "`ombre init --for envoy-gateway`"], "`native.yaml`, or `--filter module`"),
     row("The dynamic module", [YES, YES, YES, YES, NO, NO], ""),
-    row("Services with `bind`", [YES, YES, "only for the default cluster", "only for the default cluster", NO, NO], ""),
-    row("A new version needs a cluster and", ["a key in the specifier", "a twin of each route", "nothing", "nothing", "a twin of each rule", "a twin of each rule"], ""),
-    row("Versions share a route's edits and local rate limit", [YES, NO, YES, "one route", NO, NO], ""),
+    row("Services with `bind`", [YES, YES, "only for the default cluster", "only for the default cluster", YES, YES], ""),
+    row("A new version needs a cluster and", ["a key in the specifier", "a twin of each route", "nothing", "nothing", "a key in the EnvoyFilter", "a twin of each rule"], ""),
+    row("Versions share a route's edits and local rate limit", [YES, NO, YES, "one route", YES, "only the limit"], ""),
     row("`rewrite` in the policy", [NO, NO, YES, YES, NO, NO], ""),
-    row("The fallback is", ["`on_no_match`", "the original route", "one default cluster", "`default_cluster`", "the original rule", "the original rule"], ""),
+    row("The fallback is", ["`on_no_match`", "the original route", "one default cluster", "`default_cluster`", "the rule's destination", "the original rule"], ""),
     row("Starting without the controller", [FALLBACK, FALLBACK, FALLBACK, "no listeners", "the fallback", "the fallback"], ""),
     row("A crashed filter is", ["bypassed", "bypassed", "reloaded", "reloaded", "bypassed", "bypassed"], "a panic affects one request"),
     row("Color source `tag`", ["with the early mutation", "with the early mutation", YES, NO, "clients can set it", "clients can set it"], ""),
     row("`claim` conditions", [YES, YES, YES, NO, "not tested", "not tested"], "with a filter that copies them"),
     row("Retries, WebSocket, `CONNECT`, trusted proxies", [YES, YES, YES, NO, YES, YES], ""),
     row("Shadow steps", ["with a mirror policy", "with a mirror policy", "with a mirror policy", YES, NO, NO], ""),
-    row("Statistics, for `on_no_hosts` and shadows", ["if configured", "if configured", "if configured", YES, "not tested", NO], "required on Envoy 1.38"),
+    row("Statistics, for `on_no_hosts` and shadows", ["if configured", "if configured", "if configured", YES, ENDPOINTS, ENDPOINTS], "required on Envoy 1.38"),
     row("Critical routes judged by statistics", [NO, NO, "with extra routes", YES, NO, NO], "without `routes_by_cluster_only`"),
     row("`backend_header`", [YES, YES, "in a filter entry", NO, "not needed", "required"], NO),
-    row("`ombre doctor --envoy-admin` checks routes", [YES, YES, YES, "not needed", NO, NO], ""),
+    row("`ombre doctor --envoy-admin` checks routes", [YES, YES, YES, "not needed", DRIFT, DRIFT], ""),
 ];
 
 /// The table in Markdown.

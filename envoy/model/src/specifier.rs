@@ -94,11 +94,19 @@ fn action(cluster: &str) -> Value {
 
 /// An item of `cluster_specifier_plugins`.
 pub(crate) fn plugin(name: &str, secret: &str, clusters: &[&str], fallback: &str) -> Value {
-    let keys = Map::from_iter(
-        clusters
-            .iter()
-            .map(|cluster| (key(secret, cluster), action(cluster))),
-    );
+    let keys = clusters
+        .iter()
+        .map(|cluster| (key(secret, cluster), (*cluster).to_owned()));
+    keyed_plugin(name, keys, fallback)
+}
+
+/// A specifier that maps each of these values of the header to its cluster.
+pub fn keyed_plugin(
+    name: &str,
+    keys: impl Iterator<Item = (String, String)>,
+    fallback: &str,
+) -> Value {
+    let keys = Map::from_iter(keys.map(|(key, cluster)| (key, action(&cluster))));
     let input = json!({ "name": ROUTE_HEADER, "typed_config": {
         "@type": "type.googleapis.com/envoy.type.matcher.v3.HttpRequestHeaderMatchInput",
         "header_name": ROUTE_HEADER,

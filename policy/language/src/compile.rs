@@ -23,12 +23,28 @@ use crate::template::{SegmentKind, Template};
 /// Compiles a policy. `slots` must come from [`Policy::slots`] of the same policy.
 #[must_use]
 pub fn compile(policy: &Policy, slots: &SlotTables) -> Plan {
+    compile_part(policy, slots, |_| true)
+}
+
+/// Compiles the services whose name `is_included` accepts. Services and routes keep their numbers, so that a filter
+/// cannot apply one service's decisions to another when the choice changes.
+#[must_use]
+pub fn compile_part(
+    policy: &Policy,
+    slots: &SlotTables,
+    is_included: impl Fn(&str) -> bool,
+) -> Plan {
     let mut plan = PlanBuilder::default();
     if let Some(token) = &policy.debug {
         plan.debug(token.clone());
     }
     plan.methods(&policy.methods);
     for (number, item) in policy.services.iter().enumerate() {
+        if !is_included(&item.name) {
+            counting::add_period(&mut plan, item);
+            plan.hidden_service(item.routes.len());
+            continue;
+        }
         if !item.bind.is_empty() {
             bind(&mut plan, item);
         }
@@ -48,7 +64,10 @@ pub fn compile(policy: &Policy, slots: &SlotTables) -> Plan {
         plan.service(service(item, slots));
     }
     for experiment in policy.experiments(slots) {
-        if let Some(measured) = experiment.measured {
+        if let Some(measured) = experiment
+            .measured
+            .filter(|_| is_included(&experiment.service))
+        {
             plan.measure(experiment.position, measured);
         }
     }

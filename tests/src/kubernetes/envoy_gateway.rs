@@ -2,7 +2,6 @@
 //! every address, so this needs a network of its own.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -12,12 +11,12 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 use super::api::{Kind, items, text};
-use super::cluster::{Cluster, Options};
+use super::cluster::Cluster;
+use super::mesh::variable;
 use super::tools::run;
 use crate::binaries;
 use crate::poll::eventually;
 use crate::process::{Group, Process};
-use crate::upstream::Upstream;
 
 const NAMESPACE: &str = "envoy-gateway-system";
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -29,51 +28,35 @@ done
 touch "$root/program" && mount --bind "$3" "$root/program"
 shift 3
 exec chroot "$root" /program "$@""#;
-const HOSTS: &str = "127.0.0.1 localhost envoy-gateway.envoy-gateway-system.svc.cluster.local ombre.ombre.svc.cluster.local\n";
+const HOSTS: &str = "127.0.0.1 localhost envoy-gateway.envoy-gateway-system.svc.cluster.local\n10.0.0.100 ombre.ombre.svc.cluster.local\n";
 
-/// A cluster in which Envoy Gateway runs.
+/// Envoy Gateway and one proxy.
 #[derive(Debug)]
 pub struct EnvoyGateway {
     envoy: Option<Process>,
     control_plane: Process,
-    /// Its API server.
-    pub cluster: Cluster,
 }
 
 impl EnvoyGateway {
-    /// Where the proxy serves a listener with port 80.
-    pub const TRAFFIC: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 10080));
-
-    /// Starts the program `ENVOY_GATEWAY_PATH` with the CRDs below the directory `ENVOY_GATEWAY_CRDS`.
+    /// The CRDs that it needs: those in `ENVOY_GATEWAY_CRDS`, and of the Gateway API in `GATEWAY_API_CRDS`.
     ///
     /// # Errors
-    /// When a variable is missing, or a program does not start.
-    pub async fn start() -> Result<Self> {
-        let variable = |name| std::env::var(name).with_context(|| format!("set {name}"));
-        let (program, crds) = (
-            variable("ENVOY_GATEWAY_PATH")?,
+    /// When a variable is missing.
+    pub fn crds() -> Result<[String; 2]> {
+        Ok([
             variable("ENVOY_GATEWAY_CRDS")?,
-        );
-        // EndpointSlices refuse loopback addresses.
-        let mut pods = Command::new("ip");
-        pods.args("route add local 10.0.0.0/8 dev lo".split(' '));
-        run(pods).await?;
-        let cluster = Cluster::start(Options::default()).await?;
-        cluster
-            .kubectl(&["create", "--recursive", "-f", &crds])
-            .await?;
-        cluster
-            .kubectl(&[
-                "wait",
-                "--for=condition=Established",
-                "--timeout=90s",
-                "crd",
-                "--all",
-            ])
-            .await?;
+            variable("GATEWAY_API_CRDS")?,
+        ])
+    }
+
+    /// Starts the program `ENVOY_GATEWAY_PATH`.
+    ///
+    /// # Errors
+    /// When the variable is missing, or the program does not start.
+    pub async fn start(cluster: &Cluster) -> Result<Self> {
         cluster.api.namespace(NAMESPACE).await?;
 
-        let (dir, root) = (cluster.dir(), cluster.dir().join("gateway"));
+        let root = cluster.dir().join("gateway");
         let settings = json!({
             "apiVersion": "gateway.envoyproxy.io/v1alpha1", "kind": "EnvoyGateway",
             "gateway": { "controllerName": "gateway.envoyproxy.io/gatewayclass-controller" },
@@ -87,48 +70,27 @@ impl EnvoyGateway {
         });
         fs::create_dir(&root)?;
         fs::write(root.join("settings.yaml"), settings.to_string())?;
-        let in_root = |arguments: &[&str]| {
-            let mut command = contained(program.as_ref(), &root, dir);
-            command
-                .args(arguments)
-                .env("KUBECONFIG", dir.join("kubeconfig"));
-            command
-        };
-        run(in_root(&["certgen", "--disable-topology-injector"])).await?;
-        write_secret(&cluster, "envoy-gateway", &root.join("certs")).await?;
-        let server = in_root(&["server", "--config-path", "/settings.yaml"]);
+        run(in_root(
+            cluster,
+            &["certgen", "--disable-topology-injector"],
+        )?)
+        .await?;
+        write_secret(cluster, "envoy-gateway", &root.join("certs")).await?;
         Ok(Self {
             envoy: None,
-            control_plane: Process::start(
-                "Envoy Gateway",
-                server,
-                &dir.join("gateway.log"),
-                Group::Shared,
-            )?,
-            cluster,
+            control_plane: server(cluster)?,
         })
     }
 
-    /// Creates a Service with port 80, and starts an upstream of its name as its only endpoint, at `10.0.0.HOST`.
+    /// Kills Envoy Gateway, and starts it again without the filter's code, as in a new pod.
     ///
     /// # Errors
-    /// When the API server refuses.
-    pub async fn serve(&self, namespace: &str, name: &str, host: u8) -> Result<Upstream> {
-        let (api, address) = (&self.cluster.api, Ipv4Addr::new(10, 0, 0, host));
-        let upstream = Upstream::start(name, (address, 0).into()).await?;
-        let metadata = json!({ "name": name, "namespace": namespace, "labels": { "kubernetes.io/service-name": name } });
-        api.namespace(namespace).await?;
-        api.apply(&json!({
-            "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": { "ports": [{ "name": "http", "port": 80 }] },
-        }))
-        .await?;
-        api.apply(&json!({
-            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata, "addressType": "IPv4",
-            "ports": [{ "name": "http", "port": upstream.address().port() }],
-            "endpoints": [{ "addresses": [address], "conditions": { "ready": true } }],
-        }))
-        .await?;
-        Ok(upstream)
+    /// When it does not start.
+    pub fn restart(&mut self, cluster: &Cluster) -> Result<()> {
+        self.control_plane.kill()?;
+        let _ = fs::remove_dir_all(cluster.dir().join("gateway/var/lib/eg"));
+        self.control_plane = server(cluster)?;
+        Ok(())
     }
 
     /// Waits until the Deployment or Service that Envoy Gateway writes for the only Gateway passes `check`.
@@ -136,7 +98,7 @@ impl EnvoyGateway {
     /// # Errors
     /// The last error of `check`, when that takes too long.
     pub async fn written(
-        &self,
+        cluster: &Cluster,
         kind: Kind<'_>,
         check: impl Fn(&Value) -> Result<()>,
     ) -> Result<Value> {
@@ -144,7 +106,7 @@ impl EnvoyGateway {
             PATIENCE,
             "Envoy Gateway writes the proxy's objects",
             async || {
-                let mut all = self.cluster.api.list(kind, NAMESPACE, "").await?;
+                let mut all = cluster.api.list(kind, NAMESPACE, "").await?;
                 let object = all.pop().context("there is none")?;
                 check(&object).map(|()| object)
             },
@@ -156,17 +118,18 @@ impl EnvoyGateway {
     ///
     /// # Errors
     /// When the Deployment has another shape than expected.
-    pub async fn run_proxy(&mut self, deployment: &Value, token: &str) -> Result<()> {
+    pub async fn run_proxy(
+        &mut self,
+        cluster: &Cluster,
+        deployment: &Value,
+        token: &str,
+    ) -> Result<()> {
         let (container, pod) = (
             "/spec/template/spec/containers/0",
-            self.cluster.dir().join("pod"),
+            cluster.dir().join("pod"),
         );
-        write_secret(&self.cluster, "envoy", &pod.join("certs")).await?;
-        let maps = self
-            .cluster
-            .api
-            .list(Kind::CONFIG_MAP, NAMESPACE, "")
-            .await?;
+        write_secret(cluster, "envoy", &pod.join("certs")).await?;
+        let maps = cluster.api.list(Kind::CONFIG_MAP, NAMESPACE, "").await?;
         for volume in ["sds", "etc"] {
             fs::create_dir_all(pod.join(volume))?;
         }
@@ -182,7 +145,7 @@ impl EnvoyGateway {
             )?;
         }
         let arguments = items(deployment, &format!("{container}/args")).iter();
-        let mut command = contained(&binaries::envoy()?, &pod, self.cluster.dir());
+        let mut command = contained(&binaries::envoy()?, &pod, cluster.dir());
         command.args(arguments.filter_map(Value::as_str).map(expanded));
         command.args(["--disable-hot-restart", "--concurrency", "2"]);
         let mut variables = items(deployment, &format!("{container}/env")).iter();
@@ -206,6 +169,25 @@ impl EnvoyGateway {
         let processes = std::iter::once(&self.control_plane).chain(&self.envoy);
         processes.map(Process::log_tail).collect()
     }
+}
+
+fn in_root(cluster: &Cluster, arguments: &[&str]) -> Result<Command> {
+    let (program, dir) = (variable("ENVOY_GATEWAY_PATH")?, cluster.dir());
+    let mut command = contained(program.as_ref(), &dir.join("gateway"), dir);
+    command
+        .args(arguments)
+        .env("KUBECONFIG", dir.join("kubeconfig"));
+    Ok(command)
+}
+
+fn server(cluster: &Cluster) -> Result<Process> {
+    let command = in_root(cluster, &["server", "--config-path", "/settings.yaml"])?;
+    Process::start(
+        "Envoy Gateway",
+        command,
+        &cluster.dir().join("gateway.log"),
+        Group::Shared,
+    )
 }
 
 /// A program in a root directory of its own, because both have their certificates at fixed paths. It also sees `shared`.

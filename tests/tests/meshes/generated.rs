@@ -13,19 +13,47 @@ use ombre_kubernetes::reconcile::Reconciler;
 use ombre_kubernetes::settings::Settings;
 use ombre_language::load::SourceFile;
 use ombre_tests::binaries;
-use serde_json::Value;
+use ombre_tests::client::Ask;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 
 pub(crate) const ISTIO: &str = "istio";
 pub(crate) const GATEWAY: &str = "envoy-gateway";
 pub(crate) const FILTER: [&str; 2] = ["--filter-url", "oci://registry.example.com/ombre-filter:1"];
+pub(crate) const SECRET: &str = "only-for-tests-0123456789";
+pub(crate) const SERVICE: &str = "shop.checkout";
+pub(crate) const STABLE: &str = "checkout";
+pub(crate) const CANDIDATE: &str = "checkout-candidate";
+pub(crate) const BETA: &str = "beta";
+pub(crate) const DOCS: &str = "docs";
 
-pub(crate) struct Generated {
-    pub(crate) mesh: &'static str,
-    pub(crate) route: Value,
-    pub(crate) release: Value,
-    pub(crate) plugin: Value,
-    /// The EnvoyProxy; null for Istio.
-    pub(crate) proxy: Value,
+/// A request of the other team's route.
+pub(crate) fn neighbor(mesh: &str) -> Ask {
+    Ask::get(if mesh == ISTIO {
+        "/docs"
+    } else {
+        "/?preview=1"
+    })
+}
+
+/// The value of `x-ombre-route` that leads `/cart` to the candidate.
+pub(crate) fn twin_value(mesh: &str) -> String {
+    match mesh {
+        ISTIO => format!("{SECRET}/{SERVICE}/outbound|80||{CANDIDATE}.shop.svc.cluster.local"),
+        _ => format!("{SECRET}/checkout/ombre-0/{CANDIDATE}.shop.svc:80"),
+    }
+}
+
+/// The fields of a Release at 50 % whose next step is due after two good seconds.
+pub(crate) fn judged() -> Value {
+    json!({
+        "rollout": { "candidate": "candidate", "weight": 50, "steps": [50, 60, 70, 80, 90, 100], "hold": "2s" },
+        "degrade": {
+            "sustained": { "for": "1s", "errors": 0.05, "slow": 0.2 },
+            "evidence": { "interval": "250ms", "judge": "500ms", "short": "2s", "window": "4s", "longest": "12s" },
+            "fail_back": { "steps": [] },
+        },
+    })
 }
 
 pub(crate) fn example(mesh: &str) -> PathBuf {
@@ -45,39 +73,64 @@ pub(crate) fn init(mesh: &str, route: &Path, dir: &Path, more: &[&str]) -> Resul
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
-impl Generated {
-    pub(crate) fn new(mesh: &'static str, dir: &Path, more: &[&str]) -> Result<Self> {
-        init(mesh, &example(mesh), dir, &[&FILTER, more].concat())?;
-        let read = |name: &str| -> Result<Value> {
-            Ok(serde_saphyr::from_str(&fs::read_to_string(
+/// The texts of the files in a directory, by name.
+pub(crate) fn files(dir: &Path) -> Result<BTreeMap<String, String>> {
+    let read = |entry: std::io::Result<fs::DirEntry>| {
+        let entry = entry?;
+        Ok((
+            entry.file_name().to_string_lossy().into_owned(),
+            fs::read_to_string(entry.path())?,
+        ))
+    };
+    fs::read_dir(dir).into_iter().flatten().map(read).collect()
+}
+
+/// Replaces the random secret in the output of `init`.
+pub(crate) fn pin_secret(dir: &Path) -> Result<()> {
+    let files = files(dir)?;
+    let mut lines = files
+        .get("ombre-plugin.yaml")
+        .into_iter()
+        .flat_map(|plugin| plugin.lines());
+    if let Some(secret) = lines.find_map(|line| line.trim().strip_prefix("secret: ")) {
+        for (name, text) in &files {
+            fs::write(
                 dir.join(name),
-            )?)?)
-        };
-        Ok(Self {
-            mesh,
-            route: read("shop.checkout.route.yaml")?,
-            release: read("shop.checkout.release.yaml")?,
-            plugin: read("ombre-plugin.yaml")?,
-            proxy: if mesh == GATEWAY {
-                read("ombre-proxy.yaml")?
-            } else {
-                Value::Null
-            },
-        })
+                text.replace(secret.trim_matches('"'), SECRET),
+            )?;
+        }
     }
+    Ok(())
+}
 
-    pub(crate) fn rules(&mut self) -> Result<&mut Vec<Value>> {
-        let list = if self.mesh == ISTIO { "http" } else { "rules" };
-        self.route["spec"][list].as_array_mut().context("no rules")
+/// Runs `init` on an example and its platform.
+pub(crate) fn generate(mesh: &str, out: &Path, options: &[&str]) -> Result<()> {
+    let input = tempfile::tempdir()?;
+    for name in [mesh.to_owned(), format!("{mesh}-platform")] {
+        fs::copy(example(&name), input.path().join(format!("{name}.yaml")))?;
     }
+    init(
+        mesh,
+        input.path(),
+        out,
+        &[options, &["--service", STABLE]].concat(),
+    )?;
+    pin_secret(out)
+}
 
-    pub(crate) fn secret(&self) -> Result<&str> {
-        let spec = &self.plugin["spec"];
-        let secret = spec["pluginConfig"]["secret"].as_str();
-        secret
-            .or(spec["wasm"][0]["config"]["secret"].as_str())
-            .context("no secret")
-    }
+/// A hash of the objects in the output of `init` that decide a proxy's routes.
+pub(crate) fn fingerprint(dir: &Path) -> Result<String> {
+    let mut files = files(dir)?;
+    files.retain(|name, _| name.ends_with(".route.yaml") || name.ends_with(".patch.yaml"));
+    Ok(sha256(&String::from_iter(files.into_values())))
+}
+
+pub(crate) fn sha256(text: &str) -> String {
+    let bytes = Sha256::digest(text).into_iter();
+    format!(
+        "sha256:{}",
+        String::from_iter(bytes.map(|byte| format!("{byte:02x}")))
+    )
 }
 
 /// The policy that the controller makes of a Release.

@@ -1,7 +1,6 @@
-//! A proxy of a mesh, its Services and the controller.
+//! A proxy with a recorded configuration, its Services and the controller.
 
 use std::fs;
-use std::future::IntoFuture;
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::binaries;
@@ -15,55 +14,99 @@ use ombre_tests::process::Group;
 use ombre_tests::release::{LONG, PACE};
 use ombre_tests::test_ca::TestCa;
 use ombre_tests::upstream::Upstream;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::net::TcpListener;
 
-use super::generated::{Generated, ISTIO, policy_of};
-use super::shapes::{self, Ports};
-
-pub(super) const SERVICE: &str = "shop.checkout";
-pub(super) const STABLE: &str = "checkout";
-pub(super) const CANDIDATE: &str = "checkout-candidate";
-pub(super) const BETA: &str = "beta";
+use super::generated::{
+    BETA, CANDIDATE, DOCS, FILTER, ISTIO, SERVICE, STABLE, files, generate, policy_of,
+};
+use super::recording::{Recording, address};
 
 /// What a test may change before the start.
 pub(super) struct Setup {
-    pub(super) generated: Generated,
+    mesh: &'static str,
+    pub(super) release: Value,
+    pub(super) recording: Recording,
     /// The Services that have endpoints.
     pub(super) services: Vec<&'static str>,
     dir: TempDir,
 }
 
 pub(super) struct World {
-    pub(super) generated: Generated,
     pub(super) controller: Controller,
     envoy: Envoy,
     upstreams: Vec<Upstream>,
-    _ports: [Port; 2],
+    _delivery: Port,
     _dir: TempDir,
 }
 
 impl Setup {
-    /// Envoy Gateway reaches the controller over TLS, and Istio through a sidecar.
+    /// Envoy Gateway reaches the controller over TLS.
     pub(super) fn new(mesh: &'static str) -> Result<Self> {
         let (dir, ca) = (tempfile::tempdir()?, TestCa::new()?);
         let (identity, trusted) = (ca.sign(&["ombre.ombre.svc"])?, dir.path().join("ca.pem"));
         fs::write(dir.path().join("tls.pem"), identity.cert)?;
         fs::write(dir.path().join("tls.key"), identity.key)?;
         fs::write(&trusted, ca.pem())?;
-        let tls = ["--delivery-ca", trusted.to_str().context("not UTF-8")?];
+        let (out, tls) = (
+            dir.path().join("out"),
+            ["--delivery-ca", trusted.to_str().context("not UTF-8")?],
+        );
+        generate(
+            mesh,
+            &out,
+            &[&FILTER[..], if mesh == ISTIO { &[] } else { &tls }].concat(),
+        )?;
         Ok(Self {
-            generated: Generated::new(mesh, dir.path(), if mesh == ISTIO { &[] } else { &tls })?,
-            services: vec![STABLE, CANDIDATE, BETA],
+            mesh,
+            release: serde_saphyr::from_str(&files(&out)?["shop.checkout.release.yaml"])?,
+            recording: Recording::of(mesh, &out)?,
+            services: vec![STABLE, CANDIDATE, BETA, DOCS],
             dir,
         })
     }
 
+    fn bootstrap(
+        &self,
+        listeners: &Listeners,
+        delivery: u16,
+        upstreams: &[Upstream],
+    ) -> Result<String> {
+        let port_of = |cluster: &str| {
+            let service = service_of(cluster);
+            let upstream = upstreams
+                .iter()
+                .find(|upstream| Some(upstream.version()) == service);
+            upstream
+                .map(|upstream| upstream.address().port())
+                .or((service == Some("ombre")).then_some(delivery))
+        };
+        let mut resources =
+            self.recording
+                .resources(listeners.traffic.number(), self.dir.path(), port_of)?;
+        if let Some(proxy) = files(&self.dir.path().join("out"))?.get("ombre-proxy.yaml") {
+            let proxy: Value = serde_saphyr::from_str(proxy)?;
+            let added: Value = serde_saphyr::from_str(
+                proxy["spec"]["bootstrap"]["value"]
+                    .as_str()
+                    .context("no bootstrap")?,
+            )?;
+            let mut controller = added["static_resources"]["clusters"][1].clone();
+            controller["load_assignment"]["endpoints"][0]["lb_endpoints"][0]["endpoint"]["address"] =
+                address(delivery);
+            resources["clusters"]
+                .as_array_mut()
+                .context("no clusters")?
+                .push(controller);
+        }
+        let node = json!({ "id": "router~10.0.1.1~proxy.istio-system~istio-system.svc.cluster.local", "cluster": "proxy" });
+        Ok(json!({ "node": node, "admin": { "address": address(listeners.admin.number()) }, "static_resources": resources }).to_string())
+    }
+
     /// Returns when the proxy has the policy.
     pub(super) async fn start(self) -> Result<World> {
-        let (dir, is_istio) = (self.dir.path(), self.generated.mesh == ISTIO);
-        let (listeners, delivery, helper) = (Listeners::free()?, Port::free()?, Port::free()?);
+        let (dir, is_istio) = (self.dir.path(), self.mesh == ISTIO);
+        let (listeners, delivery) = (Listeners::free()?, Port::free()?);
         let mut upstreams = Vec::new();
         for name in &self.services {
             upstreams.push(Upstream::start(name, ([127, 0, 0, 1], 0).into()).await?);
@@ -78,15 +121,10 @@ impl Setup {
                 "--delivery-tls-key={}",
                 dir.join("tls.key").display()
             ));
-            let code = fs::read(binaries::wasm()?)?;
-            let server = axum::Router::new().fallback(async move || code);
-            tokio::spawn(
-                axum::serve(TcpListener::bind(helper.address()).await?, server).into_future(),
-            );
         }
         fs::write(
             dir.join("policy.yaml"),
-            policy_of(self.generated.mesh, &self.generated.release)?,
+            policy_of(self.mesh, &self.release)?,
         )?;
         let mut controller = Controller::start(Settings {
             program: None,
@@ -99,21 +137,8 @@ impl Setup {
         })?;
         controller.healthy().await?;
 
-        let ports = Ports {
-            traffic: listeners.traffic.number(),
-            admin: listeners.admin.number(),
-            controller: delivery.number(),
-            helper: helper.number(),
-            services: upstreams
-                .iter()
-                .map(|it| (it.version().to_owned(), it.address().port()))
-                .collect(),
-        };
         let settings = ombre_tests::envoy::Settings {
-            config: Config::Bootstrap(match is_istio {
-                true => shapes::istio(&self.generated, &ports, dir)?,
-                false => shapes::envoy_gateway(&self.generated, &ports)?,
-            }),
+            config: Config::Bootstrap(self.bootstrap(&listeners, delivery.number(), &upstreams)?),
             concurrency: 2,
             launcher: Launcher::Program(binaries::envoy()?),
             environment: vec![("OMBRE_ENVOY_TOKEN".to_owned(), controller.token())],
@@ -121,11 +146,10 @@ impl Setup {
         let mut envoy = Envoy::start(settings, listeners, dir)?;
         envoy.ready().await?;
         let mut world = World {
-            generated: self.generated,
             controller,
             envoy,
             upstreams,
-            _ports: [delivery, helper],
+            _delivery: delivery,
             _dir: self.dir,
         };
         world
@@ -133,6 +157,17 @@ impl Setup {
             .await
             .with_context(|| world.envoy.process().log())?;
         Ok(world)
+    }
+}
+
+/// The Service of a recorded cluster. Envoy Gateway names its clusters by the position of their rule.
+fn service_of(cluster: &str) -> Option<&str> {
+    match cluster.strip_prefix("httproute/") {
+        Some("shop/checkout/rule/0" | "shop/checkout/rule/1") => Some(STABLE),
+        Some("shop/checkout/rule/2") => Some(BETA),
+        Some("docs/docs/rule/0") => Some(DOCS),
+        Some(_) => Some(CANDIDATE),
+        None => cluster.rsplit('|').next()?.split('.').next(),
     }
 }
 

@@ -2,6 +2,7 @@
 //! otherwise fail the list of all.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use kube::core::DynamicResourceScope;
@@ -17,6 +18,8 @@ pub(super) struct Object {
     pub(super) metadata: ObjectMeta,
     spec: Option<Box<RawValue>>,
     status: Option<Box<RawValue>>,
+    /// Those of an EndpointSlice.
+    pub(super) endpoints: Option<Box<RawValue>>,
 }
 
 /// `managedFields` is nested as deeply as the spec.
@@ -29,6 +32,8 @@ fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMe
         uid: Option<String>,
         generation: Option<i64>,
         resource_version: Option<String>,
+        labels: Option<BTreeMap<String, String>>,
+        annotations: Option<BTreeMap<String, String>>,
     }
     let it = Metadata::deserialize(from)?;
     Ok(ObjectMeta {
@@ -37,6 +42,8 @@ fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMe
         uid: it.uid,
         generation: it.generation,
         resource_version: it.resource_version,
+        labels: it.labels,
+        annotations: it.annotations,
         ..ObjectMeta::default()
     })
 }

@@ -1,31 +1,19 @@
-//! Follows the three kinds of objects. After any failure a kind is listed anew, and keeps its objects until that list is
-//! complete.
+//! Follows the three kinds of objects that documents are made from.
 
 use std::collections::BTreeMap;
-use std::pin::pin;
+use std::marker::PhantomData;
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures_util::{Stream, StreamExt};
 use k8s_openapi::api::{apps, core};
-use kube::api::{Api, ApiResource};
-use kube::runtime::watcher::{self, Event, watcher};
+use kube::api::ApiResource;
 use tokio::sync::watch::Sender;
-use tokio::time::sleep;
-use tracing::{debug, warn};
 
+use super::mirror::{self, Store};
 use super::object::Object;
 use crate::deployment::Deployment;
 use crate::names::{Key, Proxy};
 use crate::objects::{Edition, Listing, Objects, Release};
 use crate::service::Service;
-
-/// The API server ends a watch after this many seconds, and it is resumed.
-const WATCH_SECONDS: u32 = 50;
-/// A connection that is silent for longer is dead.
-pub(super) const SILENCE: Duration = Duration::from_secs(60);
-const FIRST_PAUSE: Duration = Duration::from_millis(250);
-const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 
 /// A kind of object.
 trait Kind: PartialEq + Sized {
@@ -67,70 +55,26 @@ pub(super) async fn all(
 }
 
 async fn follow<K: Kind>(client: &kube::Client, resource: ApiResource, objects: &Sender<Objects>) {
-    let mut pause = FIRST_PAUSE;
-    loop {
-        let api = Api::all_with(client.clone(), &resource);
-        let events = watcher(api, watcher::Config::default().timeout(WATCH_SECONDS));
-        let begun = tokio::time::Instant::now();
-        let error = mirror::<K>(events, objects).await;
-        pause = match begun.elapsed() > SILENCE {
-            true => FIRST_PAUSE,
-            false => LONGEST_PAUSE.min(pause * 2),
-        };
-        match error {
-            // A watch that has broken or expired is routine, as long as the next list succeeds.
-            Some(
-                error
-                @ (watcher::Error::InitialListFailed(_) | watcher::Error::WatchStartFailed(_)),
-            ) => {
-                fail::<K>(
-                    format!("`{}` cannot be watched: {error}", resource.plural),
-                    objects,
-                );
-            }
-            error => debug!(
-                kind = resource.kind,
-                ?error,
-                "the watch has ended: listing again"
-            ),
-        }
-        sleep(pause).await;
+    mirror::follow(client, resource, Part::<K>(objects, PhantomData)).await;
+}
+
+/// The objects of one kind.
+struct Part<'o, K>(&'o Sender<Objects>, PhantomData<fn() -> K>);
+
+impl<K: Kind> Store for Part<'_, K> {
+    type Item = K;
+
+    fn read(&self, object: &Object) -> K {
+        K::read(object)
     }
-}
 
-fn fail<K: Kind>(failure: String, objects: &Sender<Objects>) {
-    objects.send_if_modified(|objects| {
-        let known = &mut K::listing(objects).failure;
-        let is_new = known.as_ref() != Some(&failure);
-        if is_new {
-            warn!(%failure, "requests to the Kubernetes API server are failing: keeping the current Releases");
-            *known = Some(failure);
-        }
-        is_new
-    });
-}
+    fn update(&self, change: impl FnOnce(&mut Listing<K>) -> bool) {
+        self.0
+            .send_if_modified(|objects| change(K::listing(objects)));
+    }
 
-/// Applies events until the first error.
-async fn mirror<K: Kind>(
-    events: impl Stream<Item = watcher::Result<Event<Object>>>,
-    objects: &Sender<Objects>,
-) -> Option<watcher::Error> {
-    let (mut events, mut listed) = (pin!(events), BTreeMap::new());
-    loop {
-        match events.next().await? {
-            Ok(Event::Init) => listed.clear(),
-            Ok(Event::InitApply(it)) => drop(listed.insert(it.key(), Arc::new(K::read(&it)))),
-            Ok(Event::InitDone) => objects.send_modify(|objects| {
-                let items = Some(std::mem::take(&mut listed));
-                *K::listing(objects) = Listing {
-                    items,
-                    failure: None,
-                };
-            }),
-            Ok(Event::Apply(it)) => put(objects, it.key(), Some(K::read(&it))),
-            Ok(Event::Delete(it)) => put::<K>(objects, it.key(), None),
-            Err(error) => return Some(error),
-        }
+    fn put(&self, key: Key, item: Option<K>) {
+        put(self.0, key, item);
     }
 }
 
@@ -210,6 +154,7 @@ impl Kind for Service {
 #[cfg(test)]
 mod tests {
     use futures_util::stream;
+    use kube::runtime::watcher::{self, Event};
 
     use super::*;
 
@@ -262,7 +207,11 @@ mod tests {
                 .into_iter()
                 .map(Ok)
                 .chain([Err(watcher::Error::NoResourceVersion)]);
-            mirror::<Release>(stream::iter(events), &objects).await;
+            mirror::mirror(
+                stream::iter(events),
+                &Part::<Release>(&objects, PhantomData),
+            )
+            .await;
             assert_eq!(seen.has_changed().unwrap(), notifies, "{name}");
             let items = seen.borrow_and_update().releases.items.clone();
             let names = items.map(|it| Vec::from_iter(it.into_keys().map(|it| it.name)).join(" "));

@@ -32,6 +32,56 @@ fn names_begin_with_the_namespace() {
 }
 
 #[test]
+fn release_is_bound_only_to_services_of_its_namespace() {
+    let portless =
+        "rollout: null, degrade: null, versions: [{ name: stable, service: { name: a } }]";
+    let bound = format!("routes: null, {portless}");
+    for (proxy, fields, expected) in [
+        (
+            "istio",
+            "routes: null",
+            Ok("outbound|80||checkout.shop.svc.cluster.local"),
+        ),
+        (
+            "envoy-gateway",
+            "bind: [{ name: a, port: 1 }], routes: [{ name: all, path: / }]",
+            Ok("a.shop.svc:1"),
+        ),
+        ("istio", &bound, Ok("outbound|0||a.shop.svc.cluster.local")),
+        (
+            "istio",
+            portless,
+            Err("spec.versions[0].service: has no `port`"),
+        ),
+        ("envoy-gateway", &bound, Err("has no `port`")),
+        (
+            "istio",
+            "bind: [{ name: a.bank, port: 1 }]",
+            Err("spec.bind[0]: has no valid `name`"),
+        ),
+        (
+            "istio",
+            "bind: ['outbound|80||a.bank.svc.cluster.local']",
+            Err("spec.bind"),
+        ),
+        ("istio", "bind: []", Err("spec.bind: is empty")),
+        ("gateway", "routes: null", Err("spec.routes: is missing")),
+    ] {
+        let mut world = World::new(proxy);
+        world.apply(fields);
+        let problems = problems(&mut world);
+        match expected {
+            Ok(cluster) => {
+                assert_eq!(problems, "", "{fields}");
+                let text = &world.in_force[1].text;
+                assert!(text.contains(&format!(r#""bind":["{cluster}"]"#)), "{text}");
+            }
+            Err(message) => assert!(problems.contains(message), "{fields}: {problems}"),
+        }
+    }
+}
+
+#[test]
 fn bad_spec_is_named_and_the_last_good_one_stays() {
     let route = |fields: &str| format!("routes: [{{ name: all, path: /, {fields} }}]");
     let version = |fields: &str| format!("rollout: null, versions: [{{ name: stable, {fields} }}]");

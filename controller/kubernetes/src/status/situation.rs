@@ -7,13 +7,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::deployment::{Deployment, Rollout};
 use crate::document::Origin;
-use crate::names::Key;
+use crate::names::{Key, ServiceRef};
 use crate::objects::Objects;
 use crate::reconcile::pair;
 use crate::spec::{Deployments, Spec};
 use crate::track::{Pair, Track};
 
-pub(super) const NEEDS_ATTENTION: &str = "NeedsAttention";
+const NEEDS_ATTENTION: &str = "NeedsAttention";
+const NO_ENDPOINTS: &str = "NoEndpoints";
+/// The reasons whose Events are warnings, although the Release is not stalled.
+pub(super) const WARNINGS: [&str; 5] = [
+    NEEDS_ATTENTION,
+    NO_ENDPOINTS,
+    "Drifted",
+    "NoProxy",
+    "Unreadable",
+];
 
 /// Where a Release stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -67,6 +76,35 @@ pub struct Progress {
     pub next: String,
     /// What a person should do.
     pub needs_person: Vec<String>,
+}
+
+/// What the objects of a mesh show about a Release.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Inspection {
+    /// What keeps its requests from following the filter.
+    pub fault: Option<Fault>,
+    /// The Services of its versions that have no ready endpoint, each with the reason and the fix.
+    pub unserved: Vec<(ServiceRef, String)>,
+}
+
+/// Something that keeps a mesh from following the filter. The share does not rise while it lasts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fault {
+    /// The reason of the conditions.
+    pub kind: FaultKind,
+    /// What is wrong, and the fix.
+    pub message: String,
+}
+
+/// The kinds of [`Fault`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+pub enum FaultKind {
+    /// The routes, patches or plugins differ from what `ombre init` would write.
+    Drifted,
+    /// No proxy runs the filter.
+    NoProxy,
+    /// The controller cannot read the mesh's objects.
+    Unreadable,
 }
 
 /// The conditions of which one is true.
@@ -147,6 +185,27 @@ impl Situation {
 
     fn say(&mut self, outlook: Outlook, reason: &'static str, message: String) {
         (self.outlook, self.reason, self.message) = (outlook, reason, message);
+    }
+
+    /// A fault stalls nothing: `helm --wait` would fail at once, although a Release and its route never arrive together.
+    pub(super) fn follow_mesh(&mut self, spec: &Spec, inspection: &Inspection) {
+        let is_live = matches!(self.phase, Phase::Progressing | Phase::Promoted);
+        let wants_users =
+            is_live && (self.share > Share::ZERO || self.outlook == Outlook::Reconciling);
+        let mut unserved = inspection.unserved.iter();
+        let unserved = unserved.find(|(service, _)| Some(service) == spec.candidate_backend());
+        let (reason, message) = match (&inspection.fault, unserved) {
+            _ if self.outlook == Outlook::Stalled => return,
+            (Some(fault), _) if wants_users || fault.kind != FaultKind::NoProxy => {
+                (fault.kind.into(), fault.message.clone())
+            }
+            (None, Some((_, lack))) if wants_users => (
+                NO_ENDPOINTS,
+                format!("the candidate cannot serve users, because {lack}"),
+            ),
+            _ => return,
+        };
+        self.say(Outlook::Reconciling, reason, message);
     }
 
     fn follow_loop(&mut self, spec: &Spec, progress: &Progress) {

@@ -84,11 +84,6 @@ fn mistakes_are_reported_with_place_and_fix() {
             "principals[0].services: is missing",
         ),
         (
-            "services of an envoy",
-            ann.replace("viewer", "envoy"),
-            "principals[0].services: has no meaning",
-        ),
-        (
             "unknown role",
             ann.replace("viewer", "root"),
             "principals[0].role: `root` is not one of",

@@ -1,100 +1,192 @@
-//! `ombre init --for`: reads a route of Istio or Envoy Gateway, and writes the resources that add ombre to it.
+//! `ombre init --for`: reads manifests of Istio or Envoy Gateway, and writes the resources that add ombre to them.
 
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use ombre_mesh::adoption::MeshAdoption;
 use ombre_mesh::args::{Mesh, MeshArgs};
-use ombre_mesh::plugin_files::{CLIENT_TRAFFIC, Input, PLUGIN};
+use ombre_mesh::files::{Change, File, render};
+use ombre_mesh::init::{Outcome, Run, Source};
 use serde_json::json;
 
 use super::report::lines;
 use crate::cli::output::OutputFormat;
 use crate::envoy_files::{NewFile, read_bytes, secret, write};
 
-const REPAIR: &str = "with the objects of ombre 43b4065, twins bypass policies with a `sectionName`. To check and repair them, run `kubectl get gatewayclass,gateway,envoyproxy,clienttrafficpolicy,envoyextensionpolicy -A -o yaml | ombre init --for envoy-gateway - --out DIRECTORY`";
+const MOST_FILES: usize = 1000;
 
 pub(super) fn run(
     mesh: Mesh,
-    file: Option<&Path>,
+    input: Option<&Path>,
     args: &MeshArgs,
+    removes: bool,
     output: OutputFormat,
 ) -> anyhow::Result<()> {
     let (kind, name) = (mesh.route_kind(), mesh.name());
-    let file = file.with_context(|| {
-        format!("name the file with the {kind}: `ombre init --for {name} FILE`")
+    let input = input.with_context(|| {
+        format!("name the file with the {kind}, or a directory: `ombre init --for {name} FILE`")
     })?;
-    let unusable = |path: &Path| format!("cannot use `{}`", path.display());
-    let source = if file == Path::new("-") {
-        Path::new("/dev/stdin")
+    let beside = if input.is_dir() {
+        Some(input)
     } else {
-        file
+        input.parent()
     };
-    let input = read_bytes(source).and_then(|bytes| Input::read(mesh, &bytes, args));
-    let input = input.with_context(|| unusable(file))?;
-    let directory = args
-        .out
-        .as_deref()
-        .or(file.parent())
-        .unwrap_or(Path::new("."));
-    let path = args
+    let directory = args.out.as_deref().or(beside).unwrap_or(Path::new("."));
+    let plugin = args
         .plugin
         .clone()
-        .unwrap_or_else(|| directory.join(PLUGIN));
-    let plugin = if input.route.is_some() && (args.plugin.is_some() || path.exists()) {
-        let plugin = read_bytes(&path)
-            .and_then(|bytes| input.existing_plugin(&path.display().to_string(), &bytes));
-        let mut plugin = plugin.with_context(|| unusable(&path))?;
-        if mesh == Mesh::EnvoyGateway && !path.with_file_name(CLIENT_TRAFFIC).exists() {
-            plugin.notes.push(REPAIR.to_owned());
-        }
-        plugin
+        .unwrap_or_else(|| directory.join(File::Plugin.name()));
+    let (given, earlier) = (
+        given(input)?,
+        earlier(directory, &plugin, args.plugin.is_some())?,
+    );
+    let run = Run {
+        mesh,
+        args,
+        given: &given,
+        earlier: &earlier,
+    };
+    let outcome = if removes {
+        run.remove()
     } else {
         let authority = args.delivery_ca.as_deref().map(certificates).transpose()?;
-        input.plugin(secret()?, args, authority.as_deref())?
+        run.adopt(&secret()?, authority.as_deref())
     };
-    let shared = plugin.files.into_iter();
-    let mut files =
-        Vec::from_iter(shared.map(|(name, text)| NewFile::new(directory.join(name), text)));
-    let (mut notes, mut left, mut own) = (plugin.notes, Vec::new(), None);
-    if let Some(route) = &input.route {
-        let adoption =
-            MeshAdoption::of(route, &plugin.secret, args).with_context(|| unusable(file))?;
-        let paths = ["route", "release"].map(|kind| directory.join(route.file_name(kind)));
-        own = Some(paths.each_ref().map(|path| path.display().to_string()));
-        let texts = paths.into_iter().zip(adoption.texts()?);
-        files.extend(texts.map(|(path, text)| NewFile::new(path, text)));
-        notes.extend(adoption.notes);
-        left = adoption.left;
-    }
+    let outcome = outcome.with_context(|| unusable(input))?;
+    let (kinds, files): (Vec<_>, Vec<_>) = files(&outcome.changes, directory)?.into_iter().unzip();
     write(&files)?;
 
     let written = Vec::from_iter(files.iter().map(|file| file.path.display().to_string()));
-    let (twinned, release) = own.map(Into::into).unzip();
-    let replace = twinned
-        .as_ref()
-        .map(|twinned: &String| format!("replace the {kind} by `{twinned}`\n      "));
-    let text = if written.is_empty() {
-        "nothing to change".to_owned()
-    } else {
-        format!(
-            "wrote `{}`\n{}{}next: {}kubectl apply -f {}",
-            written.join("`, `"),
-            lines("note", &notes),
-            lines("left to the mesh", &left),
-            replace.unwrap_or_default(),
-            written.join(" -f ")
+    let paths = |is_wanted: fn(&File) -> bool| {
+        Vec::from_iter(
+            kinds
+                .iter()
+                .zip(&written)
+                .filter(|(file, _)| is_wanted(file))
+                .map(|(_, path)| path.as_str()),
         )
     };
+    let routes = paths(|file| matches!(file, File::Route(_)));
     let answer = json!({
         "written": written,
-        "plugin": path.display().to_string(),
-        "route": twinned,
-        "release": release,
-        "notes": notes,
-        "left_to_mesh": left,
+        "plugin": plugin.display().to_string(),
+        "route": routes.first(),
+        "release": paths(|file| matches!(file, File::Release(_))).first(),
+        "notes": outcome.notes,
+        "left_to_mesh": outcome.left,
+        "delete": outcome.deletions(),
     });
-    output.print(&answer, text)
+    output.print(&answer, text(&outcome, &written, &routes))
+}
+
+fn text(outcome: &Outcome, written: &[String], routes: &[&str]) -> String {
+    let mut steps = Vec::from_iter(
+        routes
+            .iter()
+            .map(|route| format!("replace the route by `{route}`")),
+    );
+    let mut text = String::new();
+    if !written.is_empty() {
+        text = format!("wrote `{}`\n", written.join("`, `"));
+        steps.push(format!("kubectl apply -f {}", written.join(" -f ")));
+    }
+    let deletions = outcome.deletions();
+    steps.extend(deletions.iter().cloned());
+    steps.extend(
+        deletions
+            .first()
+            .map(|_| "remove the deleted objects from your manifests too".to_owned()),
+    );
+    text += &(lines("note", &outcome.notes) + &lines("left to the mesh", &outcome.left));
+    if steps.is_empty() {
+        return text + "nothing to change";
+    }
+    format!("{text}next: {}", steps.join("\n      "))
+}
+
+fn unusable(path: &Path) -> String {
+    format!("cannot use `{}`", path.display())
+}
+
+/// Standard input, a file, or the manifests in a directory.
+fn given(input: &Path) -> anyhow::Result<Vec<Source>> {
+    match input {
+        _ if input == Path::new("-") => Ok(vec![source(Path::new("/dev/stdin"))?]),
+        _ if input.is_dir() => manifests(input)?.iter().map(|path| source(path)).collect(),
+        _ => Ok(vec![source(input)?]),
+    }
+}
+
+/// The plugin with the objects beside it, and the Releases and patches in the output directory.
+fn earlier(directory: &Path, plugin: &Path, is_required: bool) -> anyhow::Result<Vec<Source>> {
+    let mut paths = Vec::from(
+        [File::Proxy, File::ClientTraffic].map(|file| plugin.with_file_name(file.name())),
+    );
+    paths.retain(|path| path.exists());
+    paths.extend((is_required || plugin.exists()).then(|| plugin.to_owned()));
+    let listed = Path::new(".").join(directory);
+    if listed.is_dir() {
+        let is_earlier =
+            |path: &PathBuf| matches!(file_of(path), Some(File::Release(_) | File::Patch(_)));
+        paths.extend(manifests(&listed)?.into_iter().filter(is_earlier));
+    }
+    paths.iter().map(|path| source(path)).collect()
+}
+
+/// The files that `kubectl apply -f` would read.
+fn manifests(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(directory)
+        .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let mut paths: Vec<PathBuf> = entries.with_context(|| unusable(directory))?;
+    paths.retain(|path| {
+        path.is_file()
+            && path.extension().is_some_and(|extension| {
+                ["yaml", "yml", "json"].iter().any(|own| extension == *own)
+            })
+    });
+    ensure!(
+        paths.len() <= MOST_FILES,
+        "`{}` has more than {MOST_FILES} manifests: pass those of one application",
+        directory.display()
+    );
+    paths.sort();
+    Ok(paths)
+}
+
+fn file_of(path: &Path) -> Option<File> {
+    File::named(path.file_name()?.to_str()?)
+}
+
+fn source(path: &Path) -> anyhow::Result<Source> {
+    Ok(Source {
+        path: path.display().to_string(),
+        file: file_of(path),
+        bytes: read_bytes(path).with_context(|| unusable(path))?,
+    })
+}
+
+fn files(changes: &[Change], directory: &Path) -> anyhow::Result<Vec<(File, NewFile)>> {
+    let mut files: Vec<(File, NewFile)> = Vec::new();
+    for Change { file, .. } in changes {
+        if files.iter().any(|(known, _)| known == file) {
+            continue;
+        }
+        let path = directory.join(file.name());
+        let own = Vec::from_iter(changes.iter().filter(|change| change.file == *file));
+        let existing = path.exists().then(|| read_bytes(&path)).transpose();
+        let text = existing.and_then(|existing| render(existing.as_deref(), &own));
+        let text = text.with_context(|| format!("cannot write `{}`", path.display()))?;
+        let model = fs::metadata(&path).ok();
+        files.push((
+            file.clone(),
+            NewFile {
+                may_exist: true,
+                model,
+                ..NewFile::new(path, text)
+            },
+        ));
+    }
+    Ok(files)
 }
 
 /// The text goes into a resource, so it must have no key.

@@ -23,7 +23,10 @@ pub(crate) fn reporting(envoys: &[&str]) -> KnownHosts {
         }
         gauges.finish()
     });
-    KnownHosts((0..).zip(envoys).collect())
+    KnownHosts {
+        envoys: (0..).zip(envoys).collect(),
+        ..KnownHosts::default()
+    }
 }
 
 #[test]

@@ -62,7 +62,7 @@ fn policy_gives_no_users_to_a_candidate_without_a_host() {
     for (envoy, expected) in [("", 10), ("canary=1/1", 10), ("canary=1/0", 0)] {
         let dir = tempfile::tempdir().unwrap();
         let (_, publisher, _) = start(dir.path());
-        publisher.know_hosts(reporting(&[envoy]));
+        publisher.know_hosts(|hosts| *hosts = reporting(&[envoy]));
         publish(&publisher, &text("canary"));
         let expected = Some(Share::whole_percent(expected));
         assert_eq!(shop(&publisher).share, expected, "{envoy}");

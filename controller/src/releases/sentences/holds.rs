@@ -128,7 +128,13 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
                 false,
             )
         }
-        Hold::NoHost => (hosts::held(service, member), false),
+        Hold::NoHost => match &around.fault {
+            Some(fault) => (
+                format!("{candidate} gets no higher share, because {fault}"),
+                true,
+            ),
+            None => (hosts::held(service, member), false),
+        },
         Hold::Closed => (closed(member, around), false),
         Hold::Guardrail => {
             let text = format!(

@@ -22,6 +22,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) blackout: Option<&'a OverrideEntry>,
     /// A harmful group of one of the service's experiments.
     pub(crate) harmful_group: Option<String>,
+    /// What keeps a mesh from following the filter, and the fix.
+    pub(crate) fault: Option<String>,
     /// What the release knows from elsewhere.
     pub(crate) outside: Outside,
     /// Why values of its guardrails are missing, by their names.

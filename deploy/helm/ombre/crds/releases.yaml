@@ -74,6 +74,26 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 description: Named conditions on requests, for rules, the rollout and experiments.
                 type: object
+              bind:
+                description: "With a mesh: the Services whose routing rules the Release takes. Without `routes`, defaults to that of the first version."
+                items:
+                  description: The Service that serves the version, in the namespace of the Release.
+                  properties:
+                    name:
+                      description: Its name.
+                      type: string
+                    port:
+                      description: One of its ports. With Istio, a bound Release may omit it.
+                      maximum: 65535
+                      minimum: 1
+                      type: integer
+                    subset:
+                      description: "With Istio: a subset of its DestinationRule."
+                      type: string
+                  required:
+                  - name
+                  type: object
+                type: array
               caching:
                 description: "How caches are kept from mixing versions while users get different ones. Default: `vary`."
                 enum:
@@ -476,6 +496,13 @@ spec:
                   description: Where a request may ask for a version.
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
+              except_rules:
+                description: >-
+                  Rules that keep leading to a bound Service alone, as `ROUTE/RULE`, or `ROUTE`
+                  for all rules of a route.
+                items:
+                  type: string
+                type: array
               experiment:
                 description: One experiment.
                 x-kubernetes-preserve-unknown-fields: true
@@ -713,7 +740,9 @@ spec:
                 - weight
                 type: object
               routes:
-                description: The requests that belong to the service.
+                description: >-
+                  The requests that belong to the service. With `bind` they are optional, and
+                  only name parts of it.
                 items:
                   description: "A route: requests that belong to a service. The most specific route wins."
                   properties:
@@ -821,7 +850,7 @@ spec:
                           description: Its name.
                           type: string
                         port:
-                          description: One of its ports.
+                          description: One of its ports. With Istio, a bound Release may omit it.
                           maximum: 65535
                           minimum: 1
                           type: integer
@@ -830,7 +859,6 @@ spec:
                           type: string
                       required:
                       - name
-                      - port
                       type: object
                     stage:
                       description: The stage, sent as `x-ombre-stage`.
@@ -841,7 +869,6 @@ spec:
                   type: object
                 type: array
             required:
-            - routes
             - versions
             - default
             type: object
@@ -864,7 +891,7 @@ spec:
                     type: string
                 type: object
               conditions:
-                description: Accepted, Ready, Reconciling and Stalled.
+                description: Accepted, Ready, Reconciling and Stalled, and with a mesh Routed.
                 items:
                   description: One aspect of the status.
                   properties:

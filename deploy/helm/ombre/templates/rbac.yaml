@@ -12,8 +12,19 @@ rules:
   - { apiGroups: [ombre.dev], resources: [releases], verbs: [list, watch] }
   - { apiGroups: [ombre.dev], resources: [releases/status], verbs: [patch] }
   - { apiGroups: [apps], resources: [deployments], verbs: [list, watch] }
-  {{- if eq .Values.proxy "gateway" }}
   - { apiGroups: [""], resources: [services], verbs: [list, watch] }
+  {{- if ne .Values.proxy "gateway" }}
+  - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch] }
+  - { apiGroups: [gateway.networking.k8s.io], resources: [gateways, httproutes, grpcroutes], verbs: [list, watch] }
+  {{- end }}
+  {{- if eq .Values.proxy "envoy-gateway" }}
+  - { apiGroups: [gateway.networking.k8s.io], resources: [gatewayclasses], verbs: [list, watch] }
+  - { apiGroups: [gateway.envoyproxy.io], resources: [envoyextensionpolicies, envoyproxies, clienttrafficpolicies], verbs: [list, watch] }
+  {{- else if eq .Values.proxy "istio" }}
+  - { apiGroups: [networking.istio.io], resources: [virtualservices, destinationrules, gateways, envoyfilters], verbs: [list, watch] }
+  - { apiGroups: [extensions.istio.io], resources: [wasmplugins], verbs: [list, watch] }
+  # Only their labels are kept, to find the endpoints of a subset.
+  - { apiGroups: [""], resources: [pods], verbs: [list, watch] }
   {{- end }}
   - { apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch] }
   - { apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create] }

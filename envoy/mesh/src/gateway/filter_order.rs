@@ -4,7 +4,7 @@ use anyhow::{Context, bail};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::manifest::{list, list_field};
+use crate::manifest::{list, list_field, remove_items};
 
 const PREFIX: &str = "envoy.filters.http.";
 const WASM: &str = "wasm";
@@ -30,12 +30,15 @@ struct Position {
 pub(super) fn add(proxy: &mut Value) -> anyhow::Result<()> {
     let entries = list_field(proxy, &["spec", "filterOrder"]);
     let entries = entries.context("spec.filterOrder: write a list")?;
-    let entry =
-        |name| json!({ "name": format!("{PREFIX}{name}"), "before": format!("{PREFIX}{WASM}") });
-    let mut own = Vec::from_iter(MOVED.split(' ').map(entry));
+    let mut own = own_entries();
     own.retain(|entry| !entries.contains(entry));
     entries.splice(..0, own);
 
+    check(proxy)
+}
+
+/// Fails unless wasm runs behind every filter that refuses requests.
+pub(super) fn check(proxy: &Value) -> anyhow::Result<()> {
     let spec = proxy.get("spec").unwrap_or(&Value::Null);
     let order = resulting(&list(spec, "spec", "filterOrder")?);
     let mut behind = order.into_iter().skip_while(|name| *name != WASM);
@@ -45,6 +48,20 @@ pub(super) fn add(proxy: &mut Value) -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// Undoes [`add`].
+pub(super) fn remove(proxy: &mut Value) {
+    let own = own_entries();
+    remove_items(proxy, &["spec", "filterOrder"], &|entry| {
+        own.contains(entry)
+    });
+}
+
+fn own_entries() -> Vec<Value> {
+    let entry =
+        |name| json!({ "name": format!("{PREFIX}{name}"), "before": format!("{PREFIX}{WASM}") });
+    MOVED.split(' ').map(entry).collect()
 }
 
 /// The order on a listener that has every filter.

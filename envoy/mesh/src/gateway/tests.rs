@@ -1,39 +1,15 @@
-use clap::Parser;
 use serde_json::{Value, json};
 
-use crate::args::{Mesh, MeshArgs};
 use crate::manifest::{items, objects, text};
-use crate::plugin_files::{Input, Plugin};
+use crate::outcome::Outcome;
+use crate::testing::{self, GATEWAY as ROUTE, written};
 
-const ROUTE: &str = include_str!("../../../../tests/meshes/envoy-gateway.yaml");
 const PLATFORM: &str = include_str!("../../../../tests/meshes/envoy-gateway-platform.yaml");
-const SECRET: &str = "0123456789abcdef";
 /// What 43b4065 wrote.
 const RELEASED: &str = include_str!("../../../../tests/meshes/envoy-gateway-43b4065.yaml");
 
-#[derive(Parser)]
-struct Line {
-    #[command(flatten)]
-    args: MeshArgs,
-}
-
-fn init(documents: &[&str]) -> anyhow::Result<Plugin> {
-    let line = "init --for envoy-gateway --filter-url oci://registry.example.com/ombre:1";
-    let Line { args } = Line::try_parse_from(line.split(' '))?;
-    let manifest = documents.join("\n---\n");
-    Input::read(Mesh::EnvoyGateway, manifest.as_bytes(), &args)?.plugin(
-        SECRET.to_owned(),
-        &args,
-        None,
-    )
-}
-
-fn written(plugin: &Plugin, kind: &str) -> Vec<Value> {
-    let all = plugin
-        .files
-        .iter()
-        .flat_map(|(_, text)| objects(text.as_bytes()).unwrap());
-    all.filter(|object| object["kind"] == kind).collect()
+fn init(documents: &[&str]) -> anyhow::Result<Outcome> {
+    testing::init(documents.join("\n---\n"), "envoy-gateway")
 }
 
 fn names(list: &[Value], pointer: &str) -> String {
@@ -118,7 +94,7 @@ fn objects_of_the_platform_keep_everything_and_a_second_run_changes_nothing() {
         "collector ombre_controller"
     );
     let again = init(&Vec::from_iter(after.iter().map(String::as_str))).unwrap();
-    assert_eq!((again.files, again.secret), (vec![], plugin.secret));
+    assert!(again.changes.is_empty());
 }
 
 #[test]
@@ -238,9 +214,18 @@ fn objects_of_a_release_are_repaired_and_keep_their_secret() {
         "bootstrap: { type: Merge, value: '{ static_resources: { clusters: [{ name: a }] } }' }",
     );
     let plugin = init(&[RELEASED, &class]).unwrap();
-    let files = Vec::from_iter(plugin.files.iter().map(|(name, _)| *name));
-    assert_eq!(files, ["ombre-proxy.yaml", "ombre-client-traffic.yaml"]);
-    assert!(RELEASED.contains(&plugin.secret) && plugin.secret != SECRET);
+    let files = Vec::from_iter(plugin.changes.iter().map(|change| change.file.name()));
+    assert_eq!(
+        files,
+        [
+            "ombre-proxy.yaml",
+            "ombre-client-traffic.yaml",
+            "ombre-plugin.yaml"
+        ]
+    );
+    let entry = &written(&plugin, "EnvoyExtensionPolicy")[0]["spec"]["wasm"][0];
+    assert_eq!(entry["config"]["secret"], "only-for-tests-0123456789");
+    assert_eq!(entry["code"]["type"], "Image");
     let [proxy] = &written(&plugin, "EnvoyProxy")[..] else {
         panic!()
     };

@@ -7,15 +7,14 @@ use ombre_plan::outcomes::{CountedService, CountedVersion, build_tag};
 use ombre_plan::plan::PlanBuilder;
 
 use crate::policy::Service;
+use crate::policy::degrade::Degrade;
 
 /// The longest time between two reports, in milliseconds.
 const RAREST: u64 = 500;
 
 /// Lets filters count this service, if it is judged. Call it before the service is added.
 pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
-    // Between releases `degrade` has nothing to judge.
-    let degrade = service.rollout.as_ref().and(service.degrade.as_ref());
-    let Some(degrade) = degrade else {
+    let Some(degrade) = judged(service) else {
         return;
     };
     let settings = &degrade.settings;
@@ -29,8 +28,23 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
         limit: settings.limits.latency.get().saturating_mul(1000),
         versions: versions.collect(),
     };
-    // With two reports in a tick, no tick goes without one.
-    let period = (settings.evidence.interval.get() / 2).min(RAREST);
-    plan.count(counted, Duration::from_millis(period));
+    plan.count(counted, period(degrade));
     plan.count_details(degrade.counting.clone());
+}
+
+/// Lets filters that lack this service report as often as it needs: an Envoy that is silent holds its ramp.
+pub(super) fn add_period(plan: &mut PlanBuilder, service: &Service) {
+    if let Some(degrade) = judged(service) {
+        plan.report_every(period(degrade));
+    }
+}
+
+/// Between releases `degrade` has nothing to judge.
+fn judged(service: &Service) -> Option<&Degrade> {
+    service.rollout.as_ref().and(service.degrade.as_ref())
+}
+
+/// With two reports in a tick, no tick goes without one.
+fn period(degrade: &Degrade) -> Duration {
+    Duration::from_millis((degrade.settings.evidence.interval.get() / 2).min(RAREST))
 }

@@ -115,6 +115,11 @@ impl Batch {
         own.map(|it| (it.version.as_str(), it.build, &it.tally))
     }
 
+    /// Forgets the services whose name `is_kept` refuses.
+    pub fn retain_services(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.versions.retain(|version| is_kept(&version.service));
+    }
+
     /// Whether no request is counted.
     pub const fn is_empty(&self) -> bool {
         self.versions.is_empty()

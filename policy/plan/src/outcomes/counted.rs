@@ -98,10 +98,20 @@ pub fn diverted_to(version: &str) -> String {
     [version, " diverted"].concat()
 }
 
+/// The subset and the host in the name of an Istio cluster. A version serves on every port of its Service.
+fn without_port(cluster: &[u8]) -> Option<&[u8]> {
+    let rest = cluster.strip_prefix(b"outbound|")?;
+    rest.get(rest.iter().position(|byte| *byte == b'|')?..)
+}
+
 impl CountingPlan {
     pub(crate) fn add(&mut self, number: usize, service: CountedService, period: Duration) {
         self.services.resize(number, None);
         self.services.push(Some(Arc::new(service)));
+        self.report_every(period);
+    }
+
+    pub(crate) fn report_every(&mut self, period: Duration) {
         self.period = Some(self.period.map_or(period, |other| other.min(period)));
     }
 
@@ -148,10 +158,16 @@ impl CountedRequest {
             return Some(true);
         };
         let serves = |version: &CountedVersion| version.cluster.as_bytes() == cluster;
-        match self.version().is_some_and(serves) {
-            true => Some(true),
-            false => (self.is_bound || service.versions.iter().any(serves)).then_some(false),
+        if self.version().is_some_and(serves) {
+            return Some(true);
         }
+        if service.versions.iter().any(serves) {
+            return Some(false);
+        }
+        let own = self
+            .version()
+            .and_then(|own| without_port(own.cluster.as_bytes()));
+        (self.is_bound).then(|| own.is_some() && own == without_port(cluster))
     }
 
     /// Counts it. `micros` is its latency, which counts only if the version answered without a failure.

@@ -58,6 +58,19 @@ impl PlanBuilder {
         self.scope = 0;
     }
 
+    /// Takes the numbers of a service and of so many routes, and says nothing else of them. No request leads there.
+    pub fn hidden_service(&mut self, routes: usize) {
+        for _ in 0..routes {
+            self.route("", self.plan.services.len(), RouteOptions::default());
+        }
+        self.service(ServicePlan::hidden());
+    }
+
+    /// Lets filters report at least once in `period`, also when they count nothing.
+    pub fn report_every(&mut self, period: Duration) {
+        self.plan.counting.report_every(period);
+    }
+
     /// Binds the service that is added next to these clusters, each named once. Call it before its routes are added.
     /// Requests that match none of them get `options`, and `name` unless Envoy's route has one.
     pub fn bind<'c>(

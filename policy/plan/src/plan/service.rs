@@ -221,6 +221,37 @@ impl Default for ServiceExtension {
 }
 
 impl ServicePlan {
+    /// A service that only keeps its number.
+    pub(super) fn hidden() -> Self {
+        Self {
+            name: String::new(),
+            versions: Vec::new(),
+            default: 0,
+            detect: Vec::new(),
+            exact_minor: false,
+            on_unknown: OnUnknown::default(),
+            colors: Vec::new(),
+            color_sources: Vec::new(),
+            units: Vec::new(),
+            mint: MintPlan {
+                cookie: String::new(),
+                attributes: String::new(),
+                secure: Secure::Never,
+                only_for_pages: false,
+            },
+            headers: HeaderNames {
+                color: String::new(),
+                features: String::new(),
+                guarded: Vec::new(),
+            },
+            vary: VaryPlan::default(),
+            rollout: None,
+            layers: Vec::new(),
+            verification: VerificationPlan::Off,
+            extension: ServiceExtension::default(),
+        }
+    }
+
     pub(crate) fn version(&self, number: u8) -> Option<&VersionPlan> {
         self.versions.get(usize::from(number))
     }

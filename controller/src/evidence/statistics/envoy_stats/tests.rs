@@ -69,7 +69,10 @@ fn hosts_of_a_starting_envoy_are_unknown() {
         }
         reader.finish(NOW).unwrap().hosts
     };
-    let (unknown, unhealthy) = (&reporting(&[""]).0[&0], &reporting(&["b=1/0"]).0[&0]);
+    let (unknown, unhealthy) = (
+        &reporting(&[""]).envoys[&0],
+        &reporting(&["b=1/0"]).envoys[&0],
+    );
     for (start, expected) in [
         ("listener_manager.workers_started: 0", unknown),
         ("server.state: 2", unknown),

@@ -179,7 +179,7 @@ fn hosts_reach_the_leader_through_a_follower() {
             .take_over(&news, Moment::default(), leader.at(0.0))
     );
     let scrape = leader.take(0.0).envoys.remove(0).scrape.unwrap();
-    assert_eq!(scrape.hosts, reporting(&["shop=1"]).0[&0]);
+    assert_eq!(scrape.hosts, reporting(&["shop=1"]).envoys[&0]);
     assert!(scrape.routes.is_empty());
 }
 

@@ -1,0 +1,110 @@
+//! Follows the objects of a mesh. It keeps only the fields that routing depends on, so that other changes wake nothing.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use kube::api::{ApiResource, GroupVersionKind};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::sync::watch::Sender;
+
+use super::mirror::{Store, follow};
+use super::object::Object;
+use crate::mesh::{Kind, MeshObjects};
+use crate::names::Key;
+use crate::objects::Listing;
+
+struct Part<'o>(&'o Sender<MeshObjects>, Kind);
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Endpoint {
+    #[serde(default)]
+    conditions: Value,
+    #[serde(default)]
+    target_ref: Value,
+}
+
+pub(super) async fn all(client: kube::Client, kinds: &[Kind], objects: &Sender<MeshObjects>) {
+    objects.send_replace(
+        kinds
+            .iter()
+            .map(|kind| (*kind, Listing::default()))
+            .collect(),
+    );
+    let watches = kinds.iter().map(|kind| {
+        let resource =
+            ApiResource::from_gvk(&GroupVersionKind::gvk(kind.group, kind.version, kind.name));
+        follow(&client, resource, Part(objects, *kind))
+    });
+    join_all(watches).await;
+}
+
+impl Store for Part<'_> {
+    type Item = Value;
+    const IS_OPTIONAL: bool = true;
+
+    fn read(&self, object: &Object) -> Value {
+        let (Self(_, kind), metadata) = (self, &object.metadata);
+        let parsed = |text| serde_json::from_str::<Value>(text).unwrap_or_default();
+        let mut annotations = metadata.annotations.clone().unwrap_or_default();
+        annotations.retain(|name, _| {
+            ["envoyfilter.istio.io/", "gateway.envoyproxy.io/"]
+                .iter()
+                .any(|prefix| name.starts_with(prefix))
+        });
+        let (spec, status, endpoints) = match kind.name {
+            "Pod" => Default::default(),
+            "EndpointSlice" => (Value::Null, Value::Null, ready_endpoints(object)),
+            "EnvoyExtensionPolicy" => (parsed(object.spec()), parsed(object.status()), Vec::new()),
+            _ => (parsed(object.spec()), Value::Null, Vec::new()),
+        };
+        json!({
+            "apiVersion": kind.api_version(),
+            "kind": kind.name,
+            "metadata": {
+                "name": metadata.name,
+                "namespace": metadata.namespace,
+                "labels": metadata.labels,
+                "annotations": annotations,
+            },
+            "spec": spec,
+            "status": status,
+            "ready": endpoints,
+        })
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Listing<Value>) -> bool) {
+        self.0
+            .send_if_modified(|objects| change(objects.entry(self.1).or_default()));
+    }
+
+    fn put(&self, key: Key, item: Option<Value>) {
+        self.update(|listing| {
+            let Some(items) = &mut listing.items else {
+                return false;
+            };
+            let is_new = items.get(&key).map(Arc::as_ref) != item.as_ref();
+            match item {
+                Some(item) => items.insert(key, Arc::new(item)),
+                None => items.remove(&key),
+            };
+            is_new
+        });
+    }
+}
+
+/// The pod of each ready endpoint, or null. Kubernetes takes an endpoint without the condition for ready.
+fn ready_endpoints(slice: &Object) -> Vec<Value> {
+    let text = slice
+        .endpoints
+        .as_deref()
+        .map_or("[]", |endpoints| endpoints.get());
+    let endpoints: Vec<Endpoint> = serde_json::from_str(text).unwrap_or_default();
+    let ready = endpoints
+        .iter()
+        .filter(|endpoint| endpoint.conditions.get("ready") != Some(&json!(false)));
+    ready
+        .map(|endpoint| endpoint.target_ref.get("name").cloned().unwrap_or_default())
+        .collect()
+}
