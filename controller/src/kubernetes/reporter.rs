@@ -58,7 +58,13 @@ struct Attempt {
 #[derive(Default)]
 struct Verified {
     under: Weak<Reconciled>,
-    releases: HashMap<Key, (Arc<Release>, Option<Progress>, Option<Inspection>)>,
+    releases: HashMap<Key, StatusInputs>,
+}
+
+struct StatusInputs {
+    release: Arc<Release>,
+    progress: Option<Progress>,
+    inspection: Option<Inspection>,
 }
 
 struct Update {
@@ -188,9 +194,9 @@ fn updates(
                 return None;
             }
             let is_known = known.is_some_and(|known| {
-                Arc::ptr_eq(&known.0, release)
-                    && known.1 == progress
-                    && known.2.as_ref() == inspection
+                Arc::ptr_eq(&known.release, release)
+                    && known.progress == progress
+                    && known.inspection.as_ref() == inspection
             });
             if is_known {
                 return None;
@@ -208,7 +214,11 @@ fn updates(
                 (Change::None, _) => {
                     verified.releases.insert(
                         key.clone(),
-                        (Arc::clone(release), progress, inspection.cloned()),
+                        StatusInputs {
+                            release: Arc::clone(release),
+                            progress,
+                            inspection: inspection.cloned(),
+                        },
                     );
                     false
                 }

@@ -42,7 +42,27 @@ pub(crate) fn targets(route: &Route, setup: &Setup<'_>) -> anyhow::Result<Vec<Ta
 }
 
 pub(crate) fn claims<'s>(route: &Route, setup: &'s Setup<'_>) -> anyhow::Result<Vec<Claim<'s>>> {
-    Ok(Claim::all(route, &targets(route, setup)?, setup))
+    let releases = setup.releases_in(&route.namespace);
+    let claim = |(index, target): (usize, &Target)| {
+        let find = if is_adopted(route, index) {
+            Claim::kept
+        } else {
+            Claim::of
+        };
+        find(index, target.backends(), releases.clone()).filter(|claim| !claim.is_excepted(route))
+    };
+    Ok(targets(route, setup)?
+        .iter()
+        .enumerate()
+        .filter_map(claim)
+        .collect())
+}
+
+pub(crate) fn is_adopted(route: &Route, index: usize) -> bool {
+    let name = route.rule_name(index);
+    name.is_some_and(|name| {
+        name.ends_with(&patch::suffix(route)) || twins::adopted(route).contains(name)
+    })
 }
 
 /// The Services of a namespace whose default route in sidecars is in effect, if it is patched or `is_wanted`.
@@ -100,16 +120,21 @@ impl<'s> Adoption<'s> {
         outcome: &mut Outcome,
     ) -> anyhow::Result<BTreeSet<[ServiceRef; 2]>> {
         let (route, plugins, setup) = (&mut self.route, self.plugins, self.setup);
-        let claims = claims(route, setup)?;
-        let claims = Vec::from_iter(
-            claims
-                .iter()
-                .filter(|claim| claim.release.key == release.key),
-        );
+        let own_claims = |route: &Route| -> anyhow::Result<_> {
+            let mut claims = claims(route, setup)?;
+            claims.retain(|claim| claim.release.key == release.key);
+            Ok(claims)
+        };
+        // Istio has its fallback in the patch.
+        if setup.mesh == Mesh::EnvoyGateway {
+            for claim in own_claims(route)? {
+                claim.lead_to_default(route);
+            }
+        }
+        let claims = own_claims(route)?;
         let mut backends = claims.iter().flat_map(|claim| &claim.backends);
         if let Some(Backend { name, .. }) = backends.find(|backend| backend.port == Port::Unknown) {
-            outcome.note(format!(
-                "{} is not patched for `{name}`, because its port is in the Service: run `ombre init` again with that Service in the input, or with `--service {name}:PORT`. Or apply these files, and run the command in the Release's status",
+            outcome.left.push(format!("{} is not patched for `{name}`, because its port is in the Service: run `ombre init` again with that Service in the input, or with `--service {name}:PORT`. Or apply these files, and run the command in the Release's status",
                 described(&route.object)
             ));
             return Ok(BTreeSet::new());

@@ -4,8 +4,8 @@ use ombre_kubernetes::binding::Binding;
 use ombre_kubernetes::names::{ANY_PORT, ServiceRef};
 
 use crate::route::Route;
-use crate::setup::{Port, Setup, services_of};
-use crate::target::{Backend, Target};
+use crate::setup::{Port, services_of};
+use crate::target::Backend;
 
 /// A rule that leads to a Service that a Release is bound to.
 pub(crate) struct Claim<'r> {
@@ -20,33 +20,42 @@ pub(crate) struct Claim<'r> {
 pub(crate) struct Leg {
     /// The port on which they arrive, if the backend's port depends on that.
     pub(crate) listener: Option<u16>,
-    /// Where the rule leads.
-    pub(crate) fallback: ServiceRef,
-    /// The same Service as the Release names it, which may be on another port.
+    /// The Service that the rule leads to, as the Release names it. That may be on another port.
     pub(crate) mark: ServiceRef,
+    /// The default version among `versions`. It must get the requests that the filter does not decide.
+    pub(crate) fallback: [ServiceRef; 2],
     /// For each version, its Service as the Release names it, and where it serves these requests.
     pub(crate) versions: Vec<[ServiceRef; 2]>,
 }
 
 impl<'r> Claim<'r> {
-    /// The claims of all Releases on a route with these targets.
-    pub(crate) fn all(route: &Route, targets: &[Target], setup: &'r Setup<'_>) -> Vec<Self> {
-        let claim = |(index, target): (usize, &Target)| {
-            let claim = Self::of(
-                index,
-                target.backends(),
-                setup.releases_in(&route.namespace),
-            )?;
-            (!claim.is_excepted(route)).then_some(claim)
-        };
-        targets.iter().enumerate().filter_map(claim).collect()
-    }
-
     /// A Release takes all ports of its Service, except one that another Release or one of its own versions names.
     pub(crate) fn of(
         index: usize,
         backends: &[Backend],
         releases: impl Iterator<Item = &'r Binding> + Clone,
+    ) -> Option<Self> {
+        Self::find(index, backends, releases, |release| {
+            release.bound.iter().collect()
+        })
+    }
+
+    /// The same for a rule that is adopted already. It may lead to any version, which was the default one then.
+    pub(crate) fn kept(
+        index: usize,
+        backends: &[Backend],
+        releases: impl Iterator<Item = &'r Binding> + Clone,
+    ) -> Option<Self> {
+        Self::find(index, backends, releases, |release| {
+            services_of(release).collect()
+        })
+    }
+
+    fn find(
+        index: usize,
+        backends: &[Backend],
+        releases: impl Iterator<Item = &'r Binding> + Clone,
+        taken: fn(&Binding) -> Vec<&ServiceRef>,
     ) -> Option<Self> {
         let serving = || {
             backends
@@ -63,15 +72,12 @@ impl<'r> Claim<'r> {
         let is = |backend: &Backend, service: &ServiceRef| {
             backend.is_exactly(service) || backend.is(service) && !is_named(backend)
         };
-        releases.clone().find_map(|release| {
+        let mut bound = releases.clone().filter(|release| !release.bound.is_empty());
+        bound.find_map(|release| {
             let is_own = |backend| services_of(release).any(|service| is(backend, service));
-            let mut bound = release
-                .default
-                .iter()
-                .filter(|_| !release.bound.is_empty())
-                .chain(&release.bound);
+            let mut taken = release.default.iter().chain(taken(release));
             let (stable, _) =
-                bound.find_map(|service| serving().find(|(_, backend)| is(backend, service)))?;
+                taken.find_map(|service| serving().find(|(_, backend)| is(backend, service)))?;
             serving().all(|(_, backend)| is_own(backend)).then(|| Self {
                 release,
                 index,
@@ -109,16 +115,16 @@ impl<'r> Claim<'r> {
             return Vec::new();
         };
         let leg = |&port: &u16| {
-            let fallback = ServiceRef {
+            let target = ServiceRef {
                 port,
                 ..stable.service()
             };
             let own = || services_of(self.release).filter(|service| stable.is(service));
             let mut versions = self.release.versions.iter().map(|(_, service)| service);
             let mark = versions
-                .find(|service| **service == fallback)
+                .find(|service| **service == target)
                 .or_else(|| own().next());
-            let mark = mark.unwrap_or(&fallback).clone();
+            let mark = mark.unwrap_or(&target).clone();
             let is_main_port = [port, ANY_PORT].contains(&mark.port);
             let served = |(_, version): &(String, ServiceRef)| {
                 let port = if is_main_port && version.port != ANY_PORT {
@@ -134,14 +140,31 @@ impl<'r> Claim<'r> {
                     },
                 ]
             };
+            let versions = Vec::from_iter(self.release.versions.iter().map(served));
+            let default = versions
+                .iter()
+                .find(|[named, _]| Some(named) == self.release.default.as_ref());
             Leg {
                 listener: matches!(stable.port, Port::OfRequest(_)).then_some(port),
-                versions: self.release.versions.iter().map(served).collect(),
+                fallback: default.cloned().unwrap_or([mark.clone(), target]),
+                versions,
                 mark,
-                fallback,
             }
         };
         stable.port.numbers().iter().map(leg).collect()
+    }
+
+    /// Lets the rule itself lead to the default version.
+    pub(crate) fn lead_to_default(&self, route: &mut Route) {
+        if let Some(Leg {
+            mark,
+            fallback: [named, served],
+            ..
+        }) = self.legs().pop()
+            && named != mark
+        {
+            route.redirect(self.index, self.stable, &served);
+        }
     }
 
     /// On a further port of the Service, a version has the same number, unless the rule names another.

@@ -108,7 +108,9 @@ impl Run<'_> {
     /// # Errors
     /// When the input is malformed.
     pub fn remove(&self) -> anyhow::Result<Outcome> {
-        let input = self.input()?;
+        let mut input = self.input()?;
+        // Of a route and its adopted copy, the cluster has the copy.
+        input.given.reverse();
         let catalog = input.catalog();
         let setup = self.setup(&catalog)?;
         let has_plugin = input.given.iter().any(is_plugin);
@@ -309,16 +311,14 @@ impl Run<'_> {
         setup: &Setup<'_>,
         outcome: &mut Outcome,
     ) {
-        let (adopted, suffix) = (gateway::twins::adopted(route), patch::suffix(route));
+        let suffix = patch::suffix(route);
         let names = claims.iter().filter_map(|claim| {
             Some((
                 claim.index,
                 route.rules().get(claim.index)?.get("name")?.as_str()?,
             ))
         });
-        for (index, name) in
-            names.filter(|(_, name)| !adopted.contains(*name) && !name.ends_with(&suffix))
-        {
+        for (index, name) in names.filter(|(index, _)| !adoption::is_adopted(route, *index)) {
             let place = route.place(index);
             outcome.note(match setup.mesh {
                 Mesh::Istio => format!("{place} is renamed to `{name}{suffix}`, so that no other route's rule has its name: update what refers to `{name}`"),

@@ -130,7 +130,7 @@ fn checked(mut object: Value, args: &MeshArgs) -> anyhow::Result<Value> {
     let [_, kind, _, name] = identity(&object);
     ensure!(
         is_name(name),
-        "a {kind}: metadata.name: write lower-case letters, digits, `-` and `.`"
+        "{kind}: metadata.name: write lower-case letters, digits, `-` and `.`"
     );
     match (object.pointer("/metadata/namespace"), &args.namespace) {
         (Some(own), _) => ensure!(

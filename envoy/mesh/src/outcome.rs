@@ -118,8 +118,12 @@ impl Outcome {
             .clone();
         edit(&mut edited).map_err(|error| error.context(described(original)))?;
         if edited != *original {
+            let hint = match identity(original) {
+                [_, _, "", _] => ". It sets no namespace, so give `kubectl apply` the right one",
+                _ => "",
+            };
             self.note(format!(
-                "{} has changed: replace the original",
+                "{} has changed: replace the original{hint}",
                 described(original)
             ));
             self.write(file, Some(original), edited);

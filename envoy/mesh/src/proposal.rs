@@ -272,8 +272,7 @@ impl Proposal {
             let rules = Vec::from_iter(except_rules.iter().map(|rule| Quoted(rule).to_string()));
             let _ = writeln!(spec, "    except_rules: [{}]", rules.join(", "));
         }
-        spec +=
-            "    # After you change a version's Service, run `ombre init` again.\n    versions:\n";
+        spec += "    # After you change `default` or a version's Service, run `ombre init` again.\n    versions:\n";
         for (name, service) in versions {
             let _ = writeln!(
                 spec,
@@ -309,7 +308,7 @@ impl Proposal {
         let missing = match (&self.roles.candidate, &self.candidate.subset) {
             (Some(_), _) => {
                 return (self.roles.share > 0).then(|| format!(
-                    "the weights of `{release}` have moved to its Release: the stable version gets all requests until the filter has that, so it needs the capacity"
+                    "the weights of `{release}` move to its Release: the stable version gets all requests until the filter has that, so it needs the capacity"
                 ));
             }
             (None, Some(subset)) => {

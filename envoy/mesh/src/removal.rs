@@ -3,17 +3,14 @@
 use std::collections::BTreeSet;
 
 use ombre_kubernetes::binding::Binding;
-use ombre_kubernetes::names::ServiceRef;
-use serde_json::{Value, json};
 
 use crate::args::{Mesh, MeshArgs};
 use crate::catalog::{ENVOY_FILTER, RELEASE};
-use crate::claim::Claim;
 use crate::gateway::{self, twins};
 use crate::istio::patch::{self, Filters};
-use crate::manifest::{field, remove as remove_field, text};
+use crate::manifest::text;
 use crate::outcome::{File, Outcome};
-use crate::route::{Route, RouteKind};
+use crate::route::Route;
 use crate::setup::{Setup, services_of};
 use crate::{adoption, legacy, plugins};
 
@@ -112,7 +109,7 @@ fn restore(
     for index in 0..route.rules().len() {
         let claim = claims.iter().find(|claim| claim.index == index);
         if let Some(claim) = claim {
-            lead_to_default(route, claim);
+            claim.lead_to_default(route);
             outcome.note(format!(
                 "all users of `{}` get its default version",
                 claim.release.key
@@ -124,44 +121,4 @@ fn restore(
     }
     twins::abandon(route, &names);
     Ok(())
-}
-
-fn lead_to_default(route: &mut Route, claim: &Claim<'_>) -> Option<()> {
-    let leg = claim.legs().pop()?;
-    let default = claim
-        .release
-        .default
-        .as_ref()
-        .filter(|default| **default != leg.mark)?;
-    let [_, served] = leg.versions.iter().find(|[named, _]| named == default)?;
-    let kind = route.kind;
-    let backends = route
-        .rule_mut(claim.index)?
-        .get_mut(kind.backends_field())?;
-    let mut only = backends.get_mut(claim.stable)?.take();
-    point(&mut only, kind, served)?;
-    *backends = json!([only]);
-    Some(())
-}
-
-fn point(
-    backend: &mut Value,
-    kind: RouteKind,
-    ServiceRef { name, port, subset }: &ServiceRef,
-) -> Option<()> {
-    if kind != RouteKind::VirtualService {
-        *field(backend, &["name"])? = json!(name);
-        *field(backend, &["port"])? = json!(port);
-        return Some(());
-    }
-    let destination = field(backend, &["destination"])?;
-    *field(destination, &["host"])? = json!(name);
-    if let Some(number) = destination.pointer_mut("/port/number") {
-        *number = json!(port);
-    }
-    match subset {
-        Some(subset) => *field(destination, &["subset"])? = json!(subset),
-        None => remove_field(destination, "", "subset"),
-    }
-    Some(())
 }

@@ -2,12 +2,13 @@
 //! matter, because the mesh keeps matching. In Istio a Service without a route is one too, with a single rule.
 
 use ombre_kubernetes::mesh::Kind;
+use ombre_kubernetes::names::ServiceRef;
 use ombre_plan::routing::ROUTE_HEADER;
 use serde_json::{Value, json};
 
 use crate::args::Mesh;
 use crate::catalog::{GRPC_ROUTE, HTTP_ROUTE, SERVICE, VIRTUAL_SERVICE};
-use crate::manifest::{described, identity, items, text};
+use crate::manifest::{described, field, identity, items, remove, text};
 use crate::setup::NAME;
 
 /// The name of a sidecar's route to a Service without rules.
@@ -207,6 +208,21 @@ impl Route {
         }
     }
 
+    /// Keeps one backend of a rule, and lets it lead to a Service.
+    pub(crate) fn redirect(
+        &mut self,
+        index: usize,
+        kept: usize,
+        service: &ServiceRef,
+    ) -> Option<()> {
+        let kind = self.kind;
+        let backends = self.rule_mut(index)?.get_mut(kind.backends_field())?;
+        let mut only = backends.get(kept)?.clone();
+        point(&mut only, kind, service)?;
+        *backends = json!([only]);
+        Some(())
+    }
+
     /// The Service of the route's namespace that a host of Istio names. Istio completes only hosts without a dot.
     pub(crate) fn service_of<'h>(&self, host: &'h str, domain: &str) -> Option<&'h str> {
         let suffix = format!(".{}.svc.{domain}", self.namespace);
@@ -228,4 +244,26 @@ pub(crate) fn twin_value(rule: &Value) -> Option<&str> {
             "/value",
         )
     })
+}
+
+fn point(
+    backend: &mut Value,
+    kind: RouteKind,
+    ServiceRef { name, port, subset }: &ServiceRef,
+) -> Option<()> {
+    if kind != RouteKind::VirtualService {
+        *field(backend, &["name"])? = json!(name);
+        *field(backend, &["port"])? = json!(port);
+        return Some(());
+    }
+    let destination = field(backend, &["destination"])?;
+    *field(destination, &["host"])? = json!(name);
+    if let Some(number) = destination.pointer_mut("/port/number") {
+        *number = json!(port);
+    }
+    match subset {
+        Some(subset) => *field(destination, &["subset"])? = json!(subset),
+        None => remove(destination, "", "subset"),
+    }
+    Some(())
 }

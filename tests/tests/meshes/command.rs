@@ -113,3 +113,20 @@ fn second_route_reuses_the_plugin_and_edits_are_not_overwritten() -> Result<()> 
     }
     Ok(())
 }
+
+#[test]
+fn subdirectories_are_read_but_not_hidden_ones() -> Result<()> {
+    let (dir, out) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    for (folder, name) in [
+        ("apps/shop", GATEWAY),
+        ("platform", "envoy-gateway-platform"),
+        (".old", "envoy-gateway-43b4065-twins"),
+    ] {
+        let folder = dir.path().join(folder);
+        fs::create_dir_all(&folder)?;
+        fs::copy(example(name), folder.join("all.yml"))?;
+    }
+    init(GATEWAY, dir.path(), out.path(), &FILTER)?;
+    ensure!(files(out.path())?["ombre-proxy.yaml"].contains("replicas: 3"));
+    Ok(())
+}

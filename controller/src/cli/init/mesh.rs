@@ -14,6 +14,8 @@ use crate::cli::output::OutputFormat;
 use crate::envoy_files::{NewFile, read_bytes, secret, write};
 
 const MOST_FILES: usize = 1000;
+/// The levels of subdirectories that are read.
+const DEEPEST: usize = 16;
 
 pub(super) fn run(
     mesh: Mesh,
@@ -52,7 +54,7 @@ pub(super) fn run(
         let authority = args.delivery_ca.as_deref().map(certificates).transpose()?;
         run.adopt(&secret()?, authority.as_deref())
     };
-    let outcome = outcome.with_context(|| unusable(input))?;
+    let outcome = outcome.context("cannot use the manifests")?;
     let (kinds, files): (Vec<_>, Vec<_>) = files(&outcome.changes, directory)?.into_iter().unzip();
     write(&files)?;
 
@@ -112,7 +114,10 @@ fn unusable(path: &Path) -> String {
 fn given(input: &Path) -> anyhow::Result<Vec<Source>> {
     match input {
         _ if input == Path::new("-") => Ok(vec![source(Path::new("/dev/stdin"))?]),
-        _ if input.is_dir() => manifests(input)?.iter().map(|path| source(path)).collect(),
+        _ if input.is_dir() => manifests(input, DEEPEST)?
+            .iter()
+            .map(|path| source(path))
+            .collect(),
         _ => Ok(vec![source(input)?]),
     }
 }
@@ -128,27 +133,32 @@ fn earlier(directory: &Path, plugin: &Path, is_required: bool) -> anyhow::Result
     if listed.is_dir() {
         let is_earlier =
             |path: &PathBuf| matches!(file_of(path), Some(File::Release(_) | File::Patch(_)));
-        paths.extend(manifests(&listed)?.into_iter().filter(is_earlier));
+        paths.extend(manifests(&listed, 0)?.into_iter().filter(is_earlier));
     }
     paths.iter().map(|path| source(path)).collect()
 }
 
-/// The files that `kubectl apply -f` would read.
-fn manifests(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let entries = fs::read_dir(directory)
-        .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
-    let mut paths: Vec<PathBuf> = entries.with_context(|| unusable(directory))?;
-    paths.retain(|path| {
-        path.is_file()
-            && path.extension().is_some_and(|extension| {
-                ["yaml", "yml", "json"].iter().any(|own| extension == *own)
-            })
-    });
-    ensure!(
-        paths.len() <= MOST_FILES,
-        "`{}` has more than {MOST_FILES} manifests: pass those of one application",
-        directory.display()
-    );
+/// The files that `kubectl apply --recursive` would read down to `depth`, except hidden ones. Links to directories are skipped.
+fn manifests(directory: &Path, depth: usize) -> anyhow::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(directory).with_context(|| unusable(directory))? {
+        let entry = entry.with_context(|| unusable(directory))?;
+        if entry.file_name().as_encoded_bytes().starts_with(b".") {
+            continue;
+        }
+        let path = entry.path();
+        let extension = path.extension().and_then(|extension| extension.to_str());
+        if depth > 0 && entry.file_type()?.is_dir() {
+            paths.extend(manifests(&path, depth - 1)?);
+        } else if matches!(extension, Some("yaml" | "yml" | "json")) && path.is_file() {
+            paths.push(path);
+        }
+        ensure!(
+            paths.len() <= MOST_FILES,
+            "`{}` has more than {MOST_FILES} manifests: pass those of one application",
+            directory.display()
+        );
+    }
     paths.sort();
     Ok(paths)
 }

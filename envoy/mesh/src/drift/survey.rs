@@ -191,7 +191,7 @@ fn difference(change: &Change) -> String {
     match (&change.file, &change.original) {
         (_, None) => format!("{name} is missing"),
         (File::Route(_), _) => format!(
-            "a rule of {name} was edited, added or removed since `ombre init`, or a version's Service has changed"
+            "a rule of {name} was edited, added or removed since `ombre init`, or the versions or their default have changed"
         ),
         (File::Plugin, _) => format!("{name} displaces the filter on its route"),
         (File::ClientTraffic, _) => format!("{name} lets clients select a twin"),

@@ -28,7 +28,7 @@ type Groups = BTreeMap<String, String>;
 pub(crate) fn adopt(
     route: &mut Route,
     release: &Binding,
-    claims: &[&Claim<'_>],
+    claims: &[Claim<'_>],
     secret: &str,
     setup: &Setup<'_>,
 ) -> anyhow::Result<()> {

@@ -322,7 +322,7 @@ fn rule_without_a_port_is_patched_once_its_service_is_known() {
     let outcome = init(&input, "istio").unwrap();
     let kinds = outcome.changes.iter().map(|change| &change.object["kind"]);
     assert_eq!(Vec::from_iter(kinds), ["WasmPlugin", "Release"]);
-    assert!(outcome.notes.concat().contains("--service web:PORT"));
+    assert!(outcome.left.concat().contains("--service web:PORT"));
 
     let live = listed(&applied(&input, "istio")) + "\n" + &service("web", "{ port: 81 }");
     assert_eq!(
@@ -412,7 +412,10 @@ fn removal_leads_to_the_default_version_and_keeps_other_releases() {
             outcome.deletions(),
             ["kubectl delete release.ombre.dev checkout-checkout -n shop"]
         );
-        let rest = applied(&promoted, &format!("{mesh} --remove --service checkout"));
+        let rest = applied(
+            &listed(&applied(&promoted, mesh)),
+            &format!("{mesh} --remove --service checkout"),
+        );
         assert!(
             init(listed(&rest), mesh).unwrap().changes.is_empty(),
             "drift"
@@ -427,6 +430,24 @@ fn removal_leads_to_the_default_version_and_keeps_other_releases() {
             route.contains("beta.shop.checkout") || route.contains("beta-ombre-candidate"),
             "{route}"
         );
+    }
+}
+
+#[test]
+fn fallback_follows_the_default_version_there_and_back() {
+    let of_patch = format!("/spec/configPatches/0{SPECIFIER}/on_no_match/action/name");
+    for (input, mesh, pointer) in [
+        (ISTIO, "istio", of_patch.as_str()),
+        (GATEWAY, EG, "/spec/rules/0/backendRefs/0/name"),
+    ] {
+        let mut all = applied(input, &format!("{mesh} --service checkout"));
+        for (from, to) in [("stable", "candidate"), ("candidate", "stable")] {
+            let [old, new] = [from, to].map(|name| format!(r#""default":"{name}""#));
+            all = applied(&listed(&all).replace(&old, &new), mesh);
+            let fallback = all.iter().find_map(|object| text(object, pointer)).unwrap();
+            assert_eq!(fallback.contains("-candidate"), to == "candidate", "{mesh}");
+            assert!(init(listed(&all), mesh).unwrap().changes.is_empty());
+        }
     }
 }
 

@@ -125,7 +125,7 @@ impl Filters {
         &mut self,
         route: &mut Route,
         release: &Binding,
-        claims: &[&Claim<'_>],
+        claims: &[Claim<'_>],
         plugins: &[Value],
         setup: &Setup<'_>,
     ) -> anyhow::Result<()> {
@@ -288,6 +288,7 @@ fn action(
 ) -> Value {
     let service = release.key.service();
     let cluster = |backend| setup.cluster(&release.key.namespace, backend);
+    let [mark, fallback] = leg.fallback.each_ref().map(cluster);
     let keys = leg.versions.iter().map(|[named, served]| {
         (
             route_value(secret, &service, &cluster(named)).concat(),
@@ -295,8 +296,8 @@ fn action(
         )
     });
     json!({
-        "route": { "inline_cluster_specifier_plugin": kind.plugin(&format!("{NAME}/{service}"), keys.collect(), &cluster(&leg.fallback)) },
-        "metadata": { "filter_metadata": { NAME: { "cluster": cluster(&leg.mark) } } },
+        "route": { "inline_cluster_specifier_plugin": kind.plugin(&format!("{NAME}/{service}"), keys.collect(), &fallback) },
+        "metadata": { "filter_metadata": { NAME: { "cluster": mark } } },
         "request_headers_to_remove": [ROUTE_HEADER],
     })
 }

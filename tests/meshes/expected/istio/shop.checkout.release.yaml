@@ -5,7 +5,7 @@ metadata: { name: checkout, namespace: shop }
 spec:
   # The Release takes every request whose rule leads to this Service.
   bind: [{ name: checkout, port: 80 }]
-  # After you change a version's Service, run `ombre init` again.
+  # After you change `default` or a version's Service, run `ombre init` again.
   versions:
     - { name: stable, service: { name: checkout, port: 80 } }
     - { name: candidate, service: { name: checkout-candidate, port: 80 } }

@@ -252,7 +252,19 @@ async fn candidate_fails_back_and_the_next_is_promoted(mesh: &'static str) -> Re
     platform.condition(SERVICE, "Ready", "Promoted").await?;
     load.stop().await?.check()?;
     platform.splits(&cart, [CANDIDATE]).await?;
-    others_are_untouched(&platform).await
+    others_are_untouched(&platform).await?;
+
+    // The fallback follows the default version.
+    platform
+        .edit_release(SERVICE, json!({ "default": "candidate", "rollout": null }))
+        .await?;
+    platform
+        .fix(&platform.condition(SERVICE, "Ready", "Drifted").await?)
+        .await?;
+    platform.condition(SERVICE, "Routed", "Routed").await?;
+    platform.cluster.controller.kill()?;
+    platform.run_gateway(&[]).await?;
+    platform.splits(&cart, [CANDIDATE]).await.map(drop)
 }
 
 /// Makes a change, sees the Release report it and hold its share, and runs the command in its message.
