@@ -9,12 +9,12 @@ use ombre_kubernetes::names::ServiceRef;
 use serde_json::Value;
 
 use crate::args::Mesh;
-use crate::catalog::{ENVOY_FILTER, GATEWAY, SERVICE};
+use crate::catalog::{ENVOY_FILTER, GATEWAY, GATEWAY_CLASS, SERVICE};
 use crate::claim::Claim;
 use crate::gateway::{self, twins};
 use crate::istio;
 use crate::istio::patch::{self, Filters};
-use crate::manifest::described;
+use crate::manifest::{described, items, text};
 use crate::outcome::{File, Outcome};
 use crate::route::{Route, RouteKind};
 use crate::setup::{Port, Setup};
@@ -34,22 +34,69 @@ pub(crate) fn targets(route: &Route, setup: &Setup<'_>) -> anyhow::Result<Vec<Ta
                 .is_empty()
                 .then_some("spec.parentRefs names no Gateway: add the one that serves the route"),
         };
-        if let Some(reason) = obstacle {
+        if let Some(reason) = foreign_parent(route, setup).or(obstacle) {
             *target = Target::Left(reason.to_owned());
         }
     }
     Ok(targets)
 }
 
+/// A sentence for each rule that no Release can take.
+pub(crate) fn obstacles(route: &Route, setup: &Setup<'_>) -> anyhow::Result<Vec<String>> {
+    let sentence = |(index, target)| match target {
+        Target::Left(reason) => Some(format!("{}: {reason}", route.place(index))),
+        Target::Nothing | Target::Backends(_) => None,
+    };
+    Ok(targets(route, setup)?
+        .into_iter()
+        .enumerate()
+        .filter_map(sentence)
+        .collect())
+}
+
+/// Why a parent of a route would serve it without the filter, or without its guards.
+fn foreign_parent(route: &Route, setup: &Setup<'_>) -> Option<&'static str> {
+    let mut kinds = items(&route.object, "/spec/parentRefs")
+        .iter()
+        .filter_map(|parent| text(parent, "/kind"));
+    if kinds.any(|kind| kind.ends_with("ListenerSet")) {
+        return Some("ombre does not support ListenerSets: attach the route to a Gateway instead");
+    }
+    // An installation may choose its `controllerName`.
+    let words: &[&str] = match setup.mesh {
+        Mesh::Istio => &["istio", "openshift"],
+        Mesh::EnvoyGateway => &["envoy"],
+    };
+    let is_foreign = |class: &Value| {
+        let names = [
+            "/metadata/name",
+            "/spec/controllerName",
+            "/spec/parametersRef/group",
+        ];
+        let names = String::from_iter(names.iter().filter_map(|name| text(class, name)));
+        text(class, "/spec/controllerName").is_some()
+            && !words.iter().any(|word| names.contains(word))
+    };
+    let mut classes = gateway::gateways_of(route).into_iter().filter_map(|key| {
+        let gateway = setup.catalog.find(GATEWAY, &key.namespace, &key.name)?;
+        setup
+            .catalog
+            .named(GATEWAY_CLASS, text(gateway, "/spec/gatewayClassName")?)
+            .pop()
+    });
+    classes.any(is_foreign).then_some("the GatewayClass of its Gateway belongs to another controller: give this mesh a route of its own")
+}
+
 pub(crate) fn claims<'s>(route: &Route, setup: &'s Setup<'_>) -> anyhow::Result<Vec<Claim<'s>>> {
     let releases = setup.releases_in(&route.namespace);
     let claim = |(index, target): (usize, &Target)| {
-        let find = if is_adopted(route, index) {
-            Claim::kept
-        } else {
-            Claim::of
+        let backends = target.backends();
+        let kept = || {
+            Claim::of_any_version(index, backends, releases.clone())
+                .filter(|claim| is_adopted(route, claim, setup))
         };
-        find(index, target.backends(), releases.clone()).filter(|claim| !claim.is_excepted(route))
+        let claim = Claim::of(index, backends, releases.clone()).or_else(kept);
+        claim.filter(|claim| !claim.is_excepted(route))
     };
     Ok(targets(route, setup)?
         .iter()
@@ -58,10 +105,14 @@ pub(crate) fn claims<'s>(route: &Route, setup: &'s Setup<'_>) -> anyhow::Result<
         .collect())
 }
 
-pub(crate) fn is_adopted(route: &Route, index: usize) -> bool {
-    let name = route.rule_name(index);
-    name.is_some_and(|name| {
-        name.ends_with(&patch::suffix(route)) || twins::adopted(route).contains(name)
+/// Whether an earlier run has adopted a rule with the Service that it leads to now.
+pub(crate) fn is_adopted(route: &Route, claim: &Claim<'_>, setup: &Setup<'_>) -> bool {
+    let rule = route.rule_name(claim.index).zip(claim.legs().pop());
+    rule.is_some_and(|(name, leg)| match setup.mesh {
+        Mesh::Istio => {
+            Filters::of(route, setup).has(name, &setup.cluster(&route.namespace, &leg.mark))
+        }
+        Mesh::EnvoyGateway => twins::is_marked(route, name, &leg.mark),
     })
 }
 
@@ -120,6 +171,7 @@ impl<'s> Adoption<'s> {
         outcome: &mut Outcome,
     ) -> anyhow::Result<BTreeSet<[ServiceRef; 2]>> {
         let (route, plugins, setup) = (&mut self.route, self.plugins, self.setup);
+        name_exceptions(route, release);
         let own_claims = |route: &Route| -> anyhow::Result<_> {
             let mut claims = claims(route, setup)?;
             claims.retain(|claim| claim.release.key == release.key);
@@ -141,6 +193,7 @@ impl<'s> Adoption<'s> {
         }
         for claim in claims.iter().filter(|claim| claim.is_split()) {
             route.settle(claim.index, claim.stable);
+            outcome.note(format!("{}: the share of the Release `{}` replaces its weights. The default version gets all requests until the filter has that share, so it needs the capacity", route.place(claim.index), release.key));
         }
         match setup.mesh {
             Mesh::Istio => self
@@ -180,6 +233,21 @@ impl<'s> Adoption<'s> {
             .catalog
             .find(route.kind.kind(), &route.namespace, &route.name);
         outcome.write(File::Route(route.stem()), original, route.object);
+    }
+}
+
+/// `except_rules` has the names that the first run gave, which a route that is rendered again lacks.
+fn name_exceptions(route: &mut Route, release: &Binding) {
+    for index in 0..route.rules().len() {
+        if route.rule_name(index).is_none() && !release.except_rules.is_empty() {
+            let name = route.name_rule(index, "");
+            if !release
+                .except_rules
+                .contains(&format!("{}/{name}", route.name))
+            {
+                route.unname_rule(index, "");
+            }
+        }
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) const EXTENSION: Kind = Kind::new(ENVOY_GATEWAY, "v1alpha1", "EnvoyEx
 #[rustfmt::skip]
 pub(crate) const fn routing_kinds(mesh: Mesh) -> &'static [Kind] {
     match mesh {
-        Mesh::Istio => &[VIRTUAL_SERVICE, HTTP_ROUTE, GRPC_ROUTE, ISTIO_GATEWAY, GATEWAY, ENVOY_FILTER, WASM_PLUGIN, SERVICE],
+        Mesh::Istio => &[VIRTUAL_SERVICE, HTTP_ROUTE, GRPC_ROUTE, ISTIO_GATEWAY, GATEWAY_CLASS, GATEWAY, ENVOY_FILTER, WASM_PLUGIN, SERVICE],
         Mesh::EnvoyGateway => &[HTTP_ROUTE, GRPC_ROUTE, GATEWAY_CLASS, GATEWAY, ENVOY_PROXY, CLIENT_TRAFFIC, EXTENSION],
     }
 }

@@ -40,8 +40,8 @@ impl<'r> Claim<'r> {
         })
     }
 
-    /// The same for a rule that is adopted already. It may lead to any version, which was the default one then.
-    pub(crate) fn kept(
+    /// The same for an adopted rule, which may lead to a version that was the default one then.
+    pub(crate) fn of_any_version(
         index: usize,
         backends: &[Backend],
         releases: impl Iterator<Item = &'r Binding> + Clone,
@@ -163,7 +163,11 @@ impl<'r> Claim<'r> {
         }) = self.legs().pop()
             && named != mark
         {
-            route.redirect(self.index, self.stable, &served);
+            match self.backends.iter().position(|backend| backend.is(&served)) {
+                // It may have filters and a port of its own.
+                Some(listed) => route.settle(self.index, listed),
+                None => drop(route.redirect(self.index, self.stable, &served)),
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::catalog::{DESTINATION_RULE, ENDPOINT_SLICE, POD, SERVICE};
 use crate::manifest::{has_labels, items, text};
-use crate::setup::Setup;
+use crate::setup::{Setup, is_external};
 
 /// Why a Service of a namespace has no ready endpoint, and the fix. `None` also where that is not known.
 pub(crate) fn lack(namespace: &str, service: &ServiceRef, setup: &Setup<'_>) -> Option<String> {
@@ -13,7 +13,7 @@ pub(crate) fn lack(namespace: &str, service: &ServiceRef, setup: &Setup<'_>) -> 
     let Some(object) = catalog.find(SERVICE, namespace, name) else {
         return Some(format!("the Service `{name}` does not exist: create it"));
     };
-    if text(object, "/spec/type") == Some("ExternalName") {
+    if is_external(object) {
         return None;
     }
     if *port != ANY_PORT

@@ -53,6 +53,7 @@ impl Run<'_> {
         }
         let mut claimed = Vec::new();
         for route in &routes {
+            outcome.left.extend(adoption::obstacles(route, &setup)?);
             let claims = adoption::claims(route, &setup)?;
             self.note_rules(route, &claims, &setup, &mut outcome);
             claimed.extend((!claims.is_empty()).then_some(route));
@@ -109,17 +110,14 @@ impl Run<'_> {
     /// When the input is malformed.
     pub fn remove(&self) -> anyhow::Result<Outcome> {
         let mut input = self.input()?;
-        // Of a route and its adopted copy, the cluster has the copy.
-        input.given.reverse();
+        let notes = input.narrow_for_removal();
         let catalog = input.catalog();
         let setup = self.setup(&catalog)?;
         let has_plugin = input.given.iter().any(is_plugin);
-        removal::remove(
-            input::routes(self.mesh, &catalog, self.args)?,
-            has_plugin,
-            self.args,
-            &setup,
-        )
+        let routes = input::routes(self.mesh, &catalog, self.args)?;
+        let mut outcome = removal::remove(routes, has_plugin, self.args, setup)?;
+        outcome.notes.extend(notes);
+        Ok(outcome)
     }
 
     /// Earlier files fill in only what the input does not speak of: the cluster may have lost what they have.
@@ -247,30 +245,25 @@ impl Run<'_> {
             for (index, target) in adoption::targets(route, setup)?.into_iter().enumerate() {
                 let backends = target.backends().to_vec();
                 found.extend(backends.iter().map(|backend| backend.name.clone()));
-                let reason = match target {
-                    Target::Nothing => continue,
-                    Target::Left(reason) => reason,
-                    _ if Claim::of(index, &backends, setup.releases_in(&route.namespace))
-                        .is_some() =>
-                    {
-                        continue;
-                    }
-                    _ if backends
-                        .iter()
-                        .any(|backend| self.args.chooses(&backend.name)) =>
-                    {
-                        offers.push(Offer {
-                            route: position,
-                            index,
-                            backends,
-                        });
-                        continue;
-                    }
-                    _ => "--service does not name its backend".to_owned(),
-                };
-                outcome
-                    .left
-                    .push(format!("{}: {reason}", route.place(index)));
+                let releases = setup.releases_in(&route.namespace);
+                if backends.is_empty() || Claim::of(index, &backends, releases).is_some() {
+                    continue;
+                }
+                if backends
+                    .iter()
+                    .any(|backend| self.args.chooses(&backend.name))
+                {
+                    offers.push(Offer {
+                        route: position,
+                        index,
+                        backends,
+                    });
+                } else {
+                    let place = route.place(index);
+                    outcome
+                        .left
+                        .push(format!("{place}: --service does not name its backend"));
+                }
             }
         }
         if let Some((name, _)) = self
@@ -300,6 +293,8 @@ impl Run<'_> {
             ));
             setup.releases.push(proposal.binding);
         }
+        // The order of twins follows that of the Releases, which later runs read by name.
+        setup.releases.sort_by_key(|release| release.key.clone());
         Ok(())
     }
 
@@ -312,14 +307,18 @@ impl Run<'_> {
         outcome: &mut Outcome,
     ) {
         let suffix = patch::suffix(route);
-        let names = claims.iter().filter_map(|claim| {
-            Some((
-                claim.index,
-                route.rules().get(claim.index)?.get("name")?.as_str()?,
-            ))
-        });
-        for (index, name) in names.filter(|(index, _)| !adoption::is_adopted(route, *index)) {
-            let place = route.place(index);
+        for claim in claims
+            .iter()
+            .filter(|claim| !adoption::is_adopted(route, claim, setup))
+        {
+            let name = route
+                .rules()
+                .get(claim.index)
+                .and_then(|rule| text(rule, "/name"));
+            let Some(name) = name.filter(|name| !name.ends_with(&suffix)) else {
+                continue;
+            };
+            let place = route.place(claim.index);
             outcome.note(match setup.mesh {
                 Mesh::Istio => format!("{place} is renamed to `{name}{suffix}`, so that no other route's rule has its name: update what refers to `{name}`"),
                 Mesh::EnvoyGateway => format!(

@@ -1,6 +1,6 @@
 //! The objects that the operator gives to `init`, and those that earlier runs have written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
@@ -82,6 +82,31 @@ impl Input {
             .iter()
             .chain(self.earlier.iter().map(|(_, object)| object))
             .collect()
+    }
+
+    /// Drops the earlier files of other routes, and prefers the adopted copy of a route to its original. Returns notes.
+    pub(crate) fn narrow_for_removal(&mut self) -> Vec<String> {
+        let stems = BTreeSet::from_iter(self.given.iter().map(|object| {
+            let [.., namespace, name] = identity(object);
+            format!("{namespace}.{name}")
+        }));
+        self.earlier.retain(|(file, _)| match file {
+            File::Release(stem) | File::Patch(stem) => stems.contains(stem),
+            _ => true,
+        });
+        self.given.reverse();
+        let mut seen = BTreeSet::new();
+        let originals = self
+            .given
+            .iter()
+            .filter(|object| is_routing(object) && !seen.insert(identity(object)));
+        let note = |object| {
+            format!(
+                "the input has {} twice: the result comes from the copy of `ombre init`, without later edits of the original",
+                described(object)
+            )
+        };
+        originals.map(note).collect()
     }
 
     pub(crate) fn has_releases(&self) -> bool {

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::catalog::{GATEWAY, NAMESPACE, SERVICE};
 use crate::manifest::{items, text};
 use crate::route::{Route, RouteKind};
-use crate::setup::{Port, Setup};
+use crate::setup::{Port, Setup, is_external};
 use crate::target::Backend;
 pub(crate) use scope::Scope;
 
@@ -32,6 +32,12 @@ pub(crate) fn obstacle(
         .get(index)
         .map(|rule| items(rule, &format!("/{}", route.kind.backends_field())));
     let has_edits = |backend: &Value| backend.get("headers").or(backend.get("filters")).is_some();
+    let is_alias = |backend: &Backend| {
+        setup
+            .catalog
+            .find(SERVICE, &route.namespace, &backend.name)
+            .is_some_and(is_external)
+    };
     let has_several_ports = |backend: &Backend| matches!(backend.port, Port::OfRequest(_));
     if route.kind == RouteKind::VirtualService && items(&route.object, "/spec/hosts").is_empty() {
         Some(
@@ -41,6 +47,8 @@ pub(crate) fn obstacle(
         Some("spec.parentRefs names no Gateway and no Service: add the one that serves the route")
     } else if has_waypoint(route, &scopes, backends, setup) {
         Some(WAYPOINT)
+    } else if backends.iter().any(is_alias) {
+        Some("Istio has no cluster for an ExternalName Service: route to the Service that it names")
     } else if has_gateway && backends.iter().any(has_several_ports) {
         Some("its Service has several ports: add `port: { number: .. }` to the destination")
     } else if backends.len() > 1 && listed.is_some_and(|listed| listed.iter().any(has_edits)) {

@@ -19,8 +19,10 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// All objects of a file with several documents or a `List`, without what the API server has added.
 pub(crate) fn objects(bytes: &[u8]) -> anyhow::Result<Vec<Value>> {
     let source = ombre_language::text::decode(bytes)?;
+    // kubectl reads `0440` as octal.
+    let options = serde_saphyr::options! { legacy_octal_numbers: true };
     // Without the lines around the error, which may have secrets.
-    let documents: Vec<Value> = serde_saphyr::from_multiple(&source)
+    let documents: Vec<Value> = serde_saphyr::from_multiple_with_options(&source, options)
         .map_err(|error| anyhow!("{}", error.without_snippet()))?;
     let objects = documents.into_iter().flat_map(|mut document| {
         match document.get_mut("items").map(Value::take) {
@@ -72,6 +74,24 @@ pub(crate) fn has_labels(labels: Option<&Value>, wanted: Option<&Value>) -> bool
     wanted.all(|(key, value)| labels.and_then(|labels| labels.get(key)) == Some(value))
 }
 
+/// Whether an object matches a label selector.
+pub(crate) fn is_selected(object: &Value, selector: &Value) -> bool {
+    let labels = object.pointer("/metadata/labels");
+    let holds = |expression: &Value| {
+        let value = labels.and_then(|labels| labels.get(text(expression, "/key")?));
+        let is_listed = value.is_some_and(|value| items(expression, "/values").contains(value));
+        match text(expression, "/operator") {
+            Some("In") => is_listed,
+            Some("NotIn") => !is_listed,
+            Some("Exists") => value.is_some(),
+            Some("DoesNotExist") => value.is_none(),
+            _ => false,
+        }
+    };
+    has_labels(labels, selector.get("matchLabels"))
+        && items(selector, "/matchExpressions").iter().all(holds)
+}
+
 fn as_applied(mut object: Value) -> Value {
     drop_nulls(&mut object);
     remove(&mut object, "", "status");
@@ -85,12 +105,14 @@ fn as_applied(mut object: Value) -> Value {
     object
 }
 
-/// Kubernetes reads a field without a value as a missing one.
+/// Kubernetes reads a field without a value as a missing one, except in a patch, where it deletes one.
 fn drop_nulls(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             fields.retain(|_, it| !it.is_null());
-            fields.values_mut().for_each(drop_nulls);
+            for (_, inner) in fields.iter_mut().filter(|(name, _)| *name != "patch") {
+                drop_nulls(inner);
+            }
         }
         Value::Array(items) => items.iter_mut().for_each(drop_nulls),
         _ => {}

@@ -106,8 +106,12 @@ fn for_istio(
         }
     }
     let mut scopes = Vec::from_iter(routes.iter().flat_map(|route| Scope::of(route, setup)));
-    // The plugin of a namespace's sidecars serves its gateways too.
-    scopes.sort_by_key(|scope| !scope.is_sidecars());
+    // A plugin that selects by fewer labels may serve the later scopes too.
+    scopes.sort_by_key(|scope| match scope {
+        Scope::Sidecars(_) => 0,
+        Scope::Selected(Some(Value::Object(labels))) => labels.len(),
+        Scope::Selected(_) | Scope::Gateway { .. } => 1,
+    });
     scopes.iter().try_for_each(|scope| {
         plugin::cover(plugins, scope, blueprint.secret, blueprint.args, outcome)
     })

@@ -84,20 +84,23 @@ pub(crate) fn propose(
                 .iter_mut()
                 .filter(|proposal| proposal.binding == *claim.release);
             if let Some(proposal) = own.find(|proposal| proposal.roles.share != roles.share) {
-                let rule = route.name_rule(offer.index, "");
-                proposal
-                    .binding
-                    .except_rules
-                    .push(format!("{}/{rule}", route.name));
+                proposal.except(route, offer.index);
                 left.push(format!("{}: another rule splits the requests for `{}` differently, so its Release has this one in `except_rules`", route.place(offer.index), roles.stable.name));
             }
             continue;
         }
-        let has_version = |release: &&Binding| {
+        let has_version = |release: &Binding| {
             services_of(release)
                 .any(|service| offer.backends.iter().any(|backend| backend.is(service)))
         };
-        if known.iter().any(|release| has_version(&release)) {
+        if known.iter().any(has_version) {
+            // Otherwise it would be adopted when that version becomes the default one.
+            let own = proposals.iter_mut().find(|proposal| {
+                proposal.binding.key.namespace == route.namespace && has_version(&proposal.binding)
+            });
+            if let Some(proposal) = own {
+                proposal.except(route, offer.index);
+            }
             left.push(format!(
                 "{}: it leads to a version of another Release, which keeps it there",
                 route.place(offer.index)
@@ -256,6 +259,13 @@ impl Proposal {
         }
     }
 
+    fn except(&mut self, route: &mut Route, index: usize) {
+        let rule = route.name_rule(index, "");
+        self.binding
+            .except_rules
+            .push(format!("{}/{rule}", route.name));
+    }
+
     /// `routes` are those whose rules could read a header that the filter edits.
     pub(crate) fn to_yaml(&self, routes: &[Route]) -> String {
         let Binding {
@@ -306,11 +316,7 @@ impl Proposal {
     pub(crate) fn note(&self) -> Option<String> {
         let (release, name) = (&self.binding.key.name, &self.candidate.name);
         let missing = match (&self.roles.candidate, &self.candidate.subset) {
-            (Some(_), _) => {
-                return (self.roles.share > 0).then(|| format!(
-                    "the weights of `{release}` move to its Release: the stable version gets all requests until the filter has that, so it needs the capacity"
-                ));
-            }
+            (Some(_), _) => return None,
             (None, Some(subset)) => {
                 format!("add the subset `{subset}` to the DestinationRule of `{name}`")
             }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use anyhow::ensure;
 use ombre_kubernetes::binding::Binding;
 
 use crate::args::{Mesh, MeshArgs};
 use crate::catalog::{ENVOY_FILTER, RELEASE};
 use crate::gateway::{self, twins};
 use crate::istio::patch::{self, Filters};
-use crate::manifest::text;
+use crate::manifest::{described, text};
 use crate::outcome::{File, Outcome};
 use crate::route::Route;
 use crate::setup::{Setup, services_of};
@@ -16,15 +17,22 @@ use crate::{adoption, legacy, plugins};
 
 /// Removes the Releases that `args` chooses. The plugins go only if the operator `has_given_plugins`.
 pub(crate) fn remove(
-    routes: Vec<Route>,
+    mut routes: Vec<Route>,
     has_given_plugins: bool,
     args: &MeshArgs,
-    setup: &Setup<'_>,
+    mut setup: Setup<'_>,
 ) -> anyhow::Result<Outcome> {
+    for route in &mut routes {
+        remove_old_twins(route, args, &mut setup.releases)?;
+    }
+    let setup = &setup;
     let (mut outcome, catalog) = (Outcome::default(), setup.catalog);
-    let is_chosen =
-        |release: &&Binding| services_of(release).any(|service| args.chooses(&service.name));
-    let chosen = Vec::from_iter(setup.releases.iter().filter(is_chosen));
+    let chosen = Vec::from_iter(
+        setup
+            .releases
+            .iter()
+            .filter(|release| is_chosen(release, args)),
+    );
     for mut route in routes.iter().cloned() {
         restore(&mut route, &chosen, args, setup, &mut outcome)?;
         let original = catalog.find(route.kind.kind(), &route.namespace, &route.name);
@@ -67,6 +75,39 @@ pub(crate) fn remove(
     Ok(outcome)
 }
 
+fn is_chosen(release: &Binding, args: &MeshArgs) -> bool {
+    services_of(release).any(|service| args.chooses(&service.name))
+}
+
+/// Removes the twins of 43b4065, and binds their Releases, so that the rules are restored like any others.
+fn remove_old_twins(
+    route: &mut Route,
+    args: &MeshArgs,
+    releases: &mut [Binding],
+) -> anyhow::Result<()> {
+    let mut plain = route.clone();
+    let twinned = legacy::strip(&mut plain);
+    let is_removed = |release: &&mut Binding| {
+        is_chosen(release, args) && twinned.contains(&release.key.service())
+    };
+    let removed = Vec::from_iter(releases.iter_mut().filter(is_removed));
+    if !args.services.is_empty() && removed.len() < twinned.len() {
+        ensure!(
+            removed.is_empty(),
+            "{} has the old twins of several Releases: run `ombre init` without --remove first, which converts them",
+            described(&route.object)
+        );
+        return Ok(());
+    }
+    for release in removed {
+        release
+            .bound
+            .extend(release.versions.first().map(|(_, stable)| stable.clone()));
+    }
+    *route = plain;
+    Ok(())
+}
+
 fn remove_plugins(setup: &Setup<'_>, outcome: &mut Outcome) -> anyhow::Result<()> {
     outcome.note(
         "the plugin serves all routes of its proxies: keep it if they have other Releases"
@@ -93,9 +134,6 @@ fn restore(
     outcome: &mut Outcome,
 ) -> anyhow::Result<()> {
     let is_whole = args.services.is_empty();
-    if is_whole {
-        legacy::strip(route);
-    }
     let mut claims = adoption::claims(route, setup)?;
     claims.retain(|claim| chosen.contains(&claim.release));
     let claimed = claims

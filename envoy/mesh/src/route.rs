@@ -146,7 +146,11 @@ impl Route {
     /// Gives a rule a name that ends with `suffix`, and that no rule before it has.
     pub(crate) fn name_rule(&mut self, index: usize, suffix: &str) -> String {
         let is_taken = |name: &str, rules: usize| {
-            (0..rules).any(|other| other != index && self.rule_name(other) == Some(name))
+            let others = (0..rules).filter(|other| *other != index);
+            // `except_rules` names a rule with or without the suffix.
+            others
+                .filter_map(|other| self.rule_name(other))
+                .any(|other| other == name || name.strip_suffix(suffix) == Some(other))
         };
         let own = self.rule_name(index);
         if let Some(own) = own.filter(|own| own.ends_with(suffix) && !is_taken(own, index)) {

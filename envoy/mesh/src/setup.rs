@@ -92,6 +92,10 @@ pub(crate) fn services_of(release: &Binding) -> impl Iterator<Item = &ServiceRef
         .chain(&release.bound)
 }
 
+pub(crate) fn is_external(service: &Value) -> bool {
+    text(service, "/spec/type") == Some("ExternalName")
+}
+
 pub(crate) fn http_ports(service: &Value) -> Vec<u16> {
     let is_http = |port: &&Value| {
         let named = text(port, "/appProtocol").or_else(|| text(port, "/name")?.split('-').next());

@@ -9,9 +9,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::catalog::SERVICE;
-use crate::manifest::{self, described, is_label, text};
+use crate::manifest::{self, described, is_label};
 use crate::route::{Route, RouteKind, twin_value};
-use crate::setup::{Port, Setup, http_ports};
+use crate::setup::{Port, Setup, http_ports, is_external};
 
 pub(crate) enum Target {
     /// The proxy answers by itself, or the rule is a twin.
@@ -78,7 +78,7 @@ impl Route {
 
     fn default_target(&self) -> Target {
         let ports = http_ports(&self.object);
-        if ports.is_empty() || text(&self.object, "/spec/type") == Some("ExternalName") {
+        if ports.is_empty() || is_external(&self.object) {
             return Target::Left("it has no HTTP port of its own".to_owned());
         }
         Target::Backends(vec![Backend {

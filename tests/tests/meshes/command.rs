@@ -130,3 +130,33 @@ fn subdirectories_are_read_but_not_hidden_ones() -> Result<()> {
     ensure!(files(out.path())?["ombre-proxy.yaml"].contains("replicas: 3"));
     Ok(())
 }
+
+#[test]
+fn same_input_gives_the_same_files_and_removal_spares_other_routes() -> Result<()> {
+    let (dir, out) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let (dir, out) = (dir.path(), out.path());
+    // The unnamed rule has no split, so it becomes an exception.
+    let stable = "- { name: checkout, port: 80 }";
+    let split = format!("{stable}\n        - {{ name: next, port: 80 }}");
+    let route = fs::read_to_string(example(GATEWAY))?.replace(stable, &split);
+    fs::write(dir.join("bank.yaml"), route.replace("shop", "bank"))?;
+    fs::write(dir.join("shop.yaml"), route)?;
+    init(GATEWAY, dir, out, &FILTER)?;
+    let first = files(out)?;
+    ensure!(first["shop.checkout.release.yaml"].contains("except_rules"));
+    init(GATEWAY, dir, out, &FILTER)?;
+    ensure!(files(out)? == first);
+
+    let answer = init(
+        GATEWAY,
+        &out.join("shop.checkout.route.yaml"),
+        out,
+        &["--remove"],
+    )?;
+    let deleted = answer["delete"].to_string();
+    ensure!(
+        deleted.contains("-n shop") && !deleted.contains("bank"),
+        "{deleted}"
+    );
+    Ok(())
+}

@@ -15,10 +15,9 @@ rules:
   - { apiGroups: [""], resources: [services], verbs: [list, watch] }
   {{- if ne .Values.proxy "gateway" }}
   - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch] }
-  - { apiGroups: [gateway.networking.k8s.io], resources: [gateways, httproutes, grpcroutes], verbs: [list, watch] }
+  - { apiGroups: [gateway.networking.k8s.io], resources: [gatewayclasses, gateways, httproutes, grpcroutes], verbs: [list, watch] }
   {{- end }}
   {{- if eq .Values.proxy "envoy-gateway" }}
-  - { apiGroups: [gateway.networking.k8s.io], resources: [gatewayclasses], verbs: [list, watch] }
   - { apiGroups: [gateway.envoyproxy.io], resources: [envoyextensionpolicies, envoyproxies, clienttrafficpolicies], verbs: [list, watch] }
   {{- else if eq .Values.proxy "istio" }}
   - { apiGroups: [networking.istio.io], resources: [virtualservices, destinationrules, gateways, envoyfilters], verbs: [list, watch] }

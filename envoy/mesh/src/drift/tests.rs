@@ -149,6 +149,12 @@ fn drift_is_what_init_would_change() {
             "lateResponseHeaders",
             Some("lets clients select a twin"),
         ),
+        (
+            istio,
+            r#""host":"checkout","#,
+            r#""host":"checkout-candidate","#,
+            Some("does not match"),
+        ),
     ] {
         let before = listed(&cluster(mesh));
         assert!(before.contains(from), "{from}");

@@ -12,7 +12,7 @@ use url::Url;
 
 use crate::catalog::{CLIENT_TRAFFIC, Catalog, EXTENSION, GATEWAY};
 use crate::manifest::{
-    append, described, field, has_labels, identity, items, list_field, new_object, remove_items,
+    append, described, field, identity, is_selected, items, list_field, new_object, remove_items,
     text,
 };
 use crate::outcome::{File, Outcome};
@@ -230,14 +230,7 @@ fn gateway_reach(policy: &Value, gateway: &Gateway, catalog: &Catalog<'_>) -> Op
 
 /// A target that is not `known` is taken to have every label.
 fn reach(policy: &Value, kind: Kind, name: &str, known: Option<&Value>) -> Option<Reach> {
-    let selects = |selector: &&Value| {
-        known.is_none_or(|known| {
-            has_labels(
-                known.pointer("/metadata/labels"),
-                selector.get("matchLabels"),
-            )
-        })
-    };
+    let selects = |selector: &&Value| known.is_none_or(|known| is_selected(known, selector));
     let named = references(policy).filter(|target| text(target, "/name") == Some(name));
     let targets = named.chain(
         items(policy, "/spec/targetSelectors")

@@ -192,6 +192,14 @@ fn every_policy_that_reaches_the_gateway_is_edited() {
             "targetSelectors: [{ kind: Gateway, matchLabels: { tier: b } }]",
             "ombre",
         ),
+        (
+            "targetSelectors: [{ kind: Gateway, matchExpressions: [{ key: tier, operator: In, values: [b] }] }]",
+            "ombre",
+        ),
+        (
+            "targetSelectors: [{ kind: Gateway, matchExpressions: [{ key: tier, operator: NotIn, values: [b] }] }]",
+            "own",
+        ),
         ("targetRefs: [{ kind: Gateway, name: inner }]", "ombre"),
         ("targetRefs: [{ kind: HTTPRoute, name: public }]", "ombre"),
     ] {
@@ -280,4 +288,16 @@ fn refusals_name_the_object_and_the_fix() {
         let error = format!("{:#}", init(&[&input, ROUTE]).err().expect(expected));
         assert!(error.contains(expected), "{expected}: {error}");
     }
+}
+
+#[test]
+fn octal_numbers_and_the_nulls_of_a_patch_keep_their_meaning() {
+    let proxy = object(
+        "EnvoyProxy",
+        "a",
+        "provider: { kubernetes: { envoyDeployment: { patch: { value: { mode: 0440, user: null } } } } }",
+    );
+    let proxies = written(&init(&[&proxy, ROUTE]).unwrap(), "EnvoyProxy");
+    let patch = proxies[0].pointer("/spec/provider/kubernetes/envoyDeployment/patch/value");
+    assert_eq!(patch, Some(&json!({ "mode": 0o440, "user": null })));
 }

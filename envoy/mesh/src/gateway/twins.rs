@@ -99,6 +99,11 @@ pub(crate) fn adopted(route: &Route) -> BTreeSet<String> {
     groups_of(route).into_keys().chain(twinned).collect()
 }
 
+pub(crate) fn is_marked(route: &Route, rule: &str, service: &ServiceRef) -> bool {
+    let group = groups_of(route).remove(rule).unwrap_or_default();
+    group.split(' ').next() == Some(&member(rule, service))
+}
+
 /// The rule that a twin copies, and its cluster.
 fn origin(twin: &Value) -> Option<(&str, &str)> {
     match Vec::from_iter(route::twin_value(twin)?.split('/')).as_slice() {

@@ -452,6 +452,43 @@ fn fallback_follows_the_default_version_there_and_back() {
 }
 
 #[test]
+fn new_default_keeps_the_filters_of_backends_and_a_preview_rule() {
+    let split = "{ backendRefs: [{ name: web, port: 80, weight: 9, filters: [old] }, { name: next, port: 81, filters: [new] }] }";
+    let input = http_route(&format!(
+        "{split}, {{ backendRefs: [{{ name: next, port: 81 }}] }}"
+    ));
+    let promoted =
+        listed(&applied(&input, EG)).replace(r#""default":"stable""#, r#""default":"candidate""#);
+    let route = written(&init(promoted, EG).unwrap(), "HTTPRoute").remove(0);
+    let [rule, _, twin] = items(&route, "/spec/rules") else {
+        panic!("{route}")
+    };
+    assert_eq!(
+        rule["backendRefs"][1],
+        json!({ "name": "next", "port": 81, "weight": 100, "filters": ["new"] })
+    );
+    assert_eq!(twin["backendRefs"][0]["filters"], json!(["old"]));
+}
+
+#[test]
+fn no_proxy_is_selected_by_two_plugins() {
+    let on = |parents: &str| {
+        http_route(&format!("{{ {WEB} }}")).replace("{ name: public, namespace: edge }", parents)
+    };
+    let mut all = applied(&on("{ name: a }\n    - { name: b }"), "istio");
+    all.retain(|object| object["kind"] == "WasmPlugin");
+    assert_eq!(all.len(), 2);
+    let input = format!(
+        "{}\n---\n{}",
+        listed(&all),
+        on("{ name: web, kind: Service }")
+    );
+    let mut all = applied(&input, "istio");
+    all.retain(|object| object["kind"] == "WasmPlugin");
+    assert!(matches!(&all[..], [only] if only["spec"]["selector"].is_null()));
+}
+
+#[test]
 fn twins_of_43b4065_become_what_a_first_run_writes() {
     let istio = include_str!("../../../../tests/meshes/istio-43b4065-twins.yaml");
     let gateway = include_str!("../../../../tests/meshes/envoy-gateway-43b4065-twins.yaml");
@@ -468,6 +505,19 @@ fn twins_of_43b4065_become_what_a_first_run_writes() {
             json!([{ "name": "checkout", "port": 80 }])
         );
         assert_eq!(text(release, "/spec/routes/0/name"), Some("r1"));
+
+        let promoted = twins.replace("default: stable", "default: candidate");
+        for options in ["--remove", "--remove --service checkout"] {
+            let route = written(
+                &init(&promoted, &format!("{mesh} {options}")).unwrap(),
+                kind,
+            )[0]
+            .to_string();
+            assert!(
+                route.contains("checkout-candidate") && !route.contains("ombre"),
+                "{route}"
+            );
+        }
     }
 }
 
@@ -545,6 +595,13 @@ fn rules_that_are_left_have_a_place_and_a_fix() {
             of_istio(&to("host: a.other.svc.cluster.local"), ""),
             "is not a Service in the namespace `shop`",
         ),
+        (
+            of_istio(
+                &to("host: a"),
+                &service("a", "{ port: 1 }").replace("ports", "type: ExternalName, ports"),
+            ),
+            "ExternalName",
+        ),
         (of_istio("delegate: { name: a }", ""), "it delegates"),
         (of_istio(edits, ""), "move these edits to the rule"),
         (
@@ -586,6 +643,11 @@ fn refusals_have_a_place_and_a_fix() {
     let headers =
         Vec::from_iter((0..16).map(|at| format!("{{ name: h{at}, value: a }}"))).join(", ");
     let waypoint = "---\n{ apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: { name: public }, spec: { gatewayClassName: istio-waypoint } }";
+    let class = "---\n{ apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, metadata: { name: cloud }, spec: { controllerName: example.com/gateway } }";
+    let foreign = format!(
+        "{GATEWAY}{}\n{class}",
+        waypoint.replace("istio-waypoint", "cloud")
+    );
     let ambient = service("web", "{ port: 80 }").replace(
         "name: web",
         "name: web, labels: { istio.io/use-waypoint: a }",
@@ -660,6 +722,16 @@ fn refusals_have_a_place_and_a_fix() {
             "istio",
             "a waypoint serves it",
         ),
+        (
+            edit(
+                "name: public,",
+                "kind: ListenerSet, name: a }\n    - { name: public,",
+            ),
+            EG,
+            "ListenerSets",
+        ),
+        (foreign.clone(), EG, "another controller"),
+        (foreign, "istio", "another controller"),
         (ambient, "istio", "a waypoint serves it"),
         (
             ISTIO.replace("  hosts: [shop.example.com]\n", ""),

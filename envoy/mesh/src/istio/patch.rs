@@ -11,18 +11,19 @@ use serde_json::{Value, json};
 use super::plugin::{controller_of, covering, namespace_of, secret_of};
 use super::specifier::SpecifierKind;
 use super::{Scope, references};
-use crate::catalog::{ENVOY_FILTER, VIRTUAL_SERVICE};
+use crate::catalog::{ENVOY_FILTER, SERVICE, VIRTUAL_SERVICE};
 use crate::claim::{Claim, Leg};
 use crate::manifest::{described, identity, items, list_field, new_object, text};
 use crate::outcome::{File, Outcome};
 use crate::route::{DEFAULT_RULE, Route, RouteKind};
-use crate::setup::{NAME, Setup};
+use crate::setup::{NAME, Setup, is_external};
 
 const SIDECAR: &str = "SIDECAR_OUTBOUND";
 const GATEWAY: &str = "GATEWAY";
 const PATCHES: &str = "/spec/configPatches";
 const RULE: &str = "/match/routeConfiguration/vhost/route/name";
 const SPECIFIER: &str = "/patch/value/route/inline_cluster_specifier_plugin/extension";
+const REPLACES: &str = "/patch/value/metadata/filter_metadata/ombre/replaces";
 const LONGEST_NAME: usize = 253;
 
 /// The plugin for each namespace and context in which a route needs patches.
@@ -69,6 +70,18 @@ impl Filters {
             objects,
             is_touched: false,
         }
+    }
+
+    /// Whether a rule was patched while it led to this cluster.
+    pub(crate) fn has(&self, rule: &str, cluster: &str) -> bool {
+        let mut patches = self
+            .objects
+            .values()
+            .flat_map(|filter| items(filter, PATCHES));
+        patches.any(|patch| {
+            text(patch, REPLACES) == Some(cluster)
+                && text(patch, RULE).is_some_and(|name| name.starts_with(rule))
+        })
     }
 
     /// Removes the patches of the services that `is_removed` accepts.
@@ -137,6 +150,15 @@ impl Filters {
         self.remove(|own| own == service);
         self.is_touched |= !claims.is_empty();
         for claim in claims {
+            let mut versions = release.versions.iter().filter_map(|(_, version)| {
+                setup.catalog.find(SERVICE, &route.namespace, &version.name)
+            });
+            if let Some(alias) = versions.find(|service| is_external(service)) {
+                bail!(
+                    "{} is an ExternalName, for which Istio has no cluster: give the version another Service",
+                    described(alias)
+                );
+            }
             let legs = claim.legs();
             let mut tables = Vec::new();
             for name in name_routes(route, claim.index, setup)? {
@@ -297,7 +319,7 @@ fn action(
     });
     json!({
         "route": { "inline_cluster_specifier_plugin": kind.plugin(&format!("{NAME}/{service}"), keys.collect(), &fallback) },
-        "metadata": { "filter_metadata": { NAME: { "cluster": mark } } },
+        "metadata": { "filter_metadata": { NAME: { "cluster": mark, "replaces": cluster(&leg.mark) } } },
         "request_headers_to_remove": [ROUTE_HEADER],
     })
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::Scope;
 use crate::args::MeshArgs;
 use crate::catalog::WASM_PLUGIN;
-use crate::manifest::{described, field, has_labels, identity, items, new_object, remove, text};
+use crate::manifest::{field, has_labels, identity, items, new_object, remove, text};
 use crate::outcome::{File, Outcome};
 use crate::setup::{DELIVERY_PORT, NAME, TOKEN_VARIABLE};
 
@@ -47,18 +47,11 @@ pub(crate) fn cover(
             ),
         ),
     };
-    // A plugin for a whole namespace also selects its gateways, which must not run the filter twice.
-    let mut own = plugins
-        .iter_mut()
-        .filter(|plugin| namespace_of(plugin) == namespace);
-    if let Some(plugin) = own.next().filter(|_| labels.is_none()) {
-        let original = plugin.clone();
-        remove(plugin, "/spec", "selector");
+    if widen(plugins, namespace, labels.as_ref(), outcome) {
         outcome.note(format!(
-            "{} now selects all proxies of its namespace",
-            described(plugin)
+            "the plugin in `{namespace}` now also selects {}",
+            scope.described()
         ));
-        outcome.write(File::Plugin, Some(&original), plugin.clone());
         return Ok(());
     }
     let is_free = |name: &String| {
@@ -79,12 +72,7 @@ pub(crate) fn cover(
         Some(model) => model.clone(),
         None => new_spec(secret, args)?,
     };
-    ["selector", "targetRef", "targetRefs"]
-        .into_iter()
-        .for_each(|name| remove(spec, "", name));
-    if let Some(labels) = labels {
-        *field(spec, &["selector", "matchLabels"]).context("spec: write a map")? = labels;
-    }
+    select(&mut plugin, labels.as_ref());
     outcome.note(match scope {
             Scope::Sidecars(_) => format!("the plugin selects {}: for clients in another namespace, copy it and the EnvoyFilters there", scope.described()),
             Scope::Selected(None) => "the plugin selects the pods with `istio: ingressgateway`: for others, add their Gateway to the input".to_owned(),
@@ -93,6 +81,39 @@ pub(crate) fn cover(
     outcome.write(File::Plugin, None, plugin.clone());
     plugins.push(plugin);
     Ok(())
+}
+
+/// No proxy may run the filter twice. So one of the plugins that select a part of these pods takes all, and the others go.
+fn widen(
+    plugins: &mut Vec<Value>,
+    namespace: &str,
+    labels: Option<&Value>,
+    outcome: &mut Outcome,
+) -> bool {
+    let is_narrower = |plugin: &mut Value| {
+        namespace_of(plugin) == namespace && has_labels(plugin.pointer(SELECTOR), labels)
+    };
+    let narrower = Vec::from_iter(plugins.extract_if(.., is_narrower));
+    let Some((original, others)) = narrower.split_first() else {
+        return false;
+    };
+    let mut plugin = original.clone();
+    select(&mut plugin, labels);
+    outcome.write(File::Plugin, Some(original), plugin.clone());
+    outcome.deleted.extend_from_slice(others);
+    plugins.push(plugin);
+    true
+}
+
+fn select(plugin: &mut Value, labels: Option<&Value>) {
+    for name in ["selector", "targetRef", "targetRefs"] {
+        remove(plugin, "/spec", name);
+    }
+    if let Some(labels) = labels
+        && let Some(selector) = field(plugin, &["spec", "selector"])
+    {
+        *selector = json!({ "matchLabels": labels });
+    }
 }
 
 pub(crate) fn is_ombre(plugin: &Value) -> bool {

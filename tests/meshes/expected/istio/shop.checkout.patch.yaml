@@ -25,6 +25,7 @@ spec:
           filter_metadata:
             ombre:
               cluster: outbound|80||checkout.shop.svc.cluster.local
+              replaces: outbound|80||checkout.shop.svc.cluster.local
         request_headers_to_remove:
         - x-ombre-route
         route:
@@ -77,6 +78,7 @@ spec:
           filter_metadata:
             ombre:
               cluster: outbound|80||checkout.shop.svc.cluster.local
+              replaces: outbound|80||checkout.shop.svc.cluster.local
         request_headers_to_remove:
         - x-ombre-route
         route:
@@ -129,6 +131,7 @@ spec:
           filter_metadata:
             ombre:
               cluster: outbound|80||checkout.shop.svc.cluster.local
+              replaces: outbound|80||checkout.shop.svc.cluster.local
         request_headers_to_remove:
         - x-ombre-route
         route:
@@ -164,6 +167,7 @@ spec:
           filter_metadata:
             ombre:
               cluster: outbound|80||checkout.shop.svc.cluster.local
+              replaces: outbound|80||checkout.shop.svc.cluster.local
         request_headers_to_remove:
         - x-ombre-route
         route:
