@@ -15,7 +15,7 @@ use ombre_mesh::drift::{MeshCheck, MeshFinding};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::envoys::Envoys;
 use crate::policies::hosts::MeshState;
@@ -69,9 +69,10 @@ impl Inspector {
         self.state.lock().objects = Some(objects);
         let inspecting = async {
             loop {
-                sleep(INTERVAL).await;
-                let inspector = Arc::clone(&self);
+                let (inspector, begun) = (Arc::clone(&self), Instant::now());
                 let _ = spawn_blocking(move || inspector.inspect(None)).await;
+                // In a large cluster some pod always changes. This keeps inspections to a fifth of a core.
+                sleep(INTERVAL.max(4 * begun.elapsed())).await;
             }
         };
         let kinds = self.mesh.kinds();

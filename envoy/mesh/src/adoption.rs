@@ -17,7 +17,7 @@ use crate::istio::patch::{self, Filters};
 use crate::manifest::{described, items, text};
 use crate::outcome::{File, Outcome};
 use crate::route::{Route, RouteKind};
-use crate::setup::{Port, Setup};
+use crate::setup::{Port, Setup, services_of};
 use crate::target::{Backend, Target};
 
 /// Where each rule of a route leads, as far as this mesh lets it follow the filter.
@@ -142,6 +142,26 @@ pub(crate) fn default_routes(
     let services = services.map(|service| Route::new(RouteKind::Service, service));
     services
         .filter(|service| (is_patched(service) || is_wanted(service)) && is_in_effect(service))
+        .collect()
+}
+
+/// The bound Releases that may claim a rule of a route, or have left something in it.
+pub(crate) fn concerned<'s>(route: &Route, setup: &'s Setup<'_>) -> Vec<&'s Binding> {
+    let text = route.object.to_string();
+    let names =
+        BTreeSet::from_iter(text.split(|sign: char| !sign.is_ascii_alphanumeric() && sign != '-'));
+    let filters = setup
+        .catalog
+        .named(ENVOY_FILTER, &patch::filter_name(route));
+    let patched = BTreeSet::from_iter(filters.into_iter().flat_map(patch::services));
+    let is_concerned = |release: &&Binding| {
+        services_of(release).any(|service| names.contains(service.name.as_str()))
+            || patched.contains(release.key.service().as_str())
+    };
+    let releases = setup.releases_in(&route.namespace);
+    releases
+        .filter(|release| !release.bound.is_empty())
+        .filter(is_concerned)
         .collect()
 }
 

@@ -23,8 +23,11 @@ pub(crate) fn lack(namespace: &str, service: &ServiceRef, setup: &Setup<'_>) -> 
     {
         return Some(format!("the Service `{name}` has no port {port}: add it"));
     }
-    let is_own =
-        |slice: &&Value| text(slice, "/metadata/labels/kubernetes.io~1service-name") == Some(name);
+    let is_own = |slice: &&Value| {
+        slice
+            .pointer("/metadata/labels/kubernetes.io~1service-name")
+            .is_some_and(|own| own == name)
+    };
     let slices = catalog.within(ENDPOINT_SLICE, namespace);
     let mut ready = slices
         .into_iter()

@@ -80,10 +80,7 @@ impl Run<'_> {
         let plugins = plugins::provide(&claimed, &blueprint, &setup, &mut outcome)?;
         for route in &routes {
             let mut adoption = Adoption::new(route.clone(), &plugins, &setup);
-            for release in setup
-                .releases_in(&route.namespace)
-                .filter(|release| !release.bound.is_empty())
-            {
+            for release in adoption::concerned(route, &setup) {
                 adoption.follow(release, &mut outcome)?;
             }
             adoption.finish(&mut outcome);
@@ -335,16 +332,7 @@ impl Run<'_> {
     }
 
     fn delete_orphans(&self, routes: &[Route], setup: &Setup<'_>, outcome: &mut Outcome) {
-        let is_known = |service: &str| {
-            setup
-                .releases
-                .iter()
-                .any(|release| release.key.service() == service)
-        };
-        for filter in patch::orphans(routes, setup)
-            .into_iter()
-            .filter(|filter| patch::services(filter).any(is_known))
-        {
+        for filter in patch::orphans(routes, setup) {
             outcome.note(format!(
                 "the input lacks the route of {}: keep it if the cluster has that route",
                 described(filter)

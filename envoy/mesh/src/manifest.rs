@@ -20,7 +20,9 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 pub(crate) fn objects(bytes: &[u8]) -> anyhow::Result<Vec<Value>> {
     let source = ombre_language::text::decode(bytes)?;
     // kubectl reads `0440` as octal.
-    let options = serde_saphyr::options! { legacy_octal_numbers: true };
+    let options = serde_saphyr::options! { legacy_octal_numbers: true,
+    // The defaults are too small for the objects of a cluster. The size of a file is limited.
+    budget: serde_saphyr::budget! { max_documents: 1 << 16, max_nodes: 1 << 22, max_events: 1 << 23 } };
     // Without the lines around the error, which may have secrets.
     let documents: Vec<Value> = serde_saphyr::from_multiple_with_options(&source, options)
         .map_err(|error| anyhow!("{}", error.without_snippet()))?;
@@ -128,12 +130,23 @@ pub(crate) fn to_yaml(objects: &[Value]) -> anyhow::Result<String> {
 }
 
 pub(crate) fn text<'v>(value: &'v Value, pointer: &str) -> Option<&'v str> {
-    value.pointer(pointer)?.as_str()
+    at(value, pointer)?.as_str()
+}
+
+/// [`Value::pointer`] without escapes, for which that allocates twice at every step.
+fn at<'v>(value: &'v Value, pointer: &str) -> Option<&'v Value> {
+    pointer
+        .split('/')
+        .skip(1)
+        .try_fold(value, |value, step| match value {
+            Value::Array(items) => items.get(step.parse::<usize>().ok()?),
+            _ => value.get(step),
+        })
 }
 
 /// The items of a list, which may be missing.
 pub(crate) fn items<'v>(value: &'v Value, pointer: &str) -> &'v [Value] {
-    let items = value.pointer(pointer).and_then(Value::as_array);
+    let items = at(value, pointer).and_then(Value::as_array);
     items.map_or(&[], Vec::as_slice)
 }
 

@@ -95,7 +95,7 @@ impl Outcome {
             return;
         }
         self.changes
-            .retain(|change| identity(&change.object) != identity(&object));
+            .retain(|change| change.file != file || identity(&change.object) != identity(&object));
         self.changes.push(Change {
             file,
             object,

@@ -1,6 +1,6 @@
 //! Runs `init` on the routes of one namespace, and turns what it would change into a fault with its fix.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use ombre_kubernetes::binding::Binding;
@@ -24,7 +24,8 @@ use crate::{endpoints, gateway};
 /// The routes of a namespace, and the plugins.
 pub(super) struct Survey<'a> {
     setup: Setup<'a>,
-    routes: Vec<Route>,
+    /// By the Release that they concern.
+    routes: BTreeMap<Key, Vec<Route>>,
     plugins: &'a [Value],
     orphans: Vec<&'a Value>,
 }
@@ -45,10 +46,19 @@ impl<'a> Survey<'a> {
         routes.retain(|route| route.targets(&setup).is_ok());
         let defaults = adoption::default_routes(namespace, &routes, &setup, |_| false);
         routes.extend(defaults);
+        let mut by_release = BTreeMap::<_, Vec<_>>::new();
+        for route in &routes {
+            for release in adoption::concerned(route, &setup) {
+                by_release
+                    .entry(release.key.clone())
+                    .or_default()
+                    .push(route.clone());
+            }
+        }
         Self {
             orphans: patch::orphans(&routes, &setup),
             setup,
-            routes,
+            routes: by_release,
             plugins,
         }
     }
@@ -105,7 +115,7 @@ impl<'a> Survey<'a> {
     /// Fails with the first thing that `init` would change for a Release.
     fn compare(&self, release: &Binding, needs: &mut Needs) -> anyhow::Result<()> {
         let (mut outcome, catalog) = (Outcome::default(), self.setup.catalog);
-        for route in &self.routes {
+        for route in self.routes.get(&release.key).into_iter().flatten() {
             let mut adoption = Adoption::new(route.clone(), self.plugins, &self.setup);
             let services = adoption.follow(release, &mut outcome)?;
             adoption.finish(&mut outcome);

@@ -6,29 +6,17 @@ use anyhow::{Context, bail, ensure};
 use ombre_envoy::CONTROLLER;
 use serde_json::{Value, json};
 
+use super::bootstrap::{self, Delivery, add_cluster, clusters_of, controller};
 use super::filter_order;
 use super::policies::Gateway;
 use crate::catalog::{Catalog, ENVOY_PROXY, GATEWAY, GATEWAY_CLASS};
-use crate::manifest::{
-    described, field, items, list_field, new_object, remove, remove_items, text, to_yaml,
-};
+use crate::manifest::{described, field, list_field, new_object, remove, remove_items, text};
 use crate::outcome::{File, Outcome};
 use crate::setup::{NAME, TOKEN_SECRET, TOKEN_VARIABLE};
 
 const PARAMETERS: [&str; 3] = ["spec", "infrastructure", "parametersRef"];
 /// The fields that a Gateway's EnvoyProxy replaces, although it merges with that of its class.
 const REPLACED: [&str; 2] = ["bootstrap", "filterOrder"];
-const CLUSTERS: &str = "/static_resources/clusters";
-
-/// Where proxies reach the controller.
-pub(crate) struct Delivery<'a> {
-    /// The name of its Service, with and without the cluster's domain.
-    pub(crate) host: String,
-    pub(crate) service: String,
-    pub(crate) port: u16,
-    /// The certificates that TLS trusts, as PEM.
-    pub(crate) authority: Option<&'a str>,
-}
 
 /// The EnvoyProxies of a Gateway, as far as the input has them.
 #[derive(Clone, Copy, Default)]
@@ -168,28 +156,7 @@ pub(crate) fn remove_proxies(catalog: &Catalog<'_>, outcome: &mut Outcome) -> an
 
 /// Undoes [`extend`].
 fn shrink(proxy: &mut Value) -> anyhow::Result<()> {
-    let is_controller = |cluster: &Value| text(cluster, "/name") == Some(CONTROLLER);
-    if let Some(bootstrap) = proxy.pointer_mut("/spec/bootstrap") {
-        remove_items(bootstrap, &["jsonPatches"], &|patch| {
-            patch.get("value").is_some_and(is_controller)
-        });
-        let mut value = parsed(bootstrap)?;
-        remove_items(
-            &mut value,
-            &["static_resources", "clusters"],
-            &is_controller,
-        );
-        match bootstrap.get_mut("value") {
-            Some(text) if value != json!({}) => *text = to_yaml(&[value])?.into(),
-            _ => remove(bootstrap, "", "value"),
-        }
-        if bootstrap
-            .as_object()
-            .is_some_and(|fields| fields.keys().all(|name| name == "type"))
-        {
-            remove(proxy, "/spec", "bootstrap");
-        }
-    }
+    bootstrap::remove_controller(proxy)?;
     for workload in ["envoyDeployment", "envoyDaemonSet"] {
         let path = [
             "spec",
@@ -318,83 +285,4 @@ fn add_token(proxy: &mut Value) -> Option<()> {
         variables.push(json!({ "name": TOKEN_VARIABLE, "valueFrom": token }));
     }
     Some(())
-}
-
-/// The static clusters that a `bootstrap` adds, by its text or by its patches.
-pub(super) fn clusters_of(bootstrap: &Value) -> anyhow::Result<Vec<Value>> {
-    let patches = items(bootstrap, "/jsonPatches").iter();
-    let patches =
-        patches.filter(|patch| text(patch, "/path").is_some_and(|path| path.starts_with(CLUSTERS)));
-    let patched = patches.filter_map(|patch| patch.get("value"));
-    Ok(items(&parsed(bootstrap)?, CLUSTERS)
-        .iter()
-        .chain(patched)
-        .cloned()
-        .collect())
-}
-
-fn parsed(bootstrap: &Value) -> anyhow::Result<Value> {
-    let parse = |value| {
-        serde_saphyr::from_str(value)
-            .map_err(|error: serde_saphyr::Error| error.without_snippet().to_string())
-    };
-    match text(bootstrap, "/value").map(parse) {
-        Some(Err(error)) => bail!("spec.bootstrap.value: {error}"),
-        Some(Ok(value)) => Ok(value),
-        None => Ok(Value::Null),
-    }
-}
-
-fn add_cluster(bootstrap: &mut Value, cluster: Value) -> anyhow::Result<()> {
-    if clusters_of(bootstrap)?
-        .iter()
-        .any(|known| known.get("name") == cluster.get("name"))
-    {
-        return Ok(());
-    }
-    if text(bootstrap, "/type") == Some("JSONPatch") {
-        let patches = list_field(bootstrap, &["jsonPatches"])
-            .context("spec.bootstrap.jsonPatches: write a list")?;
-        patches.push(json!({ "op": "add", "path": format!("{CLUSTERS}/-"), "value": cluster }));
-        return Ok(());
-    }
-    let mut value = parsed(bootstrap)?;
-    let clusters = list_field(&mut value, &["static_resources", "clusters"]);
-    clusters
-        .context("spec.bootstrap.value: write an Envoy bootstrap")?
-        .push(cluster);
-    *field(bootstrap, &["value"]).context("spec.bootstrap: write a map")? =
-        to_yaml(&[value])?.into();
-    Ok(())
-}
-
-fn controller(delivery: &Delivery<'_>) -> Value {
-    let Delivery {
-        host,
-        service,
-        port,
-        authority,
-    } = delivery;
-    let endpoint = json!({ "endpoint": { "address": { "socket_address": { "address": host, "port_value": port } } } });
-    let mut cluster = json!({
-        "name": CONTROLLER,
-        "type": "STRICT_DNS",
-        "connect_timeout": "1s",
-        "upstream_connection_options": { "tcp_keepalive": { "keepalive_probes": 3, "keepalive_time": 10, "keepalive_interval": 5 } },
-        "load_assignment": { "cluster_name": CONTROLLER, "endpoints": [{ "lb_endpoints": [endpoint] }] },
-    });
-    if let Some(pem) = authority
-        && let Some(socket) = field(&mut cluster, &["transport_socket"])
-    {
-        let names =
-            [service, host].map(|it| json!({ "san_type": "DNS", "matcher": { "exact": it } }));
-        *socket = json!({ "name": "envoy.transport_sockets.tls", "typed_config": {
-            "@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",
-            "sni": service,
-            "common_tls_context": {
-                "validation_context": { "trusted_ca": { "inline_string": pem }, "match_typed_subject_alt_names": names },
-            },
-        } });
-    }
-    cluster
 }

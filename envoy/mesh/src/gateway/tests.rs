@@ -33,7 +33,7 @@ fn object(kind: &str, name: &str, spec: &str) -> String {
 /// The names of the clusters that an EnvoyProxy adds.
 fn clusters(proxy: &Value) -> String {
     names(
-        &super::proxy::clusters_of(&proxy["spec"]["bootstrap"]).unwrap(),
+        &super::bootstrap::clusters_of(&proxy["spec"]["bootstrap"]).unwrap(),
         "/name",
     )
 }

@@ -13,7 +13,7 @@ use super::specifier::SpecifierKind;
 use super::{Scope, references};
 use crate::catalog::{ENVOY_FILTER, SERVICE, VIRTUAL_SERVICE};
 use crate::claim::{Claim, Leg};
-use crate::manifest::{described, identity, items, list_field, new_object, text};
+use crate::manifest::{described, items, list_field, new_object, text};
 use crate::outcome::{File, Outcome};
 use crate::route::{DEFAULT_RULE, Route, RouteKind};
 use crate::setup::{NAME, Setup, is_external};
@@ -355,12 +355,23 @@ fn collect_clusters<'v>(value: &'v Value, clusters: &mut BTreeSet<&'v str>) {
     }
 }
 
-/// The EnvoyFilters of `init` whose route is not among these.
+/// The EnvoyFilters with a patch of a known Release, whose route is not among these.
 pub(crate) fn orphans<'a>(routes: &[Route], setup: &Setup<'a>) -> Vec<&'a Value> {
     let names = BTreeSet::from_iter(routes.iter().map(filter_name));
+    let known = BTreeSet::from_iter(setup.releases.iter().map(|release| release.key.service()));
+    let namespaces = BTreeSet::from_iter(
+        setup
+            .releases
+            .iter()
+            .map(|release| release.key.namespace.as_str()),
+    );
     let is_orphan = |filter: &&Value| {
-        services(filter).next().is_some()
-            && !matches!(identity(filter), [.., name] if names.contains(name))
+        let name = text(filter, "/metadata/name").unwrap_or_default();
+        let is_near = name
+            .split('.')
+            .nth(1)
+            .is_some_and(|namespace| namespaces.contains(namespace));
+        is_near && !names.contains(name) && services(filter).any(|service| known.contains(service))
     };
     setup.catalog.all(ENVOY_FILTER).filter(is_orphan).collect()
 }
