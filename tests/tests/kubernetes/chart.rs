@@ -122,9 +122,24 @@ async fn pods_and_roles_have_the_least_rights() -> Result<()> {
         ("subjectaccessreviews", "create"),
     ];
     has_rights(&cluster, &controller, &rights).await?;
-    let mesh = json!({ "tls": { "insecure": true }, "proxy": "istio" });
-    installation.upgrade(&cluster, &mesh).await?;
-    has_rights(&cluster, &controller, &rights[1..]).await
+    // In a mesh it reads more, and writes nothing more.
+    for (proxy, own) in [
+        (
+            "istio",
+            "virtualservices destinationrules envoyfilters wasmplugins pods",
+        ),
+        (
+            "envoy-gateway",
+            "envoyextensionpolicies envoyproxies clienttrafficpolicies",
+        ),
+    ] {
+        let mesh = json!({ "tls": { "insecure": true }, "proxy": proxy });
+        installation.upgrade(&cluster, &mesh).await?;
+        let kinds = format!("endpointslices gatewayclasses gateways httproutes grpcroutes {own}");
+        let read = kinds.split(' ').map(|kind| (kind, "list watch"));
+        has_rights(&cluster, &controller, &Vec::from_iter(read.chain(rights))).await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]

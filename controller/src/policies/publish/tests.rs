@@ -1,6 +1,7 @@
 use super::*;
 use std::time::{Duration, Instant};
 
+use ombre_kubernetes::status::{Fault, FaultKind};
 use ombre_language::decisions::ServiceDecisions;
 use ombre_language::problem::Problem;
 use ombre_plan::document::{Kind, open};
@@ -8,6 +9,7 @@ use ombre_plan::share::Share;
 use proptest::prelude::*;
 use serde_json::json;
 
+use crate::policies::hosts::MeshState;
 use crate::policies::hosts::tests::reporting;
 use crate::store::{HistoryQuery, Store};
 use crate::testing::policies::{USERS, compiled_of, publish, released, served, start, text};
@@ -54,6 +56,26 @@ fn revisions_rise_and_decisions_follow_the_policy() {
         let sealed = bytes(&publisher, Kind::Decisions);
         assert_eq!(open(&sealed).unwrap().policy_revision, policy);
         last = decisions;
+    }
+}
+
+#[test]
+fn drift_and_missing_endpoints_hold_a_new_candidate() {
+    let drift = Fault {
+        kind: FaultKind::Drifted,
+        message: String::new(),
+    };
+    for (fault, is_ready, expected) in [(None, true, 10), (None, false, 0), (Some(drift), true, 0)]
+    {
+        let dir = tempfile::tempdir().unwrap();
+        let (_, publisher, _) = start(dir.path());
+        let mesh = MeshState {
+            faults: [("shop".to_owned(), fault)].into(),
+            endpoints: [("canary".to_owned(), is_ready)].into(),
+        };
+        publisher.know_hosts(|hosts| hosts.mesh = Arc::new(mesh));
+        publish(&publisher, &text("canary"));
+        assert_eq!(shop(&publisher).share, Some(Share::whole_percent(expected)));
     }
 }
 
