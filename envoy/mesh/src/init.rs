@@ -91,10 +91,12 @@ impl Run<'_> {
         outcome
             .changes
             .retain(|change| !input.given.contains(&change.object));
-        // A new Release must be there when its rule loses its weights. A converted one must wait for its rules.
+        // A new Release must be there when its rule loses its weights. In Istio a converted one waits for its rules. Envoy
+        // Gateway drops the clusters of old twins before their routes, so there the Release must leave them first.
+        let is_release_last = is_converted && self.mesh == Mesh::Istio;
         outcome.changes.sort_by_key(|change| {
             (
-                is_converted && matches!(change.file, File::Release(_)),
+                is_release_last && matches!(change.file, File::Release(_)),
                 change.file.clone(),
             )
         });

@@ -499,7 +499,9 @@ fn twins_of_43b4065_become_what_a_first_run_writes() {
         let converted = init(twins, mesh).unwrap();
         let first = init(original, &format!("{mesh} --service checkout")).unwrap();
         assert_eq!(written(&converted, kind), written(&first, kind));
-        let release = &converted.changes.last().unwrap().object;
+        let last = &converted.changes.last().unwrap().object["kind"];
+        assert_eq!(last, if mesh == EG { kind } else { "Release" });
+        let release = &written(&converted, "Release")[0];
         assert_eq!(
             release["spec"]["bind"],
             json!([{ "name": "checkout", "port": 80 }])

@@ -404,10 +404,18 @@ async fn twins_of_43b4065_work_and_are_converted(mesh: &'static str) -> Result<(
     platform.set_weight(SERVICE, 50).await?;
     let users = platform.splits(&cart, [STABLE, CANDIDATE]).await?;
 
-    let load = platform.steady_load(&all_requests(mesh)[..3]).await?;
+    // In Envoy Gateway the candidate's users get the stable version between the two steps.
+    let load = match mesh {
+        ISTIO => platform.steady_load(&all_requests(mesh)[..3]).await?,
+        _ => many_users(&platform)?,
+    };
     let answer = platform.init_live("converted", &[]).await?;
     for file in texts(&answer["written"]) {
         platform.cluster.apply(file.as_ref()).await?;
+        if file == answer["release"] && mesh != ISTIO {
+            platform.condition(SERVICE, "Routed", "Drifted").await?;
+            platform.splits(&cart, [STABLE]).await?;
+        }
         if file == answer["route"] {
             eventually(LONG, "the proxy has the route", async || {
                 let routes = recording::dump(ADMIN).await?["routes"].to_string();

@@ -123,6 +123,7 @@ spec:
                 == Some("yes")
         );
 
+        platform.condition(SERVICE, "Routed", "Routed").await?;
         let patch = json!({ "spec": { "filterOrder": null } });
         platform
             .kubectl(&format!(
