@@ -185,10 +185,29 @@ async fn rule_that_misses_the_candidate_fails_back(mesh: &'static str) -> Result
 }
 
 #[tokio::test]
-async fn gateway_counts_missing_endpoints() -> Result<()> {
+async fn gateway_counts_missing_endpoints_and_no_denials() -> Result<()> {
     let mut setup = judged(GATEWAY)?;
     setup.services.retain(|it| *it != CANDIDATE);
+    // Without ombre's `filterOrder`, RBAC follows the filter.
+    let policy = json!({ "permissions": [{ "header": { "name": "x-deny", "present_match": true } }], "principals": [{ "any": true }] });
+    let rbac = json!({ "name": "rbac", "typed_config": {
+        "@type": "type.googleapis.com/envoy.extensions.filters.http.rbac.v3.RBAC",
+        "rules": { "action": "DENY", "policies": { "denied": policy } },
+    } });
+    recording::walk(&mut setup.recording.0["listeners"], &mut |fields| {
+        if let Some(Value::Array(filters)) = fields.get_mut("http_filters") {
+            filters.insert(filters.len() - 1, rbac.clone());
+        }
+    });
     let world = setup.start().await?;
+    let mut denied = Vec::new();
+    for user in 0..USERS {
+        let ask = Ask::get("/cart")
+            .header("x-deny", "1")
+            .header("x-user-id", user.to_string());
+        denied.push(world.ask(&ask).await?.status);
+    }
+    ensure!(denied == [403; USERS], "{denied:?}");
     let _load = world.load(&pages())?;
     world
         .release("it fails back", |it| it["phase"] == "failed_back")

@@ -221,6 +221,12 @@ fn objects_of_a_release_are_repaired_and_keep_their_secret() {
         "shared",
         "bootstrap: { type: Merge, value: '{ static_resources: { clusters: [{ name: a }] } }' }",
     );
+    let same_url = "envoy-gateway --filter-url http://127.0.0.1:8700/ombre.wasm";
+    let repair = testing::init(format!("{RELEASED}\n---\n{class}"), same_url).unwrap();
+    let files = Vec::from_iter(repair.changes.iter().map(|change| change.file.name()));
+    assert_eq!(files, ["ombre-proxy.yaml", "ombre-client-traffic.yaml"]);
+
+    // Another URL changes the plugin too.
     let plugin = init(&[RELEASED, &class]).unwrap();
     let files = Vec::from_iter(plugin.changes.iter().map(|change| change.file.name()));
     assert_eq!(

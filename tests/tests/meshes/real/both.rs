@@ -405,10 +405,10 @@ async fn twins_of_43b4065_work_and_are_converted(mesh: &'static str) -> Result<(
     let users = platform.splits(&cart, [STABLE, CANDIDATE]).await?;
 
     // In Envoy Gateway the candidate's users get the stable version between the two steps.
-    let load = match mesh {
-        ISTIO => platform.steady_load(&all_requests(mesh)[..3]).await?,
-        _ => many_users(&platform)?,
-    };
+    let moving = (mesh != ISTIO).then_some(CANDIDATE);
+    let load = platform
+        .steady_load_except(&all_requests(mesh)[..3], moving)
+        .await?;
     let answer = platform.init_live("converted", &[]).await?;
     for file in texts(&answer["written"]) {
         platform.cluster.apply(file.as_ref()).await?;

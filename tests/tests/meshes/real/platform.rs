@@ -339,13 +339,22 @@ impl Platform {
 
     /// Each user sends each request again and again, and must get the pod that answers it now.
     pub(super) async fn steady_load(&self, requests: &[Ask]) -> Result<Load> {
+        self.steady_load_except(requests, None).await
+    }
+
+    /// The same, but any pod may answer the users of the pod `moving`.
+    pub(super) async fn steady_load_except(
+        &self,
+        requests: &[Ask],
+        moving: Option<&str>,
+    ) -> Result<Load> {
         let mut shots = Vec::new();
         for request in requests {
             for (user, pod) in self.served(request).await?.iter().enumerate() {
                 shots.push(Shot::new(
                     "user",
                     request.clone().header("x-user-id", user.to_string()),
-                    Some(pod),
+                    Some(pod.as_str()).filter(|pod| Some(*pod) != moving),
                 ));
             }
         }
