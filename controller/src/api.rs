@@ -4,6 +4,7 @@ mod attention;
 pub mod audit;
 mod auth;
 pub mod body;
+mod builds;
 mod command_preview;
 pub mod commands;
 mod console;

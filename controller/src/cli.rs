@@ -7,6 +7,7 @@ pub mod assign;
 pub mod audit;
 pub mod backup;
 pub mod bootstrap;
+mod build_outcome;
 pub mod commands;
 pub mod completions;
 pub mod console;
@@ -20,14 +21,17 @@ pub mod explain;
 pub mod fallbacks;
 pub mod guardrail_args;
 mod help;
+mod hints;
 pub mod history;
 pub mod init;
 pub mod migrate;
 pub mod output;
 pub mod overrides;
 pub mod plan;
+mod polling;
 pub mod record;
 pub mod recover;
+pub mod release;
 pub mod run;
 pub mod schema;
 pub mod serve;
@@ -59,6 +63,7 @@ const EMERGENCY: &str = "In an emergency:
   ombre status                                      show what needs attention, and how to fix it
   ombre rollback SERVICE --reason WHY               take all traffic away from the candidate
   ombre rollback '*' --reason WHY                   do the same for every service
+  ombre release SERVICE --undo                      return to the previous stable build
   ombre override send SERVICE v2 --to v1 --reason WHY
                                                     send any version's requests to another version
   ombre route off ROUTE --for 1h --reason WHY       answer a route with 404
@@ -88,7 +93,7 @@ pub fn main() -> Ended {
     let matches = without_empty_variables(command).try_get_matches();
     let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
-        Err(error) => return refuse(&error),
+        Err(error) => return refuse(&hints::with_hint(error)),
     };
     let output = cli.output;
     match cli.run() {
@@ -176,6 +181,9 @@ pub enum Subcommand {
     Why(why::WhyArgs),
     /// Show what each Envoy runs and whether it is up to date.
     Envoys(envoys::EnvoysArgs),
+    /// Release a build to a service's idle slot. With `--wait`, exits with 0 if the build is promoted, 2 if it fails, and 3
+    /// on timeout. Repeating the command gives the same result.
+    Release(release::ReleaseArgs),
     /// Advance a release by one step.
     Promote(commands::PromoteArgs),
     /// Approve a release's next step, or open a gate. Applies to steps that require approval in the policy. The step is
@@ -257,6 +265,7 @@ impl Cli {
             Subcommand::Status(args) => status::run(&args, output),
             Subcommand::Why(args) => why::run(&args, output),
             Subcommand::Envoys(args) => envoys::run(&args, output),
+            Subcommand::Release(args) => return release::run(&args, output),
             Subcommand::Promote(args) => return commands::promote(&args, output),
             Subcommand::Approve(args) => return commands::approve(&args, output),
             Subcommand::Accept(args) => return commands::run(&args, Command::Accept, output),

@@ -3,18 +3,20 @@
 pub(crate) mod checkup;
 pub(crate) mod clocks;
 pub mod credentials;
+mod github;
 pub(crate) mod propagation;
 
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
+use ombre_api::builds::BuildsView;
 use ombre_api::error::{ErrorBody, ErrorCode};
 use ombre_api::views::{Envoys, Release, Services, Status, Whole};
 use ombre_language::policy::is_name;
 use ombre_language::problem::Problem;
 use ombre_trust::cause;
 use parking_lot::Mutex;
-use reqwest::header::{AUTHORIZATION, HeaderValue};
+use reqwest::header::AUTHORIZATION;
 use reqwest::{Client, Method, Request, RequestBuilder, Response, StatusCode, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -50,7 +52,8 @@ pub struct ControllerClient {
     controllers: Vec<Url>,
     /// The position of the controller that answered last.
     preferred: Mutex<usize>,
-    credential: Credential,
+    credential: tokio::sync::Mutex<Credential>,
+    clients: Clients,
     client: Client,
     runtime: Runtime,
 }
@@ -66,24 +69,16 @@ impl ControllerClient {
         if controllers.len() > 1 {
             builder = builder.connect_timeout(CONNECT_LIMIT);
         }
-        match &credential {
-            Credential::Token { secret, source } => {
-                let value = HeaderValue::try_from(format!("Bearer {secret}"));
-                let mut value = value.with_context(|| format!("{source} has no token"))?;
-                value.set_sensitive(true);
-                builder = builder.default_headers([(AUTHORIZATION, value)].into_iter().collect());
-            }
-            Credential::AdminSocket(path) => {
-                builder = builder.unix_socket(path.as_path());
-                // The socket has no TLS, whatever the address has.
-                controllers = vec![Url::parse("http://localhost")?];
-            }
-            Credential::Missing(_) => {}
+        if let Credential::AdminSocket(path) = &credential {
+            builder = builder.unix_socket(path.as_path());
+            // The socket has no TLS, whatever the address has.
+            controllers = vec![Url::parse("http://localhost")?];
         }
         Ok(Self {
             controllers,
             preferred: Mutex::default(),
-            credential,
+            credential: credential.into(),
+            clients: clients.clone(),
             client: builder.build()?,
             runtime: runtime()?,
         })
@@ -113,6 +108,11 @@ impl ControllerClient {
     /// `GET /v1/services/{service}`.
     pub fn release(&self, service: &str) -> anyhow::Result<Whole<Release>> {
         typed(self.get(&service_path(service, "")?))
+    }
+
+    /// `GET /v1/services/{service}/builds`.
+    pub(crate) fn builds(&self, service: &str) -> anyhow::Result<BuildsView> {
+        typed(self.get(&service_path(service, "/builds")?))
     }
 
     /// Sends a GET request.
@@ -173,11 +173,20 @@ impl ControllerClient {
         path: &str,
         request: impl Fn(Url) -> RequestBuilder,
     ) -> anyhow::Result<Response> {
+        let authorization = self
+            .credential
+            .lock()
+            .await
+            .authorization(&self.clients)
+            .await?;
         let all = self.controllers.iter().enumerate();
         let first = *self.preferred.lock();
         let (mut unavailable, mut errors) = (None, Vec::new());
         for (position, controller) in all.cycle().skip(first).take(self.controllers.len()) {
-            let request = request(controller.join(path)?).build()?;
+            let mut request = request(controller.join(path)?).build()?;
+            if let Some(value) = authorization.clone() {
+                request.headers_mut().entry(AUTHORIZATION).or_insert(value);
+            }
             let effect = Effect::of(&request);
             match self.client.execute(request).await {
                 Ok(response) if effect == Effect::Reads && response.status().is_server_error() => {
@@ -219,7 +228,7 @@ impl ControllerClient {
             )
         });
         if status == StatusCode::UNAUTHORIZED {
-            detail = format!("{detail}; {}", self.credential.hint());
+            detail = format!("{detail}; {}", self.credential.lock().await.hint());
         }
         Err(Refused {
             status: status.as_u16(),
@@ -308,7 +317,8 @@ mod tests {
         let client = ControllerClient {
             controllers: vec![controller],
             preferred: Mutex::default(),
-            credential: Credential::Missing(String::new()),
+            credential: Credential::Missing(String::new()).into(),
+            clients: Clients::new(None).unwrap(),
             client: Clients::new(None).unwrap().direct(TIME_LIMIT).unwrap(),
             runtime: runtime().unwrap(),
         };

@@ -1,7 +1,7 @@
 //! Experiments as the controller runs them: it stores what filters and applications send, analyzes it, and watches the
 //! health of groups. Nothing here shares a task, a lock or a connection with the release loop.
 
-mod commands;
+pub(crate) mod commands;
 pub(crate) mod csv;
 pub(crate) mod evaluation;
 pub(crate) mod events;

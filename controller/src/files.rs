@@ -1,6 +1,7 @@
 //! Reads policy files and the files that they refer to. Remembers every file, also those that could not be
 //! read, so that all of them can be watched. Each error names the file and the fix.
 
+mod directory;
 pub(crate) mod includes;
 pub(crate) mod proposed;
 pub mod watch;
@@ -19,6 +20,7 @@ use ombre_language::text;
 use xxhash_rust::xxh64::xxh64;
 
 use crate::store::PolicyFile;
+use directory::DirectoryError;
 
 /// The largest file that is read, in bytes. 100,000 routes with hosts and methods take about 10 MiB.
 pub const LARGEST_FILE: u64 = 16 << 20;
@@ -71,13 +73,74 @@ impl Reader {
         Ok(sources)
     }
 
-    /// The newest version of each policy file, or why it cannot be read.
+    /// The newest version of each policy file, or why it cannot be read. A directory stands for the policy files in it.
     pub fn newest(&self, paths: &[PathBuf]) -> Vec<NewestFile> {
-        let newest = paths.iter().map(|path| NewestFile {
+        self.newest_after(paths, &[])
+    }
+
+    /// The same for a controller whose active policy has these files.
+    pub(crate) fn newest_after(&self, paths: &[PathBuf], active: &[PolicyFile]) -> Vec<NewestFile> {
+        let mut newest = Vec::new();
+        for path in paths {
+            let known = active.iter().map(|file| Path::new(&file.path));
+            let known = Vec::from_iter(known.filter(|file| file.parent() == Some(path)));
+            if path.is_dir() || !known.is_empty() {
+                let files = self.in_directory(path, &known).into_iter();
+                newest.extend(files.filter(|file| {
+                    Path::new(&file.path) == path || !paths.contains(&PathBuf::from(&file.path))
+                }));
+            } else {
+                newest.push(self.file(path));
+            }
+        }
+        newest
+    }
+
+    /// Reads one file.
+    pub(crate) fn file(&self, path: &Path) -> NewestFile {
+        NewestFile {
             path: path.display().to_string(),
             text: self.text(path),
+        }
+    }
+
+    fn in_directory(&self, dir: &Path, known: &[&Path]) -> Vec<NewestFile> {
+        let listed = self.list(dir, known).and_then(|paths| {
+            let files = paths
+                .iter()
+                .map(|path| (self.file(path), known.contains(&path.as_path())));
+            // A broken edit must not make a policy look like another kind of file, and so remove its services.
+            let files = files.filter(|(file, is_known)| {
+                *is_known || file.text.as_deref().map_or(true, directory::is_policy)
+            });
+            let files = Vec::from_iter(files.map(|(file, _)| file));
+            if files.is_empty() {
+                Err(DirectoryError::Empty)
+            } else {
+                Ok(files)
+            }
         });
-        newest.collect()
+        listed.unwrap_or_else(|error| {
+            // The directory may be a volume that is not mounted, so its files keep their last good versions.
+            let paths = known.iter().copied().chain(known.is_empty().then_some(dir));
+            let paths = paths.map(|path| path.display().to_string());
+            paths
+                .map(|path| NewestFile {
+                    text: Err(Problem::of_file(&path, error.to_string())),
+                    path,
+                })
+                .collect()
+        })
+    }
+
+    fn list(&self, dir: &Path, known: &[&Path]) -> Result<Vec<PathBuf>, DirectoryError> {
+        let (stamp, listed) = (stamp(dir), directory::list(dir, known));
+        let seen = Seen {
+            stamp: stamp.filter(|_| listed.as_ref().is_ok_and(|files| !files.is_empty())),
+            content: xxh64(format!("{listed:?}").as_bytes(), 2),
+        };
+        self.seen.borrow_mut().insert(dir.to_owned(), seen);
+        listed
     }
 
     /// What was read until now.
@@ -177,7 +240,11 @@ impl Inventory {
         let reader = Reader::default();
         for path in self.paths() {
             // Errors are part of the comparison.
-            let _ = reader.text(path);
+            if path.is_dir() {
+                let _ = reader.list(path, &[]);
+            } else {
+                let _ = reader.text(path);
+            }
         }
         reader.inventory()
     }

@@ -2,6 +2,7 @@
 //! all releases. Everything that concerns them reaches it as a message, and it waits for no Envoy. After a
 //! restart it goes on from the store.
 
+mod builds;
 mod carry_out;
 mod commands;
 mod confirmations;
@@ -52,6 +53,7 @@ pub use crate::notify::{BusEvent, EventBus, webhooks};
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EnvoyName, Role, Store, StoreError};
+pub(crate) use builds::{BuildError, SignedRequest};
 pub use commands::CommandError;
 use gates::{GateAnswered, GateClient, Gates};
 pub use handle::Handle;
@@ -59,6 +61,7 @@ pub(crate) use handle::Inbox;
 pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
 use sampler::Sampler;
+pub(crate) use sentences::builds::slots_view;
 pub use sentences::{
     DetailView, GuardrailView, HoldView, TriggerView, add_sentences, details,
     given as command_sentence, state_after,
@@ -78,6 +81,8 @@ pub(crate) enum Message {
     Command(String, CommandRequest, Reply<()>),
     /// A command that is only tried.
     Preview(String, CommandRequest, Reply<ServiceView>),
+    /// A pipeline's command for the slots of a service.
+    Build(SignedRequest, Reply<Result<Option<String>, BuildError>>),
     /// The counters of all Envoys.
     Sampled(Collected),
     /// A sync log has been applied, or cannot be.
@@ -199,6 +204,11 @@ impl Engine {
             }
             Message::Preview(service, request, reply) => {
                 drop(reply.send(self.preview(&service, request)))
+            }
+            Message::Build(request, reply) => {
+                let result = self.build(&request).await;
+                self.publish_snapshot();
+                drop(reply.send(Ok(result)));
             }
             Message::Cluster(accepted) => self.cluster_accepted(&accepted).await,
             Message::Gate(answered) => self.gate_answered(answered).await,

@@ -7,6 +7,8 @@
     reason = "what fails here fails a test"
 )]
 
+#[path = "program/directories.rs"]
+mod directories;
 #[path = "program/docs.rs"]
 mod docs;
 #[path = "program/experiments.rs"]
@@ -31,6 +33,8 @@ mod shared_access;
 mod sockets;
 #[path = "program/state.rs"]
 mod state;
+#[path = "program/waiting.rs"]
+mod waiting;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};

@@ -44,8 +44,8 @@ fn pid(process: &Process) -> Result<Pid> {
 }
 
 #[tokio::test]
-async fn tutorial_goes_to_a_fail_back_and_the_next_version() -> Result<()> {
-    follow("first-canary.md", 6).await
+async fn tutorial_ships_a_good_a_broken_and_a_fixed_build() -> Result<()> {
+    follow("first-canary.md", 3).await
 }
 
 #[tokio::test]

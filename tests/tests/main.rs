@@ -60,6 +60,7 @@ mod requests;
 mod routing;
 mod several;
 mod shadow;
+mod shipping;
 mod spellings;
 mod statistics;
 mod swaps;

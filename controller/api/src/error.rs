@@ -28,6 +28,10 @@ pub enum ErrorCode {
     Unavailable,
     /// The sync log takes no more entries.
     SyncLogFull,
+    /// A release runs, or another pipeline has reserved the slot.
+    SlotBusy,
+    /// An Envoy cannot reach the slot, or may still send users to it.
+    SlotNotReady,
     /// An unexpected failure, or a code of a later release.
     #[serde(other)]
     Unknown,

@@ -95,6 +95,12 @@ pub enum HistoryEvent {
         group: Option<String>,
         verdict: Option<String>,
     },
+    /// A slot was reserved or freed, or a build was released, made stable or undone.
+    Build {
+        command: String,
+        slot: String,
+        build: Option<String>,
+    },
 }
 
 /// The subject of an alert.

@@ -1,5 +1,6 @@
 //! The types of the controller's HTTP API.
 
+pub mod builds;
 pub mod error;
 pub mod experiments;
 pub mod history;

@@ -7,6 +7,7 @@ use ombre_release::machine::{Command, PhaseName};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::builds::SlotsView;
 use crate::experiments::Experiment;
 use crate::records::OverrideEntry;
 use crate::schemas;
@@ -178,6 +179,9 @@ pub struct Service {
     /// Its experiments.
     #[serde(default)]
     pub experiments: Vec<Experiment>,
+    /// Which build is where. `null` without `rollout.slots`.
+    #[serde(default)]
+    pub slots: Option<SlotsView>,
 }
 
 /// The part of the users that a version gets.

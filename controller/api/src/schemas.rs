@@ -44,6 +44,8 @@ macro_rules! schemas {
 }
 
 schemas!(
+    Build,
+    Slot,
     Circuit,
     CircuitState,
     Command,

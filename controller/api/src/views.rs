@@ -4,6 +4,7 @@
 use std::ops::Deref;
 
 use ombre_language::problem::Problem;
+use ombre_plan::share::Share;
 use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
 use ombre_release::machine::PhaseName;
@@ -53,12 +54,15 @@ pub struct Release {
     pub candidate: String,
     pub stable: String,
     pub phase: PhaseName,
+    #[serde(default)]
+    pub share: Share,
     pub writes: String,
     pub since: Moment,
     pub why: String,
     pub next: String,
     pub by_itself: String,
     pub guarded: Option<bool>,
+    pub group: Option<String>,
     pub envoys: Running,
     pub holds: Vec<Line>,
     pub triggers: Vec<Line>,

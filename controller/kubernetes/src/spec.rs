@@ -330,6 +330,16 @@ fn qualify(key: &Key, service: &mut Map<String, Value>) -> Result<(), Mistake> {
             ("experiment", one) => std::slice::from_mut(one),
             ("experiments", Value::Array(all)) => all.as_mut_slice(),
             ("rollout", rollout) => {
+                if rollout.get("slots").is_some() {
+                    return mistake(
+                        ".rollout.slots",
+                        "cannot be used in a Release: name a `candidate`, and let `deployments` release each build",
+                    );
+                }
+                // A Release of another namespace must not join the group, and fail it back.
+                if let Some(Value::String(group)) = rollout.get_mut("group") {
+                    *group = format!("{}.{group}", key.namespace);
+                }
                 for gate in items(rollout.get_mut("gates")) {
                     gate.entry("namespace").or_insert(json!(key.namespace));
                 }

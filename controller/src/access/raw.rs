@@ -68,12 +68,11 @@ impl PublicRoute {
 /// # Errors
 /// Every mistake in it. No message contains a token.
 pub fn load(path: &Path) -> Result<AccessRules, Problems> {
-    let mut sources = Reader::default().policies(&[path.to_owned()])?;
-    let Some(source) = sources.pop() else {
-        let problem = Problem::of_file(path.display().to_string(), "cannot be read");
-        return Err(problem.into());
-    };
-    parse(source)
+    let file = Reader::default().file(path);
+    parse(SourceFile {
+        name: file.path,
+        text: file.text?,
+    })
 }
 
 /// The same for a file that was read.

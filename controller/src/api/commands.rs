@@ -160,6 +160,7 @@ const fn result(done: &Result<(), CommandError>) -> CommandResult {
         Err(
             CommandError::NoRelease(_)
             | CommandError::Refused(_)
+            | CommandError::PeerRefused(..)
             | CommandError::Unrouted(_)
             | CommandError::Repeated(_),
         ) => CommandResult::Refused,

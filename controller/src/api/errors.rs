@@ -163,9 +163,10 @@ impl From<CommandError> for ApiError {
     fn from(error: CommandError) -> Self {
         let status = match error {
             CommandError::NoRelease(_) => StatusCode::NOT_FOUND,
-            CommandError::Refused(_) | CommandError::Unrouted(_) | CommandError::Repeated(_) => {
-                StatusCode::CONFLICT
-            }
+            CommandError::Refused(_)
+            | CommandError::PeerRefused(..)
+            | CommandError::Unrouted(_)
+            | CommandError::Repeated(_) => StatusCode::CONFLICT,
             CommandError::Store(_) | CommandError::Stopped => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self::new(status, error.to_string())

@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::{Extension, Json};
+use ombre_api::builds::SlotsView;
 use ombre_api::experiments::Experiment;
 use ombre_release::machine::PhaseName;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::App;
 use super::attention::{self, Attention};
 use super::envoy_views::EnvoyView;
+use super::{App, builds};
 use crate::access::Principal;
 use crate::releases::{HoldView, ServiceView};
 use crate::schemas;
@@ -25,6 +26,9 @@ pub(super) struct FleetView {
     needs_person: Vec<Attention>,
     releases: Vec<ReleaseSummary>,
     experiments: Vec<Experiment>,
+    /// The services with `rollout.slots`.
+    #[schema(required = false)]
+    slots: Vec<SlotsView>,
 }
 
 /// Some fields of `ServiceView`.
@@ -56,7 +60,12 @@ pub(super) async fn get(
         .services
         .iter()
         .filter(|it| principal.services.contain(&it.service));
+    let active = app.active().ok();
+    let slots = active
+        .iter()
+        .flat_map(|active| builds::all(&active.compiled, &snapshot, &principal));
     Json(FleetView {
+        slots: slots.collect(),
         has_begun: snapshot.has_begun,
         needs_person: attention::all(&app, &principal, &EnvoyView::all(&app, &principal)),
         experiments: app.experiments_of(&principal),

@@ -9,8 +9,8 @@ use super::auth::permissions::{Needs, Permissions, Scope};
 use super::auth::{session, session_start};
 use super::deprecated::answers;
 use super::{
-    App, audit, command_preview, commands, console, decisions, delivery, deprecated, events,
-    experiments, explain, fleet, health, history, observations, ofrep, openapi, outcomes,
+    App, audit, builds, command_preview, commands, console, decisions, delivery, deprecated,
+    events, experiments, explain, fleet, health, history, observations, ofrep, openapi, outcomes,
     overrides, policy, preview, recover, series, services, status, sync_log,
 };
 use crate::access::Permission::{
@@ -59,6 +59,8 @@ pub(super) fn all() -> Routes {
         .add_to_leader(Read, Path, routes!(series::get))
         .add_to_leader(Operate, Path, routes!(commands::post))
         .add_to_leader(Operate, Path, routes!(command_preview::post))
+        .add_to_leader(Read, Path, routes!(builds::get))
+        .add_to_leader(Operate, Path, routes!(builds::post))
         .add_to_leader(ReadSyncLog, Path, routes!(sync_log::get))
         .add_to_leader(WriteSyncLog, Path, routes!(sync_log::post))
         .add_to_leader(Read, Any, routes!(experiments::list))

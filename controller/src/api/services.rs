@@ -125,15 +125,19 @@ fn running(applied: &AppliedDecisions, view: &ServiceView) -> Running {
     Running { serving, running }
 }
 
-/// The release of this service. A request that arrives while the controller starts waits for the release loop.
+/// All releases. A request that arrives while the controller starts waits for the release loop.
+pub(super) async fn begun(app: &App) -> Result<Arc<ReleaseSnapshot>, ApiError> {
+    let snapshot = timeout(app.patience.min(START), app.releases.begun()).await;
+    snapshot.map_err(|_| ApiError::unavailable("the controller is starting; try again"))
+}
+
+/// The release of this service.
 pub(super) async fn find(
     app: &App,
     principal: &Principal,
     name: &str,
 ) -> Result<ServiceView, ApiError> {
-    let snapshot = timeout(app.patience.min(START), app.releases.begun()).await;
-    let snapshot =
-        snapshot.map_err(|_| ApiError::unavailable("the controller is starting; try again"))?;
+    let snapshot = begun(app).await?;
     let found = snapshot.services.iter().find(|view| view.service == name);
     found
         .cloned()
@@ -144,6 +148,17 @@ pub(super) async fn find(
 pub(super) fn no_release(app: &App, principal: &Principal, name: &str) -> ApiError {
     if let Err(unknown) = check_known(app, principal, name) {
         return unknown;
+    }
+    if app.active().is_ok_and(|active| {
+        active
+            .compiled
+            .policy
+            .with_slots()
+            .any(|(service, _)| service == name)
+    }) {
+        return ApiError::not_found(format!(
+            "`{name}` has no candidate: `ombre release {name} --build BUILD` releases one, and `ombre release {name} --undo` returns to the previous build"
+        ));
     }
     ApiError::not_found(format!(
         "`{name}` has no `rollout`, and so no release: `ombre override send {name} VERSION --to OTHER --reason WHY` moves its requests"

@@ -169,6 +169,8 @@ fn policy_status(
     let files: BTreeMap<&str, &str> = policy.files_of_services().collect();
     let bindings: BTreeMap<&str, &[String]> = policy.bindings().collect();
     let mut lanes = lanes(active, snapshot);
+    let slots = super::builds::all(&active.compiled, snapshot, principal);
+    let mut slots = BTreeMap::from_iter(slots.map(|slots| (slots.service.clone(), slots)));
     let mut experiments = BTreeMap::<_, Vec<_>>::new();
     for experiment in app.experiments_of(principal) {
         experiments
@@ -208,6 +210,7 @@ fn policy_status(
             reads_statistics: Some(needs.reads_statistics),
             audiences: audiences.to_vec(),
             lanes: lanes.remove(name).unwrap_or_default(),
+            slots: slots.remove(name),
             experiments: experiments.remove(name).unwrap_or_default(),
         }
     });

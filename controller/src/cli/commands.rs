@@ -1,7 +1,7 @@
 //! The commands to a release: `ombre promote`, `approve`, `accept`, `pause`, `resume`, `rollback`, `set-weight`,
 //! `follow-policy` and `unlock`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use ombre_api::error::ErrorCode;
@@ -175,7 +175,7 @@ pub fn run(args: &CommandArgs, command: Command, output: OutputFormat) -> anyhow
     let mut ended = Ended::Done;
     let mut answers = Vec::new();
     // In an emergency one refusal must not stop the rest, and no service waits for the Envoys of another.
-    for service in matching(&client, &args.service)? {
+    for service in matching(&client, &args.service, command)? {
         let answer = carry_out(&client, args, &service, command, output);
         answers.push(answer.map_err(|error| {
             if !is_done_already(command, &error) {
@@ -210,7 +210,11 @@ fn is_done_already(command: Command, error: &anyhow::Error) -> bool {
 }
 
 /// The services with a release whose names match.
-fn matching(client: &ControllerClient, pattern: &str) -> anyhow::Result<Vec<String>> {
+fn matching(
+    client: &ControllerClient,
+    pattern: &str,
+    command: Command,
+) -> anyhow::Result<Vec<String>> {
     let wanted = ServicePatterns::new(vec![pattern.to_owned()]);
     let mut answer = client.services()?;
     // A controller that has just started does not know its releases yet.
@@ -225,8 +229,15 @@ fn matching(client: &ControllerClient, pattern: &str) -> anyhow::Result<Vec<Stri
     if !answer.has_begun {
         bail!("the controller is starting, and does not know its releases yet: try again");
     }
-    let names = answer.view.services.into_iter().map(|it| it.service);
-    let names: Vec<String> = names.filter(|name| wanted.contain(name)).collect();
+    let (mut releases, mut groups) = (answer.view.services, BTreeSet::new());
+    releases.retain(|release| wanted.contain(&release.service));
+    // The members of a group take a step together, and must not take one each.
+    releases.retain(|release| {
+        command != Command::Promote
+            || release.group.is_none()
+            || groups.insert((release.group.clone(), release.share))
+    });
+    let names = Vec::from_iter(releases.into_iter().map(|release| release.service));
     if names.is_empty() {
         bail!("no service with a `rollout` matches `{pattern}`");
     }

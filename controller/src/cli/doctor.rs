@@ -178,6 +178,7 @@ fn known(services: Vec<Service>, releases: &Services, read: Vec<String>) -> Know
                 versions: service.clusters,
                 bind: service.bind,
                 stable: service.default_cluster,
+                spare: service.slots.map(|slots| slots.spare.cluster),
                 ..Target::default()
             },
             reads_tag: service.reads_tag,

@@ -19,7 +19,7 @@ const COMMANDS: [(&str, &str); 8] = [
     ),
     (
         "Move a release",
-        "promote approve accept pause resume rollback set-weight follow-policy unlock",
+        "release promote approve accept pause resume rollback set-weight follow-policy unlock",
     ),
     ("Run experiments", "experiment"),
     ("Override", "override route blackout"),

@@ -47,7 +47,17 @@ pub fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended> {
         output.print(&answer.subject, answer.text)?;
         answer.subject.changes
     } else {
-        let files = proposed::read(&args.against)?;
+        let mut files = proposed::read(&args.against)?;
+        // One file against another is an edit of it, also if it renames every service.
+        if let ([old], [new], [path]) = (
+            files.as_mut_slice(),
+            given.as_slice(),
+            args.against.as_slice(),
+        ) && !path.is_dir()
+        {
+            StoredFiles(std::slice::from_ref(old)).load()?;
+            old.path.clone_from(&new.path);
+        }
         let compiled = Compiled::new(StoredFiles(&files).load()?, &SlotTables::default());
         let in_force = InForce {
             files: &files,

@@ -41,7 +41,7 @@ pub fn run(args: &SimulateArgs, output: OutputFormat) -> anyhow::Result<()> {
     let compiled = Compiled::from_files(&args.policies, &SlotTables::default())?;
     let mut simulation = Simulation::new(&compiled.policy);
     let path = args.evidence.as_ref().unwrap_or(&args.recording);
-    let releases = compiled.policy.releases();
+    let releases = compiled.policy.planned_releases();
     let recording = || lines(path, &releases);
     for line in recording()? {
         simulation.expect(&line?);

@@ -123,6 +123,7 @@ fn of_service(
         overrides: service.map(|it| &*it.overrides),
         audiences: service.map(|it| &*it.audiences),
         lanes: service.map(|it| &*it.lanes),
+        slots: service.and_then(|service| service.slots.as_ref()),
         experiments: service.map(|it| &*it.experiments),
         silence: service.and_then(|it| it.silence.as_deref()),
         envoys_behind: behind.collect(),

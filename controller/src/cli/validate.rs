@@ -28,7 +28,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(5);
 /// `ombre validate`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ValidateArgs {
-    /// The policy files, which are combined into one policy.
+    /// The policy files, or directories of them, which are combined into one policy.
     #[arg(value_name = "FILE", required_unless_present = "access")]
     pub policies: Vec<PathBuf>,
     /// Also validate this access file.
@@ -82,7 +82,7 @@ pub fn run(args: &ValidateArgs, output: OutputFormat) -> anyhow::Result<()> {
             count(valid.routes, "route"),
             count(valid.versions, "version")
         ));
-        for (service, spec) in compiled.policy.releases() {
+        for (service, spec) in compiled.policy.planned_releases() {
             let by_itself = by_itself(&spec);
             lines.push(format!("{service} by itself: {by_itself}"));
             valid.by_itself.insert(service, by_itself);
@@ -137,7 +137,7 @@ fn ask_store(args: &ValidateArgs, policy: &Policy, file: &str) -> anyhow::Result
     let Some(store) = args.guardrails.store(&args.trust.clients()?)? else {
         return Ok(Vec::new());
     };
-    let broken = runtime()?.block_on(store.broken(&policy.releases()));
+    let broken = runtime()?.block_on(store.broken(&policy.planned_releases()));
     let problems = broken.into_iter().map(|(service, name, error)| {
         let text = format!("the guardrail `{name}` of `{service}` has no value: {error}");
         Problem::of_file(file, text)

@@ -1,25 +1,28 @@
 //! `ombre wait`: waits for the end of a release, for pipelines.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
+use ombre_api::builds::BuildsView;
+use ombre_api::messages::Running;
 use ombre_api::records::HistoryEntry;
 use ombre_api::views::Page;
 use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
+use ombre_release::builds::{Build, BuildState};
 use ombre_release::duration::Millis;
 use ombre_release::machine::PhaseName;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::controller_client::{ControllerArgs, ControllerClient, Refused, service_path, typed};
+use super::build_outcome;
+use super::controller_client::{
+    ControllerArgs, ControllerClient, is_not_found, service_path, typed,
+};
 use super::exit::Ended;
 use super::output::OutputFormat;
+use super::polling::{Polling, is_transient};
 use super::values::duration;
 use crate::terminal::exemplar;
 
-/// The time between two questions.
-const PAUSE: Duration = Duration::from_secs(1);
+const UNAPPLIED: &str = "waiting until every Envoy runs it; `ombre envoys` shows which do";
 
 /// `ombre wait`.
 #[derive(Clone, Debug, clap::Args)]
@@ -73,6 +76,8 @@ pub(super) struct Standing {
     build_id: Option<String>,
     next: String,
     state: State,
+    #[serde(default)]
+    envoys: Running,
 }
 
 #[derive(Deserialize)]
@@ -108,46 +113,58 @@ pub(super) fn until(
     timeout: Millis,
     output: OutputFormat,
 ) -> anyhow::Result<Ended> {
-    let started = Instant::now();
-    let is_late = || started.elapsed() >= Duration::from_millis(timeout.get());
-    let mut last = None;
-    let mut has_answered = false;
+    let (service, mut polling) = (wanted.service, Polling::new(timeout, output));
+    let (mut last, mut has_answered) = (None, false);
     loop {
-        match Standing::of(client, wanted.service) {
-            Ok(standing) => {
-                last = Some(standing);
-                has_answered = true;
-            }
-            Err(error) => {
-                let status = error.downcast_ref::<Refused>().map(|it| it.status);
-                // The controller has not read the policy yet that begins this release.
-                let is_early = status == Some(404) && wanted.is_named();
-                // It may restart meanwhile. What it refuses itself does not pass.
-                let passes = is_early || has_answered && status.is_none_or(|status| status >= 500);
-                has_answered |= is_early;
-                if !passes {
-                    return Err(error);
-                }
-                if last.is_none() && is_late() {
-                    let service = wanted.service;
-                    let answer = json!({ "service": service, "outcome": "time_up" });
-                    output.print(&answer, format!("{service}: timed out: {error}"))?;
-                    return Ok(Ended::TimeUp);
-                }
-                output.remark(format_args!("{error}; trying again"));
-            }
-        }
-        if let Some(last) = &last
-            && let Some(ended) = wanted.ended(last).or(is_late().then_some(Ended::TimeUp))
+        let answer = Standing::of(client, service);
+        // The release of a build in a slot is gone once it has ended.
+        let is_gone = answer
+            .as_ref()
+            .map_or_else(is_not_found, |standing| wanted.is_other(standing));
+        if is_gone
+            && let Ok(view) = client.builds(service)
+            && let Some((build, ended)) = wanted.ended_build(&view)
         {
-            let has_failed = ended != Ended::Done && last.phase == PhaseName::FailedBack;
-            let exemplars = has_failed
-                .then(|| exemplars(client, wanted.service))
-                .flatten();
-            wanted.print(last, ended, &exemplars.unwrap_or_default(), output)?;
-            return Ok(ended);
+            let is_applied = ended != Ended::Done || polling.is_applied(client, view.envoys);
+            if let Some(ended) = is_applied
+                .then_some(ended)
+                .or(polling.is_late().then_some(Ended::TimeUp))
+            {
+                return build_outcome::print(client, (&view, build), (ended, None), output);
+            }
+            polling.pause(UNAPPLIED, UNAPPLIED);
+            continue;
         }
-        sleep(PAUSE);
+        let waiting = match answer {
+            Ok(standing) => wanted.waiting(last.insert(standing)),
+            Err(_) if is_gone && wanted.is_named() => wanted.unseen(),
+            // It may restart meanwhile. What it refuses itself does not pass.
+            Err(error) if has_answered && is_transient(&error) => format!("{error}; trying again"),
+            Err(error) => return Err(error),
+        };
+        has_answered = true;
+        let is_final = |last: &Standing, ended| {
+            ended != Ended::Done || polling.is_applied(client, last.envoys)
+        };
+        let ended = last
+            .as_ref()
+            .and_then(|last| wanted.ended(last).filter(|ended| is_final(last, *ended)));
+        match (ended.or(polling.is_late().then_some(Ended::TimeUp)), &last) {
+            (None, _) => polling.pause(&waiting, &waiting),
+            (Some(ended), Some(last)) => {
+                let has_failed = ended != Ended::Done && last.phase == PhaseName::FailedBack;
+                let exemplars = has_failed.then(|| exemplars(client, service)).flatten();
+                return wanted
+                    .print(last, ended, &exemplars.unwrap_or_default(), output)
+                    .map(|()| ended);
+            }
+            (Some(ended), None) => {
+                let answer = json!({ "service": service, "outcome": "time_up" });
+                return output
+                    .print(&answer, format!("{service}: timed out: {waiting}"))
+                    .map(|()| ended);
+            }
+        }
     }
 }
 
@@ -174,13 +191,59 @@ impl<'a> Wanted<'a> {
         self.candidate.is_some() || self.build_id.is_some()
     }
 
+    fn is_other(&self, standing: &Standing) -> bool {
+        !self.is_of(&standing.candidate, standing.build_id.as_deref())
+    }
+
+    fn is_of(&self, candidate: &str, build: Option<&str>) -> bool {
+        self.candidate.is_none_or(|wanted| wanted == candidate)
+            && self.build_id.is_none_or(|wanted| Some(wanted) == build)
+    }
+
+    /// The wanted build, or else the newest one, if its release has ended.
+    fn ended_build<'v>(&self, view: &'v BuildsView) -> Option<(&'v Build, Ended)> {
+        let build = self
+            .build_id
+            .map_or(view.builds.first(), |id| view.build(id));
+        let build = build.filter(|build| {
+            build.state != BuildState::Running && self.is_of(&build.slot, Some(&build.id))
+        })?;
+        let is_wanted = (build.state == BuildState::Promoted) != (self.what == WaitFor::FailedBack);
+        Some((
+            build,
+            if is_wanted {
+                Ended::Done
+            } else {
+                Ended::Otherwise
+            },
+        ))
+    }
+
+    /// What to say while the controller has another release, or none.
+    fn unseen(&self) -> String {
+        let name = Vec::from_iter(self.candidate.into_iter().chain(self.build_id)).join(" ");
+        format!(
+            "waiting for the release of {name} to begin in `{}`; `ombre status` shows the services and any refused policy",
+            self.service
+        )
+    }
+
+    fn waiting(&self, standing: &Standing) -> String {
+        match self.ended(standing) {
+            Some(_) => UNAPPLIED.to_owned(),
+            None if self.is_other(standing) => self.unseen(),
+            None => format!(
+                "waiting: {} is {} at {}",
+                standing.candidate, standing.phase, standing.share
+            ),
+        }
+    }
+
     /// How the release ended; `None` while it has not.
     fn ended(&self, standing: &Standing) -> Option<Ended> {
-        let is_other = self.candidate.is_some_and(|it| it != standing.candidate)
-            || self.build_id.is_some() && self.build_id != standing.build_id.as_deref();
         // One that fails in the shadow has not begun either, and has ended.
         let waits = standing.state.waits && standing.phase == PhaseName::Stable;
-        if is_other || waits {
+        if self.is_other(standing) || waits {
             return None;
         }
         self.what.ended(standing.phase, standing.share)
@@ -210,6 +273,10 @@ impl<'a> Wanted<'a> {
             _ => format!("is {phase} at {share}"),
         };
         let (outcome, mut text) = match ended {
+            Ended::TimeUp if self.ended(last).is_some() => (
+                "time_up",
+                format!("{service}: {candidate} {stands}, but timed out {UNAPPLIED}"),
+            ),
             Ended::TimeUp => (
                 "time_up",
                 format!("{service}: timed out, and {candidate} {stands}: {next}"),
@@ -293,6 +360,7 @@ mod tests {
     #[test]
     fn release_of_another_candidate_is_not_the_end() {
         let standing = |candidate: &str, build: Option<&str>, waits| Standing {
+            envoys: Running::default(),
             phase: PhaseName::Stable,
             share: Share::FULL,
             candidate: candidate.to_owned(),

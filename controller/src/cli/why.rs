@@ -13,8 +13,8 @@ use crate::timestamp::short;
 
 /// Whether an entry moves a release or asks for an operator. An edit of the policy does when it gave users another version.
 fn is_move(entry: &HistoryEntry) -> bool {
-    use EntryKind::{Alert, Begun, Override, Promoted, Test, Transition};
-    let moves = [Begun, Transition, Promoted, Alert, Override, Test].map(EntryKind::name);
+    use EntryKind::{Alert, Begun, Build, Override, Promoted, Test, Transition};
+    let moves = [Begun, Build, Transition, Promoted, Alert, Override, Test].map(EntryKind::name);
     moves.contains(&&*entry.kind) || entry.moved_users() > Some(0.0)
 }
 

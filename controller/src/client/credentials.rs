@@ -5,9 +5,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use reqwest::Url;
+use reqwest::header::HeaderValue;
 
+use super::github::GitHubActions;
 use crate::access::admin_token;
 use crate::files::read_token;
+use crate::http_clients::Clients;
 use crate::http_clients::address::is_loopback;
 
 /// The state directory of `ombre serve` without options.
@@ -17,13 +20,23 @@ const STATE_DIR: &str = "ombre-state";
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct CredentialArgs {
     /// A file containing your API token. Defaults to the token in `OMBRE_TOKEN`, then the file named by
-    /// `OMBRE_TOKEN_FILE`, then the admin token in a local controller's state directory.
+    /// `OMBRE_TOKEN_FILE`, then the admin token in a local controller's state directory, then the OIDC token of a
+    /// GitHub Actions job. The file is read again for each request.
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
     /// Connect through `admin.sock` in the controller's state directory. It needs no token and works even if the access
     /// file is invalid. Only the directory's owner and root can use it.
     #[arg(long, value_name = "PATH", conflicts_with = "token_file")]
     pub admin_socket: Option<PathBuf>,
+}
+
+/// How a token is renewed. A release can take longer than a pipeline's token lasts.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Renewal {
+    Never,
+    /// Somebody else renews this file.
+    File(PathBuf),
+    GitHub(GitHubActions),
 }
 
 /// What was found.
@@ -35,6 +48,8 @@ pub(crate) enum Credential {
         secret: String,
         /// Where it was found, for people.
         source: String,
+        /// Where the next one comes from.
+        renewal: Renewal,
     },
     /// The admin socket at this path.
     AdminSocket(PathBuf),
@@ -57,27 +72,38 @@ impl Credential {
         if let Some(path) = &args.token_file {
             return Self::of_file(path);
         }
+        let github = GitHubActions::find(|name| env(name)?.into_string().ok());
         if let Some(token) = env("OMBRE_TOKEN") {
             let secret = token.into_string().ok();
+            let secret = secret.context("`OMBRE_TOKEN` is not a token")?;
+            let renewal = github
+                .and_then(|github| github.renewing(&secret))
+                .map_or(Renewal::Never, Renewal::GitHub);
             return Ok(Self::Token {
-                secret: secret.context("`OMBRE_TOKEN` is not a token")?,
+                secret,
                 source: "`OMBRE_TOKEN`".to_owned(),
+                renewal,
             });
         }
         if let Some(path) = env("OMBRE_TOKEN_FILE") {
             return Self::of_file(Path::new(&path));
         }
+        let of_job = github.map(|github| Self::Token {
+            secret: String::new(),
+            source: "GitHub Actions".to_owned(),
+            renewal: Renewal::GitHub(github),
+        });
         // The admin token is for this machine alone: another one could be anybody's.
         if !is_loopback(controller) {
             let missing = "give --token-file, or set `OMBRE_TOKEN_FILE` or `OMBRE_TOKEN`";
-            return Ok(Self::Missing(missing.to_owned()));
+            return Ok(of_job.unwrap_or_else(|| Self::Missing(missing.to_owned())));
         }
         let dir = state_dir.map(Path::to_owned);
         let dir = dir.or_else(|| env("OMBRE_STATE_DIR").map(PathBuf::from));
         let path = dir
             .unwrap_or_else(|| STATE_DIR.into())
             .join(admin_token::FILE);
-        Ok(Self::of_file(&path).unwrap_or_else(|error| {
+        Ok(Self::of_file(&path).or_else(|error| of_job.ok_or(error)).unwrap_or_else(|error| {
             Self::Missing(format!(
                 "{error:#}; give --state-dir with the controller's state directory, or --token-file with your token"
             ))
@@ -89,7 +115,40 @@ impl Credential {
         Ok(Self::Token {
             secret,
             source: format!("`{}`", path.display()),
+            // A pipe can be read only once.
+            renewal: if path.is_file() {
+                Renewal::File(path.to_owned())
+            } else {
+                Renewal::Never
+            },
         })
+    }
+
+    /// The `Authorization` header of the next request. If a token cannot be renewed, the last one may still be valid.
+    pub(crate) async fn authorization(
+        &mut self,
+        clients: &Clients,
+    ) -> anyhow::Result<Option<HeaderValue>> {
+        let Self::Token {
+            secret,
+            source,
+            renewal,
+        } = self
+        else {
+            return Ok(None);
+        };
+        let renewed = match renewal {
+            Renewal::Never => None,
+            Renewal::File(path) => read_token(path).ok(),
+            Renewal::GitHub(github) => github.renew(secret, clients).await?,
+        };
+        if let Some(renewed) = renewed {
+            *secret = renewed;
+        }
+        let mut value = HeaderValue::try_from(format!("Bearer {secret}"))
+            .with_context(|| format!("{source} has no token"))?;
+        value.set_sensitive(true);
+        Ok(Some(value))
     }
 
     /// What to do when the controller does not accept it.

@@ -43,7 +43,7 @@ pub(crate) fn intervene(
 }
 
 /// Sends the newest history entry of this kind to subscribers. Blocks.
-pub(super) fn announce(publisher: &Publisher, events: &EventBus, service: &str, kind: EntryKind) {
+pub(crate) fn announce(publisher: &Publisher, events: &EventBus, service: &str, kind: EntryKind) {
     let newest = HistoryQuery {
         service: Some(service.to_owned()),
         kind: Some(kind.name().to_owned()),

@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tracing::{debug, warn};
 
+use super::directory::is_listed;
 use crate::files::Inventory;
 
 /// A write is over when nothing has happened for this long.
@@ -78,6 +79,12 @@ impl Watch {
         let wanted: BTreeMap<PathBuf, Identity> = files
             .iter()
             .map(|file| directory(file))
+            .chain(
+                inventory
+                    .paths()
+                    .filter(|path| path.is_dir())
+                    .map(Path::to_owned),
+            )
             .map(|directory| (directory.clone(), identity(&directory)))
             .collect();
         let mut known = self.signal.files.lock();
@@ -85,7 +92,10 @@ impl Watch {
             let open = known.remove(&file).flatten();
             (file, open)
         });
-        *known = files.collect();
+        let files = Vec::from_iter(files);
+        // A new file of a watched directory has not been read while it is open.
+        known.retain(|_, open| open.is_some_and(|since| since.elapsed() < OPEN_LIMIT));
+        known.extend(files);
         drop(known);
         if wanted == self.directories {
             return;
@@ -150,6 +160,13 @@ impl Signal {
         let mut files = self.files.lock();
         let mut is_watched = false;
         for path in &event.paths {
+            if is_listed(path)
+                && path
+                    .parent()
+                    .is_some_and(|parent| files.contains_key(parent))
+            {
+                files.entry(path.clone()).or_default();
+            }
             let Some(open) = files.get_mut(path) else {
                 continue;
             };

@@ -61,6 +61,7 @@ impl Compiled {
     }
 
     fn planned(policy: Policy, warnings: Vec<Problem>, previous: &SlotTables) -> Self {
+        let policy = policy.with_builds(previous);
         let slots = policy.slots(previous);
         let plan = compile(&policy, &slots);
         Self {

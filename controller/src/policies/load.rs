@@ -167,7 +167,9 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
         let mut problems = active.map_or_else(Vec::new, |active| {
             policy.check_successors(&active.compiled.policy, &active.deciders.releases)
         });
-        problems.extend(policy.check_interventions(&self.publisher.slots()));
+        let stored = self.publisher.slots();
+        problems.extend(policy.check_interventions(&stored));
+        problems.extend(policy.check_slots(&stored));
         if let Err(found) = self.check.check(policy).await {
             problems.extend(found.iter().cloned());
         }
@@ -215,6 +217,7 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
         let ((services, versions, routes), releases, published) = published.await?;
         if matches!(published, Ok(PublishOutcome::Outdated)) {
             // It is loaded again at the next look.
+            self.unstored = true;
             return Ok(());
         }
         // Only now: a file that is not refused any more is active.

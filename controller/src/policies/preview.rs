@@ -119,6 +119,7 @@ pub(crate) fn preview_with_hosts(
             .check_successors(&in_force.compiled.policy, &decisions(&before)),
     )?;
     Problems::none_of(after.policy.check_interventions(&in_force.compiled.slots))?;
+    Problems::none_of(after.policy.check_slots(&in_force.compiled.slots))?;
     let specs = after.policy.releases();
     fleet.know_hosts(hosts.of(&after.policy, &specs));
     let reconciled = follow(&mut fleet, &after, outside, now);

@@ -52,7 +52,7 @@ struct Cache {
 impl SyncedServices {
     /// Those of a policy.
     pub fn of(policy: &Policy) -> Self {
-        let releases = policy.releases();
+        let releases = policy.planned_releases();
         let has_log = |name: &str| releases.get(name).is_some_and(|it| it.rules.sync_log);
         let services = policy.services().enumerate();
         let synced = services.filter(|(_, (name, _))| has_log(name));

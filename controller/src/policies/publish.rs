@@ -198,7 +198,8 @@ impl Publisher {
     ) -> Result<PublishOutcome, StoreUnavailable> {
         let mut state = self.state.lock();
         let status = self.status();
-        if status.reloads != reloads {
+        // A build may have become stable since the policy was checked.
+        if status.reloads != reloads || !compiled.policy.check_slots(&state.slots).is_empty() {
             return Ok(PublishOutcome::Outdated);
         }
         let table = status.active.map(|active| active.decided.table.encode());

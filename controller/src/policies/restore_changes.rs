@@ -1,10 +1,11 @@
 //! What a restore does to traffic. A backup from before a fail-back gives a broken candidate its users again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use ombre_api::history::{CommandEvent, HistoryEvent};
 use ombre_plan::share::Share;
+use ombre_release::builds::{Slot, Slots};
 use ombre_release::duration::Moment;
 use ombre_release::machine::Phase;
 use serde::Serialize;
@@ -32,6 +33,20 @@ enum Change {
     },
     /// The backup does not know that this candidate failed, so it can get users again.
     LostFailBack { service: String, candidate: String },
+    /// Another slot or build becomes the stable one.
+    Stable {
+        service: String,
+        /// `None` if the database is unreadable, or has no slots of this service.
+        before: Option<Slot>,
+        /// `None` if the backup is older than the first release, so that the policy's `default` serves.
+        after: Option<Slot>,
+    },
+    /// The backup does not know what was deployed to the idle slot.
+    Spare {
+        service: String,
+        before: Slot,
+        after: Slot,
+    },
     /// The backup lacks this override.
     LostOverride { service: String, text: String },
 }
@@ -44,7 +59,7 @@ impl Changes {
                 .filter(|it| it.attempt == record.attempt)
                 .map(|it| it.release.phase.clone())
         };
-        let shares = restored.releases.values().filter_map(|it| {
+        let shares = running(restored).filter_map(|it| {
             let (before, after) = (
                 same(it, current).map(|phase| phase.share()),
                 it.release.phase.share(),
@@ -57,7 +72,7 @@ impl Changes {
             })
         });
         let has_failed = |phase: &Phase| matches!(phase, Phase::FailedBack { .. });
-        let fail_backs = current.releases.values().filter(|it| {
+        let fail_backs = running(current).filter(|it| {
             has_failed(&it.release.phase) && !same(it, restored).as_ref().is_some_and(has_failed)
         });
         let fail_backs = fail_backs.map(|it| Change::LostFailBack {
@@ -72,7 +87,14 @@ impl Changes {
             service: it.service.clone(),
             text: overrides::sentence_of(&it.field, &it.name, &it.value),
         });
-        Self(shares.chain(fail_backs).chain(lost).collect())
+        Self(
+            slots(current, restored)
+                .into_iter()
+                .chain(shares)
+                .chain(fail_backs)
+                .chain(lost)
+                .collect(),
+        )
     }
 
     /// The entries for the audit log and for the history of each service.
@@ -110,6 +132,8 @@ impl Changes {
         let mut texts = BTreeMap::<_, Vec<_>>::new();
         for change in &self.0 {
             let (Change::Share { service, .. }
+            | Change::Stable { service, .. }
+            | Change::Spare { service, .. }
             | Change::LostFailBack { service, .. }
             | Change::LostOverride { service, .. }) = change;
             texts
@@ -122,6 +146,41 @@ impl Changes {
             .map(|(service, texts)| (service, texts.join("; ")))
             .collect()
     }
+}
+
+/// The stored releases, without those of builds that are no candidates any more.
+fn running(stored: &Stored) -> impl Iterator<Item = &StoredRelease> {
+    stored.releases.values().filter(|record| {
+        record.release.serial
+            == stored
+                .slots
+                .builds
+                .get(&record.service)
+                .and_then(Slots::serial)
+    })
+}
+
+fn slots(current: &Stored, restored: &Stored) -> Vec<Change> {
+    let sides = [&current.slots.builds, &restored.slots.builds];
+    let services = BTreeSet::from_iter(sides.into_iter().flat_map(BTreeMap::keys));
+    let changes = services.into_iter().filter_map(|service| {
+        let ([before, after], service) = (sides.map(|side| side.get(service)), service.clone());
+        let [was, will_be] = [before, after].map(|slots| Some(slots?.stable.clone()));
+        if was != will_be {
+            return Some(Change::Stable {
+                service,
+                before: was,
+                after: will_be,
+            });
+        }
+        let (before, after) = (before?, after?);
+        ((&before.spare, &before.usage) != (&after.spare, &after.usage)).then(|| Change::Spare {
+            service,
+            before: before.spare.clone(),
+            after: after.spare.clone(),
+        })
+    });
+    changes.collect()
 }
 
 /// A line for each service, below the line of the command.
@@ -154,6 +213,23 @@ impl fmt::Display for Change {
             Self::LostFailBack { service, candidate } => write!(
                 f,
                 "the fail-back of {candidate} is undone, and `ombre rollback {service} --reason WHY` repeats it"
+            ),
+            Self::Stable { before, after, .. } => {
+                let after = after
+                    .as_ref()
+                    .map_or_else(|| "the policy's `default`".to_owned(), Slot::to_string);
+                let before = before
+                    .as_ref()
+                    .map(|before| format!(" in place of {before}"));
+                write!(
+                    f,
+                    "{after} becomes stable{}, with whatever is deployed there now",
+                    before.unwrap_or_default()
+                )
+            }
+            Self::Spare { before, after, .. } => write!(
+                f,
+                "the spare slot is recorded as {after} in place of {before}, and its present release or reservation is forgotten"
             ),
             Self::LostOverride { text, .. } => write!(f, "the override \"{text}\" ends"),
         }

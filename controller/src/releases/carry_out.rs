@@ -9,14 +9,17 @@ use ombre_release::machine::{Action, CommandRefusal, Event, PhaseName, Release};
 use serde_json::json;
 use tracing::{info, warn};
 
-use super::sentences::{LastMove, MoveContext, history_entries, refusal_of};
+use super::runtime::Runtime;
+use super::sentences::{LastMove, MoveContext, history_entries};
 use super::{BusEvent, Engine};
-use crate::store::{EntryKind, HistoryEntry, StoredRelease};
+use crate::store::{EntryKind, HistoryEntry, NewEntry, StoredRelease};
 
 /// What became of an event.
 pub(super) enum StepOutcome {
     /// It was carried out; a command may have been refused.
     Done(Option<CommandRefusal>),
+    /// This member of the group has refused the command.
+    PeerRefused(String, CommandRefusal),
     /// It could not be stored, and nothing follows from it.
     NotStored(String),
 }
@@ -25,11 +28,17 @@ impl Engine {
     /// Steps one release by an event and carries out what follows.
     pub(super) async fn step(&mut self, service: &str, event: Event) -> StepOutcome {
         let circumstances = self.circumstances(Some(service));
-        let Some(proposal) = self.fleet.step(service, event.clone(), &circumstances) else {
+        let proposals = self.fleet.step_with_group(service, &event, &circumstances);
+        let Some(first) = proposals.first() else {
             return StepOutcome::Done(None);
         };
-        let refusal = refusal_of(&proposal);
-        if self.carry_out(vec![proposal]).await == 0 {
+        let outcome = match first.refusal() {
+            Some(refusal) if first.service != service => {
+                StepOutcome::PeerRefused(first.service.clone(), refusal)
+            }
+            refusal => StepOutcome::Done(refusal),
+        };
+        if self.carry_out(proposals).await == 0 {
             let error = self.store.error().unwrap_or_default();
             return StepOutcome::NotStored(error);
         }
@@ -38,7 +47,7 @@ impl Engine {
                 json!({ "service": service, "event": event, "circumstances": circumstances });
             json!({ "at": circumstances.now, "event": event })
         });
-        StepOutcome::Done(refusal)
+        outcome
     }
 
     /// Carries out proposals, and returns how many of them could be stored. All are published together.
@@ -46,19 +55,24 @@ impl Engine {
         let mut stored = Vec::with_capacity(proposals.len());
         let mut is_urgent = false;
         let is_aborted = |release: &Release| release.phase.name() == PhaseName::Aborted;
-        for proposal in proposals {
+        for batch in self.batches(proposals) {
             // An abort gives writes back to the version that owns them: a full disk must not refuse them
             // for ever. Where another controller may lead, it decides that.
             let aborts = !self.store.is_shared()
-                && is_aborted(&proposal.after)
-                && !proposal.before.as_ref().is_some_and(is_aborted);
-            if self.store_proposal(&proposal, aborts).await {
-                self.fleet.accept(&proposal);
+                && batch.iter().all(|proposal| {
+                    is_aborted(&proposal.after) && !proposal.before.as_ref().is_some_and(is_aborted)
+                });
+            if self.store_proposals(&batch, aborts).await {
+                batch
+                    .iter()
+                    .for_each(|proposal| self.fleet.accept(proposal));
                 self.is_unpublished = true;
                 is_urgent |= aborts;
-                stored.push(proposal);
+                stored.extend(batch);
             } else {
-                self.fleet.discard(&proposal);
+                batch
+                    .iter()
+                    .for_each(|proposal| self.fleet.discard(proposal));
             }
         }
         // A sync log stops being applied before writes are let in again.
@@ -116,25 +130,91 @@ impl Engine {
         revision
     }
 
-    /// Stores a proposal with its history, and what could not be stored before. Whether it holds now: one
-    /// that `must` hold does so even if it cannot be stored.
-    async fn store_proposal(&mut self, proposal: &Proposal, must: bool) -> bool {
-        let Some(runtime) = self.runtimes.get(&proposal.service) else {
-            return false;
+    /// The proposals of a release group are stored together, so that a crash cannot leave half of it failed back.
+    fn batches(&self, proposals: Vec<Proposal>) -> Vec<Vec<Proposal>> {
+        let (mut alone, mut groups) = (Vec::new(), BTreeMap::<&String, Vec<Proposal>>::new());
+        for proposal in proposals {
+            match self
+                .fleet
+                .member(&proposal.service)
+                .and_then(|member| member.spec.rules.group.as_ref())
+            {
+                Some(group) => groups.entry(group).or_default().push(proposal),
+                None => alone.push(vec![proposal]),
+            }
+        }
+        alone.into_iter().chain(groups.into_values()).collect()
+    }
+
+    /// Stores proposals with their history, and what could not be stored before. Whether they hold now: those
+    /// that `must` hold do so even if they cannot be stored.
+    async fn store_proposals(&mut self, proposals: &[Proposal], must: bool) -> bool {
+        let mut changes = Vec::new();
+        for proposal in proposals {
+            let Some(runtime) = self.runtimes.get(&proposal.service) else {
+                return false;
+            };
+            changes.extend(self.change_of(proposal, runtime));
+        }
+        if changes.is_empty() {
+            return true;
+        }
+        let kept = changes.clone();
+        let mut written = match self
+            .write_store(move |store| store.save_releases(&kept))
+            .await
+        {
+            Ok(written) => written.into_iter(),
+            Err(_) if must => Vec::new().into_iter(),
+            Err(_) => return false,
         };
+        for (record, entries) in changes {
+            let (mut events, unwritten) = match written.next() {
+                Some(written) => (written, Vec::new()),
+                None => (
+                    entries
+                        .iter()
+                        .map(|entry| entry.numbered(&record.service, 0))
+                        .collect(),
+                    entries,
+                ),
+            };
+            let Some(runtime) = self.runtimes.get_mut(&record.service) else {
+                continue;
+            };
+            // These were sent when they happened.
+            events.drain(..runtime.unwritten.len().min(events.len()));
+            let moves = [EntryKind::Begun, EntryKind::Transition].map(EntryKind::name);
+            if let Some(moved) = events.iter().rfind(|entry| moves.contains(&&*entry.kind)) {
+                runtime.last_move = LastMove::of(moved);
+            }
+            (runtime.awaited, runtime.unwritten, runtime.stored) =
+                (record.awaited, unwritten, Some(record.attempt));
+            self.send_events(events);
+        }
+        true
+    }
+
+    /// What the store lacks of a proposal.
+    fn change_of(
+        &self,
+        proposal: &Proposal,
+        runtime: &Runtime,
+    ) -> Option<(StoredRelease, Vec<NewEntry>)> {
         let known = MoveContext {
             member: self.fleet.member(&proposal.service),
             last: &runtime.last_move,
             now: self.now(),
         };
-        let entries = history_entries::of(proposal, &known);
-        let moves = [EntryKind::Begun, EntryKind::Transition];
-        let moved = entries.iter().rfind(|entry| moves.contains(&entry.kind));
-        let moved = moved.map(|entry| LastMove::of(&entry.numbered(&proposal.service, 0)));
+        let entries = [
+            runtime.unwritten.clone(),
+            history_entries::of(proposal, &known),
+        ]
+        .concat();
         let is_known = proposal.before.as_ref() == Some(&proposal.after)
             && runtime.stored.as_ref() == Some(&proposal.attempt);
-        if is_known && entries.is_empty() && runtime.unwritten.is_empty() {
-            return true;
+        if is_known && entries.is_empty() {
+            return None;
         }
         let record = StoredRelease {
             service: proposal.service.clone(),
@@ -142,34 +222,7 @@ impl Engine {
             awaited: self.awaited(proposal, &runtime.awaited),
             release: proposal.after.clone(),
         };
-        let mut new = runtime.unwritten.clone();
-        let written_before = new.len();
-        new.extend(entries);
-        let (kept, all) = (record.clone(), new.clone());
-        let done = self
-            .write_store(move |store| store.save_release(&kept, &all))
-            .await;
-        let (unwritten, events) = match done {
-            Ok(written) => (
-                Vec::new(),
-                written.into_iter().skip(written_before).collect(),
-            ),
-            Err(_) if must => {
-                let events = new.iter().skip(written_before);
-                let events = events.map(|entry| entry.numbered(&record.service, 0));
-                let events = events.collect();
-                (new, events)
-            }
-            Err(_) => return false,
-        };
-        self.send_events(events);
-        if let Some(runtime) = self.runtimes.get_mut(&record.service) {
-            runtime.awaited = record.awaited;
-            runtime.unwritten = unwritten;
-            runtime.stored = Some(record.attempt);
-            runtime.last_move = moved.unwrap_or_else(|| std::mem::take(&mut runtime.last_move));
-        }
-        true
+        Some((record, entries))
     }
 
     /// Stores the releases that moved while the store could not be written.

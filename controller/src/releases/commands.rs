@@ -18,6 +18,9 @@ pub enum CommandError {
     /// The phase of the release does not allow it.
     #[error("{0}")]
     Refused(CommandRefusal),
+    /// Another release of its group does not allow it.
+    #[error("`{0}` is in the same release group, and refuses it: {1}")]
+    PeerRefused(String, CommandRefusal),
     /// It would raise the share while the mesh does not follow the filter.
     #[error("the share cannot rise, because {0}")]
     Unrouted(String),
@@ -55,6 +58,9 @@ impl Engine {
             }
         }
         self.check_routed(service, request.command)?;
+        for (peer, _) in self.fleet.peers(service) {
+            self.check_routed(peer, request.command)?;
+        }
         let forced = matches!(request.command, Command::Rollback { force: true });
         let gives_up = forced && self.owns_writes(service);
         let (command, actor, reason) = (
@@ -65,6 +71,9 @@ impl Engine {
         let done = match self.step(service, Event::Command(request)).await {
             StepOutcome::Done(None) => Ok(()),
             StepOutcome::Done(Some(refusal)) => Err(CommandError::Refused(refusal)),
+            StepOutcome::PeerRefused(peer, refusal) => {
+                Err(CommandError::PeerRefused(peer, refusal))
+            }
             StepOutcome::NotStored(error) => Err(CommandError::Store(error)),
         };
         match &done {

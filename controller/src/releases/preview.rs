@@ -2,7 +2,6 @@
 
 use ombre_release::machine::{CommandRequest, Event};
 
-use super::sentences::refusal_of;
 use super::{CommandError, Engine, Handle, Message, ServiceView};
 
 impl Handle {
@@ -27,9 +26,12 @@ impl Engine {
         request: CommandRequest,
     ) -> Result<ServiceView, CommandError> {
         let circumstances = self.circumstances(Some(service));
-        let proposal = self
-            .fleet
-            .step(service, Event::Command(request), &circumstances);
+        let proposals =
+            self.fleet
+                .step_with_group(service, &Event::Command(request), &circumstances);
+        let proposal = proposals
+            .into_iter()
+            .rfind(|proposal| proposal.service == service || proposal.refusal().is_some());
         let (Some(proposal), Some(member), Some(runtime)) = (
             proposal,
             self.fleet.member(service),
@@ -37,7 +39,7 @@ impl Engine {
         ) else {
             return Err(CommandError::NoRelease(service.to_owned()));
         };
-        if let Some(refusal) = refusal_of(&proposal) {
+        if let Some(refusal) = proposal.refusal() {
             return Err(CommandError::Refused(refusal));
         }
         let mut after = member.clone();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ombre_release::breaker::BreakerSet;
 use ombre_release::duration::Millis;
 use ombre_release::fleet::{Circumstances, Fleet, Proposal};
-use ombre_release::machine::{Jitter, Outside};
+use ombre_release::machine::{Event, Jitter, Outside};
 use tracing::{info, warn};
 
 use super::runtime::Runtime;
@@ -145,6 +145,9 @@ impl Engine {
             self.end_sync_log(&service).await;
             let runtime = Runtime::new(None, Vec::new(), self.now());
             self.runtimes.insert(service, runtime);
+            return;
+        }
+        if let Some(Event::Group(_)) = proposal.event {
             return;
         }
         let name = service.clone();

@@ -2,6 +2,7 @@
 //! API all show these, so that one thing has one sentence.
 
 mod alerts;
+pub(crate) mod builds;
 mod commands;
 mod details;
 mod evidence;
@@ -19,7 +20,7 @@ mod triggers;
 
 pub(super) use alerts::{alert, alert_in_full, asks, concerns};
 pub use commands::given;
-pub(super) use commands::{refusal_of, refused};
+pub(super) use commands::refused;
 pub use details::{DetailView, details};
 pub(super) use evidence::lacking;
 pub(super) use findings::test;

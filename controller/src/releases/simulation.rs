@@ -35,7 +35,7 @@ impl Simulation {
             fleet.breakers.update(cluster, Revision::new(1), change);
         }
         Self {
-            specs: policy.releases(),
+            specs: policy.planned_releases(),
             fleet,
             has_begun: false,
             recorded_ends: BTreeSet::new(),
@@ -86,7 +86,7 @@ impl Simulation {
                 event,
                 circumstances,
             } => {
-                if let Some(proposal) = self.fleet.step(&service, event, &circumstances) {
+                for proposal in self.fleet.step_with_group(&service, &event, &circumstances) {
                     self.carry_out(proposal, now, &mut events);
                 }
             }
@@ -97,6 +97,19 @@ impl Simulation {
     /// Begins with these releases; the others of the policy are new.
     fn begin(&mut self, releases: BTreeMap<String, RecordedRelease>, now: Moment) {
         self.has_begun = true;
+        // Which build was in which slot is not in the policy.
+        for (service, recorded) in releases
+            .iter()
+            .filter(|(_, recorded)| recorded.release.serial.is_some())
+        {
+            if let Some(spec) = self.specs.get_mut(service) {
+                if spec.attempt.stable == recorded.attempt.candidate {
+                    std::mem::swap(&mut spec.candidate_cluster, &mut spec.stable_cluster);
+                }
+                (spec.attempt, spec.rules.serial) =
+                    (recorded.attempt.clone(), recorded.release.serial);
+            }
+        }
         let judged = releases
             .iter()
             .filter_map(|(service, it)| Some((service.clone(), it.judged_at?)));

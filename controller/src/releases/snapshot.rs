@@ -89,6 +89,8 @@ pub struct ServiceView {
     pub by_itself: String,
     /// Whether its policy has `degrade`, so that the candidate is judged.
     pub guarded: bool,
+    /// Its release group.
+    pub group: Option<String>,
     /// An edit of the policy's weight that is not followed.
     #[schema(value_type = Option<Object>)]
     pub pending_edit: Option<PendingEdit>,
@@ -132,6 +134,19 @@ pub struct BreakerView {
     /// Since when there has been no request, in Unix milliseconds. `null` when that is not known.
     #[schema(value_type = Option<u64>)]
     pub idle_since: Option<Moment>,
+}
+
+impl ReleaseSnapshot {
+    /// The stored state of a service's release.
+    pub(crate) fn release(&self, service: &str) -> Option<&Release> {
+        Some(
+            &self
+                .services
+                .iter()
+                .find(|view| view.service == service)?
+                .state,
+        )
+    }
 }
 
 impl ServiceView {
@@ -194,7 +209,12 @@ impl Engine {
             Phase::Freezing { .. } | Phase::Preparing { .. } => true,
             _ => member.release.unconfirmed.is_some(),
         };
+        let peers = self
+            .fleet
+            .peers(service)
+            .filter(|(_, peer)| peer.release.holds_group());
         let around = Surroundings {
+            awaited_peers: peers.map(|(name, _)| name).collect(),
             now: self.now(),
             circuits: self.fleet.circuits(member),
             unseen: &self.unseen,
@@ -266,6 +286,7 @@ impl ServiceView {
             next: next(member, &held_by, runtime.confirmed, around),
             by_itself: by_itself_now(member),
             guarded: member.is_judged(),
+            group: member.spec.rules.group.clone(),
             pending_edit: release.pending_edit,
             unconfirmed: Vec::new(),
             judgement: member.judgement.clone(),

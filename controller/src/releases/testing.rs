@@ -123,6 +123,7 @@ impl Story {
         let unseen = ["edge-9".to_owned()];
         let around = Surroundings {
             harmful_group: None,
+            awaited_peers: Vec::new(),
             fault: None,
             bypassed: &[],
             now: self.now,

@@ -1,3 +1,4 @@
+mod builds;
 mod busy;
 mod clock;
 mod crashes;

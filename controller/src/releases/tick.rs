@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ombre_plan::document::Revision;
 use ombre_release::breaker::ClusterChange;
-use ombre_release::duration::Moment;
+use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{Member, Samples};
 use ombre_release::settings::{Evidence, EvidenceSource, Settings};
 use serde_json::{Value, json};
@@ -24,6 +24,9 @@ use crate::store::Store;
 const TICK: Duration = Duration::from_secs(1);
 /// The time between two checks whether the store can be written, while all is well.
 const CHECK: Duration = Duration::from_secs(2);
+/// A promoted build keeps its release for this long, so that the command that promoted it can show the result.
+const SHOWN: Millis = Millis::new(500);
+
 /// Rows of each sync log that are cleared away with it.
 const CLEARED: u32 = 1000;
 
@@ -60,6 +63,7 @@ impl Engine {
         self.carry_out(ticked.proposals).await;
         if !is_early {
             self.handle.series.add(&self.fleet, &samples, now);
+            self.finish_builds(SHOWN).await;
             // Whatever of the policy could not be followed yet.
             self.reconcile().await;
             self.follow_lanes(&collected.scrapes, now).await;

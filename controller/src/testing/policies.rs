@@ -100,6 +100,8 @@ pub(crate) fn released(
         lease_ms: 35_000,
         earlier: Vec::new(),
         holds_the_next: false,
+        serial: None,
+        has_ended: false,
         moved_by: MovedBy::Evidence,
     };
     [("shop".to_owned(), decision)].into()

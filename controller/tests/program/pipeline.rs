@@ -16,7 +16,7 @@ const EXPERIMENT: &str =
     "    experiment: { experiment: look, groups: [{ name: dark, weight: 100 }] }\n";
 
 /// Each command in an order in which it has something to answer, and its exit code.
-const COMMANDS: [(&str, &[&str], i32); 52] = [
+const COMMANDS: [(&str, &[&str], i32); 53] = [
     ("validate", &["policy.yaml"], 0),
     ("plan", &["policy.yaml"], 0),
     ("plan", &["next.yaml"], 2),
@@ -65,6 +65,7 @@ const COMMANDS: [(&str, &[&str], i32); 52] = [
     ("wait", &["shop", "--for", "failed-back"], 0),
     ("wait", &["shop", "--for", "promoted"], 2),
     ("unlock", &["shop"], 1),
+    ("release", &["shop", "--idle"], 1),
     ("experiment list", &[], 0),
     ("experiment results", &["shop", "look"], 0),
     ("experiment ship", &["shop", "look"], 1),

@@ -104,6 +104,7 @@ impl<'c> Adoption<'c> {
             bind: vec![service.stable.cluster.to_owned()],
             stable: service.stable.cluster.to_owned(),
             edits_headers: false,
+            spare: None,
         };
         let targets = Vec::from_iter(services.iter().map(target));
         let mut adoption = Self::changed(

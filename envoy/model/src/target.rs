@@ -16,6 +16,8 @@ pub struct Target {
     pub bind: Vec<String>,
     /// The cluster to which routes fall back.
     pub stable: String,
+    /// The cluster that alternates with `stable`, if the service has slots. Either is as good a fallback as the other.
+    pub spare: Option<String>,
     /// Whether it is known to lack `headers: { send: routing }`, so that the filter edits cookies, baggage and colors.
     pub edits_headers: bool,
 }
@@ -27,6 +29,15 @@ impl Target {
             .iter()
             .chain(&self.bind)
             .any(|own| own == cluster)
+    }
+
+    /// What it means that routes fall back to a slot.
+    pub(crate) fn slot_fallback(&self, cluster: &str) -> Option<String> {
+        let is_slot = self
+            .spare
+            .as_ref()
+            .is_some_and(|spare| spare == cluster || self.stable == cluster);
+        is_slot.then(|| format!("routes of {} fall back to `{cluster}`, a slot that is idle or the candidate after every second release. It gets the requests of a crashed filter, and of an Envoy on another machine that starts without the controller: keep it running", self.name))
     }
 
     pub(crate) const fn is_bound(&self) -> bool {

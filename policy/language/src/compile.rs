@@ -129,7 +129,7 @@ fn service(written: &Service, slots: &SlotTables) -> ServicePlan {
     let rollout = written.rollout.as_ref().map(|rollout| RolloutPlan {
         candidate: rollout.candidate,
         share: rollout.weight,
-        seed: Seed::new(Purpose::Rollout, &slots.imported.salt(written)),
+        seed: Seed::new(Purpose::Rollout, &slots.rollout_salt(written)),
     });
     let versions = written.versions.iter();
     let layers = written.layers.iter();

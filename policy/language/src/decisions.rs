@@ -10,10 +10,13 @@
 //! | v2 degraded to v1 | v2 degraded to v3 | v3 takes v2's requests: a person chose it |
 //! | v2 frozen | v2 frozen | writes to v2 are refused until both end; clients wait the longer time |
 //! | v2 has no hosts, and `on_no_hosts: default` | | the default version takes v2's requests, unless a decision above says otherwise |
+//! | a slot without a release | | the stable slot takes its requests |
+//! | a lower share in its release group | | that share |
 //! | | route disabled | requests to the route get 404 |
 //! | | blackout | a new candidate gets nobody yet; releases take no step |
 
 mod diversions;
+mod groups;
 mod lanes;
 mod overrides;
 mod plan_names;
@@ -28,7 +31,8 @@ use ombre_plan::turns;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::Attempt;
 use ombre_release::machine::{
-    Beginning, EarlierRelease, Frozen, MovedBy, Outside, Release, ReleaseDecision, Turn, WriteOwner,
+    Beginning, EarlierRelease, Frozen, MovedBy, Outside, Release, ReleaseDecision, Serial, Turn,
+    WriteOwner,
 };
 use ombre_release::schema::Percent;
 use schemars::JsonSchema;
@@ -108,6 +112,10 @@ pub struct CandidateDecision {
     pub holds_the_next: bool,
     /// Who moved its share last.
     pub moved_by: MovedBy,
+    /// Identifies the release if its candidate is a build in a slot.
+    pub serial: Option<Serial>,
+    /// Whether its group moves without it.
+    pub has_ended: bool,
 }
 
 impl From<u32> for Freezes {
@@ -140,6 +148,8 @@ impl CandidateDecision {
             earlier: release.earlier.clone(),
             holds_the_next: release.holds_the_next(),
             moved_by: release.moved_by,
+            serial: release.serial,
+            has_ended: release.has_ended(),
         }
     }
 
@@ -226,6 +236,7 @@ pub fn compile_without_hosts(
         }
         decisions.services.insert(name.clone(), holds);
     }
+    groups::level(&mut decisions, policy, releases);
     Compiled {
         table: decisions.table(policy),
         decisions,
@@ -236,7 +247,10 @@ pub fn compile_without_hosts(
 /// Whether this is the release of the service's candidate.
 fn has_begun(service: &Service, release: Option<&CandidateDecision>) -> bool {
     let both = service.attempt().zip(release);
-    both.is_some_and(|(attempt, release)| attempt.is_same_candidate(&release.attempt))
+    let serial = service.rollout.as_ref().and_then(|rollout| rollout.serial);
+    both.is_some_and(|(attempt, release)| {
+        attempt.is_same_candidate(&release.attempt) && release.serial == serial
+    })
 }
 
 /// The decisions of a service's release.
@@ -247,6 +261,15 @@ fn by_release(
     now: Moment,
 ) -> ServiceDecisions {
     let mut holds = ServiceDecisions::default();
+    if let Some((spare, stable)) = service.spare().zip(service.stable())
+        && !has_begun(service, release)
+    {
+        holds.share = service.rollout.as_ref().map(|_| Share::ZERO);
+        holds
+            .degraded
+            .insert(spare.name.clone(), stable.name.clone());
+        return holds;
+    }
     let Some(rollout) = &service.rollout else {
         return holds;
     };
@@ -256,7 +279,7 @@ fn by_release(
         return holds;
     };
     let next;
-    let release = match attempt.is_same_candidate(&release.attempt) {
+    let release = match has_begun(service, Some(release)) {
         true => release,
         false => {
             next = release.of_next(&attempt, weight);
@@ -305,6 +328,10 @@ fn override_with(
         let at = at.key("degraded").key(version);
         if !service.has_version(version) || !service.has_version(to) {
             at.warning(NO_VERSION);
+        } else if service.rollout.is_none()
+            && service.spare().is_some_and(|spare| spare.name == *to)
+        {
+            at.warning(format!("`{to}` is the idle slot, and gets no users: `ombre release {} --undo` returns to the previous build", service.name));
         } else if leads_to(&holds.degraded, to, version) {
             let candidate = service.candidate().map_or(to, |candidate| &candidate.name);
             at.warning(format!(

@@ -23,8 +23,8 @@ use crate::policy::audience::KnownMatchers;
 use crate::policy::hints::dropped;
 use crate::policy::names::KnownNames;
 use crate::policy::service::Included;
-use crate::policy::token;
 use crate::policy::{Cluster, Listener, Policy, Service};
+use crate::policy::{groups, roles, token};
 use crate::problem::{Problem, Problems};
 use crate::raw::{RawExperimentSource, RawPolicy, RawService, RawToken, RawVerification};
 use crate::report::{Field, Report};
@@ -105,7 +105,9 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
             .items(&raw.services.unwrap_or_default())
         {
             let included = sources.included(&at, raw);
-            let service = Service::validate(&at, raw, &included, &mut known, &mut matchers);
+            let service = roles::validate(&at, raw, |raw| {
+                Service::validate(&at, raw, &included, &mut known, &mut matchers)
+            });
             policy.services.extend(service);
         }
         for (at, raw) in root.key("clusters").items(&raw.clusters) {
@@ -133,6 +135,7 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
     }
     policy.methods = known.methods;
     collisions::check(&report, &policy.services);
+    groups::check(&report, &policy.services);
     clusters::check(&report, &policy, &known.clusters);
     let mut errors = report.errors.into_inner();
     // Mistakes in the YAML come first. They have their lines already.

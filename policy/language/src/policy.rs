@@ -3,6 +3,7 @@
 
 pub(crate) mod audience;
 mod binding;
+mod builds;
 mod calendar;
 pub(crate) mod cluster;
 mod cohorts;
@@ -12,6 +13,7 @@ pub(crate) mod experiment;
 pub(crate) mod features;
 mod gate;
 mod goal;
+pub(crate) mod groups;
 mod guardrail;
 pub(crate) mod hints;
 mod imported;
@@ -21,6 +23,7 @@ pub(crate) mod names;
 mod needs;
 mod releases;
 pub(crate) mod rewrite;
+pub(crate) mod roles;
 pub(crate) mod rollout;
 pub(crate) mod route;
 pub(crate) mod service;
@@ -34,6 +37,7 @@ use std::collections::BTreeMap;
 use ombre_plan::experiments::UnitKey;
 use ombre_plan::slots::SlotRange;
 use ombre_plan::token::TokenPlan;
+use ombre_release::builds::Slots;
 use serde::{Deserialize, Serialize};
 
 use crate::interventions::Interventions;
@@ -94,6 +98,12 @@ pub struct SlotTables {
     /// The secret behind the hashes of reported units. A controller draws it once; without it nothing is measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<UnitKey>,
+    /// By service, which build is in which of its `rollout.slots`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub builds: BTreeMap<String, Slots>,
+    /// The salt of each release group.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) groups: BTreeMap<String, groups::GroupSalt>,
 }
 
 impl Policy {
@@ -207,11 +217,19 @@ impl Policy {
             imported: previous.imported.under(&self.services),
             interventions,
             secret: previous.secret,
+            builds: self.builds(previous),
+            groups: groups::salts(&self.services, previous),
         }
     }
 }
 
 impl SlotTables {
+    /// The salt of a service's rollout.
+    pub(crate) fn rollout_salt(&self, service: &Service) -> String {
+        let group = service.group().and_then(|group| self.groups.get(group));
+        group.map_or_else(|| self.imported.salt(service), |group| group.salt.clone())
+    }
+
     /// The ranges of the table under a key.
     pub(crate) fn ranges(&self, key: &str) -> Vec<SlotRange> {
         let table = self.tables.get(key);

@@ -16,7 +16,8 @@ const PAGE: &str = concat!(
     include_str!("../../../docs/policy.md"),
     include_str!("../../../docs/audiences.md"),
     include_str!("../../../docs/experiments.md"),
-    include_str!("../../../docs/reference/outcomes.md")
+    include_str!("../../../docs/reference/outcomes.md"),
+    include_str!("../../../docs/reference/slots.md")
 );
 
 /// A fenced block: the words after the fence, and its text.
@@ -67,7 +68,10 @@ fn policy_of_the_readme_loads() {
     let blocks = include_str!("../../../README.md").split("```");
     let mut policies = blocks.filter_map(|it| it.strip_prefix("yaml\n"));
     let policy = policies.find(|it| it.starts_with("apiVersion"));
-    assert_eq!(loaded(policy.expect("a policy")).releases().len(), 1);
+    assert_eq!(
+        loaded(policy.expect("a policy")).planned_releases().len(),
+        1
+    );
 }
 
 #[test]

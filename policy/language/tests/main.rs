@@ -17,5 +17,6 @@ mod ramp;
 mod scale;
 mod schema;
 mod secrets;
+mod slots;
 mod spellings;
 mod traces;

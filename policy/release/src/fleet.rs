@@ -7,6 +7,7 @@
 mod concerns;
 mod critical;
 mod findings;
+mod groups;
 mod hosts;
 mod judging;
 mod member;
@@ -174,6 +175,13 @@ impl Fleet {
         let judged: Vec<_> = judged.collect();
         self.watch_hosts(samples, &judged, now);
         let permits = self.permits(&judged, now);
+        let common = Circumstances {
+            now,
+            jitter: samples.jitter(),
+            confirmed: None,
+            unseen: samples.unseen,
+            outside: samples.outside,
+        };
         let members = self.members.iter().zip(judged).zip(permits);
         let proposals = members.filter_map(|(((name, member), assessment), permit)| {
             let event = match assessment {
@@ -182,18 +190,15 @@ impl Fleet {
                 None => Event::Clock,
             };
             let circumstances = Circumstances {
-                now,
-                jitter: samples.jitter(),
                 confirmed: samples.confirmed.get(name).copied(),
-                unseen: samples.unseen,
-                outside: samples.outside,
+                ..common
             };
             let mut proposal = self.propose(name, member, event, &circumstances);
             member.amend(&mut proposal, now);
             proposal.changes().then_some(proposal)
         });
         Ticked {
-            proposals: proposals.collect(),
+            proposals: self.with_groups(proposals.collect(), &common),
             breakers,
         }
     }
@@ -280,6 +285,17 @@ impl Fleet {
         event: Event,
         circumstances: &Circumstances,
     ) -> Proposal {
+        self.propose_after(service, (member, &member.release), event, circumstances)
+    }
+
+    /// Steps `release`, which is the member's state after proposals that are not accepted yet.
+    fn propose_after(
+        &self,
+        service: &str,
+        (member, release): (&Member, &Release),
+        event: Event,
+        circumstances: &Circumstances,
+    ) -> Proposal {
         let context = Context {
             policy: &member.spec.rules,
             now: circumstances.now,
@@ -288,7 +304,7 @@ impl Fleet {
             circuits: self.circuits(member),
             recent: member
                 .judge
-                .recent(circumstances.now, member.release.watched_since()),
+                .recent(circumstances.now, release.watched_since()),
             unseen: circumstances.unseen,
             outside: Outside {
                 hosts: member.hosts.evidence(self.hosts.get(service).copied()),
@@ -297,7 +313,7 @@ impl Fleet {
             },
         };
         let (after, actions) = step_by(
-            &member.release,
+            release,
             &event,
             &context,
             member.evidence(circumstances.now),
@@ -306,7 +322,7 @@ impl Fleet {
             service: service.to_owned(),
             event: Some(event),
             attempt: member.attempt.clone(),
-            before: Some(member.release.clone()),
+            before: Some(release.clone()),
             after,
             actions,
         };

@@ -3,6 +3,7 @@
 //! Pure: no clock, socket, file or log.
 
 pub mod breaker;
+pub mod builds;
 pub mod calendar;
 mod check;
 mod checks;

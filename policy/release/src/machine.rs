@@ -22,9 +22,11 @@ mod evidence;
 mod fail_back;
 mod gate;
 mod gate_rule;
+mod group;
 mod hold;
 mod hosts;
 mod moves;
+mod outcome;
 mod phase;
 mod probe;
 mod reach;
@@ -40,10 +42,10 @@ pub use crate::jitter::Jitter;
 pub use action::{Action, Alert, CommandRefusal, Transition};
 pub use approval::{Approval, GateAnswer, StepApproval};
 pub use command::{Command, CommandRequest, Expected};
-pub use decision::{DecisionId, Diversion, Frozen, MovedBy, ReleaseDecision};
+pub use decision::{DecisionId, Diversion, Frozen, MovedBy, ReleaseDecision, Serial};
 pub use doubt::{Probe, Test, TestResult, TestVerdict};
 pub use earlier::{Beginning, EarlierRelease};
-pub use event::{Circuits, Context, Event, Permit};
+pub use event::{Circuits, Context, Event, GroupMove, Permit};
 pub use gate_rule::{GateCall, GateMoment, GateRule, OnError};
 pub use hold::{Hold, HoldContext};
 pub use phase::{
@@ -51,7 +53,7 @@ pub use phase::{
 };
 pub use reach::{Blame, Contact, HostEvidence, HostStatus, MissingHosts, Reach, Routing};
 pub(crate) use restart::OLDEST_EVIDENCE;
-pub use rules::{MovePolicy, Ramp, RolloutQuorum, ShadowStep};
+pub use rules::{MovePolicy, Ramp, Retry, RolloutQuorum, ShadowStep};
 pub use state::{Pause, PendingEdit, Release, StableFailed, StepTime, Unconfirmed};
 pub use step_hold::{Outside, StepHold};
 
@@ -85,6 +87,8 @@ struct Step<'a> {
     evidence: Evidence<'a>,
     /// How well the event's judgement supports the candidate.
     confidence: Option<Confidence>,
+    /// Whether every release of its group is ready for the next move.
+    is_group_ready: bool,
 }
 
 /// The state after `event`, and what the controller has to do about it, in order.
@@ -108,6 +112,7 @@ pub(crate) fn step_by(
         release: before.clone(),
         actions: Vec::new(),
         context,
+        is_group_ready: matches!(event, Event::Group(GroupMove::Advance)),
         confidence: match event {
             Event::Judged {
                 assessment: Assessment::Quiet(confidence),
@@ -116,8 +121,13 @@ pub(crate) fn step_by(
             _ => None,
         },
     };
+    // Readiness lasts until the next judgement. A release that waits is asked again on each tick.
+    step.release.approval.awaits_group &= matches!(event, Event::Clock) && !before.is_unused();
     step.end_observation(event);
     step.follow_ramp_mode();
+    step.release
+        .failed
+        .take_if(|_| context.policy.retry == Retry::Automatic);
     step.check_quorum();
     step.watch_hosts();
     if let Event::Clock | Event::Judged { .. } = event {
@@ -154,6 +164,7 @@ pub(crate) fn step_by(
         } => step.gate_answered(name, *decision_id, answer),
         Event::Command(request) => step.command(request),
         Event::Edited => step.edited(),
+        Event::Group(wanted) => step.follow_group(wanted),
     }
     step.watch_test(matches!(event, Event::Restarted));
     if let Event::Judged { assessment, .. } = event
@@ -186,10 +197,10 @@ impl Step<'_> {
     /// Reports once that the candidate has all users and keeps them.
     fn end_ramp(&mut self, before: &Release) {
         let done = Phase::Stable { share: Share::FULL };
-        let has_all = self.release.phase.share() == Share::FULL;
+        let has_all = self.release.phase.share() == Share::FULL && self.release.failed.is_none();
         let is_promoted = has_all && (before.promoted || self.release.phase == done);
         // Those of an earlier release of ombre were promoted without this note.
-        if is_promoted && !before.promoted && before.phase != done {
+        if is_promoted && !before.promoted && (before.phase != done || before.serial.is_some()) {
             self.actions.push(Action::Promoted);
         }
         self.release.promoted = is_promoted;

@@ -12,6 +12,7 @@ import { addressOf } from "../parts/Experiments";
 import { useKeys } from "../parts/keys";
 import { Card, Empty, Heading, PAGE, Pending, Search } from "../parts/Layout";
 import { Sentence, Time, Verbatim } from "../parts/Text";
+import { IdleSlots } from "../release/Builds";
 import { FleetExperiments } from "./FleetExperiments";
 import { FleetRow } from "./FleetRow";
 
@@ -40,6 +41,7 @@ export function Fleet({ session }: { session: Session }) {
   const inGroup = (tone?: Tone) => releases.filter((it) => !tone || PHASE_TONES[it.phase] === tone);
   const found = inGroup(group).filter((it) => matcher(search)(searchable(it)));
   const experiments = fleet.data?.experiments ?? [];
+  const resting = fleet.data?.slots?.filter(({ usage }) => usage !== "candidate" && usage !== "failed") ?? [];
   // Warnings may stand for weeks, and would teach people to overlook the rest.
   const attention = fleet.data?.needs_person ?? [];
   const needs = attention.filter((it) => !it.text.startsWith("warning: "));
@@ -74,7 +76,7 @@ export function Fleet({ session }: { session: Session }) {
         </p>
       )}
       {needs.length > 0 && <Needs needs={needs} releases={releases} experiments={experiments} />}
-      {fleet.data && (releases.length > 0 || experiments.length === 0) && (
+      {fleet.data && (releases.length > 0 || experiments.length + resting.length === 0) && (
         <>
           <div class="tiles" role="group" aria-label="Phases">
             {GROUPS.map(([tone, label]) => (
@@ -86,6 +88,7 @@ export function Fleet({ session }: { session: Session }) {
           <Releases releases={found} mayOperate={session.may_operate} />
         </>
       )}
+      {resting.length > 0 && <IdleSlots slots={resting.filter(({ service }) => matcher(search)(service))} />}
       {experiments.length > 0 && <FleetExperiments experiments={experiments} search={search} />}
       {asksBlackout && (
         <BlackoutDialog blackout={blackout} ramping={inGroup("moving").length} close={() => setAsksBlackout(false)} />

@@ -13,6 +13,7 @@ const KINDS = {
   All: "",
   Transitions: "transition",
   Commands: "command",
+  Builds: "build",
   Edits: "policy",
   Alerts: "alert",
   Experiments: "experiment",

@@ -15,6 +15,7 @@ import { useKeys } from "../parts/keys";
 import { Card, Heading, Pending } from "../parts/Layout";
 import { Sentence, Time, Verbatim } from "../parts/Text";
 import { attemptsOf } from "../release/attempts";
+import { Builds } from "../release/Builds";
 import { EarlierReleases } from "../release/EarlierReleases";
 import { Ladder } from "../release/Ladder";
 import { Details, Experiments, SyncLog, Triggers } from "../release/SideCards";
@@ -31,12 +32,14 @@ export function Release({ session, service }: { session: Session; service: strin
   const detail = useResource<"service">(`services/${service}`, { every: 2000, events: service });
   const history = useResource<"history">(`history?service=${service}`, { every: 30_000, events: service });
   const begun = useResource<"history">(`history?service=${service}&kind=begun`, { every: 30_000, events: service });
+  const builds = useResource<"builds">(`services/${service}/builds`, { every: 10_000, events: service }).data;
   const [intent, setIntent] = useState<Intent>();
   const [release, entries] = [detail.data, history.data?.entries ?? []];
   useKeys({ r: () => release && session.may_operate && setIntent({ name: "rollback", release }) });
   const attempts = attemptsOf(begun.data?.entries ?? []);
   const past = (
     <>
+      {builds && <Builds view={builds} mayOperate={session.may_operate} />}
       <LastFailures history={entries} />
       <EarlierReleases {...{ service, attempts }} hasCurrent={!!release} />
       <Card title="History" aside={<a href={`#/history/${service}`}>All entries</a>}>
@@ -48,9 +51,9 @@ export function Release({ session, service }: { session: Session; service: strin
     return (
       <>
         <Heading title={service} />
-        <Pending of={detail} />
+        {!(builds && detail.error?.status === 404) && <Pending of={detail} />}
         {detail.error && <Experiments service={service} />}
-        {detail.error?.status === 404 && entries.length > 0 && past}
+        {detail.error?.status === 404 && (builds || entries.length > 0) && past}
       </>
     );
 

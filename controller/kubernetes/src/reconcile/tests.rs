@@ -145,6 +145,10 @@ fn bad_spec_is_named_and_the_last_good_one_stays() {
             "spec.rollout.gates[0].namespace",
         ),
         (
+            "rollout: { slots: [v1, v2] }".to_owned(),
+            "spec.rollout.slots",
+        ),
+        (
             "degrade: { sync_log: { apply_url: 'http://other.test/' } }".to_owned(),
             "spec.degrade.sync_log.apply_url",
         ),

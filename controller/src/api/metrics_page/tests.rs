@@ -33,6 +33,7 @@ fn release(service: &str, held_by: &[&'static str], metrics: ReleaseMetrics) -> 
         command_reason: None,
         needs_person: Vec::new(),
         envoys: Running::default(),
+        group: None,
         guarded: true,
         held_by: held_by.to_vec(),
         holds: Vec::new(),

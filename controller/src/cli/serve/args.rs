@@ -20,7 +20,7 @@ use crate::policies::selection::PolicySet;
 /// `ombre serve`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ServeArgs {
-    /// A policy file. May be repeated; the files are combined into one policy.
+    /// A policy file, or a directory of them. May be repeated; the files are combined into one policy.
     #[arg(
         long = "policy",
         value_name = "FILE",

@@ -69,6 +69,8 @@ fn line(service: &Service, release: Option<&Release>) -> String {
         parts.extend(Some(release.why.clone()).filter(|why| !why.is_empty()));
         parts.push(format!("next: {}", release.next));
         parts.extend(not_running(release.envoys));
+    } else if let Some(slots) = &service.slots {
+        parts.push(slots.text.clone());
     } else {
         let by = Vec::from_iter(service.traffic.iter().flat_map(|it| it.by.clone()));
         parts.push(format!("by {}", by.join(" and ")));

@@ -1,5 +1,6 @@
 //! One service in full.
 
+use ombre_api::builds::SlotsView;
 use ombre_api::experiments::Experiment;
 use ombre_api::messages::Traffic;
 use ombre_api::views::{Envoy, Line, Release, Whole};
@@ -34,6 +35,8 @@ pub(super) struct Report<'a> {
     pub(super) audiences: Option<&'a [String]>,
     pub(super) lanes: Option<&'a [String]>,
     pub(super) experiments: Option<&'a [Experiment]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) slots: Option<&'a SlotsView>,
     pub(super) silence: Option<&'a str>,
     pub(super) envoys_behind: Vec<&'a Whole<Envoy>>,
     pub(super) needs_person: Vec<String>,
@@ -54,6 +57,9 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
     for Traffic { version, by, .. } in parts.iter().filter(|it| !it.by.is_empty()) {
         row(&format!("  {version}"), &format!("by {}", by.join(" and ")));
     }
+    if let Some(slots) = report.slots {
+        row("slots", &slots.text);
+    }
     for audience in report.audiences.unwrap_or_default() {
         row("audience", audience);
     }
@@ -73,9 +79,18 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
         row("requests", silence);
     }
     let Some(release) = &report.release else {
-        row("release", "none: the service has no `rollout`");
+        row(
+            "release",
+            report.slots.map_or(
+                "none: the service has no `rollout`",
+                |_| "none: `ombre release` begins one",
+            ),
+        );
         return rows;
     };
+    if let Some(group) = &release.group {
+        row("group", group);
+    }
     let (since, age) = (short(release.since), age(Some(release.since), now));
     row("since", &format!("{since}, for {age}"));
     row("why", &release.why);

@@ -124,7 +124,9 @@ impl Offer {
         let mut deciders = Deciders::clone(&self.now.deciders);
         for (service, before) in &replaced.deciders.releases {
             let now = deciders.releases.get(service);
-            if !now.is_some_and(|now| now.attempt.is_same_candidate(&before.attempt)) {
+            if !now.is_some_and(|now| {
+                now.attempt.is_same_candidate(&before.attempt) && now.serial == before.serial
+            }) {
                 deciders.releases.insert(service.clone(), before.clone());
                 deciders.diversions.remove(service);
             }

@@ -82,6 +82,7 @@ impl Topic {
         match event {
             HistoryEvent::Begun { .. } | HistoryEvent::Experiment { .. } => Some(Self::Progress),
             HistoryEvent::Promoted { .. } => Some(Self::Promoted),
+            HistoryEvent::Build { command, .. } if command == "undo" => Some(Self::FailedBack),
             HistoryEvent::Alert(_) => Some(Self::Alert),
             // A command or an edit that moves users is told by the move.
             HistoryEvent::Transition { transition, .. } => {

@@ -1,15 +1,18 @@
-//! Changes who owns the slots of an experiment without an edit of the policy. Filters get that as a new policy, so those
-//! of earlier releases follow it too.
+//! Changes who owns the slots of an experiment, or which build is where, without an edit of the policy. Filters get that
+//! as a new policy, so those of earlier releases follow it too.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::interventions::{Intervention, InterventionError, Signature};
+use ombre_language::policy::SlotTables;
 use ombre_plan::experiments::UnitKey;
+use ombre_release::builds::Slots;
 use tracing::error;
 
 use super::commit::{Change, OverridesChange};
-use super::{Publisher, State};
+use super::{ActivePolicy, Publisher, State};
 use crate::policies::compiled::Compiled;
 use crate::store::NewEntry;
 use crate::store::access::StoreUnavailable;
@@ -25,6 +28,15 @@ pub(crate) enum InterveneError {
     Refused(#[from] InterventionError),
     /// A restart would lose it.
     #[error("it cannot be stored and is not applied: {0}")]
+    Store(#[from] StoreUnavailable),
+}
+
+/// Why the slots of a service stay as they are.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BuildsError {
+    #[error("the policy has just changed: try again")]
+    Outdated,
+    #[error(transparent)]
     Store(#[from] StoreUnavailable),
 }
 
@@ -44,32 +56,68 @@ impl Publisher {
             .experiment(&seen.service, &seen.name)
             .ok_or(InterveneError::Gone)?;
         let decided = spec.interventions.with(change, by, &spec.group_names())?;
-        let compiled = active
-            .compiled
-            .replanned(&spec.decided(&active.compiled.slots, decided));
+        let slots = spec.decided(&active.compiled.slots, decided);
+        let history = BTreeMap::from([(spec.service.clone(), vec![entry])]);
+        Ok(self.replan(&mut state, &active, &slots, history)?)
+    }
+
+    /// Stores the next slots of these services with their history entries, and publishes them. They were made under `seen`.
+    pub(crate) fn publish_builds(
+        &self,
+        seen: &Arc<Compiled>,
+        changes: BTreeMap<String, (Slots, NewEntry)>,
+    ) -> Result<(), BuildsError> {
+        let mut state = self.state.lock();
+        let active = self
+            .status()
+            .active
+            .filter(|active| Arc::ptr_eq(&active.compiled, seen));
+        let active = active.ok_or(BuildsError::Outdated)?;
+        let (mut tables, mut history) = (seen.slots.clone(), BTreeMap::new());
+        for (service, (mut slots, entry)) in changes {
+            if tables
+                .builds
+                .get(&service)
+                .is_some_and(|before| before.stable.name != slots.stable.name)
+            {
+                slots.swapped = Some(active.decisions_revision.next(0));
+            }
+            tables.builds.insert(service.clone(), slots);
+            history.insert(service, vec![entry]);
+        }
+        Ok(self.replan(&mut state, &active, &tables, history)?)
+    }
+
+    fn replan(
+        &self,
+        state: &mut State,
+        active: &ActivePolicy,
+        slots: &SlotTables,
+        history: BTreeMap<String, Vec<NewEntry>>,
+    ) -> Result<(), StoreUnavailable> {
+        let compiled = active.compiled.replanned(slots);
         let history = OverridesChange {
             entries: state.overrides.clone(),
-            history: BTreeMap::from([(spec.service.clone(), vec![entry])]),
+            history,
         };
         let change = Change {
             overrides: Some(history),
             ..Change::of_policy(false)
         };
         let table = Some(active.decided.table.encode());
-        self.activate(&mut state, compiled, active.files.to_vec(), table, change)?;
+        self.activate(state, compiled, active.files.to_vec(), table, change)?;
         Ok(())
     }
 }
 
 impl State {
-    /// A policy with the slots as they are now: an experiment may have been stopped while it was compiled. The first
-    /// policy with an experiment also gets the secret.
+    /// A policy with the slots as they are now: an experiment may have been stopped, or a build released, while it was
+    /// compiled. The first policy with an experiment also gets the secret.
     pub(super) fn up_to_date(&self, compiled: Compiled) -> Compiled {
-        if compiled.experiments.is_empty() {
-            return compiled;
-        }
         let mut slots = self.slots.clone();
-        slots.secret = slots.secret.or_else(secret);
+        if !compiled.experiments.is_empty() {
+            slots.secret = slots.secret.or_else(secret);
+        }
         match compiled.policy.slots(&slots) == compiled.slots {
             true => compiled,
             false => compiled.replanned(&slots),

@@ -134,7 +134,7 @@ impl FileSource {
         let (paths, is_shared) = (self.paths.clone(), self.publisher.is_shared());
         spawn_blocking(move || {
             let reader = Reader::default();
-            let mut newest = reader.newest(&paths);
+            let mut newest = reader.newest_after(&paths, selector.status.last_good());
             if let Some(active) = selector.status.active.as_ref().filter(|_| is_shared) {
                 let own = active
                     .files

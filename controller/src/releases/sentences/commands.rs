@@ -1,7 +1,6 @@
 //! What people asked of a release.
 
-use ombre_release::fleet::Proposal;
-use ombre_release::machine::{Action, Command, CommandRefusal, CommandRequest};
+use ombre_release::machine::{Command, CommandRefusal, CommandRequest};
 
 use crate::timestamp::span;
 
@@ -34,12 +33,4 @@ pub(in crate::releases) fn refused(request: &CommandRequest, refusal: CommandRef
     let name: &str = request.command.into();
     let name = name.replace('_', "-");
     format!("`{name}` of {} refused: {refusal}", request.actor)
-}
-
-/// Why the command of this proposal is refused, if it is.
-pub(in crate::releases) fn refusal_of(proposal: &Proposal) -> Option<CommandRefusal> {
-    proposal.actions.iter().find_map(|action| match action {
-        Action::Refuse(refusal) => Some(*refusal),
-        _ => None,
-    })
 }

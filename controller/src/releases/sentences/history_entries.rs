@@ -33,7 +33,7 @@ fn of_event(proposal: &Proposal) -> Option<(String, HistoryEvent)> {
                 state: state.into(),
             },
         ),
-        Some(Event::Command(request)) => match sentences::refusal_of(proposal) {
+        Some(Event::Command(request)) => match proposal.refusal() {
             None => (
                 sentences::given(request, &attempt.candidate),
                 HistoryEvent::Command(CommandEvent::Release {
@@ -93,7 +93,12 @@ fn of_action(
         }
         Action::Promoted => {
             let is_limited = known.member.is_some_and(|member| member.spec.is_limited);
-            let text = sentences::promoted(service, attempt, is_limited);
+            let text = match (&attempt.build_id, state.serial) {
+                (Some(build), Some(_)) => {
+                    format!("build {build} is promoted: it has all users of {service}")
+                }
+                _ => sentences::promoted(service, attempt, is_limited),
+            };
             let attempt = attempt.into();
             (text, HistoryEvent::Promoted { attempt })
         }

@@ -51,6 +51,7 @@ pub(in crate::releases) fn holds(
 fn since(by: Hold, release: &Release) -> Option<Moment> {
     match by {
         Hold::Locked => release.locked,
+        Hold::Failed => release.failed,
         Hold::Paused => release.paused.as_ref().map(|it| it.since),
         Hold::SharedFault => release.shared_fault,
         Hold::NoHost => release.reach.missing.map(|it| it.since),
@@ -135,6 +136,27 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             ),
             None => (hosts::held(service, member), false),
         },
+        Hold::Failed => {
+            let retry = match (&member.attempt.build_id, release.serial) {
+                (Some(build), Some(_)) if release.is_out() => {
+                    format!("`ombre release {service} --build {build} --retry`")
+                }
+                _ => command("promote", service),
+            };
+            (
+                format!(
+                    "{candidate} has failed, and gets no higher share by itself: release a fix, or retry it with {retry}"
+                ),
+                !release.is_out(),
+            )
+        }
+        Hold::Group => (
+            format!(
+                "{candidate} is ready for its next step, and waits for its release group: {}",
+                around.awaited_peers.join(", ")
+            ),
+            false,
+        ),
         Hold::Closed => (closed(member, around), false),
         Hold::Guardrail => {
             let text = format!(

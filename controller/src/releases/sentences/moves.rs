@@ -6,9 +6,10 @@ use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member, Proposal};
-use ombre_release::judge::Assessment;
+use ombre_release::judge::{Assessment, Confidence};
 use ombre_release::machine::{
-    Action, Blame, Event, GateAnswer, MovedBy, Phase, Release, Test, TestVerdict, Transition,
+    Action, Blame, Event, GateAnswer, GroupMove, MovedBy, Phase, Release, Test, TestVerdict,
+    Transition,
 };
 
 use super::alerts::aborted;
@@ -70,6 +71,7 @@ impl MoveContext<'_> {
                 request.actor, request.reason
             )),
             (Some(Event::Edited), _) => Some("the policy's `weight` was edited".to_owned()),
+            (Some(Event::Group(moved)), _) => Some(self.with_group(moved, proposal)),
             _ if let Some(test) = decisive_test(proposal) => {
                 Some(super::test(test, &proposal.attempt))
             }
@@ -93,6 +95,28 @@ impl MoveContext<'_> {
             }
             (Some(Event::Judged { assessment, .. }), _) => self.evidence(*assessment, proposal),
             _ => None,
+        }
+    }
+
+    fn with_group(&self, moved: &GroupMove, proposal: &Proposal) -> String {
+        match moved {
+            GroupMove::Advance => {
+                let has_users = proposal
+                    .before
+                    .as_ref()
+                    .is_some_and(|before| before.phase.share() > Share::ZERO);
+                let evidence = self
+                    .evidence(Assessment::Quiet(Confidence::Clear), proposal)
+                    .filter(|_| has_users);
+                let evidence = evidence.map(|evidence| format!(", and {evidence}"));
+                format!("its release group is ready{}", evidence.unwrap_or_default())
+            }
+            GroupMove::FailBack { service, .. } => {
+                format!("{service}, in its release group, failed back (`ombre why {service}`)")
+            }
+            GroupMove::Follow { service, share } => {
+                format!("{service}, in its release group, has {share}")
+            }
         }
     }
 

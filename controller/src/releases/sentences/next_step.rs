@@ -13,9 +13,9 @@ use super::{lacking, opens};
 use crate::timestamp::{short, span};
 
 /// The names of the holds that status and metrics list.
-pub const HOLDS: [&str; 20] = match Hold::VARIANTS.first_chunk() {
+pub const HOLDS: [&str; 22] = match Hold::VARIANTS.first_chunk() {
     Some(names) => *names,
-    None => [""; 20],
+    None => [""; 22],
 };
 
 const WITH_A_HOST: &str = "when it has a healthy host";
@@ -50,6 +50,15 @@ pub(in crate::releases) fn next(
     if release.test().is_some_and(|test| test.lowered_to.is_some()) {
         return "fails back if the test helps, and otherwise goes on as before".to_owned();
     }
+    if release.is_out() {
+        return "stays out until an operator retries it".to_owned();
+    }
+    if holds.contains(&Hold::Group) {
+        return format!(
+            "takes its next step together with {}",
+            around.awaited_peers.join(" and ")
+        );
+    }
     if let Some(held) = held_step(member, holds, around) {
         return held;
     }
@@ -71,7 +80,8 @@ pub(in crate::releases) fn next(
         Phase::Stable { share } if *share < Share::FULL => {
             format!("keeps its share until {by_person}")
         }
-        Phase::Stable { .. } if member.spec.is_limited => {
+        Phase::Stable { .. } if release.serial.is_some() => "becomes the stable build".to_owned(),
+Phase::Stable { .. } if member.spec.is_limited => {
             "has its whole audience; to go on to everybody, lower the share with `ombre set-weight`, then remove the rollout's `audience`".to_owned()
         }
         Phase::Stable { .. } => {
@@ -138,7 +148,8 @@ pub(in crate::releases) fn next(
                     format!("{next} {}", closed.unwrap_or_default())
                 }
                 (None, None) if now >= *until => format!("{next} when the stable version serves"),
-                (None, None) => format!("{next} {rest}"),
+                (None, None) if is_retried => format!("{next} {rest}"),
+(None, None) => format!("{next} {rest}: the same build is tried again, unless the policy has `rollout.retry: manual`"),
                 (Some(_), _) => format!("{next} when it is unlocked, {rest} at the earliest"),
                 (None, Some(_)) => format!(
                     "{next} when it is resumed, {rest} at the earliest, or by `ombre promote`"
@@ -223,7 +234,7 @@ fn held_step(member: &Member, holds: &[Hold], around: &Surroundings<'_>) -> Opti
     };
     holds.iter().find_map(|hold| {
         let end = match hold {
-            Hold::Manual => &format!("when {}", by_person(member)),
+            Hold::Manual | Hold::Failed => &format!("when {}", by_person(member)),
             Hold::Locked => "after it is unlocked",
             Hold::Paused => "after it is resumed, or by `ombre promote`",
             Hold::UnknownEvidence => {

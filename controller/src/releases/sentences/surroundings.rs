@@ -20,6 +20,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) bypassed: &'a [String],
     /// What keeps all releases from going forward.
     pub(crate) blackout: Option<&'a OverrideEntry>,
+    /// The releases of its group that are not ready for the next step.
+    pub(crate) awaited_peers: Vec<&'a str>,
     /// A harmful group of one of the service's experiments.
     pub(crate) harmful_group: Option<String>,
     /// What keeps a mesh from following the filter, and the fix.

@@ -181,6 +181,7 @@ pub(crate) fn add(
 fn audit(change: &Transaction<'_>, service: &str, new: &NewEntry) -> SqlResult<()> {
     let outcome = match new.kind {
         EntryKind::Command | EntryKind::Override | EntryKind::Experiment => AuditOutcome::Done,
+        EntryKind::Build if new.by.is_some() => AuditOutcome::Done,
         EntryKind::Refused => AuditOutcome::Refused,
         _ => return Ok(()),
     };

@@ -43,19 +43,38 @@ impl Store {
         record: &StoredRelease,
         entries: &[NewEntry],
     ) -> Result<Vec<HistoryEntry>, StoreError> {
+        self.write(|change| save(change, record, entries))
+    }
+
+    /// [`Self::save_release`] for several releases, all or none.
+    pub fn save_releases(
+        &self,
+        changes: &[(StoredRelease, Vec<NewEntry>)],
+    ) -> Result<Vec<Vec<HistoryEntry>>, StoreError> {
         self.write(|change| {
-            let versions = sync_log::versions(change, &record.service)?;
-            let attempt = &record.attempt;
-            let is_other = versions.is_some_and(|(candidate, stable)| {
-                (&candidate, &stable) != (&attempt.candidate, &attempt.stable)
-            });
-            if is_other || entries.iter().any(|entry| entry.kind == EntryKind::Begun) {
-                sync_log::begin(change, &record.service)?;
-            }
-            write(change, record)?;
-            history::add(change, &record.service, entries)
+            changes
+                .iter()
+                .map(|(record, entries)| save(change, record, entries))
+                .collect()
         })
     }
+}
+
+fn save(
+    change: &Transaction<'_>,
+    record: &StoredRelease,
+    entries: &[NewEntry],
+) -> SqlResult<Vec<HistoryEntry>> {
+    let versions = sync_log::versions(change, &record.service)?;
+    let attempt = &record.attempt;
+    let is_other = versions.is_some_and(|(candidate, stable)| {
+        (&candidate, &stable) != (&attempt.candidate, &attempt.stable)
+    });
+    if is_other || entries.iter().any(|entry| entry.kind == EntryKind::Begun) {
+        sync_log::begin(change, &record.service)?;
+    }
+    write(change, record)?;
+    history::add(change, &record.service, entries)
 }
 
 /// All releases, by service.

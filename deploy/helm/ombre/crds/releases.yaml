@@ -626,7 +626,7 @@ spec:
                       type: object
                     type: array
                   candidate:
-                    description: The version to release. It is not the default version.
+                    description: The version to release. It is not the default version. Required without `slots`.
                     type: string
                   gates:
                     description: Addresses that have a word on steps.
@@ -684,6 +684,11 @@ spec:
                       - url
                       type: object
                     type: array
+                  group:
+                    description: >-
+                      The release group. Its services give their candidates the same users, and step
+                      and fail back together.
+                    type: string
                   hold:
                     description: "The shortest time at each step. Default: 5m."
                     pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
@@ -699,6 +704,17 @@ spec:
                     - automatic
                     - manual
                     type: string
+                  retry:
+                    description: "Who gives a failed candidate its next try. Default: `automatic`; with `slots` it is always `manual`."
+                    enum:
+                    - automatic
+                    - manual
+                    type: string
+                  slots:
+                    description: "Instead of `candidate`: the two versions that alternate as stable and candidate. `ombre release` ships builds to them."
+                    items:
+                      type: string
+                    type: array
                   steps:
                     description: |-
                       The shares of the ramp in percent, ascending. It ends at the last one. The first step may be a shadow, before any
@@ -736,7 +752,6 @@ spec:
                       type: object
                     type: array
                 required:
-                - candidate
                 - weight
                 type: object
               routes:

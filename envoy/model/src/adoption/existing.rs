@@ -94,10 +94,10 @@ impl<'p> Existing<'p> {
             )
         };
         // After an edit of `default` the file is older than the policy.
-        let decided = self
-            .decided
-            .as_ref()
-            .filter(|decided| default(decided) == default(&self.written));
+        let decided = self.decided.as_ref().filter(|decided| {
+            default(decided) == default(&self.written)
+                || self.policy.with_slots().any(|(service, _)| service == name)
+        });
         decided
             .and_then(|decided| decided.serving(name))
             .filter(is_version)
@@ -111,7 +111,11 @@ impl<'p> Existing<'p> {
             let Some(default) = service.versions.get(usize::from(service.default)) else {
                 continue;
             };
-            if default.cluster != target.stable && model.may_have(&default.cluster) {
+            if target.spare.is_some() {
+                // So that `init` changes nothing after a release.
+                target.stable.clone_from(&default.cluster);
+                notes.extend(target.slot_fallback(&default.cluster));
+            } else if default.cluster != target.stable && model.may_have(&default.cluster) {
                 notes.push(format!(
                     "`{}` has all users of {}, and routes still fall back to `{}`: once it is there to stay, make it the `default` and run `ombre init` again",
                     target.stable, target.name, default.cluster
@@ -125,26 +129,34 @@ impl<'p> Existing<'p> {
     /// The services with the clusters that have their users today.
     pub(super) fn served_today(&self) -> Vec<Target> {
         let written = self.services();
-        let targets = self.written.plan.services().iter().filter_map(|service| {
-            let own = written
-                .iter()
-                .find(|own| own.text("name") == Some(&service.name));
-            Some(Target {
-                name: service.name.clone(),
-                versions: service
-                    .versions
+        let targets = self
+            .written
+            .plan
+            .services()
+            .iter()
+            .zip(self.policy.needs())
+            .filter_map(|(service, needs)| {
+                let own = written
                     .iter()
-                    .map(|version| version.cluster.clone())
-                    .collect(),
-                bind: own
-                    .iter()
-                    .flat_map(|own| own.texts("bind"))
-                    .map(str::to_owned)
-                    .collect(),
-                stable: self.serving(&service.name)?.stable.to_owned(),
-                edits_headers: own.is_some_and(|own| own.text("headers.send") != Some("routing")),
-            })
-        });
+                    .find(|own| own.text("name") == Some(&service.name));
+                Some(Target {
+                    name: service.name.clone(),
+                    versions: service
+                        .versions
+                        .iter()
+                        .map(|version| version.cluster.clone())
+                        .collect(),
+                    bind: own
+                        .iter()
+                        .flat_map(|own| own.texts("bind"))
+                        .map(str::to_owned)
+                        .collect(),
+                    stable: self.serving(&service.name)?.stable.to_owned(),
+                    spare: needs.spare_cluster.map(str::to_owned),
+                    edits_headers: own
+                        .is_some_and(|own| own.text("headers.send") != Some("routing")),
+                })
+            });
         targets.collect()
     }
 

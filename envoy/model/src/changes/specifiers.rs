@@ -201,7 +201,13 @@ impl<'c, 'v> Comparison<'c, 'v> {
             }
             let fallback = specifier
                 .fallback
-                .filter(|_| !self.model.may_have(wanted.fallback))
+                .filter(|cluster| {
+                    !self.model.may_have(wanted.fallback)
+                        || wanted
+                            .services
+                            .iter()
+                            .any(|target| target.spare.as_deref() == Some(cluster))
+                })
                 .unwrap_or(wanted.fallback);
             self.originals.insert(fallback);
             if specifier.fallback != Some(fallback) {

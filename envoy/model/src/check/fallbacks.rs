@@ -129,7 +129,9 @@ fn check_cluster(
         name, stable, bind, ..
     } = &service.target;
     let when = "when the filter has crashed, or Envoy starts without a policy";
-    if service.candidate.as_deref() == Some(cluster) {
+    if let Some(text) = service.target.slot_fallback(cluster) {
+        found.note(text);
+    } else if service.candidate.as_deref() == Some(cluster) {
         found.fault(format!(
             "{start}, the candidate of {name}, which gets requests even after a rollback {when}: lead it only to `{stable}`{FIX}"
         ));

@@ -44,6 +44,8 @@ fn release(share: u8, degraded: bool, frozen: bool) -> BTreeMap<String, Candidat
         lease_ms: 35_000,
         earlier: Vec::new(),
         holds_the_next: false,
+        serial: None,
+        has_ended: false,
         moved_by: MovedBy::Evidence,
     };
     [("shop".to_owned(), decision)].into()

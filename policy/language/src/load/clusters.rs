@@ -30,7 +30,11 @@ pub(super) fn check(report: &Report, policy: &Policy, names: &Unique) {
             check_name(&at, names, cluster);
         }
     }
-    for service in policy.services.iter().filter(|it| it.rollout.is_some()) {
+    for service in policy
+        .services
+        .iter()
+        .filter(|it| it.planned_rollout().is_some())
+    {
         hint_at_unchecked(report, service, &policy.clusters);
     }
     for (index, listener) in policy.listeners.iter().enumerate() {

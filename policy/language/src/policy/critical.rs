@@ -21,7 +21,7 @@ impl Policy {
     /// Whether any release begins in the shadow: then Envoys copy requests.
     #[must_use]
     pub fn has_shadows(&self) -> bool {
-        let mut rollouts = self.services.iter().filter_map(|it| it.rollout.as_ref());
+        let mut rollouts = self.services.iter().filter_map(Service::planned_rollout);
         rollouts.any(|rollout| rollout.shadow.is_some())
     }
 
@@ -50,7 +50,11 @@ impl Service {
     }
 
     fn route_statistics(&self) -> Vec<RouteStatistic> {
-        let versions = self.released().map(<[&str; 2]>::from);
+        let mut versions = self.released().map(<[&str; 2]>::from);
+        // Envoy's routes stay as they are when the slots swap.
+        if let (Some(slots), Some(_)) = (&mut versions, &self.slot_rollout) {
+            slots.sort_unstable();
+        }
         let versions = versions.into_iter().flatten();
         let of_version = |version| {
             let routes = self.routes.iter().filter(|route| route.critical);
@@ -64,7 +68,10 @@ impl Service {
 
     /// The names of the candidate and of the stable version.
     fn released(&self) -> Option<(&str, &str)> {
-        let (candidate, stable) = (self.candidate()?, self.stable()?);
+        let (candidate, stable) = (
+            self.version(self.planned_rollout()?.candidate)?,
+            self.stable()?,
+        );
         Some((&candidate.name, &stable.name))
     }
 }

@@ -20,6 +20,8 @@ pub struct EnvoyNeeds<'p> {
     pub default_cluster: &'p str,
     /// The clusters of its versions.
     pub clusters: Vec<&'p str>,
+    /// The cluster of the slot that is not stable now, if it has slots.
+    pub spare_cluster: Option<&'p str>,
     /// Whether it takes colors from the header that only Envoy may write.
     pub reads_tag: bool,
     /// Whether a condition reads the client's address, which Envoy must not take from the client.
@@ -52,7 +54,7 @@ impl Service {
             rollout.shadow.is_some() || source == Some(EvidenceSource::Statistics)
         };
         let mut versions = self.versions.iter();
-        self.rollout.as_ref().is_some_and(judges)
+        self.planned_rollout().is_some_and(judges)
             || versions.any(|version| version.on_no_hosts == OnNoHosts::Default)
     }
 }
@@ -65,6 +67,7 @@ impl Policy {
             let default = clusters.get(usize::from(service.default)).copied();
             EnvoyNeeds {
                 default_cluster: default.unwrap_or_default(),
+                spare_cluster: service.spare().map(|spare| spare.cluster.as_str()),
                 clusters,
                 reads_tag: service.color_sources.contains(&ColorSource::Tag),
                 reads_address: service.audiences.targeting.reads_address,

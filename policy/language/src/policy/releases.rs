@@ -18,6 +18,20 @@ impl Policy {
         releases.collect()
     }
 
+    /// [`Self::releases`], and for each service with idle slots the release that its next build gets.
+    pub fn planned_releases(&self) -> BTreeMap<String, ReleaseSpec> {
+        let services = self.services.iter();
+        services
+            .filter_map(|service| Some((service.name.clone(), service.planned_release()?)))
+            .collect()
+    }
+
+    /// The same for one service.
+    #[must_use]
+    pub fn planned_release_of(&self, service: &str) -> Option<ReleaseSpec> {
+        self.service(service)?.planned_release()
+    }
+
     /// What one service releases. `None` if it has no rollout.
     #[must_use]
     pub fn release_of(&self, service: &str) -> Option<ReleaseSpec> {
@@ -28,7 +42,10 @@ impl Policy {
 impl Service {
     /// What the rollout releases.
     pub(crate) fn attempt(&self) -> Option<Attempt> {
-        let candidate = self.candidate()?;
+        self.attempt_of(self.candidate()?)
+    }
+
+    fn attempt_of(&self, candidate: &Version) -> Option<Attempt> {
         Some(Attempt {
             candidate: candidate.name.clone(),
             build_id: candidate.build_id.clone(),
@@ -51,19 +68,24 @@ impl Service {
     }
 
     fn release(&self) -> Option<ReleaseSpec> {
-        let rollout = self.rollout.as_ref()?;
+        self.rollout.as_ref().and_then(|_| self.planned_release())
+    }
+
+    fn planned_release(&self) -> Option<ReleaseSpec> {
+        let rollout = self.planned_rollout()?;
+        let candidate = self.version(rollout.candidate)?;
         let degrade = self.degrade.as_ref();
         let names = Named {
             service: &self.name,
-            candidate: self.candidate()?,
+            candidate,
             stable: self.stable()?,
         };
         let guardrails = degrade.iter().flat_map(|degrade| &degrade.guardrails);
         let guardrails = guardrails.map(|guardrail| names.fill(guardrail));
         let settings = degrade.map_or_else(Settings::default, |degrade| degrade.settings.clone());
         Some(ReleaseSpec {
-            attempt: self.attempt()?,
-            candidate_cluster: self.candidate()?.cluster.clone(),
+            attempt: self.attempt_of(candidate)?,
+            candidate_cluster: candidate.cluster.clone(),
             stable_cluster: self.stable()?.cluster.clone(),
             critical: self.critical_routes(),
             is_limited: self.is_limited(),
@@ -71,6 +93,9 @@ impl Service {
                 weight: rollout.weight,
                 ramp: degrade.map_or(Ramp::Unguarded, |_| rollout.ramp),
                 quorum: rollout.quorum,
+                retry: rollout.retry,
+                group: rollout.group.clone(),
+                serial: rollout.serial,
                 shadow: rollout.shadow,
                 approved_steps: rollout.approved_steps.clone(),
                 calendar: rollout.calendar.clone(),

@@ -3,10 +3,13 @@
 use ombre_plan::share::Share;
 use ombre_release::calendar::Calendar;
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::machine::{GateMoment, GateRule, Outside, Ramp, RolloutQuorum, ShadowStep};
+use ombre_release::machine::{
+    GateMoment, GateRule, Outside, Ramp, Retry, RolloutQuorum, Serial, ShadowStep,
+};
 
 use super::calendar::calendar;
 use super::gate::{GatedStep, gates};
+use super::names::check_name;
 use super::version::find_version;
 use crate::raw::{RampMode, RawRollout, RawStep, RawVersion, RawWaitingStep, StepWait};
 use crate::report::Field;
@@ -32,6 +35,10 @@ pub(crate) struct Rollout {
     pub(crate) hold: Millis,
     pub(crate) ramp: Ramp,
     pub(crate) quorum: Option<RolloutQuorum>,
+    pub(crate) retry: Retry,
+    pub(crate) group: Option<String>,
+    /// Identifies the release if the candidate is a build in a slot.
+    pub(crate) serial: Option<Serial>,
 }
 
 impl Rollout {
@@ -43,7 +50,15 @@ impl Rollout {
     ) -> Option<Self> {
         let name = &raw.candidate;
         let candidate_at = at.key("candidate");
-        let candidate = find_version(&candidate_at, versions, name);
+        let candidate = if name.is_empty() {
+            at.error("releases nothing: name a version in `candidate`, or two in `slots`");
+            None
+        } else {
+            find_version(&candidate_at, versions, name)
+        };
+        if let Some(group) = &raw.group {
+            check_name(&at.key("group"), group);
+        }
         if candidate.is_some() && candidate == default {
             candidate_at.error(format!(
                 "`{name}` is the default version: name the one that is released"
@@ -77,6 +92,9 @@ impl Rollout {
                 Some(RampMode::Automatic) | None => Ramp::Automatic,
             },
             quorum: quorum(at, raw),
+            retry: raw.retry.unwrap_or_default(),
+            group: raw.group.clone(),
+            serial: None,
         })
     }
 }

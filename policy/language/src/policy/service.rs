@@ -49,7 +49,10 @@ pub(crate) struct Service {
     pub(crate) units: Vec<UnitSource>,
     pub(crate) mint: Mint,
     pub(crate) headers: Headers,
+    /// With `slots`, it has one only while a build is the candidate.
     pub(crate) rollout: Option<Rollout>,
+    /// The rollout of every build, if it has slots. `default` and the candidate's number stay, and the versions swap.
+    pub(crate) slot_rollout: Option<Rollout>,
     /// How the candidate is judged and moved; without it nothing moves by itself.
     pub(crate) degrade: Option<Degrade>,
     pub(crate) layers: Vec<Layer>,
@@ -98,6 +101,11 @@ impl Service {
     /// The experiments of all layers.
     pub(crate) fn experiments(&self) -> impl Iterator<Item = &Experiment> {
         self.layers.iter().flat_map(|layer| &layer.experiments)
+    }
+
+    /// The rollout that runs, or that the next build gets.
+    pub(crate) fn planned_rollout(&self) -> Option<&Rollout> {
+        self.rollout.as_ref().or(self.slot_rollout.as_ref())
     }
 
     /// The version that takes over when the candidate fails.
@@ -182,6 +190,7 @@ impl Service {
             mint: Mint::validate(&at.key("mint"), &raw.mint),
             headers,
             rollout,
+            slot_rollout: None,
             degrade,
             layers,
             audiences: Audiences::default(),

@@ -24,7 +24,10 @@ impl Policy {
             let running = releases.get(&it.name)?;
             let before = active.service(&it.name)?;
             // The release of a service without a rollout has ended.
-            before.rollout.as_ref()?;
+            before
+                .rollout
+                .as_ref()
+                .filter(|rollout| rollout.serial.is_none())?;
             // Everybody outside its audience is still on the default version.
             (!before.is_limited()).then_some(())?;
             it.check_successor(before, running)
@@ -48,7 +51,7 @@ impl Service {
         let next = self.attempt().zip(self.rollout.as_ref());
         let keeps = next.as_ref().map_or_else(
             // What a file did, another edit of it may undo.
-            || running.moved_by == MovedBy::Policy,
+            || running.moved_by == MovedBy::Policy && self.slot_rollout.is_none(),
             |(next, rollout)| {
                 let gets = running.of_next(next, rollout.weight).decision;
                 next.is_same_candidate(&running.attempt)
@@ -122,6 +125,8 @@ services:
             lease_ms: 35_000,
             earlier: Vec::new(),
             holds_the_next: false,
+            serial: None,
+            has_ended: false,
             moved_by,
         };
         [("shop".to_owned(), decision)].into()

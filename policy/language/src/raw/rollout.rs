@@ -1,6 +1,7 @@
 //! The `rollout` block.
 
 use ombre_release::duration::Millis;
+use ombre_release::machine::Retry;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 
@@ -14,8 +15,15 @@ use super::scalar_or_map::ScalarOrMap;
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawRollout {
-    /// The version to release. It is not the default version.
+    /// The version to release. It is not the default version. Required without `slots`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub candidate: String,
+    /// Instead of `candidate`: the two versions that alternate as stable and candidate. `ombre release` ships builds to them.
+    pub slots: Option<Vec<String>>,
+    /// The release group. Its services give their candidates the same users, and step and fail back together.
+    pub group: Option<String>,
+    /// Who gives a failed candidate its next try. Default: `automatic`; with `slots` it is always `manual`.
+    pub retry: Option<Retry>,
     /// The share that a new candidate starts with, in percent with up to three decimals.
     pub weight: Percent,
     /// The requests that take part: shares are shares of this audience. Default: all.

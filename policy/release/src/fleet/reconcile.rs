@@ -82,6 +82,7 @@ impl Fleet {
             reconciled.proposals.extend(proposal);
         }
         self.note_edits(circumstances, &mut reconciled);
+        reconciled.proposals = self.with_groups(reconciled.proposals, circumstances);
         reconciled
     }
 
@@ -156,7 +157,7 @@ fn continues(attempt: &Attempt, release: &Release, spec: &ReleaseSpec) -> bool {
         PhaseName::FailedBack | PhaseName::Returning | PhaseName::Verifying
     );
     let is_repaired = has_failed && attempt.build_id.is_none() && spec.attempt.build_id.is_some();
-    attempt.is_same_candidate(&spec.attempt) && !is_repaired
+    attempt.is_same_candidate(&spec.attempt) && !is_repaired && release.serial == spec.rules.serial
 }
 
 /// The release of a candidate that nobody knows. It waits while nothing may go forward, and for gates.
@@ -197,9 +198,12 @@ fn next_release(
     let now = circumstances.now;
     let mut release = new_release(spec, circumstances);
     let next = (&*spec.attempt.candidate, spec.attempt.build_id.as_deref());
-    let known = match attempt.is_succeeded_by(before.phase.share(), &spec.attempt) {
-        true => &[],
-        false => before.earlier.as_slice(),
+    let is_anew =
+        spec.rules.serial.is_some() || attempt.is_succeeded_by(before.phase.share(), &spec.attempt);
+    let known = if is_anew {
+        &[]
+    } else {
+        before.earlier.as_slice()
     };
     match Beginning::of(next, known, before.holds_the_next()) {
         // What may not begin now may not come back with its users either.
@@ -221,8 +225,9 @@ fn next_release(
         target: before.target,
         moved_by: before.moved_by,
         untried: before.untried,
+        failed: before.failed,
     };
-    let last = is_known.then_some(last);
+    let last = (is_known && before.serial.is_none()).then_some(last);
     let others = before.earlier.into_iter().filter(|it| !it.is_of(next));
     Release {
         // An answer that is still under way for the one before must not be taken for this one.

@@ -76,6 +76,17 @@ impl Step<'_> {
             if let (true, Cause::Trigger(trigger)) = (is_news, cause) {
                 self.alert(Alert::StableFailed(trigger));
             }
+            // A try would give users a build that stays out, or one member of a group without the others.
+            if self.release.failed.is_some() || self.context.policy.group.is_some() {
+                self.release.phase = Phase::FailedBack {
+                    since,
+                    cause,
+                    origin: Some(origin),
+                    until,
+                    tried: Some(now),
+                };
+                return;
+            }
             // Nobody gave it more than it had.
             let most = origin.first_share();
             let part = part_of(Share::FULL, probed_part(&self.context.recent.stable));

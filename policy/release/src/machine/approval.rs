@@ -23,6 +23,9 @@ pub struct StepApproval {
     pub gates_called: bool,
     /// What they said.
     pub gates: GateAnswers,
+    /// Whether only the other releases of its group hold the step.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_group: bool,
 }
 
 /// A person's word on a step.

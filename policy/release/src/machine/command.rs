@@ -116,6 +116,12 @@ impl Step<'_> {
         if let Err(refusal) = followed {
             return self.actions.push(Action::Refuse(refusal));
         }
+        if matches!(
+            request.command,
+            Command::Promote | Command::SetWeight(_) | Command::FollowPolicy
+        ) {
+            self.release.failed = None;
+        }
         match request.command {
             // A release that waited for this begins now.
             Command::Resume | Command::Unlock if self.release.waits => self.begin(),
@@ -266,7 +272,9 @@ impl Step<'_> {
     /// Fails back by a person's command, and pauses automatic moves until a person resumes them.
     fn rollback(&mut self, request: &CommandRequest, force: bool) -> Result<(), CommandRefusal> {
         match &mut self.release.phase {
-            Phase::FailedBack { origin: None, .. } if self.release.paused.is_some() => {
+            Phase::FailedBack { origin: None, .. }
+                if self.release.paused.is_some() || self.release.serial.is_some() =>
+            {
                 return Err(CommandRefusal::FailedBack);
             }
             // It stays failed back, whatever clients get there.
@@ -288,6 +296,10 @@ impl Step<'_> {
                 }
             }
             _ => self.fail_back(Cause::Command),
+        }
+        // A build in a slot stays out without a pause, which would also hold its fix.
+        if self.release.serial.is_some() {
+            return Ok(());
         }
         self.pause(request)
     }

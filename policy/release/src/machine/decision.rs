@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::phase::Turn;
+use crate::duration::Moment;
 
 /// The number of a release's decision. An event that names an older decision is ignored.
 #[derive(
@@ -12,6 +13,11 @@ use super::phase::Turn;
 )]
 #[serde(transparent)]
 pub struct DecisionId(u64);
+
+/// Identifies one release in a slot. A build that is released again must not resume its earlier release.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub struct Serial(u64);
 
 /// What the filters do with the requests of one candidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +79,13 @@ impl DecisionId {
     /// The number after this one.
     pub(crate) const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
+    }
+}
+
+impl Serial {
+    /// The serial after this one. It is a time, so that slots that leave the policy and return repeat none.
+    pub(crate) fn next(self, now: Moment) -> Self {
+        Self(now.unix_millis().max(self.0.saturating_add(1)))
     }
 }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::decision::MovedBy;
 use super::phase::Phase;
+use crate::duration::Moment;
 use crate::schema::Percent;
 
 /// Where the release of another candidate, or of another build, stood.
@@ -26,6 +27,9 @@ pub struct EarlierRelease {
     /// Whether it never had users.
     #[serde(default)]
     pub untried: bool,
+    /// When it failed back, if it stays out until an operator retries it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed: Option<Moment>,
 }
 
 /// How the next release of a service begins.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::approval::GateAnswer;
 use super::command::CommandRequest;
 use super::decision::DecisionId;
+use super::phase::Cause;
 use super::rules::MovePolicy;
 use super::step_hold::Outside;
 use crate::breaker::Circuit;
@@ -66,6 +67,30 @@ pub enum Event {
     Command(CommandRequest),
     /// The policy's weight for this candidate was edited. The new weight is in the context.
     Edited,
+    /// The release's group moves.
+    Group(GroupMove),
+}
+
+/// What a release does with its group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum GroupMove {
+    /// Every member is ready, and takes the move that it waits for.
+    Advance,
+    /// Another member has failed back.
+    FailBack {
+        /// That member.
+        service: String,
+        /// What caused its fail-back.
+        cause: Cause,
+    },
+    /// Another member has this share.
+    Follow {
+        /// That member.
+        service: String,
+        /// Its share.
+        share: Share,
+    },
 }
 
 /// Whether a service may move, seen over all services.

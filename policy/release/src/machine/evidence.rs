@@ -86,7 +86,7 @@ impl Step<'_> {
     }
 
     /// Nothing speaks against the candidate.
-    fn quiet(&mut self) {
+    pub(super) fn quiet(&mut self) {
         let now = self.context.now;
         if self.release.phase.name() != PhaseName::Suspect {
             self.release.shared_fault = None;
@@ -298,7 +298,7 @@ impl Step<'_> {
         let is_held = match self.hold() {
             Some(StepHold::Person) => self.release.approval.ready.is_some(),
             Some(StepHold::Gate(_)) => self.release.approval.asks_gates.is_some(),
-            hold => hold.is_some(),
+            hold => hold.is_some() || self.release.approval.awaits_group,
         };
         let (since, asked) = match &mut self.release.phase {
             Phase::Verifying { .. } | Phase::Ramping { .. } if is_held => return,

@@ -8,6 +8,7 @@ use super::approval::StepApproval;
 use super::decision::DecisionId;
 use super::phase::{AbortReason, Cause, FailBack, Phase, SWITCH_TIMEOUT, Turn, WriteOwner};
 use super::reach::Blame;
+use super::rules::Retry;
 use super::state::Unconfirmed;
 use crate::duration::{Millis, Moment};
 
@@ -80,6 +81,10 @@ impl Step<'_> {
             tried: None,
         };
         self.release.lowered_from = None;
+        self.release.followed = None;
+        if self.context.policy.retry == Retry::Manual {
+            self.release.failed.get_or_insert(now);
+        }
         // What persons and gates said was about the way to here.
         self.release.approval = StepApproval::default();
     }

@@ -71,6 +71,10 @@ pub enum Hold {
     NoHost,
     /// A test is under way.
     Test,
+    /// The candidate has failed, and stays out until an operator retries it.
+    Failed,
+    /// Another release of its group is not ready for the step.
+    Group,
     /// Only an operator raises the share.
     Manual,
     /// The current step has not lasted long enough.
@@ -101,22 +105,22 @@ pub struct HoldContext<'a> {
 }
 
 impl Move {
-    /// The holds that stop it, in the order in which they are reported. Approvals and gates come last: they are requested
-    /// only when nothing else stops the move.
+    /// The holds that stop it, in the order in which they are reported. Approvals, gates and the group come last: they are
+    /// asked only when nothing else stops the move.
     #[rustfmt::skip]
     pub(super) const fn stopped_by(self) -> &'static [Hold] {
         use Hold::*;
         match self {
-            Self::Shadow => &[Locked, Paused, NoHost],
-            Self::Begin => &[Locked, Paused, NoHost, UnseenEnvoys, Closed, Guardrail, Approval, Gate],
+            Self::Shadow => &[Failed, Locked, Paused, NoHost],
+            Self::Begin => &[Failed, Locked, Paused, NoHost, UnseenEnvoys, Closed, Guardrail, Approval, Gate, Group],
             Self::Step => &[
                 Manual, Locked, Paused, Observing, NoHost, SharedFault, UnknownEvidence, CandidateBreaker, Propagation,
-                TooFewEnvoys, UnseenEnvoys, Test, Time, Evidence, Closed, Guardrail, Approval, Gate,
+                TooFewEnvoys, UnseenEnvoys, Test, Failed, Time, Evidence, Closed, Guardrail, Approval, Gate, Group,
             ],
-            Self::Verify => &[Locked, Paused, Observing, NoHost],
+            Self::Verify => &[Failed, Locked, Paused, Observing, NoHost],
             Self::Return => &[
-                Locked, Paused, Observing, NoHost, UnknownEvidence, CandidateBreaker, UnseenEnvoys, Closed, Guardrail,
-                Approval, Gate,
+                Failed, Locked, Paused, Observing, NoHost, UnknownEvidence, CandidateBreaker, UnseenEnvoys, Closed,
+                Guardrail, Approval, Gate, Group,
             ],
             Self::Weight => &[Closed, NoHost],
             Self::Promote => &[Closed, NoHost, CandidateBreaker],
@@ -127,11 +131,11 @@ impl Move {
 impl Hold {
     /// All holds, in the order of the status.
     #[rustfmt::skip]
-    const LISTED: [Self; 24] = [
+    const LISTED: [Self; 26] = [
         Self::Manual, Self::Locked, Self::Paused, Self::Observing, Self::NoHost, Self::SharedFault, Self::UnknownEvidence,
         Self::CandidateBreaker, Self::StableBreaker, Self::Propagation, Self::TooFewEnvoys, Self::PendingEdit,
         Self::NoGuard, Self::StableFailed, Self::UnseenEnvoys, Self::OtherFailBacks, Self::ManyFaults, Self::Test,
-        Self::Time, Self::Evidence, Self::Closed, Self::Guardrail, Self::Approval, Self::Gate,
+        Self::Failed, Self::Time, Self::Evidence, Self::Closed, Self::Guardrail, Self::Approval, Self::Gate, Self::Group,
     ];
 
     /// Whether it stops the next step. The others concern fail-backs or edits.
@@ -176,6 +180,7 @@ impl Release {
         let is_listed = |hold: &Hold| match hold {
             Hold::UnseenEnvoys => ramps || self.waits || self.phase.name() == PhaseName::FailedBack,
             Hold::CandidateBreaker | Hold::TooFewEnvoys => ramps,
+            Hold::Group => self.approval.awaits_group,
             hold => ramps || !hold.is_routine(),
         };
         let listed = Hold::LISTED.into_iter().filter(is_listed);
@@ -215,6 +220,8 @@ impl Release {
             }
             Hold::UnseenEnvoys => context.unseen > 0 && policy.ramp != Ramp::Unguarded,
             Hold::Test => self.test().is_some(),
+            Hold::Failed => self.failed.is_some(),
+            Hold::Group => policy.group.is_some(),
             Hold::OtherFailBacks => permit == Some(Permit::Deferred),
             Hold::ManyFaults => permit == Some(Permit::PanicHold),
             Hold::Time => {
@@ -260,9 +267,13 @@ impl Step<'_> {
 
     /// Whether no hold stops an automatic move. An approval or a gate that alone stops it is requested.
     pub(super) fn may_move(&mut self, wanted: Move) -> bool {
+        if self.is_group_ready {
+            return true;
+        }
         let (hold, now) = (self.hold_on(wanted), self.context.now);
         let approval = &mut self.release.approval;
         match hold {
+            Some(Hold::Group) => approval.awaits_group = true,
             Some(Hold::Gate) => approval.asks_gates = approval.asks_gates.or(Some(now)),
             Some(Hold::Approval) if approval.ready.is_none() => {
                 approval.ready = Some(now);

@@ -74,7 +74,9 @@ impl Step<'_> {
             Phase::Verifying { .. } => by_policy && release.waits,
             // Its requests were quicker to show it than the reports.
             Phase::FailedBack { .. } => {
-                let is_left_alone = release.target == Share::FULL && release.paused.is_none();
+                let is_left_alone = release.target == Share::FULL
+                    && release.paused.is_none()
+                    && release.failed.is_none();
                 release.reach.was_never_up() && is_left_alone
             }
             // With a sync log only a drain may move writes.

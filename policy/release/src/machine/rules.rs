@@ -1,8 +1,10 @@
 //! The policy's rules for moving a release.
 
 use ombre_plan::share::Share;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::decision::Serial;
 use super::gate_rule::GateRule;
 use super::phase::Phase;
 use crate::calendar::Calendar;
@@ -45,6 +47,23 @@ pub struct MovePolicy {
     pub hold: Millis,
     /// How many Envoys must run a step before the next one. `None` for no such condition.
     pub quorum: Option<RolloutQuorum>,
+    /// Who gives a failed candidate its next try.
+    pub retry: Retry,
+    /// The release group.
+    pub group: Option<String>,
+    /// Identifies the release if the candidate is a build in a slot.
+    pub serial: Option<Serial>,
+}
+
+/// Who gives a failed candidate its next try.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Retry {
+    /// An automatic ramp retries it after the cool-down.
+    #[default]
+    Automatic,
+    /// It stays out until an operator retries it.
+    Manual,
 }
 
 /// A step before the first users: the candidate gets copies of requests, and nobody sees its answers.
@@ -102,6 +121,9 @@ impl MovePolicy {
             guardrails: Vec::new(),
             hold,
             quorum: None,
+            retry: Retry::Automatic,
+            group: None,
+            serial: None,
         }
     }
 

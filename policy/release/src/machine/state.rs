@@ -5,10 +5,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::approval::StepApproval;
-use super::decision::{DecisionId, Frozen, MovedBy, ReleaseDecision};
+use super::decision::{DecisionId, Frozen, MovedBy, ReleaseDecision, Serial};
 use super::doubt::{Probe, Test};
 use super::earlier::EarlierRelease;
-use super::phase::{Cause, Phase, PhaseName, ResumeTo, WriteOwner};
+use super::phase::{Phase, PhaseName, ResumeTo, WriteOwner};
 use super::reach::{Contact, Reach};
 use super::rules::{MovePolicy, Ramp};
 use crate::duration::{Millis, Moment};
@@ -110,6 +110,15 @@ pub struct Release {
     pub accepted: Vec<Subject>,
     /// After a restart nothing but an outage causes a move before this time.
     pub observe_until: Option<Moment>,
+    /// When it failed back, if it stays out until an operator retries it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed: Option<Moment>,
+    /// The member of its group whose fail-back it followed last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub followed: Option<String>,
+    /// Identifies it if its candidate is a build in a slot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serial: Option<Serial>,
 }
 
 /// The time of one share, whatever interrupts the ramp meanwhile.
@@ -215,29 +224,10 @@ impl Release {
             probe: None,
             accepted: Vec::new(),
             observe_until: None,
+            failed: None,
+            followed: None,
+            serial: policy.serial,
         }
-    }
-
-    /// A person says that the stable version has the candidate's users, whatever is known of it, and until `resume`.
-    pub fn keep_failed_back(&mut self, by: Pause) {
-        let now = by.since;
-        self.phase = Phase::FailedBack {
-            since: now,
-            until: now,
-            cause: Cause::Command,
-            origin: None,
-            tried: None,
-        };
-        self.moved_by = MovedBy::Command;
-        self.waits = false;
-        self.lowered_from = None;
-        self.paused = Some(by);
-    }
-
-    /// Whether the next release of the service waits for a person.
-    #[must_use]
-    pub const fn holds_the_next(&self) -> bool {
-        self.paused.is_some() || self.locked.is_some()
     }
 
     /// This new release waits without traffic until the service's releases may move again.
@@ -257,6 +247,7 @@ impl Release {
         (self.target, self.moved_by) = (earlier.target, earlier.moved_by);
         self.waits = false;
         self.untried = earlier.untried;
+        self.failed = earlier.failed;
     }
 
     /// What Envoys do in this state.
@@ -392,8 +383,9 @@ impl Phase {
     /// What the first users of a candidate get: the policy's weight.
     pub(super) fn first(policy: &MovePolicy, now: Moment) -> Self {
         let share = policy.weight;
-        let is_partial = share > Share::ZERO && share < Share::FULL;
-        match is_partial && policy.ramp == Ramp::Automatic {
+        // The release of a build ends with its promotion, so all users at once are a step that is judged too.
+        let is_step = share > Share::ZERO && (share < Share::FULL || policy.serial.is_some());
+        match is_step && policy.ramp == Ramp::Automatic {
             true => Self::on(ResumeTo::Ramping, share, now),
             false => Self::Stable { share },
         }

@@ -93,7 +93,8 @@ impl Step<'_> {
             (Scope::All, Reference::Baseline) => Some(release.baseline.as_ref()?.share)
                 .filter(|good| *good < share)
                 .map(Some)?,
-            (Scope::User(_) | Scope::Route(_), _) => None,
+            // In a group, a diverted user would keep the other candidates.
+            (Scope::User(_) | Scope::Route(_), _) if self.context.policy.group.is_none() => None,
             _ => return None,
         };
         let is_late = release

@@ -1,0 +1,99 @@
+//! The slots of a service, and the commands for them.
+
+use ombre_release::builds::{Build, Slot};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::messages::Running;
+use crate::schemas;
+
+/// What a pipeline can do with the slots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum BuildAction {
+    /// Reserve the idle slot for a deployment.
+    Reserve,
+    /// Make the idle slot the candidate.
+    Release,
+    /// Return to the previous stable build.
+    Undo,
+}
+
+/// A command to the slots of a service. One that names a known build releases nothing.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BuildCommandRequest {
+    /// What to do.
+    pub command: BuildAction,
+    /// The build. Required for `release`.
+    pub build: Option<String>,
+    /// With `release`: the slot that the build was deployed to.
+    pub slot: Option<String>,
+    /// Tells the pipeline runs of one principal apart.
+    pub run: Option<String>,
+    /// Release the build even if an earlier release of it has ended.
+    #[serde(default)]
+    pub retry: bool,
+    /// Overrule another pipeline's reservation, Envoys that are behind, and the release group.
+    #[serde(default)]
+    pub force: bool,
+    /// The person who gives the command, if that is not the principal.
+    pub actor: Option<String>,
+    /// The reason.
+    pub reason: String,
+}
+
+/// What the spare slot is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SlotUsage {
+    /// Nothing.
+    Free,
+    /// It has the previous stable build.
+    Previous,
+    /// A pipeline deploys to it.
+    Reserved,
+    /// Its build is being released.
+    Candidate,
+    /// Its build has failed.
+    Failed,
+}
+
+/// Which build is where.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SlotsView {
+    /// The service.
+    pub service: String,
+    /// The slot that serves by default.
+    #[schema(value_type = schemas::Slot)]
+    pub stable: Slot,
+    /// The other slot.
+    #[schema(value_type = schemas::Slot)]
+    pub spare: Slot,
+    /// What the spare slot is used for.
+    pub usage: SlotUsage,
+    /// The same as a sentence.
+    pub text: String,
+}
+
+/// The slots of a service, and its recent builds.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct BuildsView {
+    /// The slots.
+    #[serde(flatten)]
+    pub slots: SlotsView,
+    /// The candidate and the last 50 builds before it, newest first.
+    #[schema(value_type = Vec<schemas::Build>)]
+    pub builds: Vec<Build>,
+    /// How many Envoys know which slot is stable.
+    pub envoys: Running,
+    /// After `reserve`: the slot to deploy to. `null` if the build is known, and needs no deployment.
+    pub idle: Option<String>,
+}
+
+impl BuildsView {
+    /// The newest release of a build.
+    pub fn build(&self, id: &str) -> Option<&Build> {
+        self.builds.iter().find(|build| build.id == id)
+    }
+}

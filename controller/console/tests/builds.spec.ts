@@ -1,0 +1,46 @@
+import { expect } from "@playwright/test";
+import { test } from "./demo";
+import { act, button, confirm, expectAccessible, open, region, signIn } from "./person";
+
+test("an operator releases, retries and undoes a build", async ({ demo, page }) => {
+  await demo.start();
+  const service = {
+    name: "cart",
+    routes: [{ name: "basket", path: "/basket" }],
+    versions: [
+      { name: "blue", cluster: "demo_v1" },
+      { name: "green", cluster: "demo_v2" },
+    ],
+    default: "blue",
+    rollout: { slots: ["blue", "green"], weight: 5 },
+  };
+  demo.editPolicy((text) => `${text}  - ${JSON.stringify(service)}\n`);
+  const served = async () => (await (await fetch(`${demo.address("traffic")}/basket`)).json()).version;
+  await signIn(page, demo.address(), "bob");
+  await expect(region(page, "Between releases")).toContainText("blue is stable; green is idle");
+  await expect(demo.api("services/cart/builds", { command: "reserve", reason: "no role" }, "vera")).rejects.toThrow(
+    "403",
+  );
+  await open(page, "cart");
+  const builds = region(page, "Builds");
+  await act(page, "Reserve slot", "No pipeline can deploy to green");
+  await expect(builds).toContainText("green is reserved by bob");
+
+  await button(page, "Release build").click();
+  await page.getByLabel("Build ID").fill("1.4.2");
+  await expectAccessible(page);
+  await confirm(page);
+  await expect(region(page, "Now")).toContainText("5% on green");
+  await demo.command("cart", { rollback: { force: false } });
+  await act(page, "Retry build", "starts its ramp again");
+  await expect(builds).toContainText("running 1.4.2");
+  await demo.command("cart", { set_weight: 100 });
+  await expect(builds).toContainText("build 1.4.2 on green is stable");
+  await expect(region(page, "Now")).toHaveCount(0);
+  await expect.poll(served).toBe("v2");
+  await expectAccessible(page);
+
+  await act(page, "Undo release", "from green to blue");
+  await expect(builds).toContainText("undone 1.4.2");
+  await expect.poll(served).toBe("v1");
+});

@@ -1,0 +1,181 @@
+//! `/v1/services/{service}/builds`: which build is in which slot, and the commands of `ombre release`.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::rejection::BytesRejection;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::{Extension, Json};
+use ombre_api::builds::{BuildAction, BuildCommandRequest, BuildsView, SlotsView};
+use ombre_api::error::ErrorCode;
+use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest};
+
+use super::audit::record_unstored;
+use super::commands::signature;
+use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable};
+use super::services::{begun, check_known};
+use super::{App, body};
+use crate::access::Principal;
+use crate::envoys::AppliedDecisions;
+use crate::policies::compiled::Compiled;
+use crate::releases::{BuildError, ReleaseSnapshot, Running, SignedRequest, slots_view};
+
+/// Long enough for an image reference with a digest.
+const LONGEST_ID: usize = 200;
+
+/// `GET /v1/services/{service}/builds`.
+#[utoipa::path(get, path = "/v1/services/{service}/builds", operation_id = "builds", tag = "releases",
+    params(("service" = String, Path, description = "the service")),
+    responses((status = 200, description = "returns the slots of a service, and the outcomes of its recent builds", body = BuildsView), NotFound, Unavailable))]
+pub(super) async fn get(
+    State(app): State<App>,
+    Path(name): Path<String>,
+    Extension(principal): Extension<Arc<Principal>>,
+) -> Result<Json<BuildsView>, ApiError> {
+    view(&app, &principal, &name).await.map(Json)
+}
+
+/// `POST /v1/services/{service}/builds`: answered when the command is stored and published.
+#[utoipa::path(post, path = "/v1/services/{service}/builds", operation_id = "build_command", tag = "releases",
+    params(("service" = String, Path, description = "the service")),
+    request_body = BuildCommandRequest,
+    responses((status = 200, description = "reserves the idle slot, releases a build, or returns to the previous one", body = BuildsView), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
+pub(super) async fn post(
+    State(app): State<App>,
+    Path(name): Path<String>,
+    Extension(principal): Extension<Arc<Principal>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<BuildsView>, ApiError> {
+    let signed = signed(
+        &name,
+        &principal,
+        body::json(body, "a command for the slots")?,
+    )?;
+    begun(&app).await?;
+    check_known(&app, &principal, &name)?;
+    let action: &str = (&signed.request.command).into();
+    let done = app.releases.build(signed).await.map_err(ApiError::from);
+    let idle =
+        done.inspect_err(|error| record_unstored(&app, &principal, action, Some(&name), error))?;
+    Ok(Json(BuildsView {
+        idle,
+        ..view(&app, &principal, &name).await?
+    }))
+}
+
+/// The slots of the principal's services.
+pub(super) fn all<'a>(
+    compiled: &'a Compiled,
+    snapshot: &'a ReleaseSnapshot,
+    principal: &'a Principal,
+) -> impl Iterator<Item = SlotsView> + 'a {
+    let own = compiled
+        .policy
+        .with_slots()
+        .filter(|(service, _)| principal.services.contain(service));
+    own.filter_map(|(service, _)| {
+        let slots = compiled.policy.slots_of(service, &compiled.slots)?;
+        Some(slots_view(service, &slots, snapshot.release(service)))
+    })
+}
+
+async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsView, ApiError> {
+    let snapshot = begun(app).await?;
+    check_known(app, principal, name)?;
+    let active = app.active()?;
+    let slots = active
+        .compiled
+        .policy
+        .slots_of(name, &active.compiled.slots);
+    let (slots, release) = (
+        slots.ok_or_else(|| BuildError::NoSlots(name.to_owned()))?,
+        snapshot.release(name),
+    );
+    let (serving, running) =
+        AppliedDecisions::of(&app.envoys.list()).count(slots.swapped.or(Some(active.revision)));
+    Ok(BuildsView {
+        slots: slots_view(name, &slots, release),
+        builds: slots.builds(release).collect(),
+        envoys: Running { serving, running },
+        idle: None,
+    })
+}
+
+fn signed(
+    service: &str,
+    principal: &Principal,
+    sent: BuildCommandRequest,
+) -> Result<SignedRequest, ApiError> {
+    let BuildCommandRequest {
+        command,
+        build,
+        slot,
+        run,
+        retry,
+        force,
+        actor,
+        reason,
+    } = sent;
+    for (field, id) in [("build", &build), ("run", &run)] {
+        id.iter().try_for_each(|id| check_id(field, id))?;
+    }
+    let command = match (command, build, slot) {
+        (BuildAction::Reserve, build, None) => BuildCommand::Reserve { build },
+        (BuildAction::Release, Some(build), slot) => BuildCommand::Release { build, slot },
+        (BuildAction::Undo, None, None) => BuildCommand::Undo,
+        _ => {
+            return Err(ApiError::bad_request(
+                "`release` needs `build`, `undo` takes none, and only `release` takes `slot`",
+            ));
+        }
+    };
+    let actor = signature(principal, actor.as_deref(), &reason)?;
+    let owner = run.map_or_else(
+        || actor.clone(),
+        |run| format!("{} in run {run}", principal.name),
+    );
+    Ok(SignedRequest {
+        service: service.to_owned(),
+        request: BuildRequest {
+            command,
+            owner,
+            retry,
+            force,
+        },
+        actor,
+        reason,
+    })
+}
+
+/// A build's ID goes into headers, guardrail queries and commands that operators copy.
+fn check_id(field: &str, id: &str) -> Result<(), ApiError> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.+:/@=%".contains(&byte);
+    if (1..=LONGEST_ID).contains(&id.len()) && id.bytes().all(is_allowed) {
+        return Ok(());
+    }
+    Err(ApiError::bad_request(format!(
+        "`{field}` must be 1 to {LONGEST_ID} letters, digits and `-_.+:/@=%`, such as a commit or a tag"
+    )))
+}
+
+impl From<BuildError> for ApiError {
+    fn from(error: BuildError) -> Self {
+        let code = match error {
+            BuildError::NoSlots(_) => return Self::not_found(error.to_string()),
+            BuildError::Unavailable(_) => return Self::unavailable(error.to_string()),
+            BuildError::Refused(BuildRefusal::Running { .. } | BuildRefusal::Reserved { .. }) => {
+                ErrorCode::SlotBusy
+            }
+            BuildError::NoEnvoy
+            | BuildError::NoCluster(_)
+            | BuildError::NoHost(_)
+            | BuildError::Behind(_) => ErrorCode::SlotNotReady,
+            BuildError::Refused(_)
+            | BuildError::SyncLog
+            | BuildError::PeerOut(_)
+            | BuildError::PeerStays(..) => ErrorCode::Conflict,
+        };
+        Self::new(StatusCode::CONFLICT, error.to_string()).with_code(code)
+    }
+}

@@ -1,0 +1,287 @@
+//! Builds in slots, and release groups. Users are routed by the published documents, as a filter does it.
+
+mod interleaving;
+
+use ombre_release::builds::{BuildCommand, BuildRequest, Slots};
+use ombre_release::judge::{Assessment, Confidence};
+use ombre_release::machine::Permit;
+use ombre_release::triggers::Trigger;
+
+use super::*;
+use crate::policies::restore_changes::Changes;
+
+const GOOD: Assessment = Assessment::Quiet(Confidence::Clear);
+const OUTAGE: Assessment = Assessment::Fired(Trigger::Outage);
+const SLOTS: &str = "slots: [blue, green]";
+const GROUP: &str = "slots: [blue, green], group: shop";
+
+/// The services `api` and `ui`, with these fields in their rollouts.
+fn policy(rollout: &str) -> String {
+    let service = |name| {
+        format!(
+            "  - name: {name}
+    routes: [{{ name: {name}, path: /{name} }}]
+    versions: [{{ name: blue, cluster: {name}_blue }}, {{ name: green, cluster: {name}_green }}]
+    default: blue
+    unit: [{{ header: x-user-id }}]
+    rollout: {{ {rollout}, weight: 20, steps: [20, 50, 100] }}
+    degrade: {{}}
+"
+        )
+    };
+    format!(
+        "apiVersion: ombre/v1\nservices:\n{}{}",
+        service("api"),
+        service("ui")
+    )
+}
+
+fn release(build: &str) -> BuildCommand {
+    BuildCommand::Release {
+        build: build.to_owned(),
+        slot: None,
+    }
+}
+
+const RESERVE: BuildCommand = BuildCommand::Reserve { build: None };
+
+impl Fixture {
+    async fn build(
+        &mut self,
+        service: &str,
+        command: BuildCommand,
+        retry: bool,
+    ) -> Result<Option<String>, BuildError> {
+        self.engine.finish_builds(Millis::ZERO).await;
+        polled(
+            &self.engine,
+            "one",
+            self.engine
+                .publisher
+                .status()
+                .active
+                .unwrap()
+                .decisions_revision
+                .get(),
+        );
+        let request = BuildRequest {
+            command,
+            owner: "ci".to_owned(),
+            retry,
+            force: false,
+        };
+        self.engine
+            .build(&SignedRequest {
+                service: service.to_owned(),
+                request,
+                actor: "ci".to_owned(),
+                reason: "merged".to_owned(),
+            })
+            .await
+    }
+
+    async fn ship(&mut self, service: &str, build: &str) {
+        self.build(service, RESERVE, false).await.unwrap();
+        self.build(service, release(build), false).await.unwrap();
+    }
+
+    /// A judgement after any hold and cool-down.
+    async fn judge(&mut self, service: &str, assessment: Assessment) {
+        self.pass(Millis::from_secs(7200));
+        self.engine.unseen.clear();
+        self.engine
+            .step(
+                service,
+                Event::Judged {
+                    assessment,
+                    permit: Permit::Granted,
+                },
+            )
+            .await;
+    }
+
+    async fn promote_fully(&mut self, service: &str) {
+        self.command_to(service, Command::SetWeight(Share::FULL))
+            .await
+            .unwrap();
+        self.engine.finish_builds(Millis::ZERO).await;
+    }
+
+    fn slots(&self, service: &str) -> Slots {
+        let compiled = self.engine.publisher.status().active.unwrap().compiled;
+        compiled.policy.slots_of(service, &compiled.slots).unwrap()
+    }
+
+    fn users(&self, service: &str, slot: &str) -> Vec<usize> {
+        let clusters = policies::clusters_of_users(&self.engine.publisher, &format!("/{service}"));
+        clusters
+            .iter()
+            .enumerate()
+            .filter_map(|(user, cluster)| cluster.ends_with(slot).then_some(user))
+            .collect()
+    }
+
+    /// The users of both green slots, in tenths.
+    fn green(&self) -> [usize; 2] {
+        ["api", "ui"].map(|service| (self.users(service, "green").len() + 25) / 50)
+    }
+}
+
+#[tokio::test]
+async fn failed_candidate_stays_out_if_the_policy_says_so() {
+    for (rollout, after) in [
+        (SLOTS, 0),
+        ("candidate: green, retry: manual", 0),
+        ("candidate: green", 2),
+    ] {
+        let mut fixture = Fixture::with(&policy(rollout)).await;
+        assert_eq!(
+            fixture.build("api", release("1"), false).await.is_ok(),
+            rollout == SLOTS
+        );
+        fixture.judge("api", OUTAGE).await;
+        let next = fixture.view().next;
+        assert!(
+            next.contains(if after == 0 {
+                "stays out"
+            } else {
+                "the same build is tried again"
+            }),
+            "{next}"
+        );
+        let mut fixture = fixture.restart().await;
+        fixture.judge("api", GOOD).await;
+        assert_eq!(fixture.green()[0], after, "{rollout}");
+        fixture.command_to("api", Command::Promote).await.unwrap();
+        assert!(fixture.green()[0] > after, "{rollout}");
+    }
+}
+
+#[tokio::test]
+async fn all_users_at_once_are_judged_before_the_promotion() {
+    let mut fixture = Fixture::with(&policy(SLOTS).replace("weight: 20", "weight: 100")).await;
+    fixture.ship("api", "1").await;
+    for stable in ["blue", "green"] {
+        fixture.engine.finish_builds(Millis::ZERO).await;
+        assert_eq!(
+            (fixture.green()[0], &*fixture.slots("api").stable.name),
+            (10, stable)
+        );
+        fixture.judge("api", GOOD).await;
+    }
+}
+
+#[tokio::test]
+async fn slot_is_not_idle_while_an_envoy_is_behind() {
+    let mut fixture = Fixture::with(&policy(SLOTS)).await;
+    fixture.ship("api", "1").await;
+    polled(
+        &fixture.engine,
+        "two",
+        fixture.engine.runtimes["api"].published.unwrap().get(),
+    );
+    fixture.judge("api", OUTAGE).await;
+    for _ in ["after a fail-back", "after a promotion"] {
+        let refused = fixture.build("api", RESERVE, false).await;
+        assert!(
+            matches!(&refused, Err(BuildError::Behind(names)) if names == "two"),
+            "{refused:?}"
+        );
+        let _ = fixture
+            .command_to("api", Command::SetWeight(Share::FULL))
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn restore_lists_and_brings_back_the_slots() {
+    let mut fixture = Fixture::with(&policy(SLOTS)).await;
+    let stored = |fixture: &Fixture| fixture.engine.store.read(Store::load).unwrap();
+    fixture.ship("api", "1").await;
+    fixture.promote_fully("api").await;
+    let (backup, old) = (fixture.dir.path().join("backup"), stored(&fixture));
+    Store::backup(fixture.dir.path(), &backup).unwrap();
+    fixture.ship("api", "2").await;
+    fixture.promote_fully("api").await;
+    assert_eq!(
+        Changes::between(&stored(&fixture), &old, Moment::default())
+            .to_string()
+            .trim(),
+        "api: build 1 on green becomes stable in place of build 2 on blue, with whatever is deployed there now"
+    );
+    Store::restore(fixture.dir.path(), &backup).unwrap();
+    fixture.engine.next_check = tokio::time::Instant::now();
+    fixture.tick().await;
+    assert_eq!(fixture.green(), [10, 0]);
+}
+
+#[tokio::test]
+async fn group_steps_when_every_candidate_has_the_evidence() {
+    let mut fixture = Fixture::with(&policy(GROUP)).await;
+    fixture.ship("api", "1").await;
+    let first = fixture.users("api", "green");
+    fixture.judge("api", GOOD).await;
+    assert_eq!(
+        fixture.green(),
+        [5, 0],
+        "a member without a candidate holds nothing"
+    );
+    fixture.ship("ui", "1").await;
+    assert_eq!(
+        [fixture.users("api", "green"), fixture.users("ui", "green")],
+        [first.clone(), first]
+    );
+    fixture.judge("api", GOOD).await;
+    assert_eq!(
+        (fixture.green(), fixture.view().held_by),
+        ([2, 2], vec!["group"])
+    );
+    fixture.judge("api", Assessment::Idle).await;
+    fixture.judge("ui", GOOD).await;
+    assert_eq!(fixture.green(), [2, 2], "the evidence of the API is gone");
+    fixture.judge("api", GOOD).await;
+    assert_eq!(fixture.green(), [5, 5]);
+    fixture.promote_fully("ui").await;
+    assert_eq!(fixture.green(), [10, 10]);
+    fixture
+        .build("api", BuildCommand::Undo, false)
+        .await
+        .unwrap();
+    assert_eq!(fixture.green(), [0, 0]);
+}
+
+#[tokio::test]
+async fn group_fails_back_whole_or_not_at_all() {
+    let mut fixture = Fixture::with(&policy(GROUP)).await;
+    fixture.ship("api", "1").await;
+    fixture.ship("ui", "1").await;
+    fixture.sql("CREATE TEMP TRIGGER full BEFORE UPDATE ON main.releases WHEN NEW.service = 'ui' BEGIN SELECT RAISE(ABORT, 'full'); END");
+    fixture.judge("api", OUTAGE).await;
+    let mut fixture = fixture.restart().await;
+    assert_eq!(fixture.green(), [2, 2]);
+    fixture.judge("api", OUTAGE).await;
+    assert_eq!(fixture.green(), [0, 0]);
+    assert!(matches!(
+        fixture.build("ui", release("1"), true).await,
+        Err(BuildError::PeerOut(_))
+    ));
+    fixture.ship("api", "2").await;
+    fixture.build("ui", release("1"), true).await.unwrap();
+    assert_eq!(fixture.green(), [2, 2]);
+}
+
+#[tokio::test]
+async fn group_of_named_candidates_returns_together() {
+    let mut fixture = Fixture::with(&policy("candidate: green, group: shop")).await;
+    for (service, assessment, expected) in [("ui", OUTAGE, 0), ("api", GOOD, 0), ("ui", GOOD, 2)] {
+        fixture.judge(service, assessment).await;
+        assert_eq!(fixture.green(), [expected; 2]);
+    }
+    fixture.promote_fully("api").await;
+    fixture.judge("api", OUTAGE).await;
+    assert!(
+        fixture.users("api", "green").len() < policies::USERS,
+        "a promoted candidate is still guarded"
+    );
+    assert_eq!(fixture.users("api", "green"), fixture.users("ui", "green"));
+}

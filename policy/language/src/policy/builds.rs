@@ -1,0 +1,147 @@
+//! Combines a policy with the stored slots. Everything after this sees an ordinary default version and rollout.
+
+use std::collections::BTreeMap;
+
+use ombre_release::builds::{Slot, Slots, Usage};
+
+use super::rollout::Rollout;
+use super::{Policy, Service, SlotTables, Version};
+use crate::problem::Problem;
+
+impl Policy {
+    /// This policy with each service's stable slot as its default version, and a rollout where a build is the candidate.
+    #[must_use]
+    pub fn with_builds(mut self, stored: &SlotTables) -> Self {
+        for service in &mut self.services {
+            if let Some(slots) = service.slots(stored) {
+                service.assign(&slots);
+            }
+        }
+        self
+    }
+
+    /// The slots of a service. `None` without `rollout.slots`.
+    pub fn slots_of(&self, service: &str, stored: &SlotTables) -> Option<Slots> {
+        self.service(service)?.slots(stored)
+    }
+
+    /// The services that have slots, each with its release group.
+    pub fn with_slots(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
+        let services = self
+            .services
+            .iter()
+            .filter(|service| service.slot_rollout.is_some());
+        services.map(|service| (service.name.as_str(), service.group()))
+    }
+
+    /// A problem for each service where this policy would give users to a slot without a release.
+    #[must_use]
+    pub fn check_slots(&self, stored: &SlotTables) -> Vec<Problem> {
+        let problems = self.services.iter().filter_map(|service| {
+            let (field, message) = service.conflict(stored.builds.get(&service.name)?)?;
+            Some(Problem::of_field(
+                &service.place.file,
+                format!("{}.{field}", service.place.path),
+                message,
+            ))
+        });
+        problems.collect()
+    }
+
+    /// The stored slots that remain. Those of a service that the policy lacks remain, as its release does.
+    pub(super) fn builds(&self, stored: &SlotTables) -> BTreeMap<String, Slots> {
+        let mut builds = stored.builds.clone();
+        for service in &self.services {
+            if builds.remove(&service.name).is_some() {
+                builds.extend(
+                    service
+                        .slots(stored)
+                        .map(|slots| (service.name.clone(), slots)),
+                );
+            }
+        }
+        builds
+    }
+}
+
+impl Service {
+    /// The slot that is not stable.
+    pub(crate) fn spare(&self) -> Option<&Version> {
+        self.version(self.slot_rollout.as_ref()?.candidate)
+    }
+
+    fn slots(&self, stored: &SlotTables) -> Option<Slots> {
+        let slot = |version: &Version| Slot {
+            name: version.name.clone(),
+            cluster: version.cluster.clone(),
+            build: None,
+        };
+        let (spare, stable) = (self.spare()?, self.stable()?);
+        let written = Slots::new(slot(stable), slot(spare));
+        let stored = stored.builds.get(&self.name);
+        Some(
+            stored
+                .and_then(|stored| stored.under(&written))
+                .unwrap_or(written),
+        )
+    }
+
+    fn assign(&mut self, slots: &Slots) {
+        let Some(rollout) = &self.slot_rollout else {
+            return;
+        };
+        let numbers = [self.default, rollout.candidate].map(usize::from);
+        let Ok([stable, spare]) = self.versions.get_disjoint_mut(numbers) else {
+            return;
+        };
+        if stable.name != slots.stable.name {
+            std::mem::swap(stable, spare);
+        }
+        stable.build_id.clone_from(&slots.stable.build);
+        spare.build_id.clone_from(&slots.spare.build);
+        self.rollout = slots.serial().map(|serial| Rollout {
+            serial: Some(serial),
+            ..rollout.clone()
+        });
+    }
+
+    /// The field that contradicts the stored slots, and the fix.
+    fn conflict(&self, slots: &Slots) -> Option<(&'static str, String)> {
+        let (stable, spare) = (&slots.stable.name, &slots.spare.name);
+        let default = self.version(self.default)?;
+        let mut serving = [Some(default), self.spare()].into_iter().flatten();
+        let kept = serving.find(|version| {
+            version.name == *stable
+                || version.cluster == slots.stable.cluster && self.spare().is_none()
+        });
+        let is_reserved = matches!(slots.usage, Usage::Reserved(_));
+        match (kept, self.spare()) {
+            (None, Some(_)) => Some((
+                "rollout.slots",
+                format!(
+                    "lacks `{stable}`, which has the stable build: keep it, and replace the other slot"
+                ),
+            )),
+            (None, None) => Some((
+                "default",
+                format!(
+                    "`{stable}` has the stable build, and would lose its users without `rollout.slots`: write `default: {stable}`"
+                ),
+            )),
+            (Some(kept), _) if kept.cluster == slots.spare.cluster => Some((
+                "versions",
+                format!(
+                    "`{stable}` has the stable build, and would get the cluster of `{spare}`: keep `{}`, and use `ombre release`",
+                    slots.stable.cluster
+                ),
+            )),
+            (_, None) if is_reserved && self.candidate()?.cluster == slots.spare.cluster => Some((
+                "rollout.candidate",
+                format!(
+                    "`{spare}` is reserved for a deployment: keep `slots`, or remove the `rollout` first"
+                ),
+            )),
+            _ => None,
+        }
+    }
+}

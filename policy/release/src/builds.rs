@@ -1,0 +1,352 @@
+//! Which build is where. A service has two slots, which alternate as stable and candidate. The controller stores them
+//! with the policy, and derives the service's default version and rollout from them.
+//!
+//! ```text
+//! the spare slot:  Free -> Reserved -> Candidate -> (promoted: the slots swap) -> Previous -> Reserved
+//!                                          `-> (failed) -> Reserved                  `-> (undone: they swap back) -> Free
+//! ```
+
+mod request;
+
+use std::fmt;
+
+use ombre_plan::document::Revision;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::duration::{Millis, Moment};
+use crate::machine::{Release, Serial};
+pub use request::{BuildCommand, BuildRefusal, BuildRequest};
+
+/// How long a pipeline has to deploy its build.
+const RESERVATION: Millis = Millis::from_secs(1800);
+/// How many ended builds a service remembers.
+const MOST_ENDED: usize = 50;
+
+/// The two slots of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Slots {
+    /// The slot that serves by default.
+    pub stable: Slot,
+    /// The other slot.
+    pub spare: Slot,
+    /// What the spare slot is used for.
+    pub usage: Usage,
+    /// Envoys with older decisions than these have missed the last swap of the slots.
+    pub swapped: Option<Revision>,
+    /// The builds whose release has ended, newest first.
+    ended: Vec<Build>,
+    serial: Serial,
+}
+
+/// A version that builds are deployed to.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Slot {
+    /// The name of the version.
+    pub name: String,
+    /// Its Envoy cluster.
+    pub cluster: String,
+    /// The build that was released to it, if that is known to be there.
+    pub build: Option<String>,
+}
+
+/// What the spare slot is used for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Usage {
+    /// Nothing.
+    Free,
+    /// It has the previous stable build, untouched.
+    Previous,
+    /// A pipeline deploys to it.
+    Reserved(Reservation),
+    /// Its build is being released, or has failed.
+    Candidate {
+        /// When the release was requested.
+        since: Moment,
+    },
+}
+
+/// A pipeline's exclusive right to the spare slot.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reservation {
+    /// The pipeline.
+    pub owner: String,
+    /// The build that it deploys, if it has named one.
+    pub build: Option<String>,
+    /// When another pipeline may take the slot.
+    pub until: Moment,
+}
+
+/// The newest release of a build.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Build {
+    /// The build's ID.
+    pub id: String,
+    /// The slot that it was released to.
+    pub slot: String,
+    /// Where it stands.
+    pub state: BuildState,
+    /// Since when.
+    pub since: Moment,
+}
+
+/// Where a build stands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum BuildState {
+    /// It is the candidate.
+    Running,
+    /// It became the stable build.
+    Promoted,
+    /// It was failed back, or its slot left the policy.
+    Failed,
+    /// It was promoted, and an operator returned to the build before it.
+    Undone,
+}
+
+impl Slots {
+    /// Slots to which no build has been released.
+    #[must_use]
+    pub fn new(stable: Slot, spare: Slot) -> Self {
+        Self {
+            stable,
+            spare,
+            usage: Usage::Free,
+            swapped: None,
+            ended: Vec::new(),
+            serial: Serial::default(),
+        }
+    }
+
+    /// The serial of the candidate's release. `None` without a candidate.
+    #[must_use]
+    pub fn serial(&self) -> Option<Serial> {
+        matches!(self.usage, Usage::Candidate { .. }).then_some(self.serial)
+    }
+
+    /// The service's release, if it is the candidate's. It begins a moment after the slots have changed.
+    #[must_use]
+    pub fn own<'r>(&self, release: Option<&'r Release>) -> Option<&'r Release> {
+        release.filter(|release| release.serial.is_some() && release.serial == self.serial())
+    }
+
+    /// The candidate and the ended builds, newest first.
+    pub fn builds(&self, release: Option<&Release>) -> impl Iterator<Item = Build> {
+        self.candidate(release)
+            .into_iter()
+            .chain(self.ended.iter().cloned())
+    }
+
+    /// The slots after a command. `None` if it repeats an earlier one, and changes nothing.
+    ///
+    /// # Errors
+    /// When the spare slot is not available for it.
+    pub fn after(
+        &self,
+        request: &BuildRequest,
+        release: Option<&Release>,
+        now: Moment,
+    ) -> Result<Option<Self>, BuildRefusal> {
+        let known = self
+            .builds(release)
+            .find(|build| Some(&*build.id) == request.command.build());
+        if known.is_some_and(|known| !(request.retry && self.may_retry(&known))) {
+            return Ok(self.repeated(request));
+        }
+        self.check_available(request, release, now)?;
+        let mut next = self.clone();
+        next.withdraw(release);
+        match &request.command {
+            BuildCommand::Reserve { build } => {
+                next.spare.build = None;
+                next.usage = Usage::Reserved(Reservation {
+                    owner: request.owner.clone(),
+                    build: build.clone(),
+                    until: now.after(RESERVATION),
+                });
+            }
+            BuildCommand::Release { build, slot } => {
+                self.check_deployed(build, slot.as_deref())?;
+                next.ended.retain(|ended| ended.id != *build);
+                next.spare.build = Some(build.clone());
+                next.usage = Usage::Candidate { since: now };
+                next.serial = self.serial.next(now);
+            }
+            BuildCommand::Undo if self.usage == Usage::Previous => {
+                next.end(&self.stable, BuildState::Undone, now);
+                next.swap(Usage::Free);
+            }
+            BuildCommand::Undo => return Err(BuildRefusal::NoPrevious(self.spare.name.clone())),
+        }
+        Ok(Some(next))
+    }
+
+    /// The slots with the candidate as the stable build. `None` unless its release is promoted.
+    #[must_use]
+    pub fn promoted(&self, release: &Release, now: Moment) -> Option<Self> {
+        self.own(Some(release))
+            .filter(|release| release.is_complete())?;
+        let mut next = self.clone();
+        next.end(&self.spare, BuildState::Promoted, now);
+        next.swap(Usage::Previous);
+        Some(next)
+    }
+
+    /// When the stable build was promoted, if the history of the slots has that.
+    #[must_use]
+    pub fn promoted_at(&self) -> Option<Moment> {
+        let mut ended = self.ended.iter();
+        Some(
+            ended
+                .find(|build| Some(&build.id) == self.stable.build.as_ref())?
+                .since,
+        )
+    }
+
+    /// These slots under a policy that has `written`. `None` if it lacks the stable slot.
+    #[must_use]
+    pub fn under(&self, written: &Self) -> Option<Self> {
+        let pairs = [
+            (&written.stable, &written.spare),
+            (&written.spare, &written.stable),
+        ];
+        let (stable, spare) = pairs
+            .into_iter()
+            .find(|(stable, _)| stable.name == self.stable.name)?;
+        let mut next = self.clone();
+        let is_moved = spare.cluster != self.spare.cluster && self.usage == Usage::Previous;
+        if spare.name != self.spare.name || is_moved {
+            next.withdraw(None);
+            (next.usage, next.spare.build) = (Usage::Free, None);
+        }
+        next.stable.cluster.clone_from(&stable.cluster);
+        next.spare = Slot {
+            build: next.spare.build,
+            ..spare.clone()
+        };
+        Some(next)
+    }
+
+    fn candidate(&self, release: Option<&Release>) -> Option<Build> {
+        let Usage::Candidate { since } = self.usage else {
+            return None;
+        };
+        let failed = self.own(release).and_then(|release| release.failed);
+        Some(Build {
+            id: self.spare.build.clone()?,
+            slot: self.spare.name.clone(),
+            state: failed.map_or(BuildState::Running, |_| BuildState::Failed),
+            since: failed.unwrap_or(since),
+        })
+    }
+
+    fn may_retry(&self, build: &Build) -> bool {
+        build.state != BuildState::Running && self.stable.build.as_ref() != Some(&build.id)
+    }
+
+    /// A job that runs again has reserved the slot in vain, and must not keep other pipelines out.
+    fn repeated(&self, request: &BuildRequest) -> Option<Self> {
+        let (Usage::Reserved(reservation), BuildCommand::Release { .. }) =
+            (&self.usage, &request.command)
+        else {
+            return None;
+        };
+        reservation.admits(request).then(|| Self {
+            usage: Usage::Free,
+            ..self.clone()
+        })
+    }
+
+    fn check_available(
+        &self,
+        request: &BuildRequest,
+        release: Option<&Release>,
+        now: Moment,
+    ) -> Result<(), BuildRefusal> {
+        let slot = self.spare.name.clone();
+        match &self.usage {
+            Usage::Candidate { .. } if !self.own(release).is_some_and(Release::is_out) => {
+                Err(BuildRefusal::Running {
+                    build: self.spare.build.clone().unwrap_or_default(),
+                    slot,
+                    stable: self.stable.name.clone(),
+                })
+            }
+            Usage::Reserved(reservation) if !request.force && !reservation.admits(request) => {
+                match request.command {
+                    BuildCommand::Undo => Ok(()),
+                    BuildCommand::Reserve { .. } if now >= reservation.until => Ok(()),
+                    // Also after it has expired: the slot has what the owner deployed.
+                    _ => Err(BuildRefusal::Reserved {
+                        slot,
+                        owner: reservation.owner.clone(),
+                    }),
+                }
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// A slow pipeline may have deployed to the slot that was idle before the last promotion.
+    fn check_deployed(&self, build: &str, slot: Option<&str>) -> Result<(), BuildRefusal> {
+        let has_previous =
+            self.usage == Usage::Previous && self.spare.build.as_deref() != Some(build);
+        match slot {
+            Some(slot) if slot != self.spare.name => {
+                Err(BuildRefusal::OtherSlot(self.spare.name.clone()))
+            }
+            None if has_previous => Err(BuildRefusal::NotDeployed(self.spare.name.clone())),
+            _ => Ok(()),
+        }
+    }
+
+    /// Ends the candidate's release, if there is one, as failed.
+    fn withdraw(&mut self, release: Option<&Release>) {
+        if let Some(candidate) = self.candidate(release) {
+            self.end(&self.spare.clone(), BuildState::Failed, candidate.since);
+        }
+    }
+
+    fn end(&mut self, slot: &Slot, state: BuildState, since: Moment) {
+        let Some(id) = slot.build.clone() else { return };
+        self.ended.retain(|build| build.id != id);
+        self.ended.insert(
+            0,
+            Build {
+                id,
+                slot: slot.name.clone(),
+                state,
+                since,
+            },
+        );
+        self.ended.truncate(MOST_ENDED);
+    }
+
+    fn swap(&mut self, usage: Usage) {
+        std::mem::swap(&mut self.stable, &mut self.spare);
+        self.usage = usage;
+    }
+}
+
+/// `build 7 on green`, or `green` if its build is not known.
+impl fmt::Display for Slot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.build {
+            Some(build) => write!(f, "build {build} on {}", self.name),
+            None => f.write_str(&self.name),
+        }
+    }
+}
+
+impl Reservation {
+    fn admits(&self, request: &BuildRequest) -> bool {
+        match &self.build {
+            Some(build) => request.command.build() == Some(build),
+            None => self.owner == request.owner,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

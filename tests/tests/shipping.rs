@@ -1,0 +1,353 @@
+//! `ombre release` as pipelines use it, with a real Envoy under load.
+
+use std::process::{Child, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use ombre_tests::client::{Ask, Connection};
+use ombre_tests::envoy::Example;
+use ombre_tests::feed::Feed;
+use ombre_tests::load::{Load, Shot};
+use ombre_tests::poll::eventually;
+use ombre_tests::release::{CONNECTIONS, LONG, PACE, SHOP, prints, users};
+use ombre_tests::several::{add_to_envoy, another_controller, database};
+use ombre_tests::stack::{Setup, Stack};
+use ombre_tests::upstream::Faults;
+
+const ROLLOUT: &str = "    rollout: { slots: [v1, v2], weight: 30, steps: [30, 60, 100], hold: 2s }
+    degrade: { evidence: { interval: 250ms, judge: 500ms }, sustained: { errors: 0.05, slow: 0.2 } }
+";
+
+fn start(stack: &Stack, line: &str) -> Result<Child> {
+    let mut command = stack.controller.cli(&Vec::from_iter(line.split(' ')))?;
+    Ok(command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?)
+}
+
+async fn ends(mut job: Child, code: i32, expected: &str) -> Result<()> {
+    if eventually(LONG, "the job ends", async || {
+        job.try_wait()?.context("it runs")
+    })
+    .await
+    .is_err()
+    {
+        job.kill()?;
+    }
+    let output = job.wait_with_output()?;
+    let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
+    ensure!(
+        output.status.code() == Some(code) && printed.contains(expected),
+        "not {code} and `{expected}`: {}: {printed}",
+        output.status
+    );
+    Ok(())
+}
+
+async fn run(stack: &Stack, line: &str, code: i32, expected: &str) -> Result<()> {
+    ends(start(stack, line)?, code, expected)
+        .await
+        .context(line.to_owned())
+}
+
+async fn version(stack: &Stack, path: &str, user: u32) -> Result<String> {
+    let answer = stack
+        .ask(&Ask::get(path).header("x-user-id", user.to_string()))
+        .await?;
+    Ok(answer
+        .decision("version")
+        .context("no decision")?
+        .to_owned())
+}
+
+#[tokio::test]
+async fn job_that_runs_again_gets_the_same_result() -> Result<()> {
+    let setup = Setup::new(&format!("{SHOP}{ROLLOUT}"))
+        .example(Example::Specifier)
+        .feed(Feed::File);
+    setup
+        .run(async |stack| {
+            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+            run(stack, "release shop --idle --build good", 0, "v2\n").await?;
+            run(
+                stack,
+                "release shop --idle --build other",
+                1,
+                "v2 is reserved",
+            )
+            .await?;
+            run(
+                stack,
+                "release shop --idle --build other --wait --timeout 1s",
+                3,
+                "v2 is reserved",
+            )
+            .await?;
+            let first = start(stack, "release shop --build good --wait")?;
+            run(
+                stack,
+                "release shop --build good --wait",
+                0,
+                "build good is promoted",
+            )
+            .await?;
+            ends(first, 0, "build good is promoted").await?;
+            run(
+                stack,
+                "release shop --idle --build good",
+                0,
+                "needs no deployment",
+            )
+            .await?;
+            run(
+                stack,
+                "wait shop --build-id good --for promoted",
+                0,
+                "is promoted",
+            )
+            .await?;
+            let doctor = start(
+                stack,
+                &format!("doctor --envoy-admin http://{}", stack.envoy.admin()),
+            )?
+            .wait_with_output()?;
+            let findings = String::from_utf8(doctor.stdout)?;
+            ensure!(
+                findings.contains("fall back to `demo_v1`, a slot"),
+                "{findings}"
+            );
+
+            run(stack, "release shop --idle", 0, "v1\n").await?;
+            load.stop().await?.check()?;
+            stack.v1.set_faults(Faults {
+                fail: 1.0,
+                ..Faults::default()
+            });
+            let job = start(stack, "release shop --build bad --wait")?;
+            prints(
+                stack,
+                &["status", "shop"],
+                "build bad on v1 is the candidate",
+            )
+            .await?;
+            run(stack, "release shop --idle", 1, "v2 is its way back").await?;
+            stack.controller.restart()?;
+            let _load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+            ends(job, 2, "failed: GET /shop/a -> 500").await?;
+
+            stack.v1.set_faults(Faults::default());
+            run(
+                stack,
+                "release shop --build fixed",
+                0,
+                "is the candidate on v1",
+            )
+            .await?;
+            run(
+                stack,
+                "set-weight shop 100 --reason urgent",
+                0,
+                "becomes the stable build",
+            )
+            .await?;
+            run(
+                stack,
+                "release shop --build fixed --wait",
+                0,
+                "stable on v1",
+            )
+            .await?;
+            run(
+                stack,
+                "release shop --build bad --wait",
+                2,
+                "failed: GET /shop/a -> 500",
+            )
+            .await?;
+            run(
+                stack,
+                "release shop --undo",
+                0,
+                "build good on v2 is stable",
+            )
+            .await?;
+            eventually(LONG, "v2 serves", async || {
+                (version(stack, "/shop/a", 1).await? == "v2")
+                    .then_some(())
+                    .context("v1 does")
+            })
+            .await?;
+            run(stack, "release shop --build fixed --wait", 2, "was undone").await?;
+            run(stack, "audit", 0, "undo").await?;
+
+            // Envoy's own fallback is v1.
+            stack.controller.kill()?;
+            stack.envoy.restart()?;
+            stack.envoy.ready().await?;
+            ensure!(version(stack, "/shop/a", 1).await? == "v2");
+            Ok(())
+        })
+        .await
+}
+
+#[tokio::test]
+async fn slot_without_a_healthy_host_is_refused() -> Result<()> {
+    let check = "    - name: demo_v2\n      health_checks: [{ timeout: 1s, interval: 0.2s, no_traffic_interval: 0.2s, unhealthy_threshold: 1, healthy_threshold: 1, tcp_health_check: {} }]\n";
+    let setup = Setup::new(&format!("{SHOP}{ROLLOUT}"))
+        .example(Example::Specifier)
+        .feed(Feed::File);
+    setup
+        .edit("    - name: demo_v2\n", check)
+        .run(async |stack| {
+            stack.v2.close();
+            let unhealthy = async || {
+                (stack.envoy.sum("demo_v2.health_check.failure").await? > 20)
+                    .then_some(())
+                    .context("too few")
+            };
+            eventually(LONG, "Envoy and the controller have noticed", unhealthy).await?;
+            run(
+                stack,
+                "release shop --build 1",
+                1,
+                "`demo_v2` has no healthy host",
+            )
+            .await?;
+            run(stack, "status shop", 0, "v1 is stable; v2 is idle").await
+        })
+        .await
+}
+
+/// Follows users until the job ends. Returns how many of them had the new UI, and how many the old.
+async fn watch_users(stack: &Stack, job: &mut Child, new: &str) -> Result<[u32; 2]> {
+    let (mut seen, mut user) = ([0, 0], 0);
+    while job.try_wait()?.is_none() {
+        user += 1;
+        // Over one connection, so that one worker answers. A decision may arrive between two requests.
+        let mut connection = Connection::open(stack.envoy.address()).await?;
+        let mut has_new = async |path| {
+            let answer = connection
+                .ask(&Ask::get(path).header("x-user-id", user.to_string()))
+                .await?;
+            anyhow::Ok(answer.decision("version") == Some(new))
+        };
+        let [before, api, after] = [
+            has_new("/ui/a").await?,
+            has_new("/shop/a").await?,
+            has_new("/ui/a").await?,
+        ];
+        ensure!(
+            api || !(before && after),
+            "user {user} has the new UI with the old API"
+        );
+        let [with, without] = &mut seen;
+        *(if before { with } else { without }) += 1;
+        tokio::time::sleep(PACE / 4).await;
+    }
+    Ok(seen)
+}
+
+#[tokio::test]
+async fn no_user_has_the_new_ui_with_the_old_api() -> Result<()> {
+    let api = format!("{SHOP}{}", ROLLOUT.replace("hold:", "group: store, hold:"));
+    let (_, ui) = api.split_once("services:\n").context("no service")?;
+    let policy = format!("{api}{}", ui.replace("shop", "ui").replace("pages", "ui"));
+    Setup::new(&policy)
+        .run(async |stack| {
+            let shot = |user: u32, method, path| {
+                Shot::new(
+                    "user",
+                    Ask::new(method, path).header("x-user-id", user.to_string()),
+                    None,
+                )
+            };
+            let shots = (0..200).flat_map(|user| {
+                [
+                    shot(user, "GET", "/ui/a"),
+                    shot(user, "POST", "/shop/a"),
+                    shot(user, "POST", "/shop/a"),
+                ]
+            });
+            let shots = Vec::from_iter(shots);
+            for (slot, code, outcome) in [
+                ("v2", 0, "is promoted"),
+                ("v1", 2, "failed: POST /shop/a -> 500"),
+            ] {
+                let line = |service| {
+                    format!("release {service} --build on-{slot} --slot {slot} --timeout 1m")
+                };
+                for service in ["shop", "ui"] {
+                    run(stack, &line(service), 0, "is the candidate").await?;
+                }
+                let mut job = start(stack, &format!("{} --wait", line("ui")))?;
+                let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, shots.clone())?;
+                let seen = watch_users(stack, &mut job, slot).await?;
+                ends(job, code, outcome).await?;
+                run(stack, &line("shop"), code, outcome).await?;
+                ensure!(seen.iter().all(|users| *users > 0), "{seen:?}");
+                load.stop().await?;
+                // Only the API gets writes.
+                stack.v1.set_faults(Faults {
+                    fail: 1.0,
+                    only_writes: true,
+                    ..Faults::default()
+                });
+            }
+            Ok(())
+        })
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn next_leader_finishes_the_release() -> Result<()> {
+    let database = database()?;
+    let store = ["--store", &database.url()];
+    let check = async |stack: &mut Stack| {
+        let mut other = another_controller(stack, "second", &store).await?;
+        add_to_envoy(&mut stack.envoy, &stack.controller, [&other].into_iter()).await?;
+        run(
+            stack,
+            "release shop --build one",
+            0,
+            "is the candidate on v2",
+        )
+        .await?;
+        stack.controller.kill()?;
+        std::mem::swap(&mut stack.controller, &mut other);
+        let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+        run(
+            stack,
+            "wait shop --build-id one --for promoted --timeout 50s",
+            0,
+            "stable on v2",
+        )
+        .await?;
+        run(stack, "release shop --idle --wait", 0, "v1\n").await?;
+        load.stop().await?.check()
+    };
+    Setup::new(&format!("{SHOP}{ROLLOUT}"))
+        .feed(Feed::File)
+        .arguments(&store)
+        .run(check)
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slots_alternate_over_xds() -> Result<()> {
+    Stack::fed(Feed::Delta, &format!("{SHOP}{ROLLOUT}"), async |stack| {
+        let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+        for slot in ["v2", "v1"] {
+            run(stack, "release shop --idle", 0, slot).await?;
+            run(
+                stack,
+                &format!("release shop --build on-{slot} --wait"),
+                0,
+                "is promoted",
+            )
+            .await?;
+            ensure!(version(stack, "/shop/a", 1).await? == slot);
+        }
+        load.stop().await?.check()
+    })
+    .await
+}
