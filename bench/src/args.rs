@@ -76,6 +76,8 @@ pub(crate) enum Part {
     Takeover,
     /// Time from a fault of the candidate to its last request, step by step.
     Failback,
+    /// Failed requests that clients see during a fault, with and without rescue and the local breaker.
+    Harm,
     /// What Envoys that report outcomes or push statistics cost the controller.
     Evidence,
     /// Time until an event counts, time and memory of results, and fail-backs beside events.

@@ -8,6 +8,7 @@ mod evidence;
 mod experiments;
 mod failback;
 mod fanout;
+mod harm;
 mod kubernetes;
 mod machine;
 mod memory;

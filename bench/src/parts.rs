@@ -13,8 +13,8 @@ use crate::requests::{self, Effort};
 use crate::table::Table;
 use crate::xds::pushes::What as Pushed;
 use crate::{
-    changes, counts, evidence, experiments, failback, fanout, kubernetes, plans, report, takeover,
-    xds,
+    changes, counts, evidence, experiments, failback, fanout, harm, kubernetes, plans, report,
+    takeover, xds,
 };
 
 /// Numbers of clients, and of routes in their policy.
@@ -38,7 +38,7 @@ pub(crate) async fn all(effort: Effort) -> Result<()> {
 
 impl Part {
     /// All benchmarks with their names.
-    fn all() -> [(&'static str, Self); 14] {
+    fn all() -> [(&'static str, Self); 15] {
         let (build, selection) = (Vec::new(), requests::Selection::default());
         let (clients, routes) = (None, None);
         [
@@ -52,6 +52,7 @@ impl Part {
             ("crowd", Self::Crowd { clients, routes }),
             ("takeover", Self::Takeover),
             ("failback", Self::Failback),
+            ("harm", Self::Harm),
             ("evidence", Self::Evidence),
             ("experiments", Self::Experiments),
             ("kubernetes", Self::Kubernetes),
@@ -81,6 +82,7 @@ impl Part {
             }
             Self::Takeover => takeover::measure(effort.of(20, 5) as u64).await,
             Self::Failback => failback(effort).await,
+            Self::Harm => harm::measure(effort).await,
             Self::Evidence => {
                 evidence::measure(Duration::from_secs(effort.of(30, 10) as u64)).await
             }

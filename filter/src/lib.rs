@@ -1,7 +1,7 @@
 //! The filter inside Envoy: translates proxy-wasm callbacks into calls of `ombre_plan` and performs
 //! the result. In each Envoy one poller fetches documents from the controller, and workers run them on
 //! their requests. The poller is an elected VM of the filter entry, or a bootstrap extension.
-//! Only `root`, `vm` and `host/wasm` need Envoy. Everything else compiles and is tested natively.
+//! Only `root`, `vm`, `shared_breakers` and `host/wasm` need Envoy. Everything else compiles and is tested natively.
 //!
 //! The dynamic module (`module/`) uses [`config`], [`documents`], [`entry`], [`metrics`], [`outcomes`], [`poller`] and [`stream`] too.
 
@@ -27,6 +27,8 @@ pub mod worker_registry;
 
 #[cfg(target_arch = "wasm32")]
 mod root;
+#[cfg(target_arch = "wasm32")]
+mod shared_breakers;
 #[cfg(target_arch = "wasm32")]
 mod vm;
 

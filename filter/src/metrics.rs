@@ -19,6 +19,8 @@ pub enum FilterEvent {
     PollFailed,
     /// A request's headers could not be read: it went to the default cluster.
     HeadersUnreadable,
+    /// An open local breaker sent a request to the stable version.
+    ShortCircuited,
 }
 
 /// The metric ids of one root.
@@ -37,12 +39,13 @@ pub struct Meter<'a, H> {
 }
 
 impl FilterEvent {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 6] = [
         Self::PolicyApplied,
         Self::DecisionsApplied,
         Self::DocumentRejected,
         Self::PollFailed,
         Self::HeadersUnreadable,
+        Self::ShortCircuited,
     ];
 
     const fn name(self) -> &'static str {
@@ -52,6 +55,7 @@ impl FilterEvent {
             Self::DocumentRejected => "documents_rejected",
             Self::PollFailed => "polls_failed",
             Self::HeadersUnreadable => "headers_unreadable",
+            Self::ShortCircuited => "short_circuited",
         }
     }
 }

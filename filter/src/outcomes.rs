@@ -4,6 +4,7 @@
 
 mod destination;
 mod ending;
+mod in_flight;
 mod recorder;
 mod reporter;
 mod response;
@@ -23,5 +24,7 @@ pub use uploader::Uploader;
 /// The time between two looks at what was counted. A burst of failures waits twice this at most.
 pub const TICK: Duration = Duration::from_millis(50);
 
+#[cfg(test)]
+mod rescue_tests;
 #[cfg(test)]
 mod tests;

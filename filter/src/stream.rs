@@ -4,6 +4,7 @@
 use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::CountedRequest;
+use ombre_plan::protection::{Passage, Protection};
 use ombre_plan::routing::{ROUTE_HEADER, Routing, route_value, specifier_value};
 use ombre_plan::targeting::Client;
 use ombre_plan::trace::TraceWriter;
@@ -36,6 +37,14 @@ pub enum Edited {
     Headers,
     /// Its cluster or its path.
     Destination,
+}
+
+/// What protects the requests of a thread.
+pub struct Protecting<'p> {
+    /// Whether the controller sends this Envoy its clusters.
+    pub has_xds: bool,
+    /// As [`Recorder::admit`](crate::outcomes::Recorder::admit).
+    pub admit: &'p mut dyn FnMut(&Protection, Passage) -> Option<Passage>,
 }
 
 /// The memory that the requests of one thread reuse, so that none allocates.
@@ -116,6 +125,21 @@ pub fn decide_in(
     metrics: &FilterMetrics,
     buffers: &mut RequestBuffers,
 ) -> Flow {
+    let nothing = Protecting {
+        has_xds: false,
+        admit: &mut |_, _| None,
+    };
+    decide_protected((form, nothing), host, plan, metrics, buffers)
+}
+
+/// The same with rescues and local breakers.
+pub fn decide_protected(
+    (form, protecting): (&Form, Protecting<'_>),
+    host: &(impl HttpStream + Counters + Entropy),
+    plan: &PlanSnapshot,
+    metrics: &FilterMetrics,
+    buffers: &mut RequestBuffers,
+) -> Flow {
     let meter = metrics.on(host);
     let is_marked = buffers.read_route(form, host, plan);
     // A request of no service stays as it is: after an edit, Envoy would select its route again.
@@ -158,6 +182,13 @@ pub fn decide_in(
         &mut buffers.scratch,
         entropy,
     );
+    if let Verdict::Route(routed) = &mut verdict {
+        // The route of an unbound service may be one of Envoy's own, which must not get retries.
+        let can_rescue = protecting.has_xds || has_specifier && routed.is_bound();
+        if routed.protect(can_rescue, protecting.admit) == Some(Passage::ShortCircuited) {
+            meter.event(FilterEvent::ShortCircuited);
+        }
+    }
     for count in verdict.counts() {
         meter.count(count);
     }

@@ -11,7 +11,8 @@ use crate::crashes::Heartbeat;
 use crate::entry::{Form, PendingResponses};
 use crate::host::Clock;
 use crate::host::wasm::WasmHost;
-use crate::outcomes::{ClusterNaming, SharedOutcomes};
+use crate::outcomes::{ClusterNaming, Recorder, SharedOutcomes};
+use crate::shared_breakers::SharedBreakers;
 use crate::startup::LONGEST_WAIT;
 use crate::stream::{Edited, Flow};
 use crate::worker::Worker;
@@ -19,7 +20,7 @@ use crate::worker::Worker;
 thread_local! {
     static VM: RefCell<Vm> = RefCell::new(Vm {
         has_poller: false,
-        outcomes: SharedOutcomes::new(&WasmHost),
+        outcomes: outcomes(),
         roots: Vec::new(),
         backend_roots: Vec::new(),
         worker: None,
@@ -179,7 +180,7 @@ impl Vm {
         };
         let has_other_names = self.backend_roots.contains(&root);
         worker.expect_other_names(has_other_names);
-        let flow = worker.on_request_headers_in(form);
+        let flow = worker.on_protected_request(form, &mut self.outcomes.recorder);
         if let Some(counted) = worker.take_counted() {
             let naming = match has_other_names {
                 true => ClusterNaming::BackendHeader,
@@ -198,6 +199,7 @@ impl Vm {
     pub(crate) fn on_response_headers(&mut self, id: u64) {
         self.outcomes.recorder.on_response_headers(&WasmHost, id);
         self.responses.on_response_headers(&WasmHost, id);
+        self.outcomes.recorder.mark_rescued(&WasmHost);
         if !self.backend_roots.is_empty() {
             WasmHost.remove_response_header(BACKEND_HEADER);
         }
@@ -217,6 +219,12 @@ impl Vm {
         let found = roots.find(|(_, form)| is_entry(form) == wants_entry);
         found.map(|(id, _)| *id)
     }
+}
+
+fn outcomes() -> SharedOutcomes {
+    let mut outcomes = SharedOutcomes::new(&WasmHost);
+    outcomes.recorder = Recorder::protecting(SharedBreakers);
+    outcomes
 }
 
 fn is_entry(form: &Form) -> bool {

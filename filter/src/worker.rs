@@ -134,6 +134,27 @@ impl<H: EnvoyHost> Worker<H> {
         stream::decide_in(form, &self.host, plan, &self.metrics, &mut self.buffers)
     }
 
+    /// The same with the rescues and local breakers of this recorder.
+    #[cfg(target_arch = "wasm32")]
+    pub(crate) fn on_protected_request(
+        &mut self,
+        form: &Form,
+        recorder: &mut crate::outcomes::Recorder,
+    ) -> Flow {
+        let protecting = stream::Protecting {
+            has_xds: self.source == DocumentSource::Configuration,
+            admit: &mut |protection, allowed| recorder.admit(&self.host, protection, allowed),
+        };
+        let plan = self.documents.active().snapshot();
+        stream::decide_protected(
+            (form, protecting),
+            &self.host,
+            plan,
+            &self.metrics,
+            &mut self.buffers,
+        )
+    }
+
     /// Says whether the Envoy of the next requests has other names for the policy's clusters.
     #[cfg(target_arch = "wasm32")]
     pub(crate) const fn expect_other_names(&mut self, has_other_names: bool) {

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use ombre_filter::entry::{Form, PendingResponses};
 use ombre_filter::host::Counters;
 use ombre_filter::metrics::FilterMetrics;
-use ombre_filter::stream::{self, DESTINATION, Edited, Flow, RequestBuffers};
+use ombre_filter::stream::{self, DESTINATION, Edited, Flow, Protecting, RequestBuffers};
 use ombre_plan::active::PlanSnapshot;
 use ombre_plan::document::{Revision, open, split};
 use ombre_plan::headers::HeaderMap;
@@ -88,11 +88,28 @@ impl ModuleFilter {
         }
     }
 
+    fn decide(
+        &self,
+        host: &impl RequestHost,
+        plan: &PlanSnapshot,
+        buffers: &mut RequestBuffers,
+    ) -> Flow {
+        let protecting = Protecting {
+            has_xds: self.source != PlanSource::Poller,
+            admit: &mut |protection, allowed| {
+                let mut passage = None;
+                outcomes::record(|recorder| passage = recorder.admit(host, protection, allowed));
+                passage
+            },
+        };
+        stream::decide_protected((&self.form, protecting), host, plan, &self.metrics, buffers)
+    }
+
     /// Decides the current request of the host. After a panic the request goes to the default cluster.
     pub(crate) fn on_request_headers(&self, host: &impl RequestHost) -> Flow {
         let flow = BUFFERS.with_borrow_mut(|buffers| {
             let flow = self.plan.read(|plan| {
-                panics::catch(|| stream::decide_in(&self.form, host, plan, &self.metrics, buffers))
+                panics::catch(|| self.decide(host, plan, buffers))
                     .unwrap_or_else(|| restore(host, plan, buffers.headers()))
             });
             if let Some(counted) = buffers.take_counted() {

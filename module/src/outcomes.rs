@@ -1,12 +1,14 @@
 //! The recorders of all worker threads. Each thread locks only its own, and Envoy's main thread empties them for the
 //! reporter.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ombre_filter::outcomes::Recorder;
 use ombre_plan::experiments::Observations;
 use ombre_plan::outcomes::Batch;
+use ombre_plan::protection::{SharedState, StateStore};
 
 static RECORDERS: Mutex<Vec<Arc<Mutex<Recorder>>>> = Mutex::new(Vec::new());
 /// Without a reporter nothing is counted.
@@ -14,10 +16,21 @@ static IS_REPORTED: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
     static OWN: Arc<Mutex<Recorder>> = {
-        let recorder = Arc::default();
+        let recorder = Arc::new(Mutex::new(Recorder::protecting(ProcessBreakers)));
         lock(&RECORDERS).push(Arc::clone(&recorder));
         recorder
     };
+}
+
+/// The local breakers, which all threads share.
+#[derive(Debug)]
+struct ProcessBreakers;
+
+impl StateStore for ProcessBreakers {
+    fn update(&self, service: u64, change: &mut dyn FnMut(&mut SharedState)) {
+        static STATES: Mutex<BTreeMap<u64, SharedState>> = Mutex::new(BTreeMap::new());
+        change(lock(&STATES).entry(service).or_default());
+    }
 }
 
 /// Starts or stops counting.

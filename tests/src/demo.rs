@@ -25,7 +25,7 @@ use crate::poll::{SOON, eventually};
 use crate::ports::Port;
 use crate::process::{Group, Interrupt};
 use crate::upstream::Upstream;
-use crate::{binaries, client};
+use crate::{binaries, client, rescue};
 
 pub use args::Args;
 use lines::LINES;
@@ -149,7 +149,7 @@ impl Demo {
                 envoy::Config::Bootstrap(Xds::bootstrap(&controller.xds_socket(), admin, native)?)
             }
             None => envoy::Config::Example {
-                template: example.template()?,
+                template: template(example)?,
                 controller: ControllerAddress::Local(controller.local_socket()),
                 stable: v1.address(),
                 canary: v2.address(),
@@ -362,6 +362,15 @@ impl Demo {
         self.v2.stop().await;
         Ok(())
     }
+}
+
+fn template(example: Example) -> Result<String> {
+    let edits = rescue::edits()
+        .into_iter()
+        .filter(|_| example == Example::Specifier);
+    Ok(edits.fold(example.template()?, |text, (piece, other)| {
+        text.replace(piece, &other)
+    }))
 }
 
 /// Requests of many users.

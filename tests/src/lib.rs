@@ -29,6 +29,7 @@ pub mod prometheus;
 pub mod recipes;
 pub mod reference;
 pub mod release;
+pub mod rescue;
 pub mod several;
 pub mod silent;
 pub mod simulated;

@@ -47,6 +47,8 @@ pub struct Report {
     pub versions: BTreeMap<String, u64>,
     /// Requests sent by label.
     pub labels: BTreeMap<String, u64>,
+    /// Answers with a 5xx by label.
+    pub failed: BTreeMap<String, u64>,
     /// Requests without an answer, or with one that no upstream gave.
     pub lost: u64,
     /// Requests answered by another version than they had to be.
@@ -144,6 +146,7 @@ impl Report {
         merge(&mut self.statuses, other.statuses);
         merge(&mut self.versions, other.versions);
         merge(&mut self.labels, other.labels);
+        merge(&mut self.failed, other.failed);
         let room = MAX_EXAMPLES.saturating_sub(self.examples.len());
         self.examples.extend(other.examples.into_iter().take(room));
     }
@@ -167,6 +170,9 @@ impl Report {
             }
         };
         *self.statuses.entry(answer.status).or_default() += 1;
+        if answer.status >= 500 {
+            *self.failed.entry(shot.label.clone()).or_default() += 1;
+        }
         match answer.echo() {
             Ok(echo) => {
                 if shot

@@ -104,3 +104,48 @@ fn sigterm_stops_the_demo_and_its_processes() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn broken_candidate_shows_errors_only_without_protection() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut child = demo(&dir)?
+        .args(["--seconds", "20"])
+        .stdout(Stdio::piped())
+        .spawn()?;
+    let mut lines = BufReader::new(child.stdout.take().context("no output")?)
+        .lines()
+        .map_while(Result::ok);
+    let page = lines
+        .find_map(|line| Some(line.strip_prefix("demo page")?.trim().to_owned()))
+        .context("no page")?;
+    let mut errors =
+        lines.filter_map(|line| line.rsplit_once(" errors ")?.1.trim().parse::<u64>().ok());
+    let mut seen = Vec::new();
+    for (button, seconds) in [
+        ("release", 3),
+        ("failing", 4),
+        ("protected_release", 4),
+        ("dead", 9),
+    ] {
+        let press = ombre_tests::http::client()?
+            .post(&page)
+            .header("content-type", "application/json");
+        press
+            .body(format!("{button:?}"))
+            .send()
+            .await?
+            .error_for_status()?;
+        seen.push(errors.by_ref().take(seconds).sum::<u64>());
+    }
+    ensure!(errors.count() == 0 && child.wait()?.success());
+    ensure!(
+        matches!(seen[..], [0, without, _, with] if without >= 5 && with < 3),
+        "{seen:?}"
+    );
+    let log = std::fs::read_to_string(dir.path().join("ombre.log"))?;
+    ensure!(
+        log.contains("to=failed_back"),
+        "{log}"
+    );
+    Ok(())
+}

@@ -51,6 +51,7 @@ mod ordinary;
 mod outcomes;
 mod promises;
 mod propagation;
+mod protection;
 mod provisional;
 mod pushed_statistics;
 mod record_simulate;

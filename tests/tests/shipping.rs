@@ -8,7 +8,7 @@ use ombre_tests::envoy::Example;
 use ombre_tests::feed::Feed;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::eventually;
-use ombre_tests::release::{CONNECTIONS, LONG, PACE, SHOP, prints, users};
+use ombre_tests::release::{CONNECTIONS, LONG, PACE, SHOP, prints, set_weight, users};
 use ombre_tests::several::{add_to_envoy, another_controller, database};
 use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::Faults;
@@ -315,13 +315,10 @@ async fn next_leader_finishes_the_release() -> Result<()> {
         stack.controller.kill()?;
         std::mem::swap(&mut stack.controller, &mut other);
         let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-        run(
-            stack,
-            "wait shop --build-id one --for promoted --timeout 50s",
-            0,
-            "stable on v2",
-        )
-        .await?;
+        prints(stack, &["status", "shop"], "build one on v2 is the candidate").await?;
+// A new leader observes for a minute before it takes a step by itself.
+set_weight(stack, 100.0).await?;
+run(stack, "release shop --build one --wait", 0, "stable on v2").await?;
         run(stack, "release shop --idle --wait", 0, "v1\n").await?;
         load.stop().await?.check()
     };

@@ -48,9 +48,9 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
                 let got = received(address, &requests)?;
                 ensure!(!got.iter().any(is_decided), "`{}` decides", case.name);
             }
-            Kind::Ombre(Policy::Counted | Policy::Bound, _)
+            Kind::Ombre(Policy::Counted | Policy::Bound | Policy::Protected, _)
             | Kind::Module {
-                policy: Policy::Counted | Policy::Bound,
+                policy: Policy::Counted | Policy::Bound | Policy::Protected,
                 ..
             } => {
                 let is_own = |line: &String| FOR_LISTENER.iter().any(|name| line.starts_with(name));

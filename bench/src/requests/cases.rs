@@ -160,6 +160,8 @@ pub(crate) enum Policy {
     Counted,
     /// The same, bound to its cluster.
     Bound,
+    /// The same with rescue and the local breaker.
+    Protected,
     /// The demo policy with `degrade` and the demo's experiment.
     Experiment,
     /// The demo policy with the routing header alone.

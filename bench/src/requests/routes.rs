@@ -50,9 +50,10 @@ pub(super) fn of(case: &Case) -> Value {
 
 /// The `cluster_specifier_plugins` of every route configuration.
 pub(super) fn specifiers() -> Value {
+    let composite = ombre_tests::rescue::pair().cluster();
     let action = |cluster| json!({ "action": { "name": cluster, "typed_config": { "@type": format!("{MATCHER}.ClusterAction"), "cluster": cluster } } });
-    let keys =
-        ["demo_v1", "demo_v2"].map(|cluster| (format!("{SECRET}/{cluster}"), action(cluster)));
+    let keys = ["demo_v1", "demo_v2", &composite]
+        .map(|cluster| (format!("{SECRET}/{cluster}"), action(cluster)));
     json!([{ "extension": { "name": "shop", "typed_config": {
         "@type": format!("{MATCHER}.MatcherClusterSpecifier"),
         "cluster_matcher": {

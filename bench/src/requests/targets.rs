@@ -4,18 +4,22 @@ use super::cases::{Build, Case, Frame, Kind, LUA_COUNTED, NONE, Policy};
 
 pub(super) const BOUND: &str = "ombre wasm, specifier, 3 routes";
 pub(super) const MODULE_BOUND: &str = "ombre module, specifier, 3 routes";
+const PROTECTED: &str = "ombre wasm, rescue and breaker";
+const MODULE_PROTECTED: &str = "ombre module, rescue and breaker";
 const TWINS: &str = "ombre wasm, twins, 3 routes";
 const MANY_BOUND: &str = "ombre wasm, specifier, 500 routes";
 const MANY_TWINS: &str = "ombre wasm, twins, 500 routes";
 const NO_SERVICE: &str = "ombre wasm, request of no service";
 const EMPTY: &str = "no-op wasm, SDK, request of no service";
 
-pub(super) const TARGETS: [Target; 5] = [
+pub(super) const TARGETS: [Target; 7] = [
     Target::new(Cost::Total, BOUND, TWINS, 1.08),
     Target::new(Cost::Total, MANY_BOUND, MANY_TWINS, 0.8),
     Target::new(Cost::Added, NO_SERVICE, EMPTY, 1.5),
     Target::new(Cost::Added, BOUND, LUA_COUNTED, 0.7),
     Target::new(Cost::Added, MODULE_BOUND, LUA_COUNTED, 0.35),
+    Target::new(Cost::Total, PROTECTED, BOUND, 1.03),
+    Target::new(Cost::Total, MODULE_PROTECTED, MODULE_BOUND, 1.03),
 ];
 
 /// The highest acceptable ratio of the costs of two cases.
@@ -44,8 +48,8 @@ impl Target {
 /// The cases that the targets compare, and other builds of the filter with three routes.
 pub(super) fn cases(builds: &[Build]) -> Vec<Case> {
     let wasm = |policy| Kind::Ombre(policy, None);
-    let module = Kind::Module {
-        policy: Policy::Bound,
+    let module = |policy| Kind::Module {
+        policy,
         routes_by_cluster_only: false,
         file: None,
     };
@@ -53,8 +57,14 @@ pub(super) fn cases(builds: &[Build]) -> Vec<Case> {
         (NONE, Kind::Nothing, Frame::None),
         (EMPTY, Kind::SdkNoop, Frame::NoService),
         (NO_SERVICE, wasm(Policy::Bound), Frame::NoService),
-        (MODULE_BOUND, module, Frame::Specifier(3)),
+        (
+            MODULE_PROTECTED,
+            module(Policy::Protected),
+            Frame::Specifier(3),
+        ),
+        (MODULE_BOUND, module(Policy::Bound), Frame::Specifier(3)),
         (LUA_COUNTED, Kind::CountingLua, Frame::Full),
+        (PROTECTED, wasm(Policy::Protected), Frame::Specifier(3)),
         (BOUND, wasm(Policy::Bound), Frame::Specifier(3)),
         (TWINS, wasm(Policy::Counted), Frame::Twins(3)),
         (MANY_BOUND, wasm(Policy::Bound), Frame::Specifier(500)),

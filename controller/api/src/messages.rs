@@ -2,6 +2,7 @@
 
 use ombre_language::problem::Problem;
 use ombre_plan::document::Revision;
+use ombre_plan::protection::RescuePair;
 use ombre_plan::share::Share;
 use ombre_release::machine::{Command, PhaseName};
 use serde::{Deserialize, Serialize};
@@ -167,6 +168,10 @@ pub struct Service {
     /// The claims that audiences test, each as `PAYLOAD.NAME`.
     #[serde(default)]
     pub claims: Vec<String>,
+    /// The pairs of clusters, `candidate` and `stable`, for which rescues need composite clusters.
+    #[serde(default)]
+    #[schema(value_type = Vec<Object>)]
+    pub rescues: Vec<RescuePair>,
     /// Whether it needs Envoy's statistics, even where the filter reports outcomes. Earlier releases omit it.
     #[serde(default)]
     pub reads_statistics: Option<bool>,

@@ -63,6 +63,7 @@ pub struct Release {
     pub by_itself: String,
     pub guarded: Option<bool>,
     pub group: Option<String>,
+    pub local_breaker: Option<Circuit>,
     pub envoys: Running,
     pub holds: Vec<Line>,
     pub triggers: Vec<Line>,

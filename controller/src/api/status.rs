@@ -204,6 +204,7 @@ fn policy_status(
             bind: bindings.get(name).copied().unwrap_or_default().to_vec(),
             default_cluster: needs.default_cluster.to_owned(),
             reads_tag: needs.reads_tag,
+            rescues: needs.rescues,
             reads_address: needs.reads_address,
             reads_claims: needs.reads_claims,
             claims: needs.claims.into_iter().map(str::to_owned).collect(),

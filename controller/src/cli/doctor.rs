@@ -177,6 +177,7 @@ fn known(services: Vec<Service>, releases: &Services, read: Vec<String>) -> Know
                 name: service.name,
                 versions: service.clusters,
                 bind: service.bind,
+                rescues: service.rescues,
                 stable: service.default_cluster,
                 spare: service.slots.map(|slots| slots.spare.cluster),
                 ..Target::default()

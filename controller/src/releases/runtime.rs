@@ -1,14 +1,19 @@
 //! What the loop knows of one release beside what is stored. A restart begins it anew.
 
 use ombre_plan::document::Revision;
-use ombre_release::duration::Moment;
-use ombre_release::fleet::Attempt;
+use ombre_release::breaker::Circuit;
+use ombre_release::duration::{Millis, Moment};
+use ombre_release::fleet::{Attempt, Member, Samples};
+use ombre_release::samples::Ending;
 
 use super::release_metrics::ReleaseMetrics;
 use super::sentences::LastMove;
 use super::sync_log_applier::SyncLogApplier;
 use crate::evidence::samples::ReleaseCounters;
 use crate::store::NewEntry;
+
+/// Filters report only the requests that an open breaker has diverted, not that it has closed.
+const OPEN_WITHOUT_NEWS: Millis = Millis::from_secs(3);
 
 /// The working state of one release.
 #[derive(Default)]
@@ -27,6 +32,8 @@ pub(super) struct Runtime {
     pub(super) unwritten: Vec<NewEntry>,
     /// The sync log that is being applied, or was applied last.
     pub(super) applier: Option<SyncLogApplier>,
+    /// When a filter last reported that its local breaker is open.
+    pub(super) short_circuited: Option<Moment>,
     /// What it did last.
     pub(super) last_move: LastMove,
     /// Counted since the start.
@@ -44,6 +51,30 @@ impl Runtime {
             },
             ..Self::default()
         }
+    }
+
+    pub(super) fn note_short_circuits(&mut self, service: &str, samples: &Samples, now: Moment) {
+        let mut rows = samples
+            .outcomes
+            .get(service)
+            .into_iter()
+            .flat_map(|both| &both.candidate);
+        if rows.any(|row| row.count(|ending| ending == Ending::ShortCircuited) > 0) {
+            self.short_circuited = Some(now);
+        }
+    }
+
+    /// Open if that of any Envoy is.
+    pub(super) fn local_breaker(&self, member: &Member, now: Moment) -> Option<Circuit> {
+        let shown = OPEN_WITHOUT_NEWS.max(member.spec.settings.evidence.interval);
+        let is_open = self
+            .short_circuited
+            .is_some_and(|at| now.since(at) <= shown);
+        member.spec.rules.has_local_breaker.then_some(if is_open {
+            Circuit::Open
+        } else {
+            Circuit::Closed
+        })
     }
 
     /// Stops applying the sync log, and waits until no entry is in flight.

@@ -91,6 +91,9 @@ pub struct ServiceView {
     pub guarded: bool,
     /// Its release group.
     pub group: Option<String>,
+    /// `open` while any Envoy skips the candidate, else `closed`. `null` without a local breaker.
+    #[schema(value_type = Option<String>)]
+    pub local_breaker: Option<Circuit>,
     /// An edit of the policy's weight that is not followed.
     #[schema(value_type = Option<Object>)]
     pub pending_edit: Option<PendingEdit>,
@@ -287,6 +290,7 @@ impl ServiceView {
             by_itself: by_itself_now(member),
             guarded: member.is_judged(),
             group: member.spec.rules.group.clone(),
+            local_breaker: runtime.local_breaker(member, around.now),
             pending_edit: release.pending_edit,
             unconfirmed: Vec::new(),
             judgement: member.judgement.clone(),

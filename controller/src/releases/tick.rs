@@ -115,6 +115,7 @@ impl Engine {
             samples.confirmed.extend(confirmed);
             let counters = &mut runtime.counters;
             counters.tick((service, member), collected, &mut samples, now);
+            runtime.note_short_circuits(service, &samples, now);
         }
         if !early {
             let mut settings = Settings::default();

@@ -7,6 +7,7 @@ mod extension;
 mod health_check;
 mod listener;
 mod proto;
+mod rescue;
 mod route;
 #[cfg(test)]
 mod tests;
@@ -80,6 +81,11 @@ pub fn of(
         if let Hosts::Endpoints(endpoints) = &cluster.hosts {
             let message = endpoint::message(&cluster.name, endpoints);
             insert(&mut snapshot, Type::Endpoint, &cluster.name, &message);
+        }
+    }
+    for pair in policy.needs().flat_map(|needs| needs.rescues) {
+        for message in rescue::clusters(&pair).filter(|_| !policy.clusters().is_empty()) {
+            insert(&mut snapshot, Type::Cluster, &message.name, &message);
         }
     }
     let (cohorts, critical) = (policy.cohorts(), policy.route_statistics());

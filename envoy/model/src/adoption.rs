@@ -103,8 +103,7 @@ impl<'c> Adoption<'c> {
                 .collect(),
             bind: vec![service.stable.cluster.to_owned()],
             stable: service.stable.cluster.to_owned(),
-            edits_headers: false,
-            spare: None,
+            ..Target::default()
         };
         let targets = Vec::from_iter(services.iter().map(target));
         let mut adoption = Self::changed(

@@ -2,6 +2,7 @@
 //! them. No sentence has the secret.
 
 mod filters;
+mod rescues;
 mod routes;
 mod specifiers;
 mod twin_routes;
@@ -9,6 +10,7 @@ mod twin_routes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use ombre_plan::protection::RescuePair;
 use ombre_plan::routing::ROUTE_HEADER;
 use serde_json::json;
 
@@ -81,6 +83,10 @@ pub enum Kind {
     LastKnown,
     /// A part of another set-up, which only `--convert` removes.
     Conversion,
+    /// `degrade.rescue` lacks a cluster or a key.
+    Rescue,
+    /// A cluster or a key serves no rescue.
+    StaleRescue,
 }
 
 /// Whether the set-up of a listener stays.
@@ -100,6 +106,8 @@ struct Comparison<'c, 'v> {
     new: BTreeMap<&'c str, Option<Split<'v>>>,
     /// The fallback clusters of all adopted routes.
     originals: BTreeSet<&'c str>,
+    /// The rescues for which a specifier has a key, or gets one.
+    rescues: BTreeSet<&'c RescuePair>,
     changes: Changes,
 }
 
@@ -148,6 +156,7 @@ impl Changes {
             goal,
             new: BTreeMap::new(),
             originals: BTreeSet::new(),
+            rescues: BTreeSet::new(),
             changes: Self {
                 left: [&model.unread[..], &model.other_chains].concat(),
                 ..Self::default()
@@ -166,6 +175,7 @@ impl Changes {
         }
         comparison.filters(&scopes, &adopted);
         comparison.controller();
+        comparison.rescue_clusters();
         comparison.changes
     }
 }

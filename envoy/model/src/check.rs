@@ -226,7 +226,9 @@ impl Findings {
                 Kind::Fallback | Kind::LastKnown | Kind::MissingController | Kind::Conversion => {
                     continue;
                 }
-                Kind::MissingVersion
+                Kind::StaleRescue if known.services.is_empty() => continue,
+                Kind::Rescue
+                | Kind::MissingVersion
                 | Kind::MissingCluster
                 | Kind::MissingSelection
                 | Kind::TwinDiffers
@@ -235,7 +237,9 @@ impl Findings {
                 Kind::Route | Kind::Exemption | Kind::MissingFilter | Kind::FilterTooLate => {
                     is_strict
                 }
-                Kind::StaleVersion | Kind::TwinRewrites | Kind::FilterEarly => false,
+                Kind::StaleVersion | Kind::StaleRescue | Kind::TwinRewrites | Kind::FilterEarly => {
+                    false
+                }
             };
             let fix = if change.has_edit() { FIX } else { "" };
             let list = if is_fault {

@@ -19,6 +19,7 @@ pub mod paths;
 pub mod placement;
 pub mod policy;
 pub mod removal;
+pub mod rescue;
 pub mod routes;
 pub mod services;
 pub mod setups;

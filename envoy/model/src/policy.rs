@@ -39,7 +39,9 @@ const USER_CLAIMS: [&str; 7] = [
     "username",
 ];
 /// The last lines of a service.
-pub const DEGRADE: &str = "    # With `degrade`, ombre raises the share while the candidate is healthy, and fails back when it is not.
+pub const DEGRADE: &str = "    # With `degrade`, each Envoy skips a candidate that is down, even without the controller.
+    local_breaker: true
+    # With `degrade`, ombre raises the share while the candidate is healthy, and fails back when it is not.
     # degrade: {}
 ";
 /// The lines of a service whose requests keep their cookies, baggage and colors.

@@ -8,6 +8,7 @@ use crate::document::Part;
 use crate::edits::Edit;
 use crate::installation::Form;
 use crate::model::{Model, Table};
+use crate::rescue;
 use crate::routes::{Action, Route};
 use crate::target::{Target, owner};
 use crate::twins::{action_to, set_action};
@@ -83,6 +84,11 @@ pub(crate) fn edits(model: &Model<'_>, targets: &[Target]) -> Result<Vec<Edit>, 
         edits.extend(guards);
     }
     edits.extend(poller(model).into_iter().flatten());
+    let rescues = model
+        .clusters
+        .iter()
+        .filter(|(name, _)| rescue::is_own(name));
+    edits.extend(rescues.map(|(_, cluster)| Edit::remove(cluster)));
     edits.extend(controller(model));
     Ok(edits)
 }

@@ -8,6 +8,7 @@ use crate::changes::{adoptable, weighted_splits};
 use crate::document::Part;
 use crate::installation::Form;
 use crate::model::Model;
+use crate::rescue;
 use crate::routes::{ALL, Split};
 use names::{as_name, numbered, shared_words, stem};
 
@@ -190,7 +191,7 @@ impl<'v> Discovery<'v> {
         for table in &model.tables {
             for (_, route) in table.routes() {
                 let (name, mut clusters) = if let Some(specifier) = table.specifier_of(route) {
-                    let keys = specifier.keys.iter().map(|key| key.cluster);
+                    let keys = specifier.versions();
                     (
                         specifier.name,
                         Vec::from_iter(specifier.fallback.into_iter().chain(keys)),
@@ -238,7 +239,10 @@ impl<'v> Discovery<'v> {
         }
         let controller = model.controller_name();
         let spare = model.clusters.keys().filter(|cluster| {
-            !self.taken.contains(*cluster) && !used.contains(*cluster) && **cluster != controller
+            !self.taken.contains(*cluster)
+                && !used.contains(*cluster)
+                && **cluster != controller
+                && !rescue::is_own(cluster)
         });
         let note = |cluster: &&str| {
             let words = stem(cluster);

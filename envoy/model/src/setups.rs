@@ -54,6 +54,8 @@ pub const FEATURES: &[Feature] = &[
     row("Color source `tag`", ["with the early mutation", "with the early mutation", YES, NO, "clients can set it", "clients can set it"], ""),
     row("`claim` conditions", [YES, YES, YES, NO, "not tested", "not tested"], "with a filter that copies them"),
     row("Retries, WebSocket, `CONNECT`, trusted proxies", [YES, YES, YES, NO, YES, YES], ""),
+    row("[Local breaker](rescue.md)", [YES, YES, YES, YES, YES, YES], "not on Envoy 1.38"),
+    row("[Rescue](rescue.md)", ["with `bind`", NO, NO, YES, NO, NO], "not on Envoy 1.38"),
     row("Shadow steps", ["with a mirror policy", "with a mirror policy", "with a mirror policy", YES, NO, NO], ""),
     row("Statistics, for `on_no_hosts` and shadows", ["if configured", "if configured", "if configured", YES, ENDPOINTS, ENDPOINTS], "required on Envoy 1.38"),
     row("Critical routes judged by statistics", [NO, NO, "with extra routes", YES, NO, NO], "without `routes_by_cluster_only`"),

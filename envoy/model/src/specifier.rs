@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 
 use crate::document::Part;
 use crate::edits::Edit;
+use crate::rescue;
 
 const PACKAGE: &str = "type.googleapis.com/envoy.extensions.router.cluster_specifiers.matcher.v3";
 const KEYS: &str = "matcher_tree.exact_match_map.map";
@@ -70,6 +71,14 @@ impl<'v> Specifier<'v> {
             is_inline,
             matcher,
         })
+    }
+
+    /// The clusters of its keys, without those of rescues.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = &'v str> {
+        self.keys
+            .iter()
+            .map(|key| key.cluster)
+            .filter(|cluster| !rescue::is_own(cluster))
     }
 
     pub(crate) fn set_key(&self, secret: &str, cluster: &str) -> Edit {

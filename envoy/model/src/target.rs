@@ -3,6 +3,7 @@
 use ombre_plan::decisions::{DecisionTable, ServiceDecision};
 use ombre_plan::document::{self, DocumentError};
 use ombre_plan::plan::{Plan, ServicePlan};
+use ombre_plan::protection::RescuePair;
 use ombre_plan::share::Share;
 
 /// A service of a policy.
@@ -18,6 +19,8 @@ pub struct Target {
     pub stable: String,
     /// The cluster that alternates with `stable`, if the service has slots. Either is as good a fallback as the other.
     pub spare: Option<String>,
+    /// What `degrade.rescue` needs.
+    pub rescues: Vec<RescuePair>,
     /// Whether it is known to lack `headers: { send: routing }`, so that the filter edits cookies, baggage and colors.
     pub edits_headers: bool,
 }

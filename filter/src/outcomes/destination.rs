@@ -26,6 +26,13 @@ impl ClusterNaming {
         head: Option<Head>,
         buffer: &mut Vec<u8>,
     ) -> Destination {
+        if let Some(composite) = request.rescue_cluster() {
+            host.text(ExchangeText::Cluster, buffer);
+            let attempts = host.number(ExchangeNumber::Attempts);
+            return Destination::of_rescuable(buffer == composite.as_bytes(), attempts, || {
+                host.number(ExchangeNumber::ResponseFlags)
+            });
+        }
         let is_chosen = match (self, head) {
             (Self::Envoy, _) => {
                 host.text(ExchangeText::Cluster, buffer);

@@ -37,6 +37,10 @@ pub(super) enum Destination {
     Chosen,
     /// To the chosen version, more than once.
     Retried,
+    /// To the candidate, and then to the stable version.
+    Rescued,
+    /// Not to the composite cluster of a rescuable request, which Envoy's configuration lacks.
+    NoRescue,
     /// To the route of the chosen version, which has no cluster and answers with an error.
     NoBackend,
     /// To another version of the service, or by a route that does not name its version.
@@ -48,9 +52,24 @@ pub(super) enum Destination {
 }
 
 impl Destination {
+    /// Where a rescuable request went. `is_composite`: its route ended at the cluster that the filter chose.
+    pub(super) fn of_rescuable(
+        is_composite: bool,
+        attempts: u64,
+        flags: impl FnOnce() -> u64,
+    ) -> Self {
+        match attempts {
+            0 if flags() & NO_CLUSTER != 0 => Self::NoRescue,
+            0 => Self::Nowhere,
+            _ if !is_composite => Self::NoRescue,
+            1 => Self::Chosen,
+            _ => Self::Rescued,
+        }
+    }
+
     /// Whether the route led outside the service, which includes a cluster that Envoy does not have.
     pub(super) fn is_outside(self, flags: u64) -> bool {
-        self == Self::Elsewhere || flags & NO_CLUSTER != 0
+        self == Self::Elsewhere || flags & NO_CLUSTER != 0 && self != Self::NoRescue
     }
 }
 
@@ -149,11 +168,12 @@ impl Head {
 pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -> Option<Ending> {
     let has = |flag: u64| flags & flag != 0;
     match destination {
+        Destination::NoRescue => return None,
         _ if has(NO_CLUSTER) => return Some(Ending::Unreachable),
         Destination::NoBackend => return Some(Ending::Unreachable),
         Destination::Elsewhere | Destination::Nowhere => return None,
         Destination::OtherVersion => return Some(Ending::Misrouted),
-        Destination::Chosen | Destination::Retried => {}
+        Destination::Chosen | Destination::Retried | Destination::Rescued => {}
     }
     let (status, body) = head.map_or((Ending::Abandoned, Body::Whole), |it| (it.status, it.body));
     // Envoy's own answer to a gRPC call looks like a stream, and has a status that says that it failed.

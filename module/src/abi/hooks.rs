@@ -75,6 +75,7 @@ hooks! {
             }
         });
         ModuleFilter::with_responses(|responses| responses.on_response_headers(&host, host.id()));
+        outcomes::record(|recorder| recorder.mark_rescued(&host));
         0
     }
 

@@ -8,6 +8,7 @@ use ombre_plan::plan::{
     ExperimentPlan, GroupPlan, HeaderNames, LayerPlan, MintPlan, NodeId, Plan, PlanBuilder,
     RewritePart, Rewrites, RolloutPlan, RouteOptions, ServiceExtension, ServicePlan, VersionPlan,
 };
+use ombre_plan::protection::RescuePair;
 use ombre_plan::version::VersionNumber;
 use ombre_plan::vocabulary::Methods;
 
@@ -95,8 +96,13 @@ fn bind(plan: &mut PlanBuilder, service: &Service) {
         caching: service.caching,
         ..RouteOptions::default()
     };
+    // After an internal redirect, the specifier still has the first decision.
+    let composites = Vec::from_iter(service.rescue_pairs().iter().map(RescuePair::cluster));
     plan.bind(
-        service.bound_clusters(),
+        service
+            .bound_clusters()
+            .into_iter()
+            .chain(composites.iter().map(String::as_str)),
         &format!("{}{suffix}", service.name),
         options,
     );

@@ -284,6 +284,7 @@ fn why(routed: &RoutedTrace, trace: &Trace) -> String {
         Reason::Experiment => "the experiment group has it".to_owned(),
         Reason::Rollout => "the unit is in the candidate's share".to_owned(),
         Reason::Diverted => "the unit is in the candidate's share, but a test serves this unit or route from the stable version".to_owned(),
+        Reason::Breaker => "the request would get the candidate, but the local breaker of this Envoy is open".to_owned(),
         Reason::RouteVersion => "ROUTE_VERSION makes it the default".to_owned(),
         Reason::Default => "nothing else decides, it is the default".to_owned(),
         Reason::Rule => audiences::deciding_rule(trace),

@@ -21,6 +21,7 @@ pub(crate) mod listener;
 pub(crate) mod mint;
 pub(crate) mod names;
 mod needs;
+mod protection;
 mod releases;
 pub(crate) mod rewrite;
 pub(crate) mod roles;

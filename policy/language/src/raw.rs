@@ -35,7 +35,7 @@ pub use cluster::{
 };
 pub use degrade::{
     RawDegrade, RawDrain, RawDrift, RawEvidence, RawFailBack, RawGuards, RawOutage, RawRelative,
-    RawScore, RawScorePart, RawSustained, RawSyncLog, RawVerify,
+    RawRescue, RawScore, RawScorePart, RawSustained, RawSyncLog, RawVerify,
 };
 pub use error_rule::RawErrorRule;
 pub use experiment::{Feature, RawExperiment, RawExperimentSource, RawGroup};
@@ -130,6 +130,9 @@ pub struct RawService {
     pub experiments: Vec<RawExperimentSource>,
     /// How the candidate is judged and moved. Without this block ombre never moves traffic by itself.
     pub degrade: Option<RawDegrade>,
+    /// With `degrade`: each Envoy serves the stable version during an outage of the candidate, even without the controller.
+    #[serde(default)]
+    pub local_breaker: bool,
     /// Whether a request may choose its version by `X-Stage`, also a degraded one. Default: `off`.
     #[serde(default)]
     pub verification: RawVerification,

@@ -17,6 +17,7 @@ const PAGE: &str = concat!(
     include_str!("../../../docs/audiences.md"),
     include_str!("../../../docs/experiments.md"),
     include_str!("../../../docs/reference/outcomes.md"),
+    include_str!("../../../docs/reference/rescue.md"),
     include_str!("../../../docs/reference/slots.md")
 );
 

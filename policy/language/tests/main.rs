@@ -13,6 +13,7 @@ mod fixtures;
 mod formats;
 mod hints;
 mod messages;
+mod protection;
 mod ramp;
 mod scale;
 mod schema;

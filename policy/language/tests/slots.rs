@@ -38,6 +38,11 @@ fn mistakes_name_their_place() {
         ("slots: [blue, green],", "", "rollout: releases nothing"),
         ("default: blue", "default: red", "default: is not a slot"),
         (
+            "degrade: {}",
+            "degrade: { rescue: {} }",
+            "rescue: cannot be used with `rollout.group`",
+        ),
+        (
             "preview: candidate",
             "preview: green",
             "colors.preview: names a slot",

@@ -127,6 +127,7 @@ impl PlanSnapshot {
                 is_bound: binding.is_some_and(|binding| binding.rest.service == route.service),
                 service,
                 choice,
+                passage: None,
                 buffer,
             }),
             Err(refusal) => Verdict::Refuse(refusal),
@@ -241,6 +242,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
                 matches!(rollout.unit, crate::verdict::ResolvedUnit::Minted(_))
             }),
             is_split: self.is_split(),
+            allowed: self.passage(version, degraded.is_none().then_some(reason), request),
             is_staged: stage.is_some(),
             recolored_by: self.recolored_by(&color),
             shadow: shadow.and_then(|version| self.service.version(version)),

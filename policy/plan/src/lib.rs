@@ -20,6 +20,7 @@ pub mod outcomes;
 mod path;
 pub mod pattern;
 pub mod plan;
+pub mod protection;
 pub mod query;
 mod request;
 pub mod routing;

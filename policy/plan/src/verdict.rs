@@ -1,6 +1,7 @@
 //! The result of classification: what happens to a request, and why.
 
 mod caching;
+mod protecting;
 mod refusal;
 mod write;
 
@@ -10,6 +11,7 @@ use crate::color::Color;
 use crate::measuring::Participation;
 use crate::outcomes::{CountedRequest, Fingerprint};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan, VersionPlan};
+use crate::protection::Passage;
 use crate::request::RequestView;
 use crate::switches::Switches;
 use crate::targeting::Admission;
@@ -50,6 +52,8 @@ pub struct Routed<'a> {
     pub(crate) is_bound: bool,
     pub(crate) service: &'a ServicePlan,
     pub(crate) choice: Choice<'a>,
+    /// Set by [`Routed::protect`].
+    pub(crate) passage: Option<Passage>,
     /// Where header values are built.
     pub(crate) buffer: &'a mut Vec<u8>,
 }
@@ -82,6 +86,8 @@ pub(crate) struct Choice<'a> {
     pub(crate) admission: &'a Admission,
     /// The position of the rule that decided.
     pub(crate) rule: Option<u8>,
+    /// The most protection that the policy allows.
+    pub(crate) allowed: Option<Passage>,
 }
 
 /// Why a version serves a request.
@@ -107,6 +113,8 @@ pub enum Reason {
     Rule,
     /// The unit is in the candidate's share, and a test sends the request to the stable version.
     Diverted,
+    /// It would get the candidate, whose local breaker is open.
+    Breaker,
 }
 
 /// The color of a request.
@@ -205,7 +213,8 @@ impl<'a> Routed<'a> {
     /// What to remember until the request ends, if its service is counted or it takes part in a measured experiment.
     pub fn counted(&self) -> Option<CountedRequest> {
         let service = self.plan.counting.service(self.route.service);
-        let cohorts = self.cohorts.iter();
+        let is_detour = matches!(self.passage, Some(Passage::ShortCircuited | Passage::Scout));
+        let cohorts = self.cohorts.iter().filter(|_| !is_detour);
         if service.is_none() && cohorts.clone().all(|it| it.hashed_unit.is_none()) {
             return None;
         }
@@ -223,6 +232,7 @@ impl<'a> Routed<'a> {
         let unit = self.choice.fingerprint;
         let decided = match self.choice.reason {
             Reason::Rollout | Reason::Diverted => true,
+            Reason::Breaker => self.choice.rollout.is_some(),
             Reason::Default | Reason::RouteVersion => {
                 unit.is_some() && self.choice.admission.is_eligible
             }
@@ -234,6 +244,7 @@ impl<'a> Routed<'a> {
             version: self.choice.version,
             route: self.route_name.to_owned(),
             is_bound: self.is_bound,
+            passage: self.passage,
             is_diverted: self.choice.reason == Reason::Diverted,
             decided,
             unit,
@@ -278,6 +289,7 @@ impl Reason {
             Self::Default => "default",
             Self::Rule => "rule",
             Self::Diverted => "diverted",
+            Self::Breaker => "breaker",
         }
     }
 }

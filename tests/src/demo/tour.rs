@@ -20,6 +20,8 @@ use crate::upstream::{Faults, Upstream};
 const PAGE: &str = include_str!("tour.html");
 const POLICY: &str = include_str!("../../../envoy/demo-policy.yaml");
 const RELEASE: &str = include_str!("../../../envoy/demo-tour.yaml");
+/// Continues the `degrade` block of [`RELEASE`].
+const PROTECTION: &str = "  rescue: {}\nlocal_breaker: true\n";
 /// The build of v2 in the demo's policy.
 const BUILD: &str = "bld-b71c004";
 
@@ -33,6 +35,7 @@ pub(super) struct Tour {
 #[serde(rename_all = "snake_case")]
 enum Button {
     Release,
+    ProtectedRelease,
     Slow,
     Failing,
     Dead,
@@ -72,7 +75,11 @@ impl Tour {
         };
         while let Ok(button) = self.pressed.try_recv() {
             match button {
-                Button::Release => std::fs::write(policy, new_release()?)?,
+                Button::Release => std::fs::write(policy, new_release("")?)?,
+                Button::ProtectedRelease => {
+                    faults(0.0, 0);
+                    std::fs::write(policy, new_release(PROTECTION)?)?;
+                }
                 Button::Slow => faults(0.0, 600),
                 Button::Failing => faults(0.3, 0),
                 Button::Dead => faults(1.0, 0),
@@ -85,13 +92,14 @@ impl Tour {
 }
 
 /// The demo's policy with an automatic ramp, and with another build of v2, which begins a new release.
-fn new_release() -> Result<String> {
+fn new_release(more: &str) -> Result<String> {
     let (service, _) = POLICY
         .split_once("    rollout:")
         .context("the demo's policy has no `rollout`")?;
     let build = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let release: String = RELEASE
         .lines()
+        .chain(more.lines())
         .map(|line| format!("    {line}\n"))
         .collect();
     Ok(service.replace(BUILD, &format!("bld-{build:x}")) + &release + &shoppers::experiment())

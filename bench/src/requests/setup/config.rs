@@ -67,6 +67,7 @@ pub(super) fn of(
         });
     }
     clusters.extend(processor.map(grpc_cluster));
+    clusters.extend(ombre_tests::rescue::clusters());
     let mut pollers = Vec::new();
     for (case, successes) in cases.iter().zip(successes) {
         let (policy, build) = match &case.kind {
@@ -85,6 +86,9 @@ pub(super) fn of(
             Policy::Experiment => policies::measured()?,
             Policy::Counted => policies::demo()? + "    degrade: {}\n",
             Policy::Bound => policies::bound()? + "    degrade: {}\n",
+            Policy::Protected => {
+                policies::bound()? + "    degrade: { rescue: {} }\n    local_breaker: true\n"
+            }
             Policy::Routing => policies::routing()?,
             Policy::Large => policies::large()?,
             Policy::Rules => policies::rules()?,

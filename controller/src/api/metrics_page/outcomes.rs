@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use ombre_release::breaker::Circuit;
 use ombre_release::evidence::{Concern, Side};
 use ombre_release::samples::Ending;
 use strum::VariantArray;
@@ -38,6 +39,17 @@ pub(super) fn write(all: &[ServiceView], out: &mut SampleEncoder<'_>) -> fmt::Re
             let outliers = breakdown.flat_map(|it| &it.outliers);
             let aside = outliers.filter(|it| it.set_aside && it.version == side);
             (labels(release, side), aside.count())
+        }),
+    )?;
+    out.gauges(
+        "release_local_breaker_open",
+        "1 while the local breaker of any Envoy sends the candidate's users to the stable version",
+        all.iter().map(|release| {
+            let labels: [Label<'_>; 1] = [("service", &release.service)];
+            (
+                labels,
+                u64::from(release.local_breaker == Some(Circuit::Open)),
+            )
         }),
     )?;
     out.gauges(

@@ -34,6 +34,7 @@ fn release(service: &str, held_by: &[&'static str], metrics: ReleaseMetrics) -> 
         needs_person: Vec::new(),
         envoys: Running::default(),
         group: None,
+        local_breaker: None,
         guarded: true,
         held_by: held_by.to_vec(),
         holds: Vec::new(),

@@ -4,6 +4,7 @@ use ombre_api::builds::SlotsView;
 use ombre_api::experiments::Experiment;
 use ombre_api::messages::Traffic;
 use ombre_api::views::{Envoy, Line, Release, Whole};
+use ombre_release::breaker::Circuit;
 use ombre_release::duration::{Millis, Moment};
 use serde::Serialize;
 
@@ -96,6 +97,17 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
     row("why", &release.why);
     row("next", &release.next);
     row("by itself", &release.by_itself);
+    match release.local_breaker {
+        Some(Circuit::Closed) => row("local breaker", "closed"),
+        Some(_) => row(
+            "local breaker",
+            &format!(
+                "open: {} serves the users of {}",
+                release.stable, release.candidate
+            ),
+        ),
+        None => {}
+    }
     match not_running(release.envoys) {
         Some(text) => row("Envoys", &text),
         None if release.envoys.serving > 0 => row("Envoys", "all run this"),

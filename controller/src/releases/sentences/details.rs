@@ -110,6 +110,11 @@ pub(super) fn kinds(breakdown: &Breakdown) -> Option<String> {
 const fn words(ending: Ending) -> (&'static str, &'static str) {
     match ending {
         Ending::Retried => ("retried", "attempts failed and were retried"),
+        Ending::Rescued => (
+            "rescued",
+            "it failed reads that the stable version answered",
+        ),
+        Ending::ShortCircuited => ("short-circuited", "its local breaker was open"),
         Ending::Broken => ("cut off", "responses were cut off"),
         Ending::TimedOut => ("timed out", "requests timed out"),
         Ending::Unreachable => ("unreachable", "hosts were unreachable"),

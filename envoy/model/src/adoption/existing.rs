@@ -153,6 +153,7 @@ impl<'p> Existing<'p> {
                         .collect(),
                     stable: self.serving(&service.name)?.stable.to_owned(),
                     spare: needs.spare_cluster.map(str::to_owned),
+                    rescues: needs.rescues,
                     edits_headers: own
                         .is_some_and(|own| own.text("headers.send") != Some("routing")),
                 })

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Comparison, Kind, Scope};
 use crate::edits::Edit;
+use crate::rescue;
 use crate::specifier::{self, SHARED, Specifier};
 use crate::target::{Target, owner};
 
@@ -122,6 +123,8 @@ impl<'c, 'v> Comparison<'c, 'v> {
         let mut clusters = self.existing(&wanted.services);
         // Envoy refuses an empty map.
         clusters.extend(clusters.is_empty().then_some(wanted.fallback));
+        let composites = self.rescue_keys(&wanted.services);
+        clusters.extend(composites.iter().map(String::as_str));
         let plugin = specifier::plugin(name, scope.secret, &clusters, wanted.fallback);
         Some(Edit::append(
             &scope.table.part,
@@ -150,6 +153,66 @@ impl<'c, 'v> Comparison<'c, 'v> {
         found
     }
 
+    fn keys(&mut self, secret: &str, specifier: &Specifier<'v>, place: &str, wanted: &Wanted<'c>) {
+        let (clusters, composites) = (
+            self.existing(&wanted.services),
+            self.rescue_keys(&wanted.services),
+        );
+        for cluster in clusters
+            .iter()
+            .copied()
+            .chain(composites.iter().map(String::as_str))
+        {
+            let value = specifier::key(secret, cluster);
+            if !specifier
+                .keys
+                .iter()
+                .any(|key| key.value == value && key.cluster == cluster)
+            {
+                let (kind, result) = if rescue::is_own(cluster) {
+                    (Kind::Rescue, "failed reads are not rescued")
+                } else {
+                    (
+                        Kind::MissingVersion,
+                        "that version's requests go to the fallback",
+                    )
+                };
+                let sentence =
+                    format!("it has no key for `{cluster}` with the filter's secret, so {result}");
+                self.push(
+                    kind,
+                    place,
+                    sentence,
+                    vec![specifier.set_key(secret, cluster)],
+                );
+            }
+        }
+        let known = Vec::from_iter(
+            wanted
+                .services
+                .iter()
+                .flat_map(|target| &target.versions)
+                .chain(&composites),
+        );
+        for key in specifier.keys.iter().filter(|_| !clusters.is_empty()) {
+            if !known
+                .iter()
+                .any(|cluster| key.value == specifier::key(secret, cluster))
+            {
+                let (kind, what) = if rescue::is_own(key.cluster) {
+                    (Kind::StaleRescue, "rescue")
+                } else {
+                    (Kind::StaleVersion, "version")
+                };
+                let sentence = format!(
+                    "its key for `{}` matches no {what} of the policy",
+                    key.cluster
+                );
+                self.push(kind, place, sentence, vec![Edit::remove(&key.part)]);
+            }
+        }
+    }
+
     pub(super) fn specifiers(&mut self, scope: &Scope<'c, 'v>) {
         for specifier in &scope.table.specifiers {
             let place = format!(
@@ -161,44 +224,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
                 self.changes.left.push(format!("{place}: no service of the policy has its clusters, so its routes lead to its fallback"));
                 continue;
             };
-            let clusters = self.existing(&wanted.services);
-            for cluster in &clusters {
-                let value = specifier::key(scope.secret, cluster);
-                if !specifier
-                    .keys
-                    .iter()
-                    .any(|key| key.value == value && key.cluster == *cluster)
-                {
-                    let sentence = format!(
-                        "it has no key for `{cluster}` with the filter's secret, so that version's requests go to the fallback"
-                    );
-                    self.push(
-                        Kind::MissingVersion,
-                        &place,
-                        sentence,
-                        vec![specifier.set_key(scope.secret, cluster)],
-                    );
-                }
-            }
-            let versions =
-                Vec::from_iter(wanted.services.iter().flat_map(|target| &target.versions));
-            for key in specifier.keys.iter().filter(|_| !clusters.is_empty()) {
-                if !versions
-                    .iter()
-                    .any(|cluster| key.value == specifier::key(scope.secret, cluster))
-                {
-                    let sentence = format!(
-                        "its key for `{}` matches no version of the policy",
-                        key.cluster
-                    );
-                    self.push(
-                        Kind::StaleVersion,
-                        &place,
-                        sentence,
-                        vec![Edit::remove(&key.part)],
-                    );
-                }
-            }
+            self.keys(scope.secret, specifier, &place, &wanted);
             let fallback = specifier
                 .fallback
                 .filter(|cluster| {

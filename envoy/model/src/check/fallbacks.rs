@@ -27,7 +27,7 @@ pub(super) fn all<'v>(model: &Model<'v>) -> Vec<Fallback<'v>> {
             ),
             service: specifier.name,
             clusters: Vec::from_iter(specifier.fallback),
-            versions: specifier.keys.iter().map(|key| key.cluster).collect(),
+            versions: specifier.versions().collect(),
         }));
         found.extend(table.routes().filter_map(|(host, route)| {
             Some(Fallback {

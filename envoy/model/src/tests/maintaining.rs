@@ -334,3 +334,32 @@ fn removal_leads_to_the_version_that_has_the_users() {
         );
     }
 }
+
+#[test]
+fn rescue_clusters_come_and_go_with_the_policy() {
+    let original = envoy(&["b"], &json!([route("/", "shop")]));
+    let slots = |degrade| {
+        policy(
+            &["shop", "b"],
+            &format!("bind: [shop]\n    rollout: {{ slots: [v1, v2], weight: 1 }}\n    degrade: {degrade}"),
+        )
+    };
+    let (off, on) = (slots("{}"), slots("{ rescue: {} }"));
+    let update = |text: &str, policy| run(Command::Update, text, policy).unwrap();
+    let without = update(&adopt(&original).envoy, &off).envoy;
+    let with = update(&without, &on).envoy;
+    assert_eq!(
+        routes(&with),
+        "b,ombre_rescue_b_by_shop,ombre_rescue_shop_by_b,shop>shop"
+    );
+    assert_eq!(update(&with, &on).envoy, with);
+    assert!(!update(&with, &off).envoy.contains("rescue"));
+    assert!(
+        !run(Command::Remove, &with, &on)
+            .unwrap()
+            .envoy
+            .contains("rescue")
+    );
+    let twins = update(&adopt_as(Form::Twins, &original, &[]).envoy, &on);
+    assert!((twins.notes + &twins.left).contains("its reads are not rescued"));
+}

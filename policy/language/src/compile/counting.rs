@@ -1,9 +1,10 @@
 //! Which services the filter counts: those that are judged. Where statistics are the evidence, only the filter can tell
 //! that Envoy does not route to the candidate.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use ombre_plan::outcomes::{CountedService, CountedVersion, build_tag};
+use ombre_plan::outcomes::{CountedService, CountedVersion, CountingOptions, build_tag};
 use ombre_plan::plan::PlanBuilder;
 
 use crate::policy::Service;
@@ -29,7 +30,10 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
         versions: versions.collect(),
     };
     plan.count(counted, period(degrade));
-    plan.count_details(degrade.counting.clone());
+    plan.count_details(CountingOptions {
+        protection: service.protection().map(Arc::new),
+        ..degrade.counting.clone()
+    });
 }
 
 /// Lets filters that lack this service report as often as it needs: an Envoy that is silent holds its ramp.

@@ -9,6 +9,7 @@ use ombre_release::guardrail::Guardrail;
 use ombre_release::settings::Settings;
 
 use super::guardrail;
+use super::protection::Mechanisms;
 use super::version::find_version;
 use crate::raw::{RawDegrade, RawService};
 use crate::report::Field;
@@ -22,6 +23,7 @@ pub(crate) struct Degrade {
     /// Their queries are as they were written.
     pub(crate) guardrails: Vec<Guardrail>,
     pub(crate) counting: CountingOptions,
+    pub(crate) mechanisms: Mechanisms,
 }
 
 impl Degrade {
@@ -53,6 +55,7 @@ impl Degrade {
             settings,
             fallback,
             counting: counting::options(at, raw, service),
+            mechanisms: Mechanisms::validate(at, raw, service),
             guardrails: guardrail::validate(&at.key("guardrails"), &raw.guardrails),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ombre_plan::protection::RescuePair;
 use ombre_plan::targeting::{Condition, Input};
 use ombre_plan::vocabulary::ColorSource;
 use ombre_release::settings::EvidenceSource;
@@ -22,6 +23,8 @@ pub struct EnvoyNeeds<'p> {
     pub clusters: Vec<&'p str>,
     /// The cluster of the slot that is not stable now, if it has slots.
     pub spare_cluster: Option<&'p str>,
+    /// The composite clusters for its rescues.
+    pub rescues: Vec<RescuePair>,
     /// Whether it takes colors from the header that only Envoy may write.
     pub reads_tag: bool,
     /// Whether a condition reads the client's address, which Envoy must not take from the client.
@@ -73,6 +76,7 @@ impl Policy {
                 reads_address: service.audiences.targeting.reads_address,
                 reads_claims: service.audiences.targeting.reads_claims,
                 claims: service.claims(),
+                rescues: service.rescue_pairs(),
                 reads_statistics: service.reads_statistics(),
             }
         })

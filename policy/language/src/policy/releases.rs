@@ -95,6 +95,9 @@ impl Service {
                 quorum: rollout.quorum,
                 retry: rollout.retry,
                 group: rollout.group.clone(),
+                has_local_breaker: self
+                    .protection()
+                    .is_some_and(|protection| protection.has_breaker),
                 serial: rollout.serial,
                 shadow: rollout.shadow,
                 approved_steps: rollout.approved_steps.clone(),

@@ -46,6 +46,19 @@ pub struct RawDegrade {
     pub drain: Option<RawDrain>,
     /// Where the candidate's writes are replayed in a fail-back. Default: the versions share their data.
     pub sync_log: Option<RawSyncLog>,
+    /// Lets the stable version answer the reads that the candidate fails. Default: off.
+    pub rescue: Option<RawRescue>,
+}
+
+/// Which failed reads get a second attempt at the stable version: those with a 5xx, a reset or no connection.
+#[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RawRescue {
+    /// Also those with a 404.
+    #[serde(default)]
+    pub not_found: bool,
+    /// The most rescues, in percent of the service's requests. Default: 20.
+    pub budget: Option<Percent>,
 }
 
 /// The trigger by score. Each part is `min(value / full, 1) * weight`.

@@ -1,9 +1,10 @@
-//! During a test the stable version serves some of the requests that the rollout gives the candidate.
+//! Which of the candidate's requests the stable version may serve: in a test, in a rescue, or while the breaker is open.
 
 use super::Chooser;
 use crate::decisions::{Diversion, Diverted};
 use crate::outcomes::Fingerprint;
-use crate::verdict::VersionRequest;
+use crate::protection::Passage;
+use crate::verdict::{Reason, VersionRequest};
 
 impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
     /// Whether the test is about this request, and the other version may serve it.
@@ -19,14 +20,49 @@ impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
             Diverted::Unit(tested) => unit.map(Fingerprint::get) == Some(*tested),
             Diverted::Route(tested) => self.route_name == tested,
         };
+        is_tested && self.may_move(candidate, diversion.to, request)
+    }
+
+    /// The most protection that the policy allows for this request. `reason` is `None` if its version replaces a degraded one.
+    pub(super) fn passage(
+        &self,
+        version: u8,
+        reason: Option<Reason>,
+        request: Option<VersionRequest>,
+    ) -> Option<Passage> {
+        let protection = self.plan.counting.protection(self.route.service)?;
+        let (candidate, stable) = (protection.candidate, protection.stable);
+        if version != candidate {
+            return (version == stable).then_some(Passage::Stable);
+        }
+        if !matches!(reason, Some(Reason::Rollout | Reason::Experiment))
+            || !self.may_move(candidate, stable, request)
+        {
+            return None;
+        }
+        // Both attempts have the same path. A caller's own retries keep their meaning.
+        let sets_retries = |(name, _): (&[u8], _)| {
+            name.starts_with(b"x-envoy-retr") || name == b"x-envoy-max-retries"
+        };
+        let is_rescuable = protection.rescue.is_some()
+            && !self.may_write()
+            && self.route.rewrite_for(candidate) == self.route.rewrite_for(stable)
+            && !self.request.headers.iter().any(sets_retries);
+        Some(if is_rescuable {
+            Passage::Rescuable
+        } else {
+            Passage::Candidate
+        })
+    }
+
+    fn may_move(&self, candidate: u8, to: u8, request: Option<VersionRequest>) -> bool {
         let number = |version| self.service.version(version).map(|version| version.number);
         // The rollout decides a request for a version number only between the versions that share it.
-        let has_asked_number = request.is_none() || number(diversion.to) == number(candidate);
-        is_tested
-            && has_asked_number
-            && !self.admission.kept.has(diversion.to)
-            && self.decision.fallback(diversion.to).is_none()
-            && self.decision.frozen(diversion.to).is_none()
+        let has_asked_number = request.is_none() || number(to) == number(candidate);
+        has_asked_number
+            && !self.admission.kept.has(to)
+            && self.decision.fallback(to).is_none()
+            && self.decision.frozen(to).is_none()
             && self.decision.frozen(candidate).is_none()
     }
 }

@@ -12,6 +12,7 @@ use super::{
 };
 use crate::headers::HeaderMap;
 use crate::measuring::Participation;
+use crate::protection::{Passage, Protection};
 
 /// The counted services of a plan.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +34,8 @@ pub struct CountingOptions {
     pub exemplars: bool,
     /// What the policy defines as an error.
     pub errors: Option<Arc<Vec<ErrorRule>>>,
+    /// What the filter itself does about the candidate's failures.
+    pub protection: Option<Arc<Protection>>,
 }
 
 /// A service whose requests are counted. Requests in flight keep it when the policy changes.
@@ -67,6 +70,7 @@ pub struct CountedRequest {
     /// Whether Envoy's route made it a request of its service.
     pub(crate) is_bound: bool,
     pub(crate) is_diverted: bool,
+    pub(crate) passage: Option<Passage>,
     pub(crate) decided: bool,
     pub(crate) unit: Option<Fingerprint>,
     pub(crate) details: RequestDetails,
@@ -119,6 +123,10 @@ impl CountingPlan {
         self.services.get(number as usize)?.as_ref()
     }
 
+    pub(crate) fn protection(&self, service: u32) -> Option<&Protection> {
+        self.options.get(service as usize)?.protection.as_deref()
+    }
+
     pub(crate) fn details(
         &self,
         service: u32,
@@ -150,6 +158,49 @@ impl CountedRequest {
     /// The name of its route.
     pub fn route(&self) -> &str {
         &self.route
+    }
+
+    /// Its passage, if it is protected.
+    pub fn protection(&self) -> Option<(Passage, &Protection)> {
+        Some((
+            self.passage?,
+            self.details.options.as_ref()?.protection.as_deref()?,
+        ))
+    }
+
+    /// The composite cluster that it was sent to, if it is rescuable.
+    pub fn rescue_cluster(&self) -> Option<&str> {
+        let (_, protection) = self
+            .protection()
+            .filter(|(passage, _)| *passage == Passage::Rescuable)?;
+        protection
+            .rescue
+            .as_ref()
+            .map(|(cluster, _)| cluster.as_str())
+    }
+
+    /// Its `x-ombre-decision` after a rescue.
+    pub fn rescued_decision(&self) -> Option<String> {
+        let stable = self
+            .service
+            .as_ref()?
+            .versions
+            .get(usize::from(self.protection()?.1.stable))?;
+        Some(
+            [
+                "route=",
+                &self.route,
+                ";version=",
+                &stable.name,
+                ";reason=rescued",
+            ]
+            .concat(),
+        )
+    }
+
+    /// Its unit, unless the filter minted it.
+    pub fn known_user(&self) -> Option<Fingerprint> {
+        self.unit.filter(|_| !self.details.minted)
     }
 
     /// Whether its own version is served by this cluster; `None` when Envoy may have a route of its own for it.
@@ -211,7 +262,7 @@ impl CountedRequest {
         micros: u64,
         shape: Option<Shape>,
     ) {
-        let Some((service, version)) = self.service.as_ref().zip(self.version()) else {
+        let Some((service, version)) = self.service.as_ref().zip(self.blamed()) else {
             return;
         };
         let is_answer = ending.is_success() || ending.is_client_error();
@@ -251,6 +302,18 @@ impl CountedRequest {
         };
         let name = elsewhere_of(&version.name);
         batch.add((&service.name, &name, version.build), &outcome);
+    }
+
+    /// The version for which it counts.
+    fn blamed(&self) -> Option<&CountedVersion> {
+        match self.protection() {
+            Some((Passage::ShortCircuited, protection)) => self
+                .service
+                .as_ref()?
+                .versions
+                .get(usize::from(protection.candidate)),
+            _ => self.version(),
+        }
     }
 
     fn version(&self) -> Option<&CountedVersion> {

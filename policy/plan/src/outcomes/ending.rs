@@ -41,11 +41,15 @@ pub enum Ending {
     Stalled,
     /// A response that the policy defines as an error.
     PolicyError,
+    /// The candidate failed it, and the stable version answered the second attempt.
+    Rescued,
+    /// The candidate's local breaker was open, and it went to the stable version.
+    ShortCircuited,
 }
 
 impl Ending {
     /// All of them, in order.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 19] = [
         Self::Ok,
         Self::Redirect,
         Self::NotModified,
@@ -63,6 +67,8 @@ impl Ending {
         Self::Misrouted,
         Self::Stalled,
         Self::PolicyError,
+        Self::Rescued,
+        Self::ShortCircuited,
     ];
 
     /// Whether the version failed, whatever the other version does.
@@ -75,7 +81,14 @@ impl Ending {
                 | Self::TimedOut
                 | Self::Unreachable
                 | Self::PolicyError
+                | Self::Rescued
+                | Self::ShortCircuited
         )
+    }
+
+    /// Whether the stable version stood in, so that the kind of the failure is unknown.
+    pub const fn is_covered(self) -> bool {
+        matches!(self, Self::Rescued | Self::ShortCircuited)
     }
 
     /// Whether it came to no result. That is a failure only at a version where it is clearly more common.
@@ -87,7 +100,8 @@ impl Ending {
     pub(super) const fn plain(self) -> Self {
         match self {
             Self::Stalled => Self::Abandoned,
-            Self::PolicyError => Self::ServerError,
+            Self::PolicyError | Self::ShortCircuited => Self::ServerError,
+            Self::Rescued => Self::Retried,
             _ => self,
         }
     }
@@ -129,6 +143,8 @@ impl Ending {
             Self::Misrouted => "misrouted",
             Self::Stalled => "stalled",
             Self::PolicyError => "policy_error",
+            Self::Rescued => "rescued",
+            Self::ShortCircuited => "short_circuited",
         }
     }
 }

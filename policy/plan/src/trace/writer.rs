@@ -170,6 +170,7 @@ impl Bytes {
             Reason::Default => 7,
             Reason::Rule => 8,
             Reason::Diverted => 9,
+            Reason::Breaker => 10,
         });
         if let Reason::Requested(detector) = reason {
             self.number(detector as u32);
@@ -260,6 +261,7 @@ mod tests {
             Reason::Default,
             Reason::Rule,
             Reason::Diverted,
+            Reason::Breaker,
         ];
         for reason in reasons
             .into_iter()

@@ -12,7 +12,7 @@ impl Choice<'_> {
     pub(super) fn is_personal(&self, service: &ServicePlan) -> bool {
         let is_lane = |source| self.reason == Reason::Color || source == &ColorSource::Tag;
         self.is_staged
-            || self.reason == Reason::Diverted
+            || matches!(self.reason, Reason::Diverted | Reason::Breaker)
             || matches!(self.unit, ResolvedUnit::Minted(_))
             || self.recolored_by.is_some_and(is_lane)
             || self.depends_on_client(service)

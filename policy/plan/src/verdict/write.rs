@@ -70,7 +70,10 @@ impl Routed<'_> {
 
     /// Skipped for most requests: the listener has already set the default cluster.
     fn write_cluster(&self, edit: &mut impl FnMut(Edit<'_>)) {
-        let cluster = self.choice.serving.cluster.as_bytes();
+        let cluster = self
+            .write_rescue(edit)
+            .unwrap_or(&self.choice.serving.cluster)
+            .as_bytes();
         if self.request.single(Field::Cluster) != Single::One(cluster) {
             edit(Edit::Set("x-ombre-cluster", cluster));
         }

@@ -26,6 +26,8 @@ struct HostCounts {
     failed: u64,
     unreachable: u64,
     reached: u64,
+    /// Failures that the stable version covered. They are taken to be like the others.
+    covered: u64,
 }
 
 impl HostWatch {
@@ -75,7 +77,9 @@ impl HostCounts {
         // Statistics do not say how a request failed, but they say when there was no host.
         let unexplained = counts.errors.saturating_sub(count(Ending::is_failure));
         let has_none = samples.hosts.get(service).is_some_and(|it| it.is_missing());
+        let covered = count(Ending::is_covered);
         let unanswered = [
+            covered,
             unreachable,
             unexplained,
             count(|it| it == Ending::Abandoned),
@@ -83,7 +87,12 @@ impl HostCounts {
         Self {
             requests: counts.requests,
             failed: counts.errors,
-            unreachable: unreachable.saturating_add(if has_none { unexplained } else { 0 }),
+            unreachable: unreachable.saturating_add(if has_none {
+                unexplained.saturating_add(covered)
+            } else {
+                0
+            }),
+            covered: if has_none { 0 } else { covered },
             reached: unanswered
                 .into_iter()
                 .fold(counts.requests, u64::saturating_sub),
@@ -96,12 +105,17 @@ impl HostCounts {
             failed: self.failed.saturating_add(other.failed),
             unreachable: self.unreachable.saturating_add(other.unreachable),
             reached: self.reached.saturating_add(other.reached),
+            covered: self.covered.saturating_add(other.covered),
         }
     }
 
     /// Unreachable hosts are to blame if failures fired the trigger, and those of other kinds are few or within it.
     fn blame(self, trigger: Trigger, limit: f64) -> Blame {
-        let (failed, unreachable) = (self.failed as f64, self.unreachable as f64);
+        let (failed, known) = (
+            self.failed as f64,
+            self.failed.saturating_sub(self.covered).max(1) as f64,
+        );
+        let unreachable = self.unreachable as f64 * (1.0 + self.covered as f64 / known);
         let (others, allowed) = (failed - unreachable, limit * self.requests as f64);
         let is_most =
             unreachable >= NEARLY_ALL * failed || unreachable > others && others <= allowed;
@@ -137,6 +151,7 @@ mod tests {
             ("too few to be the reason", 3, 3, Blame::Version),
         ] {
             let counts = HostCounts {
+                covered: 0,
                 requests: 10_000,
                 failed,
                 unreachable,
@@ -148,6 +163,20 @@ mod tests {
                 Blame::Version,
                 "{name}"
             );
+        }
+    }
+
+    #[test]
+    fn covered_failures_are_like_the_others() {
+        for (unreachable, expected) in [(10, Blame::Unreachable), (1, Blame::Version)] {
+            let counts = HostCounts {
+                requests: 100,
+                failed: 100,
+                unreachable,
+                reached: 0,
+                covered: 90,
+            };
+            assert_eq!(counts.blame(Trigger::Outage, 0.01), expected);
         }
     }
 }

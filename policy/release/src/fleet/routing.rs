@@ -249,6 +249,6 @@ fn is_misrouted(ending: Ending) -> bool {
 const fn is_served(ending: Ending) -> bool {
     !matches!(
         ending,
-        Ending::Misrouted | Ending::Unreachable | Ending::Abandoned
+        Ending::Misrouted | Ending::Unreachable | Ending::Abandoned | Ending::ShortCircuited
     )
 }

@@ -51,6 +51,8 @@ pub struct MovePolicy {
     pub retry: Retry,
     /// The release group.
     pub group: Option<String>,
+    /// Whether filters skip the candidate during its outage.
+    pub has_local_breaker: bool,
     /// Identifies the release if the candidate is a build in a slot.
     pub serial: Option<Serial>,
 }
@@ -123,6 +125,7 @@ impl MovePolicy {
             quorum: None,
             retry: Retry::Automatic,
             group: None,
+            has_local_breaker: false,
             serial: None,
         }
     }

@@ -29,6 +29,7 @@ pub(super) fn options(at: &Field<'_>, raw: &RawDegrade, service: &RawService) ->
         .map(|(at, raw)| rule(&at, raw, service));
     CountingOptions {
         exemplars: evidence.exemplars.unwrap_or(true),
+        protection: None,
         errors: (!raw.errors.is_empty()).then(|| Arc::new(rules.collect())),
     }
 }

@@ -1,0 +1,122 @@
+//! Gives services with `degrade.rescue` their composite clusters, and takes away those that no service needs.
+
+use std::collections::BTreeMap;
+
+use ombre_plan::protection::RescuePair;
+
+use super::{Comparison, Kind};
+use crate::document::Part;
+use crate::edits::Edit;
+use crate::model::Setup;
+use crate::rescue;
+use crate::target::Target;
+
+/// Each retry is a line of the cluster.
+const MOST_RETRIES: u64 = 100;
+
+impl<'c> Comparison<'c, '_> {
+    /// The composite clusters for which the specifier of these services needs keys.
+    pub(super) fn rescue_keys(&mut self, services: &[&'c Target]) -> Vec<String> {
+        let pairs = services
+            .iter()
+            .filter(|target| target.is_bound())
+            .flat_map(|target| &target.rescues);
+        let pairs = Vec::from_iter(pairs.filter(|pair| {
+            self.model.may_have(&pair.candidate) && self.model.may_have(&pair.stable)
+        }));
+        self.rescues.extend(&pairs);
+        pairs.into_iter().map(RescuePair::cluster).collect()
+    }
+
+    pub(super) fn rescue_clusters(&mut self) {
+        let model = self.model;
+        if model
+            .managers
+            .iter()
+            .any(|manager| manager.setup() == Some(Setup::Xds))
+        {
+            return;
+        }
+        self.unsupported_rescues();
+        let mut wanted = BTreeMap::new();
+        for pair in &self.rescues {
+            let candidate = model.clusters.get(pair.candidate.as_str());
+            for cluster in rescue::clusters(pair, self.most_retries(candidate), candidate) {
+                wanted.insert(
+                    Part::root(&cluster)
+                        .text("name")
+                        .unwrap_or_default()
+                        .to_owned(),
+                    cluster,
+                );
+            }
+        }
+        let specifiers = model.tables.iter().flat_map(|table| &table.specifiers);
+        let is_orphaned = specifiers
+            .into_iter()
+            .any(|specifier| self.served(specifier).is_empty());
+        for (name, cluster) in model.clusters.iter().filter(|_| !is_orphaned) {
+            if rescue::is_own(name) && !wanted.contains_key(*name) {
+                self.push(
+                    Kind::StaleRescue,
+                    &format!("cluster `{name}`"),
+                    "no rescue of the policy needs it".to_owned(),
+                    vec![Edit::remove(cluster)],
+                );
+            }
+        }
+        for (name, cluster) in wanted {
+            let (sentence, edit) = match model.clusters.get(name.as_str()) {
+                None => (
+                    "it is missing, so failed reads are not rescued",
+                    Edit::append(&model.bootstrap, "static_resources.clusters", cluster),
+                ),
+                Some(known) if rescue::is_like(known, &Part::root(&cluster)) => continue,
+                Some(known) => (
+                    "it does not match the routes' `num_retries`, or the candidate's protocol options",
+                    Edit::replace(known, cluster),
+                ),
+            };
+            self.push(
+                Kind::Rescue,
+                &format!("cluster `{name}`"),
+                sentence.to_owned(),
+                vec![edit],
+            );
+        }
+    }
+
+    /// An attempt beyond the members of a composite cluster finds no host.
+    fn most_retries(&self, candidate: Option<&Part<'_>>) -> usize {
+        let parts = self
+            .model
+            .tables
+            .iter()
+            .map(|table| &table.part)
+            .chain(candidate);
+        let retries = parts
+            .flat_map(Part::descendants)
+            .filter_map(|map| map.number("retry_policy.num_retries"));
+        retries.max().unwrap_or(1).min(MOST_RETRIES) as usize
+    }
+
+    fn unsupported_rescues(&mut self) {
+        for target in self.targets {
+            let is_missing = |pair: &RescuePair| {
+                !self.rescues.contains(pair)
+                    && [&pair.candidate, &pair.stable]
+                        .iter()
+                        .all(|name| self.model.clusters.contains_key(name.as_str()))
+            };
+            if target.rescues.iter().any(is_missing) {
+                let sentence = "its reads are not rescued, because that needs `bind` and a cluster specifier: run `ombre init --convert`";
+                self.push(
+                    Kind::Rescue,
+                    &format!("service {}", target.name),
+                    sentence.to_owned(),
+                    Vec::new(),
+                );
+            }
+        }
+    }
+}

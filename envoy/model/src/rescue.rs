@@ -1,0 +1,73 @@
+//! The clusters that give a failed read its second attempt at the stable version.
+
+use ombre_plan::protection::RescuePair;
+use serde_json::{Value, json};
+
+use crate::document::Part;
+
+/// What the router takes from a route's own cluster, not from the host's: `auto_sni`, upstream filters and time limits.
+const OPTIONS: [&str; 3] = [
+    "typed_extension_protocol_options",
+    "upstream_http_protocol_options",
+    "common_http_protocol_options",
+];
+
+/// The clusters of a pair, for routes that allow so many retries.
+pub fn clusters(pair: &RescuePair, retries: usize, candidate: Option<&Part<'_>>) -> [Value; 3] {
+    let [mut chosen, first] = pair.composites(retries).map(|(name, members)| {
+        let members = Vec::from_iter(members.iter().map(|name| json!({ "name": name })));
+        json!({ "name": name, "lb_policy": "CLUSTER_PROVIDED", "cluster_type": {
+            "name": "envoy.clusters.composite",
+            "typed_config": {
+                "@type": "type.googleapis.com/envoy.extensions.clusters.composite.v3.ClusterConfig",
+                "clusters": members,
+            },
+        } })
+    });
+    if let Some(fields) = chosen.as_object_mut() {
+        fields.insert(
+            "circuit_breakers".to_owned(),
+            json!({ "thresholds": [{ "max_retries": RescuePair::CONCURRENT }] }),
+        );
+        fields.extend(candidate.map(options).unwrap_or_default());
+    }
+    let host =
+        json!({ "endpoint": { "address": { "pipe": { "path": RescuePair::DEAD_END_PATH } } } });
+    let dead_end = json!({
+        "name": RescuePair::DEAD_END,
+        "load_assignment": { "cluster_name": RescuePair::DEAD_END, "endpoints": [{ "lb_endpoints": [host] }] },
+    });
+    [chosen, first, dead_end]
+}
+
+/// Whether only rescues need the cluster with this name.
+pub(crate) fn is_own(cluster: &str) -> bool {
+    cluster.starts_with(RescuePair::PREFIX)
+}
+
+/// Whether an existing cluster does what `wanted` does. Its limits are the operator's to change.
+pub(crate) fn is_like<'v>(existing: &Part<'v>, wanted: &Part<'v>) -> bool {
+    let members = |cluster: &Part<'v>| {
+        Vec::from_iter(
+            cluster
+                .items("cluster_type.typed_config.clusters")
+                .iter()
+                .map(|member| member.text("name")),
+        )
+    };
+    members(existing) == members(wanted) && options(existing) == options(wanted)
+}
+
+fn options(cluster: &Part<'_>) -> Vec<(String, Value)> {
+    // Envoy refuses these without a socket that negotiates the protocol.
+    let negotiates = cluster
+        .descendants()
+        .iter()
+        .any(|map| map.has("auto_config") || map.has("http3_protocol_options"));
+    let names = OPTIONS
+        .into_iter()
+        .chain(negotiates.then_some("transport_socket"));
+    names
+        .filter_map(|name| Some((name.to_owned(), cluster.get(name)?.value.clone())))
+        .collect()
+}

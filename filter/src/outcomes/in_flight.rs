@@ -1,0 +1,230 @@
+//! A counted request that has not ended, and what the report, the experiments and the protector learn from it.
+
+use ombre_plan::experiments::{Observer, Participation};
+use ombre_plan::outcomes::{Batch, CountedRequest, Ending};
+use ombre_plan::protection::{Ended, Passage, Protector};
+
+use super::destination::ClusterNaming;
+use super::ending::{Body, Destination, Head, ending, flag_names};
+use super::response::Response;
+use crate::host::{Exchange, ExchangeNumber};
+
+/// A stream that is open for this long counts as a success if it has had data, else as stalled: some stay open for days.
+const OPEN_STREAM_US: u64 = 5_000_000;
+/// Any other request that is open for this long counts as abandoned. Envoy's default timeout is 15 s.
+const WAITING_US: u64 = 20_000_000;
+
+/// Those who learn from a request.
+pub(super) struct Sinks<'s> {
+    pub(super) batch: &'s mut Batch,
+    pub(super) observer: &'s mut Observer,
+    pub(super) protector: Option<&'s mut Protector>,
+}
+
+#[derive(Debug)]
+pub(super) struct InFlight {
+    request: CountedRequest,
+    naming: ClusterNaming,
+    started_us: u64,
+    destination: Option<Destination>,
+    pub(super) response: Option<Response>,
+    /// How it was counted while it was still open. If it fails or stalls later, that counts as one more request.
+    counted: Option<Ending>,
+}
+
+impl InFlight {
+    pub(super) fn begin(
+        request: CountedRequest,
+        naming: ClusterNaming,
+        started_us: u64,
+        sinks: &mut Sinks<'_>,
+    ) -> Self {
+        match request.protection() {
+            // At once, so that the stable version's latency does not delay the fail-back.
+            Some((Passage::ShortCircuited, _)) => {
+                request.count(sinks.batch, Ending::ShortCircuited, 0)
+            }
+            // It is an exposure only if the candidate answers.
+            Some((Passage::Rescuable, _)) => {}
+            _ => sinks
+                .observer
+                .on_request(request.experiments(), started_us / 1000),
+        }
+        Self {
+            request,
+            naming,
+            started_us,
+            destination: None,
+            response: None,
+            counted: None,
+        }
+    }
+
+    /// Returns the new `x-ombre-decision` of a rescued request.
+    pub(super) fn on_head(
+        &mut self,
+        host: &impl Exchange,
+        buffer: &mut Vec<u8>,
+        sinks: &mut Sinks<'_>,
+    ) -> Option<String> {
+        self.response = Some(Response::new(host, &self.request, buffer));
+        self.locate(host, buffer, sinks);
+        self.is_rescued().then(|| self.request.rescued_decision())?
+    }
+
+    pub(super) fn end(mut self, host: &impl Exchange, buffer: &mut Vec<u8>, sinks: &mut Sinks<'_>) {
+        let flags = host.number(ExchangeNumber::ResponseFlags);
+        let destination = match self.destination {
+            Some(destination) => destination,
+            // An internal redirect: the cluster is already that of the new stream, which is counted by itself.
+            None if flags == 0 => Destination::Nowhere,
+            None => self.locate(host, buffer, sinks),
+        };
+        let head = self.head();
+        let ending = ending(destination, head, flags);
+        if destination.is_outside(flags) {
+            self.request.count_elsewhere(sinks.batch, ending);
+        }
+        let is_news = |ending: &Ending| match (self.counted, *ending) {
+            (None, _) => true,
+            (Some(_), _) if self.is_rescued() => false,
+            (Some(counted), Ending::Stalled) => counted == Ending::Ok,
+            (Some(counted), ending) => {
+                ending.is_failure() && ending != Ending::Retried && ending != counted
+            }
+        };
+        if let Some(ending) = ending.filter(is_news) {
+            self.count(sinks, ending, flags, host.now_us());
+        }
+        if let Some(head) = head {
+            sinks.observer.on_status(
+                self.experiments(),
+                self.request.route(),
+                head.code,
+                self.started_us / 1000,
+            );
+        }
+    }
+
+    /// Counts it if it has been open for too long to wait for.
+    pub(super) fn sweep(&mut self, sinks: &mut Sinks<'_>, now_us: u64) {
+        if self.counted.is_none()
+            && let Some(ending) = self.ending_so_far(now_us)
+        {
+            self.count(sinks, ending, 0, now_us);
+            self.counted = Some(ending);
+        }
+    }
+
+    fn locate(
+        &mut self,
+        host: &impl Exchange,
+        buffer: &mut Vec<u8>,
+        sinks: &mut Sinks<'_>,
+    ) -> Destination {
+        let destination = self
+            .naming
+            .destination(host, &self.request, self.head(), buffer);
+        self.destination = Some(destination);
+        if let (Some((Passage::Rescuable, protection)), Some(protector)) =
+            (self.request.protection(), &mut sinks.protector)
+        {
+            sinks
+                .observer
+                .on_request(self.experiments(), self.started_us / 1000);
+            if self.is_rescued() {
+                protector.on_rescue(protection);
+            } else if destination == Destination::NoRescue
+                && protector.on_unrouted(protection, host.now_us())
+            {
+                let cluster = self.request.rescue_cluster().unwrap_or_default();
+                log::warn!(
+                    "reads are not rescued, because Envoy does not route to `{cluster}`: run `ombre init` on its configuration"
+                );
+            }
+        }
+        destination
+    }
+
+    fn is_rescued(&self) -> bool {
+        self.destination == Some(Destination::Rescued)
+    }
+
+    fn experiments(&self) -> &[Participation] {
+        match self.destination {
+            Some(Destination::Rescued | Destination::NoRescue) => &[],
+            _ => self.request.experiments(),
+        }
+    }
+
+    fn head(&self) -> Option<Head> {
+        Some(self.response.as_ref()?.head(&self.request))
+    }
+
+    /// `ending` is that of the last attempt. The latency runs to the first data of a stream, and to the end of any other response.
+    fn count(&self, sinks: &mut Sinks<'_>, mut ending: Ending, flags: u64, now_us: u64) {
+        let (response, started, is_rescued) =
+            (self.response.as_ref(), self.started_us, self.is_rescued());
+        let until = response.and_then(Response::answered_us).unwrap_or(now_us);
+        let latency = until.saturating_sub(started);
+        if let Some((passage, protection)) = self.request.protection() {
+            if let Some(protector) = &mut sinks.protector {
+                let user = self.request.known_user();
+                protector.observe(
+                    protection,
+                    &Ended {
+                        passage,
+                        is_rescued,
+                        ending,
+                        user,
+                        started,
+                        latency,
+                    },
+                    now_us,
+                );
+            }
+            if passage == Passage::ShortCircuited {
+                return;
+            }
+            if is_rescued && !protection.excuses(ending) {
+                ending = if ending.is_failure() {
+                    Ending::ServerError
+                } else {
+                    Ending::Rescued
+                };
+            }
+        }
+        self.request.count_shaped(
+            sinks.batch,
+            ending,
+            latency,
+            response.and_then(Response::shape),
+        );
+        let status = response.map_or(0, Response::http_status);
+        self.request
+            .offer_exemplar(sinks.batch, ending, status, || flag_names(flags));
+        sinks
+            .observer
+            .on_end(self.experiments(), ending, latency, now_us / 1000);
+    }
+
+    /// A download counts as what its head says, because its version has answered. Without a head the client still waits.
+    fn ending_so_far(&self, now_us: u64) -> Option<Ending> {
+        let open_for = now_us.saturating_sub(self.started_us);
+        if open_for < OPEN_STREAM_US {
+            return None;
+        }
+        let Some((destination, response)) = self.destination.zip(self.response.as_ref()) else {
+            return (open_for >= WAITING_US).then_some(Ending::Abandoned);
+        };
+        let mut head = response.head(&self.request);
+        if head.body == Body::Whole && open_for < WAITING_US {
+            return None;
+        }
+        // An open call has no status yet.
+        if head.body == Body::Grpc {
+            head.body = Body::Stream;
+        }
+        ending(destination, Some(head), 0)
+    }
+}

@@ -1,0 +1,102 @@
+use ombre_language::compile::compile;use ombre_language::load::load_text;use ombre_language::policy::SlotTables;use ombre_plan::active::ActivePlan;
+use ombre_plan::decisions::DecisionTable;
+use ombre_plan::document::Revision;
+use ombre_plan::headers::HeaderMap;
+use ombre_plan::outcomes::Ending;
+use ombre_plan::protection::{Passage, SharedState, StateStore};
+use ombre_plan::verdict::Verdict;
+
+use super::Recorder;
+use crate::host::ExchangeText;
+use crate::host::fake::FakeHost;
+
+
+const POLICY: &str = "
+apiVersion: ombre/v1
+services:
+  - name: shop
+    routes: [{ name: pages, path: /shop }]
+    versions: [{ name: v1, cluster: a }, { name: v2, cluster: b }]
+    default: v1
+    unit: [{ header: x-user-id }]
+    rollout: { candidate: v2, weight: 100 }
+    degrade: { rescue: { not_found: true } }
+    experiment:
+      experiment: button
+      groups: [{ name: control, weight: 50 }, { name: green, weight: 50 }]
+      goals: [{ name: visit, route: pages }]
+";
+
+#[derive(Debug)]
+struct Forgetful;
+
+impl StateStore for Forgetful {
+    fn update(&self, _: u64, change: &mut dyn FnMut(&mut SharedState)) {
+        change(&mut SharedState::default());
+    }
+}
+
+#[test]
+fn covered_requests_count_against_the_candidate_and_for_no_group() {
+    use Passage::{Rescuable, ShortCircuited};
+    let (policy, mut slots) = (load_text(POLICY).unwrap().policy, SlotTables::default());
+slots.secret = Some(UnitKey::new([7; 16]));let composite = "ombre_rescue_b_by_a";
+    for (passage, cluster, attempts, status, ending, is_observed) in [
+        (Rescuable, composite, 1, "200", Some(Ending::Ok), true),
+        (Rescuable, composite, 2, "200", Some(Ending::Rescued), false),
+        (
+            Rescuable,
+            composite,
+            2,
+            "503",
+            Some(Ending::ServerError),
+            false,
+        ),
+        (
+            Rescuable,
+            composite,
+            2,
+            "404",
+            Some(Ending::NotFound),
+            false,
+        ),
+        (Rescuable, "a", 1, "200", None, false),
+        (
+            ShortCircuited,
+            "a",
+            1,
+            "200",
+            Some(Ending::ShortCircuited),
+            false,
+        ),
+    ] {
+        let mut active = ActivePlan::default();
+        active.replace(compile(&policy, &policy.slots(&slots)), Revision::new(1), DecisionTable::default());
+        let headers =
+            HeaderMap::encode(&[(":method", "GET"), (":path", "/shop"), ("x-user-id", "7")]);
+        let Verdict::Route(mut routed) = active.decide(HeaderMap::new(&headers), || [0; 16]) else {
+            panic!("it is not routed");
+        };
+        routed.protect(true, |_, _| Some(passage));
+        let (mut recorder, host) = (Recorder::protecting(Forgetful), FakeHost::default());
+        host.texts.replace(vec![
+            (ExchangeText::Header(":status"), status),
+            (ExchangeText::Cluster, cluster),
+        ]);
+        host.attempts.set(Some(attempts));
+        recorder.on_request(&host, 1, routed.counted().unwrap());
+        recorder.on_response_headers(&host, 1);
+        recorder.on_end(&host, 1);
+        let batch = recorder.take(0);
+        let counted = batch.service("shop").flat_map(|(version, _, tally)| {
+            tally
+                .outcomes()
+                .map(move |(outcome, count)| (version, outcome.ending, count))
+        });
+        assert_eq!(
+            Vec::from_iter(counted),
+            Vec::from_iter(ending.map(|ending| ("v2", ending, 1)))
+        );
+        assert_eq!(!recorder.observer.is_empty(), is_observed, "{ending:?}");
+    }
+}
