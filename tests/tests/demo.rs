@@ -143,9 +143,6 @@ async fn broken_candidate_shows_errors_only_without_protection() -> Result<()> {
         "{seen:?}"
     );
     let log = std::fs::read_to_string(dir.path().join("ombre.log"))?;
-    ensure!(
-        log.contains("to=failed_back"),
-        "{log}"
-    );
+    ensure!(log.contains("to=failed_back"), "{log}");
     Ok(())
 }

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use ombre_tests::envoy::Example;
 use anyhow::{Context, Result, ensure};
 use ombre_tests::client::{Answer, Ask};
+use ombre_tests::envoy::Example;
 use ombre_tests::feed::Feed;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::misbehaving::{Conduct, Misbehaving};
@@ -187,7 +187,9 @@ async fn init_writes_what_doctor_misses_and_retries_keep_their_meaning() -> Resu
             let config = stack.dir().join("before.yaml");
             std::fs::write(&config, stack.envoy.config()?)?;
             let mut init = Command::new(binaries::ombre()?);
-            let output = init.args(["init", "--envoy-config"]).arg(&config)
+            let output = init
+                .args(["init", "--envoy-config"])
+                .arg(&config)
                 .arg("--policy")
                 .arg(stack.policy_path())
                 .output()?;

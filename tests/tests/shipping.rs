@@ -315,10 +315,15 @@ async fn next_leader_finishes_the_release() -> Result<()> {
         stack.controller.kill()?;
         std::mem::swap(&mut stack.controller, &mut other);
         let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-        prints(stack, &["status", "shop"], "build one on v2 is the candidate").await?;
-// A new leader observes for a minute before it takes a step by itself.
-set_weight(stack, 100.0).await?;
-run(stack, "release shop --build one --wait", 0, "stable on v2").await?;
+        prints(
+            stack,
+            &["status", "shop"],
+            "build one on v2 is the candidate",
+        )
+        .await?;
+        // A new leader observes for a minute before it takes a step by itself.
+        set_weight(stack, 100.0).await?;
+        run(stack, "release shop --build one --wait", 0, "stable on v2").await?;
         run(stack, "release shop --idle --wait", 0, "v1\n").await?;
         load.stop().await?.check()
     };

@@ -89,6 +89,8 @@ pub struct BuildsView {
     pub envoys: Running,
     /// After `reserve`: the slot to deploy to. `null` if the build is known, and needs no deployment.
     pub idle: Option<String>,
+    /// The other members of its release group whose builds have failed, and so take no part in its release.
+    pub failed_peers: Vec<String>,
 }
 
 impl BuildsView {

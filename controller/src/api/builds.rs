@@ -99,7 +99,20 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsView
         builds: slots.builds(release).collect(),
         envoys: Running { serving, running },
         idle: None,
+        failed_peers: failed_peers(&snapshot, principal, name),
     })
+}
+
+fn failed_peers(snapshot: &ReleaseSnapshot, principal: &Principal, name: &str) -> Vec<String> {
+    let own = snapshot.services.iter().find(|view| view.service == name);
+    let group = own.and_then(|view| view.group.as_ref());
+    let peers = snapshot
+        .services
+        .iter()
+        .filter(|view| group.is_some() && view.group.as_ref() == group && view.service != name);
+    let failed =
+        peers.filter(|view| view.state.is_out() && principal.services.contain(&view.service));
+    failed.map(|view| view.service.clone()).collect()
 }
 
 fn signed(
@@ -174,6 +187,7 @@ impl From<BuildError> for ApiError {
             BuildError::Refused(_)
             | BuildError::SyncLog
             | BuildError::PeerOut(_)
+            | BuildError::Overridden(_)
             | BuildError::PeerStays(..) => ErrorCode::Conflict,
         };
         Self::new(StatusCode::CONFLICT, error.to_string()).with_code(code)

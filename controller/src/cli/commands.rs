@@ -239,7 +239,9 @@ fn matching(
     });
     let names = Vec::from_iter(releases.into_iter().map(|release| release.service));
     if names.is_empty() {
-        bail!("no service with a `rollout` matches `{pattern}`");
+        bail!(
+            "no service with a `rollout` matches `{pattern}` and has a candidate: `ombre blackout` holds the next builds"
+        );
     }
     Ok(names)
 }

@@ -89,6 +89,14 @@ pub(super) fn run(args: &ReleaseArgs, output: OutputFormat) -> anyhow::Result<En
     };
     match (args.action(), &args.build) {
         (BuildAction::Release, Some(build)) => {
+            if view
+                .build(build)
+                .is_some_and(|build| build.state == BuildState::Running)
+            {
+                for peer in &view.failed_peers {
+                    output.remark(format_args!("warning: the build of {peer} has failed, so users get this build with the old {peer}: if they belong together, release {peer} too"));
+                }
+            }
             return follow(&client, args, (view, build), &mut polling);
         }
         (BuildAction::Reserve, _) => {
@@ -212,7 +220,12 @@ impl ReleaseArgs {
 
     /// A build that is deployed already cannot wait for its turn: the idle slot will be the other one then.
     fn queues_after(&self, error: &anyhow::Error) -> bool {
-        self.idle && self.wait && code(error) == Some(ErrorCode::SlotBusy)
+        self.idle
+            && self.wait
+            && matches!(
+                code(error),
+                Some(ErrorCode::SlotBusy | ErrorCode::SlotNotReady)
+            )
     }
 
     fn request(&self) -> BuildCommandRequest {

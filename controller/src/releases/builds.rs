@@ -56,9 +56,13 @@ pub(crate) enum BuildError {
     )]
     SyncLog,
     #[error(
-        "it failed back with `{0}`, whose build is still out: release or retry that one first, or pass `--force`"
+        "`{0}` is in the same release group, and its build has failed: release or retry that one first, or pass `--force`"
     )]
     PeerOut(String),
+    #[error(
+        "an override sends the users of {0} to the idle slot, so the build would get them at once: end it with `ombre override end`"
+    )]
+    Overridden(String),
     #[error(
         "`{0}` is in the same release group, and cannot return: {1}; `--force` returns this service alone"
     )]
@@ -171,8 +175,9 @@ impl Engine {
                     return Err(BuildError::NoEnvoy);
                 }
                 self.check_reachable(compiled, service, &spec)?;
-                if request.retry && !request.force {
-                    self.check_peers(service)?;
+                self.check_overrides(service, &before)?;
+                if !request.force {
+                    self.check_peers((service, &spec), &before, request)?;
                 }
             }
             BuildCommand::Undo if spec.rules.sync_log => return Err(BuildError::SyncLog),
@@ -232,15 +237,43 @@ impl Engine {
         }
     }
 
-    /// A build that failed back with its group probably needs the build that caused that.
-    fn check_peers(&self, service: &str) -> Result<(), BuildError> {
+    /// Such an override has no effect between releases, and so is easily forgotten.
+    fn check_overrides(&self, service: &str, slots: &Slots) -> Result<(), BuildError> {
+        let active = self.publisher.status().active;
+        let own = active
+            .as_ref()
+            .and_then(|active| active.deciders.overrides.services.get(service));
+        let found = own
+            .into_iter()
+            .flat_map(|own| &own.degraded)
+            .find(|(_, to)| **to == slots.spare.name);
+        found.map_or(Ok(()), |(from, _)| {
+            Err(BuildError::Overridden(from.clone()))
+        })
+    }
+
+    /// A build probably needs the one that it failed back with, and one that failed while it was being deployed.
+    fn check_peers(
+        &self,
+        (service, spec): (&str, &ReleaseSpec),
+        slots: &Slots,
+        request: &BuildRequest,
+    ) -> Result<(), BuildError> {
         let cause = self
             .release(service)
-            .and_then(|release| release.followed.as_ref());
-        match cause.filter(|peer| self.release(peer).is_some_and(Release::is_out)) {
-            Some(peer) => Err(BuildError::PeerOut(peer.clone())),
-            None => Ok(()),
-        }
+            .and_then(|release| release.followed.as_deref())
+            .filter(|_| request.retry);
+        let needed = self.fleet.members().find(|(name, peer)| {
+            let is_peer = spec.rules.group.is_some() && peer.spec.rules.group == spec.rules.group;
+            is_peer
+                && peer
+                    .release
+                    .failed
+                    .is_some_and(|failed| cause == Some(name) || slots.was_reserved_at(failed))
+        });
+        needed.map_or(Ok(()), |(peer, _)| {
+            Err(BuildError::PeerOut(peer.to_owned()))
+        })
     }
 
     async fn publish_builds(

@@ -11,7 +11,7 @@ use crate::directory::{beside, create};
 use crate::sql::{Db, SqlResult, Transaction};
 use crate::sqlite::{FILE, Sqlite};
 use crate::sqlite::{connection, schema};
-use crate::tables::{audit, history, published, revisions};
+use crate::tables::{audit, history, policies, published, revisions};
 use crate::{
     NewAudit, NewEntry, PostgresServer, Store, StoreError, StoreSettings, Stored, postgres,
     take_over,
@@ -97,8 +97,29 @@ impl<'a> Restore<'a> {
         Sqlite::new(self.backup.0.clone(), self.backup.open()?).read(published::read)
     }
 
+    /// A restore brings back no deployment. This changes the private copy of the backup.
+    fn forget_overwritten_builds(&self) -> Result<(), StoreError> {
+        let (newer, before) = (
+            self.current().ok().flatten().unwrap_or_default().slots,
+            self.restored()?.slots,
+        );
+        let mut slots = before.clone();
+        for (service, restored) in &mut slots.builds {
+            if let Some(newer) = newer.builds.get(service) {
+                restored.restore_over(newer);
+            }
+        }
+        if slots.builds == before.builds {
+            return Ok(());
+        }
+        let copy = Sqlite::open_beside(&self.backup.0)?;
+        let written = policies::replace_slots(&Transaction::new(Db::Sqlite(&copy.db())), &slots);
+        written.map_err(|error| copy.failed(error))
+    }
+
     /// Replaces the contents and adds the record, in one transaction.
     pub fn commit(self, record: &RestoreRecord) -> Result<(), StoreError> {
+        self.forget_overwritten_builds()?;
         match self.target {
             RestoreTarget::Directory(dir) => {
                 let target = Sqlite::open_to_replace(dir)?;

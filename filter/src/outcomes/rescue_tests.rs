@@ -1,6 +1,10 @@
-use ombre_language::compile::compile;use ombre_language::load::load_text;use ombre_language::policy::SlotTables;use ombre_plan::active::ActivePlan;
+use ombre_language::compile::compile;
+use ombre_language::load::load_text;
+use ombre_language::policy::SlotTables;
+use ombre_plan::active::ActivePlan;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
+use ombre_plan::experiments::UnitKey;
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::Ending;
 use ombre_plan::protection::{Passage, SharedState, StateStore};
@@ -9,7 +13,6 @@ use ombre_plan::verdict::Verdict;
 use super::Recorder;
 use crate::host::ExchangeText;
 use crate::host::fake::FakeHost;
-
 
 const POLICY: &str = "
 apiVersion: ombre/v1
@@ -40,7 +43,8 @@ impl StateStore for Forgetful {
 fn covered_requests_count_against_the_candidate_and_for_no_group() {
     use Passage::{Rescuable, ShortCircuited};
     let (policy, mut slots) = (load_text(POLICY).unwrap().policy, SlotTables::default());
-slots.secret = Some(UnitKey::new([7; 16]));let composite = "ombre_rescue_b_by_a";
+    slots.secret = Some(UnitKey::new([7; 16]));
+    let composite = "ombre_rescue_b_by_a";
     for (passage, cluster, attempts, status, ending, is_observed) in [
         (Rescuable, composite, 1, "200", Some(Ending::Ok), true),
         (Rescuable, composite, 2, "200", Some(Ending::Rescued), false),
@@ -71,7 +75,11 @@ slots.secret = Some(UnitKey::new([7; 16]));let composite = "ombre_rescue_b_by_a"
         ),
     ] {
         let mut active = ActivePlan::default();
-        active.replace(compile(&policy, &policy.slots(&slots)), Revision::new(1), DecisionTable::default());
+        active.replace(
+            compile(&policy, &policy.slots(&slots)),
+            Revision::new(1),
+            DecisionTable::default(),
+        );
         let headers =
             HeaderMap::encode(&[(":method", "GET"), (":path", "/shop"), ("x-user-id", "7")]);
         let Verdict::Route(mut routed) = active.decide(HeaderMap::new(&headers), || [0; 16]) else {

@@ -127,6 +127,7 @@ fn edit_cannot_take_the_users_from_the_stable_slot() {
     for (from, to, expected) in [
         ("blue", "red", None),
         ("api_green", "moved", None),
+        ("name: api", "name: backend", Some("services[0].default")),
         ("green", "red", Some("services[0].rollout.slots")),
         (
             "slots: [blue, green]",

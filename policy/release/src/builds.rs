@@ -204,6 +204,19 @@ impl Slots {
         )
     }
 
+    /// Whether the spare slot has had its present reservation since then.
+    #[must_use]
+    pub fn was_reserved_at(&self, at: Moment) -> bool {
+        matches!(&self.usage, Usage::Reserved(reservation) if reservation.until < at.after(RESERVATION))
+    }
+
+    /// These slots are restored over newer ones. If anything was deployed since, the previous build is gone.
+    pub fn restore_over(&mut self, newer: &Self) {
+        if self.usage == Usage::Previous && ![&newer.stable, &newer.spare].contains(&&self.spare) {
+            (self.usage, self.spare.build) = (Usage::Free, None);
+        }
+    }
+
     /// These slots under a policy that has `written`. `None` if it lacks the stable slot.
     #[must_use]
     pub fn under(&self, written: &Self) -> Option<Self> {
@@ -280,7 +293,7 @@ impl Slots {
                     // Also after it has expired: the slot has what the owner deployed.
                     _ => Err(BuildRefusal::Reserved {
                         slot,
-                        owner: reservation.owner.clone(),
+                        owner: reservation.to_string(),
                     }),
                 }
             }
@@ -288,15 +301,18 @@ impl Slots {
         }
     }
 
-    /// A slow pipeline may have deployed to the slot that was idle before the last promotion.
+    /// A slow pipeline may have deployed to the slot that was idle before the last promotion, and an earlier build may
+    /// have been overwritten.
     fn check_deployed(&self, build: &str, slot: Option<&str>) -> Result<(), BuildRefusal> {
-        let has_previous =
-            self.usage == Usage::Previous && self.spare.build.as_deref() != Some(build);
+        let is_retry =
+            self.ended.iter().any(|ended| ended.id == build) && self.spare.build.is_some();
+        let has_other = (self.usage == Usage::Previous || is_retry)
+            && self.spare.build.as_deref() != Some(build);
         match slot {
             Some(slot) if slot != self.spare.name => {
                 Err(BuildRefusal::OtherSlot(self.spare.name.clone()))
             }
-            None if has_previous => Err(BuildRefusal::NotDeployed(self.spare.name.clone())),
+            None if has_other => Err(BuildRefusal::NotDeployed(self.spare.name.clone())),
             _ => Ok(()),
         }
     }
@@ -336,6 +352,16 @@ impl fmt::Display for Slot {
             Some(build) => write!(f, "build {build} on {}", self.name),
             None => f.write_str(&self.name),
         }
+    }
+}
+
+/// `ci`, or `ci for build 7`.
+impl fmt::Display for Reservation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.owner)?;
+        self.build
+            .iter()
+            .try_for_each(|build| write!(f, " for build {build}"))
     }
 }
 

@@ -25,6 +25,7 @@ export function Ladder({ release, history }: { release: Schema["ServiceDetail"];
       </ol>
       <small>
         Automation: <Sentence text={release.by_itself} />
+        {release.local_breaker && ` (local breaker ${release.local_breaker})`}
       </small>
     </Card>
   );

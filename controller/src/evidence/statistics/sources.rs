@@ -148,7 +148,8 @@ fn without(
     all_report: bool,
 ) -> Option<Scrapes> {
     let others = scrapes.iter().map(|(id, reading)| {
-        let reading = match nodes.get(id) {
+        // Without a `node.id` the filter draws a name, which the admin address does not know.
+        let reading = match nodes.get(id).filter(|node| !node.is_empty()) {
             Some(node) if !reporting.contains(*node) => reading.clone(),
             None if !all_report && *reading != Reading::Left => return None,
             _ => Reading::Left,
@@ -173,6 +174,7 @@ mod tests {
                 Some(vec![false, true]),
             ),
             ("no names, and all report", &[None], true, Some(vec![false])),
+            ("an empty name", &[Some("")], true, Some(vec![false])),
             ("no names, and one does not", &[None, None], false, None),
         ] {
             let ids = (0..).map(TargetId).zip(scraped);

@@ -20,8 +20,7 @@ pub(crate) fn slots_view(service: &str, slots: &Slots, release: Option<&Release>
         Usage::Reserved(reservation) => (
             SlotUsage::Reserved,
             format!(
-                "is reserved by {} until {}",
-                reservation.owner,
+                "is reserved by {reservation} until {}",
                 short(reservation.until)
             ),
         ),

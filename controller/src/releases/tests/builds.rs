@@ -285,3 +285,54 @@ async fn group_of_named_candidates_returns_together() {
     );
     assert_eq!(fixture.users("api", "green"), fixture.users("ui", "green"));
 }
+
+#[tokio::test]
+async fn restore_does_not_bring_back_an_overwritten_build() {
+    let mut fixture = Fixture::with(&policy(SLOTS)).await;
+    for build in ["1", "2"] {
+        fixture.ship("api", build).await;
+        fixture.promote_fully("api").await;
+    }
+    let backup = fixture.dir.path().join("backup");
+    Store::backup(fixture.dir.path(), &backup).unwrap();
+    fixture.ship("api", "bad").await;
+    Store::restore(fixture.dir.path(), &backup).unwrap();
+    fixture.engine.reload().await;
+    let refusal = fixture
+        .build("api", BuildCommand::Undo, false)
+        .await
+        .unwrap_err();
+    assert!(
+        refusal.to_string().contains("no previous stable build"),
+        "{refusal}"
+    );
+}
+
+#[tokio::test]
+async fn forgotten_override_gives_no_build_all_users() {
+    let mut fixture = Fixture::with(&policy(SLOTS)).await;
+    let patch = serde_json::from_value(
+        json!({ "services": { "api": { "degraded": { "blue": "green" } } } }),
+    );
+    fixture
+        .engine
+        .publisher
+        .patch_overrides(patch.unwrap(), "ann", "because", None)
+        .unwrap();
+    assert!(matches!(
+        fixture.build("api", release("1"), false).await,
+        Err(BuildError::Overridden(_))
+    ));
+}
+
+#[tokio::test]
+async fn build_waits_for_a_member_that_failed_during_its_deployment() {
+    let mut fixture = Fixture::with(&policy(GROUP)).await;
+    fixture.build("ui", RESERVE, false).await.unwrap();
+    fixture.ship("api", "1").await;
+    fixture.judge("api", OUTAGE).await;
+    assert!(matches!(
+        fixture.build("ui", release("1"), false).await,
+        Err(BuildError::PeerOut(_))
+    ));
+}

@@ -389,6 +389,18 @@ spec:
                         minimum: 0
                         type: integer
                     type: object
+                  rescue:
+                    description: "Lets the stable version answer the reads that the candidate fails. Default: off."
+                    properties:
+                      budget:
+                        description: "The most rescues, in percent of the service's requests. Default: 20."
+                        maximum: 100
+                        minimum: 0
+                        type: number
+                      not_found:
+                        description: Also those with a 404.
+                        type: boolean
+                    type: object
                   score:
                     description: Fails back when a weighted score of traffic, latency and errors is too high.
                     properties:
@@ -537,6 +549,9 @@ spec:
                     description: "The number of the version that serves the request. Default: `x-ombre-version`."
                     type: string
                 type: object
+              local_breaker:
+                description: "With `degrade`: each Envoy serves the stable version during an outage of the candidate, even without the controller."
+                type: boolean
               minors:
                 description: "Which version serves a request for a minor that is not there. Default: `compatible`, the next one of its major."
                 enum:

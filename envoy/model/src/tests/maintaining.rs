@@ -341,7 +341,9 @@ fn rescue_clusters_come_and_go_with_the_policy() {
     let slots = |degrade| {
         policy(
             &["shop", "b"],
-            &format!("bind: [shop]\n    rollout: {{ slots: [v1, v2], weight: 1 }}\n    degrade: {degrade}"),
+            &format!(
+                "bind: [shop]\n    rollout: {{ slots: [v1, v2], weight: 1 }}\n    degrade: {degrade}"
+            ),
         )
     };
     let (off, on) = (slots("{}"), slots("{ rescue: {} }"));

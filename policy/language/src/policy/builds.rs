@@ -38,7 +38,10 @@ impl Policy {
     #[must_use]
     pub fn check_slots(&self, stored: &SlotTables) -> Vec<Problem> {
         let problems = self.services.iter().filter_map(|service| {
-            let (field, message) = service.conflict(stored.builds.get(&service.name)?)?;
+            let (field, message) = match stored.builds.get(&service.name) {
+                Some(slots) => service.conflict(slots)?,
+                None => self.renamed(service, stored)?,
+            };
             Some(Problem::of_field(
                 &service.place.file,
                 format!("{}.{field}", service.place.path),
@@ -46,6 +49,23 @@ impl Policy {
             ))
         });
         problems.collect()
+    }
+
+    /// A service under a new name begins with its `default`, which may be the idle slot of its old name.
+    fn renamed(&self, service: &Service, stored: &SlotTables) -> Option<(&'static str, String)> {
+        let (spare, default) = (service.spare()?, service.stable()?);
+        let (old, _) = stored.builds.iter().find(|(old, slots)| {
+            slots.stable.cluster == spare.cluster
+                && slots.spare.cluster == default.cluster
+                && self.service(old).is_none()
+        })?;
+        Some((
+            "default",
+            format!(
+                "`{}` is the idle slot of the former service `{old}`: write `default: {}`",
+                default.name, spare.name
+            ),
+        ))
     }
 
     /// The stored slots that remain. Those of a service that the policy lacks remain, as its release does.

@@ -52,11 +52,11 @@ pub enum BuildRefusal {
     #[error("the idle slot is {0}: reserve it with `--idle`, and deploy the build there")]
     OtherSlot(String),
     #[error(
-        "{0} still has the previous stable build: reserve it with `--idle` and deploy, or pass `--slot {0}` if the build is there already"
+        "{0} still has another build: reserve it with `--idle` and deploy, or pass `--slot {0}` if the build is there already"
     )]
     NotDeployed(String),
     #[error(
-        "{0} does not have the previous stable build: deploy that build again, and release it with `--retry`"
+        "{0} has no previous stable build: to return to an earlier build, deploy it again, and release it with `--retry`"
     )]
     NoPrevious(String),
 }

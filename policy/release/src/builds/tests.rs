@@ -144,6 +144,10 @@ fn slot_has_one_owner() {
             "b release 2: NotDeployed",
         ),
         (
+            "a release 1, fail, a release 2, fail, a release 1 retry",
+            "a release 1 retry: NotDeployed",
+        ),
+        (
             "a release 1, promote, b release 2 on green",
             "b release 2 on green: OtherSlot",
         ),

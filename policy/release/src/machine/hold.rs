@@ -212,7 +212,7 @@ impl Release {
             Hold::StableBreaker => circuits.stable == Circuit::Open,
             Hold::Propagation => self.unconfirmed.is_some_and(|step| !step.alerted),
             Hold::TooFewEnvoys => self.unconfirmed.is_some_and(|step| step.alerted),
-            Hold::PendingEdit => self.pending_edit.is_some(),
+            Hold::PendingEdit => self.pending_edit.is_some() && !self.is_out(),
             Hold::NoGuard => !self.fails_back_by_itself(now),
             // After a fail-back the stable version has taken over.
             Hold::StableFailed => {
