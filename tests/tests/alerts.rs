@@ -9,6 +9,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use axum::Router;
 use axum::routing::post;
+use ombre_plan::protection::RescuePair;
 use ombre_tests::poll::eventually;
 use ombre_tests::ports::Port;
 use ombre_tests::prometheus::{ALERTS, Prometheus};
@@ -216,7 +217,9 @@ async fn metrics_and_docs_agree() -> Result<()> {
                         page.families.contains(&name) || page.samples.contains(&name)
                     };
                     ensure!(
-                        pages.iter().any(known) || OTHERS.contains(&name.as_str()),
+                        pages.iter().any(known)
+                            || OTHERS.contains(&name.as_str())
+                            || name.starts_with(RescuePair::PREFIX),
                         "{place}: `{name}` is no metric\n{text}"
                     );
                 }

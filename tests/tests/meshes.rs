@@ -219,6 +219,8 @@ async fn gateway_counts_missing_endpoints_and_no_denials() -> Result<()> {
     let mut counted =
         Vec::from_iter(counted.filter_map(|it| it.split_once(",side=")?.1.split('}').next()));
     counted.sort_unstable();
+    // The local breaker may open before the fail-back.
+    counted.retain(|labels| !labels.contains("short_circuited"));
     ensure!(
         counted
             == [

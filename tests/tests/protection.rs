@@ -204,7 +204,7 @@ async fn init_writes_what_doctor_misses_and_retries_keep_their_meaning() -> Resu
             fail(&stack.v2, 1.0);
             stack.on_every_worker(&read, is_rescued).await?;
             fail(&stack.v1, 1.0);
-            for (method, attempts) in [("POST", [0, 3]), ("GET", [2, 1])] {
+            for (method, attempts) in [("POST", [0, 3]), ("GET", [1, 2])] {
                 let upstreams = [&stack.v1, &stack.v2];
                 upstreams.into_iter().for_each(Upstream::reset_counts);
                 ensure!(stack.ask(&by_user(method, "/shop/a")).await?.status == 500);
@@ -214,6 +214,23 @@ async fn init_writes_what_doctor_misses_and_retries_keep_their_meaning() -> Resu
                 );
             }
             Ok(())
+        })
+        .await
+}
+
+#[tokio::test]
+async fn internal_redirect_hides_no_rescue() -> Result<()> {
+    let setup = rescue::setup(Feed::File, &format!("{SHOP}{RESCUE}"));
+    setup
+        .edit("timeout: 15s }", "internal_redirect_policy: {} }")
+        .run(async |stack| {
+            let _stable = Misbehaving::in_place_of(&stack.v1, |_, _| Conduct::Redirect).await?;
+            let _candidate = Misbehaving::in_place_of(&stack.v2, |path, _| {
+                Conduct::Status(if path == "/shop/a" { 200 } else { 500 })
+            })
+            .await?;
+            ensure!(stack.ask(&by_user("GET", "/shop/old")).await?.status == 200);
+            counts_rescued(stack, 1).await
         })
         .await
 }

@@ -7,4 +7,5 @@ pub mod history;
 pub mod messages;
 pub mod records;
 pub mod schemas;
+mod slots;
 pub mod views;

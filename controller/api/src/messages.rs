@@ -8,10 +8,10 @@ use ombre_release::machine::{Command, PhaseName};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::builds::SlotsView;
 use crate::experiments::Experiment;
 use crate::records::OverrideEntry;
 use crate::schemas;
+use crate::slots::SlotsView;
 
 /// A command to a release.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]

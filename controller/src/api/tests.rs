@@ -330,6 +330,8 @@ async fn status_shows_active_policy_and_last_error() {
         "reads_address": false,
         "reads_claims": false,
         "claims": [],
+        "rescues": [],
+        "slots": null,
         "reads_statistics": false,
         "audiences": [],
         "lanes": [],

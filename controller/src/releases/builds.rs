@@ -98,7 +98,7 @@ impl Engine {
         let compiled = self
             .compiled()
             .ok_or_else(|| BuildError::NoSlots(service.clone()))?;
-        let mut changes = Changes::from_iter(self.change(&compiled, service, signed)?);
+        let mut changes = self.change(&compiled, service, signed)?;
         if request.command == BuildCommand::Undo && !request.force {
             for peer in undone_with(&compiled, service) {
                 let change = self.change(&compiled, peer, signed);
@@ -157,14 +157,14 @@ impl Engine {
         compiled: &Compiled,
         service: &str,
         signed: &SignedRequest,
-    ) -> Result<Option<(String, (Slots, NewEntry))>, BuildError> {
+    ) -> Result<Changes, BuildError> {
         let (policy, request) = (&compiled.policy, &signed.request);
         let found = policy
             .slots_of(service, &compiled.slots)
             .zip(policy.planned_release_of(service));
         let (before, spec) = found.ok_or_else(|| BuildError::NoSlots(service.to_owned()))?;
         let Some(after) = before.after(request, self.release(service), self.now())? else {
-            return Ok(None);
+            return Ok(Changes::new());
         };
         match request.command {
             BuildCommand::Reserve { .. } if !request.force => {
@@ -190,7 +190,7 @@ impl Engine {
             (&signed.actor, &signed.reason),
             self.now(),
         );
-        Ok(Some((service.to_owned(), (after, entry))))
+        Ok(Changes::from([(service.to_owned(), (after, entry))]))
     }
 
     /// An Envoy that is cut off keeps routing by its last decisions.

@@ -58,6 +58,15 @@ pub(crate) fn is_like<'v>(existing: &Part<'v>, wanted: &Part<'v>) -> bool {
     members(existing) == members(wanted) && options(existing) == options(wanted)
 }
 
+/// Both attempts run those of the composite cluster.
+pub(crate) fn upstream_filters<'v>(cluster: &Part<'v>) -> Vec<&'v Value> {
+    let filters = cluster
+        .descendants()
+        .into_iter()
+        .flat_map(|map| map.items("http_filters"));
+    filters.map(|filter| filter.value).collect()
+}
+
 fn options(cluster: &Part<'_>) -> Vec<(String, Value)> {
     // Envoy refuses these without a socket that negotiates the protocol.
     let negotiates = cluster

@@ -39,6 +39,8 @@ pub(super) enum Destination {
     Retried,
     /// To the candidate, and then to the stable version.
     Rescued,
+    /// The same, and then to the candidate again, by the route's own retries.
+    Returned,
     /// Not to the composite cluster of a rescuable request, which Envoy's configuration lacks.
     NoRescue,
     /// To the route of the chosen version, which has no cluster and answers with an error.
@@ -63,7 +65,8 @@ impl Destination {
             0 => Self::Nowhere,
             _ if !is_composite => Self::NoRescue,
             1 => Self::Chosen,
-            _ => Self::Rescued,
+            2 => Self::Rescued,
+            _ => Self::Returned,
         }
     }
 
@@ -173,7 +176,10 @@ pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -
         Destination::NoBackend => return Some(Ending::Unreachable),
         Destination::Elsewhere | Destination::Nowhere => return None,
         Destination::OtherVersion => return Some(Ending::Misrouted),
-        Destination::Chosen | Destination::Retried | Destination::Rescued => {}
+        Destination::Chosen
+        | Destination::Retried
+        | Destination::Rescued
+        | Destination::Returned => {}
     }
     let (status, body) = head.map_or((Ending::Abandoned, Body::Whole), |it| (it.status, it.body));
     // Envoy's own answer to a gRPC call looks like a stream, and has a status that says that it failed.

@@ -77,7 +77,7 @@ impl InFlight {
         let destination = match self.destination {
             Some(destination) => destination,
             // An internal redirect: the cluster is already that of the new stream, which is counted by itself.
-            None if flags == 0 => Destination::Nowhere,
+            None if flags == 0 => return self.end_redirected(host, sinks),
             None => self.locate(host, buffer, sinks),
         };
         let head = self.head();
@@ -116,6 +116,14 @@ impl InFlight {
         }
     }
 
+    /// The new stream does not know that the candidate failed before the redirect.
+    fn end_redirected(mut self, host: &impl Exchange, sinks: &mut Sinks<'_>) {
+        if self.request.rescue_cluster().is_some() && host.number(ExchangeNumber::Attempts) > 1 {
+            self.arrive(Destination::Rescued, host, sinks);
+            self.count(sinks, Ending::Redirect, 0, host.now_us());
+        }
+    }
+
     fn locate(
         &mut self,
         host: &impl Exchange,
@@ -125,6 +133,11 @@ impl InFlight {
         let destination = self
             .naming
             .destination(host, &self.request, self.head(), buffer);
+        self.arrive(destination, host, sinks);
+        destination
+    }
+
+    fn arrive(&mut self, destination: Destination, host: &impl Exchange, sinks: &mut Sinks<'_>) {
         self.destination = Some(destination);
         if let (Some((Passage::Rescuable, protection)), Some(protector)) =
             (self.request.protection(), &mut sinks.protector)
@@ -132,7 +145,7 @@ impl InFlight {
             sinks
                 .observer
                 .on_request(self.experiments(), self.started_us / 1000);
-            if self.is_rescued() {
+            if matches!(destination, Destination::Rescued | Destination::Returned) {
                 protector.on_rescue(protection);
             } else if destination == Destination::NoRescue
                 && protector.on_unrouted(protection, host.now_us())
@@ -143,7 +156,6 @@ impl InFlight {
                 );
             }
         }
-        destination
     }
 
     fn is_rescued(&self) -> bool {
@@ -162,38 +174,13 @@ impl InFlight {
     }
 
     /// `ending` is that of the last attempt. The latency runs to the first data of a stream, and to the end of any other response.
-    fn count(&self, sinks: &mut Sinks<'_>, mut ending: Ending, flags: u64, now_us: u64) {
-        let (response, started, is_rescued) =
-            (self.response.as_ref(), self.started_us, self.is_rescued());
+    fn count(&self, sinks: &mut Sinks<'_>, ending: Ending, flags: u64, now_us: u64) {
+        let response = self.response.as_ref();
         let until = response.and_then(Response::answered_us).unwrap_or(now_us);
-        let latency = until.saturating_sub(started);
-        if let Some((passage, protection)) = self.request.protection() {
-            if let Some(protector) = &mut sinks.protector {
-                let user = self.request.known_user();
-                protector.observe(
-                    protection,
-                    &Ended {
-                        passage,
-                        is_rescued,
-                        ending,
-                        user,
-                        started,
-                        latency,
-                    },
-                    now_us,
-                );
-            }
-            if passage == Passage::ShortCircuited {
-                return;
-            }
-            if is_rescued && !protection.excuses(ending) {
-                ending = if ending.is_failure() {
-                    Ending::ServerError
-                } else {
-                    Ending::Rescued
-                };
-            }
-        }
+        let latency = until.saturating_sub(self.started_us);
+        let Some(ending) = self.covered(sinks, ending, latency, now_us) else {
+            return;
+        };
         self.request.count_shaped(
             sinks.batch,
             ending,
@@ -206,6 +193,43 @@ impl InFlight {
         sinks
             .observer
             .on_end(self.experiments(), ending, latency, now_us / 1000);
+    }
+
+    /// Tells the protector, and returns how the request counts for its version. `None` if it was counted at its start.
+    fn covered(
+        &self,
+        sinks: &mut Sinks<'_>,
+        last: Ending,
+        latency: u64,
+        now_us: u64,
+    ) -> Option<Ending> {
+        let Some((passage, protection)) = self.request.protection() else {
+            return Some(last);
+        };
+        let has_returned = self.destination == Some(Destination::Returned);
+        let is_rescued = has_returned || self.is_rescued();
+        let (ending, counted) = match last {
+            _ if !is_rescued || protection.excuses(last) => (last, last),
+            _ if last.is_failure() => (last, Ending::ServerError),
+            _ if has_returned => (Ending::ServerError, Ending::Retried),
+            _ => (last, Ending::Rescued),
+        };
+        if let Some(protector) = &mut sinks.protector {
+            let (user, started) = (self.request.known_user(), self.started_us);
+            protector.observe(
+                protection,
+                &Ended {
+                    passage,
+                    is_rescued,
+                    ending,
+                    user,
+                    started,
+                    latency,
+                },
+                now_us,
+            );
+        }
+        (passage != Passage::ShortCircuited).then_some(counted)
     }
 
     /// A download counts as what its head says, because its version has answered. Without a head the client still waits.

@@ -64,6 +64,8 @@ fn covered_requests_count_against_the_candidate_and_for_no_group() {
             Some(Ending::NotFound),
             false,
         ),
+        (Rescuable, composite, 3, "200", Some(Ending::Retried), true),
+        (Rescuable, composite, 3, "404", Some(Ending::NotFound), true),
         (Rescuable, "a", 1, "200", None, false),
         (
             ShortCircuited,

@@ -65,9 +65,9 @@ pub enum Passage {
 /// The clusters that rescue one cluster's requests.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RescuePair {
-    /// The cluster of the first attempt.
+    /// The cluster of the first attempt, and of a route's own retries after the second.
     pub candidate: String,
-    /// The cluster of further attempts.
+    /// The cluster of the second attempt.
     pub stable: String,
 }
 
@@ -102,8 +102,8 @@ impl RescuePair {
     /// too, which skips to the dead end.
     pub fn composites(&self, retries: usize) -> [(String, Vec<String>); 2] {
         let first = format!("{}{}_first", Self::PREFIX, self.candidate);
-        let mut attempts = vec![first.clone()];
-        attempts.resize(retries.max(1) + 1, self.stable.clone());
+        let mut attempts = vec![first.clone(), self.stable.clone()];
+        attempts.resize(retries.max(1) + 1, self.candidate.clone());
         [
             (self.cluster(), attempts),
             (

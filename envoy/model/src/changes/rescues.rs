@@ -22,7 +22,9 @@ impl<'c> Comparison<'c, '_> {
             .filter(|target| target.is_bound())
             .flat_map(|target| &target.rescues);
         let pairs = Vec::from_iter(pairs.filter(|pair| {
-            self.model.may_have(&pair.candidate) && self.model.may_have(&pair.stable)
+            self.model.may_have(&pair.candidate)
+                && self.model.may_have(&pair.stable)
+                && self.shares_filters(pair)
         }));
         self.rescues.extend(&pairs);
         pairs.into_iter().map(RescuePair::cluster).collect()
@@ -86,6 +88,17 @@ impl<'c> Comparison<'c, '_> {
         }
     }
 
+    fn shares_filters(&self, pair: &RescuePair) -> bool {
+        let filters = |name: &str| {
+            self.model
+                .clusters
+                .get(name)
+                .map(rescue::upstream_filters)
+                .unwrap_or_default()
+        };
+        filters(&pair.candidate) == filters(&pair.stable)
+    }
+
     /// An attempt beyond the members of a composite cluster finds no host.
     fn most_retries(&self, candidate: Option<&Part<'_>>) -> usize {
         let parts = self
@@ -108,8 +121,12 @@ impl<'c> Comparison<'c, '_> {
                         .iter()
                         .all(|name| self.model.clusters.contains_key(name.as_str()))
             };
-            if target.rescues.iter().any(is_missing) {
-                let sentence = "its reads are not rescued, because that needs `bind` and a cluster specifier: run `ombre init --convert`";
+            if let Some(pair) = target.rescues.iter().find(|pair| is_missing(pair)) {
+                let sentence = if self.shares_filters(pair) {
+                    "its reads are not rescued, because that needs `bind` and a cluster specifier: run `ombre init --convert`"
+                } else {
+                    "its reads are not rescued, because the stable version would get the candidate's upstream `http_filters`: give both clusters the same, or remove `rescue`"
+                };
                 self.push(
                     Kind::Rescue,
                     &format!("service {}", target.name),

@@ -39,7 +39,7 @@ pub struct Ended {
     pub passage: Passage,
     /// Whether it had a second attempt at the stable version.
     pub is_rescued: bool,
-    /// How its last attempt ended.
+    /// How it ended; if it was rescued, at the stable version.
     pub ending: Ending,
     /// Its unit, unless the filter minted it. Requests without one count as one user.
     pub user: Option<Fingerprint>,
