@@ -6,7 +6,7 @@ test("an operator releases, retries and undoes a build", async ({ demo, page }) 
   await demo.start();
   const service = {
     name: "cart",
-    routes: [{ name: "basket", path: "/basket" }],
+    bind: ["demo_v1"],
     versions: [
       { name: "blue", cluster: "demo_v1" },
       { name: "green", cluster: "demo_v2" },
@@ -14,7 +14,7 @@ test("an operator releases, retries and undoes a build", async ({ demo, page }) 
     default: "blue",
     rollout: { slots: ["blue", "green"], weight: 5 },
   };
-  demo.editPolicy((text) => `${text}  - ${JSON.stringify(service)}\n`);
+  demo.editPolicy(() => JSON.stringify({ apiVersion: "ombre/v1", services: [service] }));
   const served = async () => (await (await fetch(`${demo.address("traffic")}/basket`)).json()).version;
   await signIn(page, demo.address(), "bob");
   await expect(region(page, "Between releases")).toContainText("blue is stable; green is idle");
