@@ -104,7 +104,7 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsView
 }
 
 fn failed_peers(snapshot: &ReleaseSnapshot, principal: &Principal, name: &str) -> Vec<String> {
-    let own = snapshot.services.iter().find(|view| view.service == name);
+    let own = snapshot.service(name);
     let group = own.and_then(|view| view.group.as_ref());
     let peers = snapshot
         .services

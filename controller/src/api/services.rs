@@ -138,7 +138,7 @@ pub(super) async fn find(
     name: &str,
 ) -> Result<ServiceView, ApiError> {
     let snapshot = begun(app).await?;
-    let found = snapshot.services.iter().find(|view| view.service == name);
+    let found = snapshot.service(name);
     found
         .cloned()
         .ok_or_else(|| no_release(app, principal, name))

@@ -140,15 +140,14 @@ pub struct BreakerView {
 }
 
 impl ReleaseSnapshot {
+    /// The release of a service.
+    pub(crate) fn service(&self, name: &str) -> Option<&ServiceView> {
+        self.services.iter().find(|view| view.service == name)
+    }
+
     /// The stored state of a service's release.
     pub(crate) fn release(&self, service: &str) -> Option<&Release> {
-        Some(
-            &self
-                .services
-                .iter()
-                .find(|view| view.service == service)?
-                .state,
-        )
+        Some(&self.service(service)?.state)
     }
 }
 

@@ -288,10 +288,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
     fn controller(&mut self) {
         let (model, name) = (self.model, self.model.controller_name());
         let place = format!("cluster `{name}`");
-        let is_discovered = model
-            .managers
-            .iter()
-            .any(|manager| manager.setup() == Some(Setup::Xds));
+        let is_discovered = model.has_setup(Setup::Xds);
         match model.controller() {
             None if is_discovered => {}
             None => {

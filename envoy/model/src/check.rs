@@ -266,10 +266,7 @@ fn eight_places(place: u8, text: &str) -> String {
 }
 
 fn has_specifier(model: &Model<'_>) -> bool {
-    model
-        .managers
-        .iter()
-        .any(|manager| manager.setup() == Some(Setup::Specifier))
+    model.has_setup(Setup::Specifier)
 }
 
 /// Whether the controller sends the listeners. They may not have arrived yet.

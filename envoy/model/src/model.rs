@@ -247,6 +247,13 @@ impl<'v> Model<'v> {
         !self.has_all_clusters || self.clusters.contains_key(cluster)
     }
 
+    /// Whether any listener has this set-up.
+    pub(crate) fn has_setup(&self, setup: Setup) -> bool {
+        self.managers
+            .iter()
+            .any(|manager| manager.setup() == Some(setup))
+    }
+
     /// The routes of a manager.
     pub fn table_of(&self, manager: &Manager<'v>) -> Option<&Table<'v>> {
         self.tables.get(manager.table?)

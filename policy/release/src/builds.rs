@@ -212,7 +212,9 @@ impl Slots {
 
     /// These slots are restored over newer ones. If anything was deployed since, the previous build is gone.
     pub fn restore_over(&mut self, newer: &Self) {
-        if self.usage == Usage::Previous && ![&newer.stable, &newer.spare].contains(&&self.spare) {
+        let is_kept = newer.stable == self.spare
+            || newer.usage == Usage::Previous && newer.spare == self.spare;
+        if self.usage == Usage::Previous && !is_kept {
             (self.usage, self.spare.build) = (Usage::Free, None);
         }
     }

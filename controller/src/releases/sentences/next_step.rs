@@ -81,7 +81,7 @@ pub(in crate::releases) fn next(
             format!("keeps its share until {by_person}")
         }
         Phase::Stable { .. } if release.serial.is_some() => "becomes the stable build".to_owned(),
-Phase::Stable { .. } if member.spec.is_limited => {
+        Phase::Stable { .. } if member.spec.is_limited => {
             "has its whole audience; to go on to everybody, lower the share with `ombre set-weight`, then remove the rollout's `audience`".to_owned()
         }
         Phase::Stable { .. } => {

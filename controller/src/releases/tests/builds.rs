@@ -2,7 +2,7 @@
 
 mod interleaving;
 
-use ombre_release::builds::{BuildCommand, BuildRequest, Slots};
+use ombre_release::builds::{BuildCommand, BuildRequest, Slots, Usage};
 use ombre_release::judge::{Assessment, Confidence};
 use ombre_release::machine::Permit;
 use ombre_release::triggers::Trigger;
@@ -335,4 +335,17 @@ async fn build_waits_for_a_member_that_failed_during_its_deployment() {
         fixture.build("ui", release("1"), false).await,
         Err(BuildError::PeerOut(_))
     ));
+}
+
+#[tokio::test]
+async fn reservation_overwrites_a_previous_build_without_a_name() {
+    let mut fixture = Fixture::with(&policy(SLOTS)).await;
+    fixture.ship("api", "1").await;
+    fixture.promote_fully("api").await;
+    let mut restored = fixture.slots("api");
+    restored.restore_over(&fixture.slots("api"));
+    assert_eq!(restored.usage, Usage::Previous);
+    fixture.build("api", RESERVE, false).await.unwrap();
+    restored.restore_over(&fixture.slots("api"));
+    assert_eq!(restored.usage, Usage::Free);
 }

@@ -32,11 +32,7 @@ impl<'c> Comparison<'c, '_> {
 
     pub(super) fn rescue_clusters(&mut self) {
         let model = self.model;
-        if model
-            .managers
-            .iter()
-            .any(|manager| manager.setup() == Some(Setup::Xds))
-        {
+        if model.has_setup(Setup::Xds) {
             return;
         }
         self.unsupported_rescues();
