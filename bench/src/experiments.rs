@@ -1,7 +1,9 @@
-//! What experiments cost the controller: the time until an event counts, the time and memory of results, and whether
+//! What experiments cost the controller: the time until an event counts, the time and memory of results and of
+//! imports, and whether
 //! events delay a fail-back.
 
 mod events;
+mod import;
 mod units;
 
 use std::time::{Duration, Instant};
@@ -28,7 +30,7 @@ const EXPERIMENT: &str = "    experiment:
 /// Units of the experiment, beside the users who post events.
 const SIZES: [u64; 2] = [100_000, 1_000_000];
 
-/// Runs the three measurements.
+/// Runs all measurements.
 pub(crate) async fn measure(effort: Effort) -> Result<()> {
     let (mut table, mut peaks, mut times) = (Table::default(), Vec::new(), Vec::new());
     let setup = Setup::new(&format!("{}{EXPERIMENT}", failback::POLICY)).admin(String::new());
@@ -57,12 +59,27 @@ pub(crate) async fn measure(effort: Effort) -> Result<()> {
         table.add_ratio("results, a million units / 100,000", large, small);
     }
     let [idle, loaded] = setup
+        .clone()
         .run(async |stack| fail_backs(stack, effort.of(16, 4) as u64).await)
         .await?;
     table.add_ratio("fail-back, 5,000 events/s / none", &loaded, &idle);
     table.add("fail-back, no events".to_owned(), idle);
     table.add("fail-back, 5,000 events/s".to_owned(), loaded);
-    let memory = format!("- peak memory of the controller with results, MB: {peaks:.0?}\n");
+    let mut memory = format!("- peak memory of the controller with results, MB: {peaks:.0?}\n");
+    let (users, mut imports) = (effort.of(1_000_000, 50_000) as u64, Vec::new());
+    for events in [users, 10 * users] {
+        let (took, peaks) = setup
+            .clone()
+            .run(async |stack| import::measure(stack, users, events).await)
+            .await?;
+        memory += &format!(
+            "- peak memory of the command and the controller with {events} imported events, MB: {peaks:.0?}\n"
+        );
+        table.add(format!("import, {events} events"), vec![took]);
+        imports.push(took);
+    }
+    let (small, large) = imports.split_at(1);
+    table.add_ratio("import, ten times the events", large, small);
     print!("{table}{memory}");
     report::write(
         "experiments",

@@ -19,6 +19,7 @@ pub mod explain;
 mod explain_past;
 pub mod explain_request;
 mod fleet;
+mod goal_events;
 pub mod health;
 pub mod history;
 pub mod metrics_page;

@@ -205,7 +205,7 @@ pub enum Subcommand {
     FollowPolicy(commands::CommandArgs),
     /// Unlock a release that failed back too often.
     Unlock(commands::CommandArgs),
-    /// Show experiment results, or stop, ship or resume an experiment.
+    /// Show experiment results, import events, or stop, ship or resume an experiment.
     Experiment(experiment::ExperimentArgs),
     /// Reroute a version's requests or freeze its writes. Overrides apply independently of releases.
     Override(overrides::OverrideArgs),

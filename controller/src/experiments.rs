@@ -6,29 +6,42 @@ pub(crate) mod csv;
 pub(crate) mod evaluation;
 pub(crate) mod events;
 mod health;
+mod history;
 mod intake;
+mod ledgers;
 pub(crate) mod monitor;
+mod notes;
 mod results;
 mod sentences;
 mod storage;
+mod study;
 mod summary;
+pub(crate) mod verdict;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
+use ombre_analysis::Ledger;
 use ombre_api::experiments::{Experiment, ExperimentResults};
 use ombre_language::experiments::ExperimentSpec;
 use ombre_release::duration::Millis;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use crate::clock::wall;
+use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
+use crate::store::{Event, EventStatus, ExperimentStore, Run, StoreError};
+use crate::timestamp::moment_of;
 pub(crate) use commands::intervene;
+use history::History;
 pub(crate) use intake::Intake;
+use ledgers::{Ledgers, Pruning};
+use results::Unstored;
 use storage::Storage;
+use study::Study;
 use summary::Findings;
 
 /// An analysis is repeated in the background after this multiple of the time that it took.
@@ -53,6 +66,9 @@ pub struct Experiments {
     findings: RwLock<BTreeMap<u64, Findings>>,
     /// One analysis at a time, so that they take one core at most.
     analyses: Arc<Semaphore>,
+    ledgers: Ledgers,
+    /// The policy whose definitions are stored: when it was loaded, and its runs.
+    defined: Mutex<Option<(SystemTime, Vec<u64>)>>,
 }
 
 impl Default for ExperimentSettings {
@@ -74,6 +90,8 @@ impl Experiments {
             settings,
             findings: RwLock::default(),
             analyses: Arc::new(Semaphore::new(1)),
+            ledgers: Ledgers::default(),
+            defined: Mutex::default(),
         })
     }
 
@@ -96,6 +114,11 @@ impl Experiments {
             .collect()
     }
 
+    /// Looks events up without storing them. Blocks.
+    pub(crate) fn look_up(&self, events: &[Event]) -> Result<Vec<EventStatus>, StoreUnavailable> {
+        self.storage.with(|store| store.look_up(events))
+    }
+
     /// Why experiments cannot be stored or read, if that is so.
     pub(crate) fn problem(&self) -> Option<String> {
         self.storage.problem()
@@ -104,12 +127,14 @@ impl Experiments {
     /// Analyzes an experiment with everything that is stored now.
     pub(crate) async fn results(
         self: &Arc<Self>,
+        publisher: &Arc<Publisher>,
         spec: &ExperimentSpec,
     ) -> Result<ExperimentResults, StoreUnavailable> {
         let turn = Arc::clone(&self.analyses).acquire_owned().await;
-        let (this, spec) = (Arc::clone(self), spec.clone());
+        let (this, publisher, spec) = (Arc::clone(self), Arc::clone(publisher), spec.clone());
         let analyzed = spawn_blocking(move || {
             let _turn = turn;
+            this.record_definitions(&publisher);
             this.analyze(&spec)
         });
         analyzed
@@ -126,31 +151,85 @@ impl Experiments {
         })
     }
 
-    fn analyze(&self, spec: &ExperimentSpec) -> Result<ExperimentResults, StoreUnavailable> {
-        let (run, now, begun) = (run_of(spec), wall(), Instant::now());
-        let stored = run.map(|run| self.storage.with(|store| store.run(run)));
-        let stored = stored.transpose()?.unwrap_or_default();
-        let mut reading = results::Reading::new(spec, &stored, now);
-        if let Some(run) = run.filter(|_| !spec.evaluation.goals.is_empty()) {
+    /// Stores what the leader's policy says about each experiment, once for each policy. Blocks.
+    fn record_definitions(&self, publisher: &Publisher) {
+        let mut defined = self.defined.lock();
+        let Some(active) = publisher.status().active.filter(|_| publisher.leads()) else {
+            return;
+        };
+        if defined
+            .as_ref()
+            .is_some_and(|(loaded_at, _)| *loaded_at == active.loaded_at)
+        {
+            return;
+        }
+        let specs: BTreeMap<_, _> = active
+            .compiled
+            .experiments
+            .iter()
+            .filter_map(|spec| Some((run_of(spec)?, spec)))
+            .collect();
+        let removed = defined
+            .iter()
+            .flat_map(|(_, runs)| runs)
+            .filter(|run| !specs.contains_key(run));
+        let at = moment_of(active.loaded_at).unwrap_or_else(wall);
+        let record = |run: &u64| {
             self.storage
-                .with(|store| store.scan(run, stored.halvings, |facts| reading.add(facts)))?;
-            if reading.strays > self.settings.units {
-                self.storage
-                    .with(|store| store.delete_strays(run, reading.strays_expired()))?;
-            }
-            let halvings = reading.excess_halvings(self.settings.units);
-            if halvings > 0 {
-                self.storage
-                    .with(|store| store.narrow(run, stored.halvings + halvings))?;
-                return self.analyze(spec);
-            }
+                .with(|store| History::record(store, *run, specs.get(run).copied(), at))
+        };
+        // `Experiments::problem` has the error, and the next call tries again.
+        if specs.keys().chain(removed).try_for_each(record).is_ok() {
+            *defined = Some((active.loaded_at, specs.into_keys().collect()));
         }
-        let (mut findings, results) = reading.finish();
+    }
+
+    fn analyze(&self, spec: &ExperimentSpec) -> Result<ExperimentResults, StoreUnavailable> {
+        let begun = Instant::now();
+        let Some(run) = run_of(spec) else {
+            let study = Study {
+                spec,
+                run: Run::default(),
+                history: History::empty(),
+                now: wall(),
+            };
+            return Ok(results::of(
+                &study,
+                &Ledger::new(study.scheme(), 0),
+                &Unstored::default(),
+            )
+            .1);
+        };
+        let (mut findings, results) = self.storage.with(|store| {
+            let (mut study, mut ledger) = self.read(store, run, spec)?;
+            for step in Pruning::STEPS {
+                if step.apply(store, run, &ledger, (self.settings.units, study.now))? {
+                    (study, ledger) = self.read(store, run, spec)?;
+                }
+            }
+            Ok(results::of(&study, &ledger, &Unstored::read(store, run)?))
+        })?;
         findings.fresh_until = Some(Instant::now() + begun.elapsed() * REST);
-        if let Some(run) = run {
-            self.findings.write().insert(run, findings);
-        }
+        self.findings.write().insert(run, findings);
         Ok(results)
+    }
+
+    fn read<'s>(
+        &self,
+        store: &ExperimentStore,
+        run: u64,
+        spec: &'s ExperimentSpec,
+    ) -> Result<(Study<'s>, Ledger), StoreError> {
+        let study = Study {
+            spec,
+            run: store.run(run)?,
+            history: History::read(store, run)?,
+            now: wall(),
+        };
+        let ledger =
+            self.ledgers
+                .current(store, run, study.scheme(), study.until().unix_millis())?;
+        Ok((study, ledger))
     }
 }
 

@@ -18,6 +18,7 @@ mod client;
 pub mod clock;
 mod envoy_files;
 pub mod envoys;
+mod event_file;
 pub mod evidence;
 pub mod experiments;
 pub mod files;

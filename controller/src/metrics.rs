@@ -97,6 +97,10 @@ pub enum EventResult {
     Rejected,
     /// No running experiment has a goal for it.
     Ignored,
+    /// It has corrected a stored event.
+    Replaced,
+    /// It is no longer stored.
+    Deleted,
 }
 
 /// A message on an xDS stream.
@@ -201,7 +205,7 @@ impl Default for Metrics {
             events: register(
                 all,
                 "experiment_events",
-                "Experiment events posted by applications, by result: accepted, duplicate, rejected (invalid) or ignored (no running experiment has a goal for it)",
+                "Experiment events posted by applications, by result: accepted, duplicate, replaced, deleted, rejected (invalid) or ignored (no running experiment has a goal for it)",
             ),
             xds_messages: register(
                 all,

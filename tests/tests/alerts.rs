@@ -170,7 +170,7 @@ async fn guardrail_store() -> Result<String> {
 async fn metrics_and_docs_agree() -> Result<()> {
     let store = guardrail_store().await?;
     let groups = "[{ name: a, weight: 50 }, { name: b, weight: 50 }]";
-    let goals = "[{ name: views, route: pages }]";
+    let goals = "[{ name: views, route: pages }, { name: orders, event: order }]";
     let policy = format!(
         "{POLICY}    experiment: {{ experiment: look, groups: {groups}, goals: {goals} }}\n"
     );

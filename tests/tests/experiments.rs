@@ -3,6 +3,7 @@
 mod course;
 mod health;
 mod openfeature;
+mod people;
 mod results;
 mod warehouse;
 

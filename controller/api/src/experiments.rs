@@ -1,6 +1,8 @@
 //! Experiments, their results, and the events that applications post for them. Times are Unix milliseconds; lifts and
 //! rates are fractions, so 0.05 is 5 %.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 use utoipa::ToSchema;
@@ -31,6 +33,9 @@ pub struct Experiment {
     pub verdict: Option<ExperimentVerdict>,
     /// What a person should look at, and what to type.
     pub needs_person: Vec<String>,
+    /// By goal, what became of its events. Empty until it has been analyzed.
+    #[serde(default)]
+    pub events: BTreeMap<String, EventAccount>,
 }
 
 /// Whether an experiment still divides units.
@@ -84,6 +89,12 @@ pub struct ExperimentVerdict {
     pub more_seconds: Option<u64>,
     /// For people, with the reason.
     pub text: String,
+    /// What qualifies the result: goals that got worse, a doubtful split, changes during the run. `text` includes them.
+    #[serde(default)]
+    pub caveats: Vec<String>,
+    /// Whether `ship` needs the winner named, because it is worse in another goal or the experiment was changed.
+    #[serde(default)]
+    pub needs_review: bool,
 }
 
 /// The kinds of verdicts.
@@ -122,6 +133,61 @@ pub struct ExperimentResults {
     pub sample_ratio_p_value: f64,
     /// What a reader must know beside the figures, such as losses, in sentences.
     pub notes: Vec<String>,
+    /// How ids were joined into units.
+    #[serde(default)]
+    pub people: People,
+    /// The posted rows that were not valid, each time they were posted.
+    #[serde(default)]
+    pub rejected_events: u64,
+    /// What changed while it ran, oldest first.
+    #[serde(default)]
+    pub changes: Vec<ExperimentChange>,
+    /// When it takes its last unit, if that was planned before its start.
+    pub planned_end: Option<u64>,
+    /// Whether the intervals are those of the fixed-horizon test at the planned end.
+    #[serde(default)]
+    pub fixed_horizon: bool,
+}
+
+/// The units of an experiment by their ids.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct People {
+    /// The units with a visitor id and a user id.
+    pub signed_in: u64,
+    /// Those that saw another group after signing in. They count for their first.
+    pub switched_group: u64,
+    /// The visitor ids that several users share. They link none of them.
+    pub shared_visitors: u64,
+    /// By group, the minted ids that never came back. They count as units.
+    pub one_time: Vec<u64>,
+}
+
+/// An edit of a running experiment.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ExperimentChange {
+    /// When it was loaded.
+    pub at: u64,
+    /// What changed.
+    pub text: String,
+}
+
+/// What became of the accepted events of a goal. Each is in exactly one field.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct EventAccount {
+    /// They count in full.
+    pub counted: u64,
+    /// They count up to the goal's `cap`.
+    pub capped: u64,
+    /// They precede their unit's first exposure, or the experiment.
+    pub before_exposure: u64,
+    /// No exposed unit has their id.
+    pub unmatched: u64,
+    /// They follow the conversion window or the planned end.
+    pub outside_window: u64,
+    /// Their unit is not compared: it came during a stop, before the goal or after the planned end, or its group is gone.
+    pub excluded: u64,
+    /// Their unit had more events than are stored.
+    pub dropped: u64,
 }
 
 /// The groups by one goal.
@@ -135,6 +201,12 @@ pub struct GoalResults {
     pub better: String,
     /// In the order of the experiment's groups.
     pub groups: Vec<GroupResult>,
+    /// For a goal that was added late: only units that were first exposed from this time on are compared.
+    pub since: Option<u64>,
+    /// The most that one unit adds.
+    pub cap: Option<f64>,
+    /// `null` for the goal of a route.
+    pub events: Option<EventAccount>,
 }
 
 /// One group by one goal.
@@ -152,11 +224,13 @@ pub struct GroupResult {
     pub mean: Option<f64>,
     /// Relative to the control. `null` for the control, and without enough data.
     pub lift: Option<Lift>,
+    /// Its mean less the control's. It needs fewer conversions than `lift`.
+    pub difference: Option<Lift>,
     /// The lift as the data stood at earlier times, oldest first.
     pub timeline: Vec<TimedLift>,
 }
 
-/// A relative difference, with a 95 % interval that is valid however often one looks.
+/// A difference with its 95 % interval. Before a planned end, and without one, it is valid however often one looks.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Lift {
     /// The estimate.
@@ -216,10 +290,38 @@ pub struct EventReceipt {
     pub ignored: Vec<RowProblem>,
 }
 
+/// What can be done with a batch of events, other than adding it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, IntoStaticStr)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum EventAction {
+    /// Look the events up, and store nothing.
+    Check,
+    /// Store them over the events with the same name and id.
+    Replace,
+    /// Delete the events with the same name and id.
+    Delete,
+}
+
+/// What an action found in a batch of events.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct EventFindings {
+    /// The number of events whose id was not stored.
+    pub new: usize,
+    /// The number of events whose id was stored.
+    pub known: usize,
+    /// For `check`: the number of events whose unit no experiment has seen yet.
+    pub unmatched: Option<usize>,
+    /// The rows that are not valid.
+    pub rejected: Vec<RowProblem>,
+    /// The valid rows that no running experiment has a goal for.
+    pub ignored: Vec<RowProblem>,
+}
+
 /// Why a row of a batch is not stored.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RowProblem {
-    /// Its position in `events`, from 0.
+    /// Its position among the events, from 0.
     pub row: usize,
     /// What is wrong, and what to do.
     pub detail: String,
@@ -230,5 +332,43 @@ impl Experiment {
     pub fn line(&self) -> String {
         let verdict = self.verdict.as_ref().map(|it| format!("; {}", it.text));
         format!("{}{}", self.text, verdict.unwrap_or_default())
+    }
+}
+
+impl EventAccount {
+    /// Each field with its name.
+    pub const fn fields(&self) -> [(&'static str, u64); 7] {
+        [
+            ("counted", self.counted),
+            ("capped", self.capped),
+            ("before_exposure", self.before_exposure),
+            ("unmatched", self.unmatched),
+            ("outside_window", self.outside_window),
+            ("excluded", self.excluded),
+            ("dropped", self.dropped),
+        ]
+    }
+}
+
+impl From<EventFindings> for EventReceipt {
+    fn from(found: EventFindings) -> Self {
+        Self {
+            accepted: found.new,
+            duplicates: found.known,
+            rejected: found.rejected,
+            ignored: found.ignored,
+        }
+    }
+}
+
+impl From<EventReceipt> for EventFindings {
+    fn from(receipt: EventReceipt) -> Self {
+        Self {
+            new: receipt.accepted,
+            known: receipt.duplicates,
+            unmatched: None,
+            rejected: receipt.rejected,
+            ignored: receipt.ignored,
+        }
     }
 }

@@ -310,7 +310,7 @@ fn qualify(key: &Key, service: &mut Map<String, Value>) -> Result<(), Mistake> {
     if service.insert("name".to_owned(), json!(name)).is_some() {
         return mistake(".name", "is the name of the Release: remove it here");
     }
-    let prefix = |map: &mut Map<String, Value>, field| match map.get_mut(field) {
+    let prefix = |value: Option<&mut Value>| match value {
         Some(Value::String(route)) => {
             *route = format!("{name}.{route}");
             route.len()
@@ -318,7 +318,7 @@ fn qualify(key: &Key, service: &mut Map<String, Value>) -> Result<(), Mistake> {
         _ => 0,
     };
     for (index, route) in items(service.get_mut("routes")).enumerate() {
-        if prefix(route, "name") > LONGEST_NAME {
+        if prefix(route.get_mut("name")) > LONGEST_NAME {
             let message = format!(
                 "has more than {LONGEST_NAME} characters after `{name}.` is put before it: shorten the name of the route or of the Release"
             );
@@ -347,11 +347,17 @@ fn qualify(key: &Key, service: &mut Map<String, Value>) -> Result<(), Mistake> {
             }
             _ => continue,
         };
+        let exposing = experiments
+            .iter_mut()
+            .filter_map(|experiment| experiment.get_mut("exposure")?.as_array_mut());
+        for route in exposing.flatten() {
+            prefix(Some(route));
+        }
         for goal in experiments
             .iter_mut()
             .flat_map(|it| items(it.get_mut("goals")))
         {
-            prefix(goal, "route");
+            prefix(goal.get_mut("route"));
         }
     }
     Ok(())

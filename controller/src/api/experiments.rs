@@ -49,7 +49,7 @@ pub(super) async fn results(
     Path(names): Path<(String, String)>,
 ) -> Result<Json<ExperimentResults>, ApiError> {
     let spec = find(&app, &principal, &names)?;
-    Ok(Json(app.experiments.results(&spec).await?))
+    Ok(Json(app.experiments.results(&app.publisher, &spec).await?))
 }
 
 /// `GET /v1/services/{service}/experiments/{experiment}/csv`.
@@ -103,7 +103,13 @@ async fn carry_out(
     let spec = find(app, principal, names)?;
     // A stop must work while the store of experiments does not, so it takes the last verdict.
     let verdict = match (given.command, &given.group) {
-        (ExperimentAction::Ship, None) => app.experiments.results(&spec).await?.experiment.verdict,
+        (ExperimentAction::Ship, None) => {
+            app.experiments
+                .results(&app.publisher, &spec)
+                .await?
+                .experiment
+                .verdict
+        }
         _ => app.experiments.summary(&spec).verdict,
     };
     let change = intervention(given.command, given.group, verdict.as_ref())?;
@@ -132,6 +138,13 @@ fn intervention(
             "`resume` applies to all groups: remove `group`",
         )),
         (ExperimentAction::Ship, group) => {
+            if let (None, Some(verdict)) = (&group, verdict.filter(|verdict| verdict.needs_review))
+            {
+                return Err(ApiError::new(
+                    StatusCode::CONFLICT,
+                    format!("{}: name the group to ship it anyway", verdict.text),
+                ));
+            }
             let group = group.or_else(|| verdict?.winner.clone());
             group.map(Intervention::Ship).ok_or_else(|| {
                 let why = verdict.map_or("it has no goals", |it| &it.text);

@@ -13,7 +13,6 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use ombre_language::raw::Feature;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -22,7 +21,7 @@ use xxhash_rust::xxh64::xxh64;
 use super::App;
 use crate::access::Principal;
 use crate::clock::wall;
-use crate::experiments::evaluation::{Membership, features, memberships};
+use crate::experiments::evaluation::{Membership, feature_value, features, memberships};
 use crate::policies::compiled::Compiled;
 use crate::schemas;
 use context::{Context, EvaluationRequest, FlagError, FlagErrorCode};
@@ -74,13 +73,22 @@ pub(super) async fn one(
 ) -> Result<Json<Flag>, FlagError> {
     let evaluate = || {
         let (context, policy) = (Context::read(body)?, policy(&app)?);
-        let owners = owners(&policy, &principal, &context);
-        let service = owner(owners.get(key.as_str()).map_or(&[], |it| it))?;
+        let missing = || {
+            FlagError::new(
+                FlagErrorCode::TargetingKeyMissing,
+                "set `targetingKey` to the id of the unit",
+            )
+        };
+        let unit = context.subject.unit.as_deref().ok_or_else(missing)?;
+        let find = |service| owners(&policy, &principal, service).remove(key.as_str());
+        let service = owner(
+            &find(context.service.as_deref())
+                .or_else(|| find(None))
+                .unwrap_or_default(),
+        )?;
         let groups = memberships(&policy, service, &context.subject);
         let found = membership(&groups, &key);
-        if let Some(exposure) =
-            found.and_then(|it| it.exposure(&context.subject.unit, wall().unix_millis()))
-        {
+        if let Some(exposure) = found.and_then(|it| it.exposure(unit, wall().unix_millis())) {
             app.experiments.intake.store_later(exposure);
         }
         Ok(Json(flag(&key, found)))
@@ -89,6 +97,7 @@ pub(super) async fn one(
 }
 
 /// `POST /ofrep/v1/evaluate/flags`. It counts as no exposure, because the unit may never see any of them.
+/// Without a `targetingKey` it returns the default groups.
 #[utoipa::path(post, path = "/ofrep/v1/evaluate/flags", operation_id = "evaluate_flags", tag = "experiments",
     params(("If-None-Match" = Option<String>, Header)), request_body = EvaluationRequest,
     responses((status = 200, description = "evaluates all feature flags of the principal's services, and returns them with an `ETag`", body = Flags), (status = 304, description = "the flags have not changed"),
@@ -101,7 +110,7 @@ pub(super) async fn all(
 ) -> Result<Response, FlagError> {
     let (context, policy) = (Context::read(body)?, policy(&app)?);
     let mut by_service = BTreeMap::new();
-    let flags = owners(&policy, &principal, &context)
+    let flags = owners(&policy, &principal, context.service.as_deref())
         .into_iter()
         .map(|(key, owners)| match owner(&owners) {
             Ok(service) => {
@@ -141,15 +150,15 @@ fn policy(app: &App) -> Result<Arc<Compiled>, FlagError> {
     active.map(|it| it.compiled)
 }
 
-fn owners<'p>(policy: &'p Compiled, principal: &Principal, context: &Context) -> Owners<'p> {
+/// A `service` without flags for this principal is the application's own attribute, and selects nothing.
+fn owners<'p>(policy: &'p Compiled, principal: &Principal, service: Option<&str>) -> Owners<'p> {
     let mut owners = Owners::new();
-    let asked = policy.experiments.iter().filter(|it| {
-        context
-            .service
-            .as_ref()
-            .is_none_or(|name| *name == it.service)
-    });
-    for experiment in asked.filter(|it| principal.services.contain(&it.service)) {
+    let visible = policy
+        .experiments
+        .iter()
+        .filter(|spec| principal.services.contain(&spec.service));
+    let service = service.filter(|name| visible.clone().any(|spec| spec.service == *name));
+    for experiment in visible.filter(|spec| service.is_none_or(|name| name == spec.service)) {
         let [service, ..] = experiment.position;
         for key in features(experiment) {
             let known = owners.entry(key).or_default();
@@ -191,11 +200,7 @@ fn flag(key: &str, found: Option<&Membership<'_>>) -> Flag {
         key: key.to_owned(),
         value: found
             .and_then(|it| it.group.features.get(key))
-            .map(|feature| match feature {
-                Feature::Flag(flag) => Value::Bool(*flag),
-                Feature::Text(text) => Value::String(text.clone()),
-                Feature::Null => Value::Null,
-            }),
+            .map(feature_value),
         reason: match found {
             Some(found) if found.is_split() => "SPLIT",
             Some(_) => "STATIC",

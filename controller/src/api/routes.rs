@@ -10,8 +10,8 @@ use super::auth::{session, session_start};
 use super::deprecated::answers;
 use super::{
     App, audit, builds, command_preview, commands, console, decisions, delivery, deprecated,
-    events, experiments, explain, fleet, health, history, observations, ofrep, openapi, outcomes,
-    overrides, policy, preview, recover, series, services, status, sync_log,
+    events, experiments, explain, fleet, goal_events, health, history, observations, ofrep,
+    openapi, outcomes, overrides, policy, preview, recover, series, services, status, sync_log,
 };
 use crate::access::Permission::{
     self, Administer, Deliver, Evaluate, Metrics, Open, Operate, Read, ReadSyncLog, Readiness,
@@ -67,7 +67,8 @@ pub(super) fn all() -> Routes {
         .add(Read, Path, routes!(experiments::results))
         .add(Read, Path, routes!(experiments::as_csv))
         .add_to_leader(Operate, Path, routes!(experiments::command))
-        .add(Track, Path, routes!(observations::events))
+        .add(Track, Path, routes!(goal_events::add))
+        .add(Track, Path, routes!(goal_events::amend))
         .add(Evaluate, Any, routes!(ofrep::one))
         .add(Evaluate, Any, routes!(ofrep::all))
         .add(Read, Any, history)

@@ -62,15 +62,12 @@ pub fn backup(args: &BackupArgs, output: OutputFormat) -> anyhow::Result<()> {
         Some(server) => Store::backup_postgres(server, &args.file)?,
         None => Store::backup(dir, &args.file)?,
     }
-    if server.is_some() || ExperimentStore::is_in(dir) {
-        match experiments(server.as_ref(), dir).and_then(|store| store.add_to_backup(&args.file)) {
-            // A database of an earlier release has no experiments.
-            Ok(()) | Err(StoreError::NotMigrated(_)) => {}
-            // The backup of releases is whole, and matters more.
-            Err(error) => output.warn(format_args!(
-                "the backup lacks the results of experiments: {error}"
-            )),
-        }
+    let experiments = ExperimentStore::open_for_backup(server.as_ref(), dir).transpose();
+    // The backup of releases is whole, and matters more.
+    if let Some(Err(error)) = experiments.map(|store| store?.add_to_backup(&args.file)) {
+        output.warn(format_args!(
+            "the backup lacks the results of experiments: {error}"
+        ));
     }
     let file = args.file.display().to_string();
     output.print(&json!({ "file": file }), format_args!("wrote `{file}`"))

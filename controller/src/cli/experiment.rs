@@ -1,5 +1,6 @@
 //! `ombre experiment`: lists experiments, shows their results, and stops, ships or resumes them.
 
+mod import;
 mod report;
 
 use anyhow::ensure;
@@ -14,6 +15,7 @@ use super::controller_client::{ControllerArgs, ControllerClient, service_path, t
 use super::output::OutputFormat;
 use super::propagation::Followers;
 use crate::experiments::csv;
+pub use import::ImportArgs;
 
 /// `ombre experiment`.
 #[derive(Clone, Debug, clap::Args)]
@@ -36,6 +38,8 @@ pub enum ExperimentSubcommand {
     Ship(GroupArgs),
     /// Undo `stop` or `ship`. Units return to their own groups and measurement continues.
     Resume(ResumeArgs),
+    /// Import, correct or delete events from a CSV, JSON or NDJSON file. Exits with 1 if a row is rejected.
+    Import(ImportArgs),
 }
 
 /// One experiment of a controller.
@@ -94,6 +98,7 @@ pub fn run(args: &ExperimentArgs, output: OutputFormat) -> anyhow::Result<()> {
             return output.print(&list, report::list(&list.experiments));
         }
         ExperimentSubcommand::Results(args) => return results(args, output),
+        ExperimentSubcommand::Import(args) => return import::run(args, output),
         ExperimentSubcommand::Stop(args) => {
             (&args.of, ExperimentAction::Stop, &args.group, &args.by)
         }

@@ -4,16 +4,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ombre_language::experiments::{ExperimentSpec, GroupSpec};
+use ombre_language::raw::Feature;
 use ombre_plan::experiments::{Observations, Sighted, Sighting};
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::plan::Cohort;
 use ombre_plan::targeting::KnownClient;
+use serde_json::Value;
 
 use crate::policies::compiled::Compiled;
 
 /// A unit, and what audiences may ask about it.
 pub(crate) struct Subject {
-    pub(crate) unit: String,
+    /// `None` gets the default groups, like a request without a unit.
+    pub(crate) unit: Option<String>,
     /// In the host's serialization.
     pub(crate) headers: Vec<u8>,
     pub(crate) client: KnownClient,
@@ -32,6 +35,15 @@ pub(crate) fn features(experiment: &ExperimentSpec) -> BTreeSet<&str> {
     names.map(String::as_str).collect()
 }
 
+/// A feature in JSON.
+pub(crate) fn feature_value(feature: &Feature) -> Value {
+    match feature {
+        Feature::Flag(flag) => Value::Bool(*flag),
+        Feature::Text(text) => Value::String(text.clone()),
+        Feature::Null => Value::Null,
+    }
+}
+
 /// The groups of a unit in the service at this position.
 pub(crate) fn memberships<'p>(
     policy: &'p Compiled,
@@ -41,11 +53,16 @@ pub(crate) fn memberships<'p>(
     let Some(plan) = policy.plan.services().get(service) else {
         return Vec::new();
     };
-    let groups = plan.evaluate(
-        subject.unit.as_bytes(),
-        HeaderMap::new(&subject.headers),
-        &subject.client,
-    );
+    let groups = match &subject.unit {
+        Some(unit) => plan.evaluate(
+            unit.as_bytes(),
+            HeaderMap::new(&subject.headers),
+            &subject.client,
+        ),
+        None => (0..plan.layers.len())
+            .filter_map(|layer| plan.cohort(layer, None))
+            .collect(),
+    };
     let found = groups.into_iter().filter_map(|(cohort, served)| {
         let (layer, position) = cohort.experiment();
         let at = policy

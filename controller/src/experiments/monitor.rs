@@ -11,7 +11,7 @@ use ombre_language::interventions::{Intervention, Signature};
 use ombre_language::raw::OnHarm;
 use parking_lot::{Mutex, RwLock};
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::commands::{announce, intervene};
@@ -65,7 +65,11 @@ impl Monitor {
 
     /// Never returns.
     pub(crate) async fn run(self: Arc<Self>) {
-        tokio::join!(self.watch_health(), self.refresh_verdicts());
+        tokio::join!(
+            self.watch_health(),
+            self.refresh_verdicts(),
+            self.follow_policy()
+        );
     }
 
     /// The policy, while this controller leads.
@@ -74,6 +78,16 @@ impl Monitor {
         active
             .filter(|_| self.publisher.leads())
             .map(|it| it.compiled)
+    }
+
+    async fn follow_policy(self: &Arc<Self>) {
+        let mut changes = self.publisher.changes();
+        loop {
+            let this = Arc::clone(self);
+            let _ =
+                spawn_blocking(move || this.experiments.record_definitions(&this.publisher)).await;
+            let _ = timeout(TICK, changes.changed()).await;
+        }
     }
 
     async fn watch_health(self: &Arc<Self>) {
@@ -190,7 +204,7 @@ impl Monitor {
                 .filter(|it| self.experiments.is_due(it))
             {
                 // `Experiments::problem` has the error.
-                let _ = self.experiments.results(spec).await;
+                let _ = self.experiments.results(&self.publisher, spec).await;
             }
             if cleaned.is_none_or(|at| at.elapsed() >= CLEAN_UP) && policy.slots.secret.is_some() {
                 cleaned = Some(Instant::now());

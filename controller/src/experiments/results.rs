@@ -1,259 +1,187 @@
-//! Reads the stored units of an experiment into the analysis, and its result into the types of the API.
+//! Turns the ledger of an experiment into the results of the API.
 
-use ombre_analysis::{
-    self as analysis, Action, Analysis, Design, GroupState, Measure, Tally, Unit,
+use std::collections::BTreeMap;
+
+use ombre_analysis::{self as analysis, Fate, GoalAccount, Horizon, Judgement, Ledger};
+use ombre_api::experiments::{
+    EventAccount, ExperimentChange, ExperimentResults, GoalResults, GroupResult, Lift, People,
+    TimedLift,
 };
-use ombre_api::experiments::{ExperimentResults, GoalResults, GroupResult, Lift, TimedLift};
-use ombre_language::experiments::ExperimentSpec;
-use ombre_language::policy::{Goal, GoalTrigger};
-use ombre_language::raw::{Better, GoalValue};
-use ombre_release::duration::{Millis, Moment};
+use ombre_language::policy::Goal;
+use ombre_release::duration::Moment;
 
+use super::study::{Stage, Study};
 use super::summary::{self, Findings};
-use super::{health, sentences};
-use crate::store::{Fact, FactKind, Run};
+use super::{health, notes, verdict};
+use crate::store::{Counter, ExperimentStore, StoreError};
 
-/// The facts that a run may have for each unit that it may have.
-const FACTS_PER_UNIT: u64 = 10;
-/// How long the goals of a unit wait for its exposure at least.
-const STRAY: Millis = Millis::from_secs(3600);
+/// What a run has counted and not stored, by the source of goals.
+#[derive(Default)]
+pub(super) struct Unstored(BTreeMap<(Counter, u32), u64>);
 
-/// An analysis under way.
-pub(super) struct Reading<'a> {
-    spec: &'a ExperimentSpec,
-    run: &'a Run,
-    now: Moment,
-    /// For each stratum, the positions that its groups have now. The policy may have lost or renamed some.
-    positions: Vec<Vec<Option<usize>>>,
-    sources: Vec<u32>,
-    tally: Tally,
-    actions: Vec<Action>,
-    /// The units that were seen, and their facts.
-    units: u64,
-    facts: u64,
-    /// The expired goals of all other units.
-    pub(super) strays: u64,
-}
-
-impl<'a> Reading<'a> {
-    pub(super) fn new(spec: &'a ExperimentSpec, run: &'a Run, now: Moment) -> Self {
-        let position =
-            |(name, _): &(String, u32)| spec.groups.iter().position(|it| it.name == *name);
-        let positions = run
-            .strata
-            .iter()
-            .map(|it| it.groups.iter().map(position).collect());
-        let until = spec
-            .interventions
-            .end
-            .as_ref()
-            .map_or(now, |end| end.since)
-            .unix_millis();
-        let since = run
-            .strata
-            .first()
-            .map_or(until, |it| it.since_ms.min(until));
-        Self {
-            spec,
-            run,
-            now,
-            positions: positions.collect(),
-            sources: spec.evaluation.goals.iter().map(Goal::source).collect(),
-            tally: Tally::new(design(spec, run), since, until),
-            actions: Vec::new(),
-            units: 0,
-            facts: 0,
-            strays: 0,
+impl Unstored {
+    pub(super) fn read(store: &ExperimentStore, run: u64) -> Result<Self, StoreError> {
+        let mut all = BTreeMap::new();
+        for counter in [
+            Counter::Rejected,
+            Counter::Dropped,
+            Counter::Unmatched,
+            Counter::Early,
+        ] {
+            all.extend(
+                store
+                    .counts(run, counter)?
+                    .into_iter()
+                    .map(|(source, count)| ((counter, source), count)),
+            );
         }
+        Ok(Self(all))
     }
 
-    /// Adds the facts of one unit. Only what it did from its first exposure on counts.
-    pub(super) fn add(&mut self, facts: &[Fact]) {
-        let exposures = facts.iter().filter_map(|fact| match fact.kind {
-            FactKind::Exposure(id, group) => {
-                let stratum = self.run.strata.iter().position(|it| it.id == id)?;
-                Some((
-                    fact.at_ms,
-                    stratum,
-                    *self.positions.get(stratum)?.get(group)?,
-                ))
-            }
-            FactKind::Withheld | FactKind::Goal(..) => None,
-        });
-        if facts.iter().all(|it| matches!(it.kind, FactKind::Goal(..))) {
-            let expired = facts
-                .iter()
-                .filter(|it| it.at_ms < self.strays_expired().unix_millis());
-            self.strays += expired.count() as u64;
-            return;
-        }
-        self.units += 1;
-        self.facts += facts.len() as u64;
-        let Some((exposed_ms, stratum, first)) = exposures.clone().min() else {
-            return;
-        };
-        // No other group has such units among those that it got after the resume.
-        if facts
-            .iter()
-            .any(|it| it.kind == FactKind::Withheld && it.at_ms < exposed_ms)
-        {
-            return;
-        }
-        let saw_several = exposures.clone().any(|(.., group)| group != first);
-        self.actions.clear();
-        for fact in facts.iter().filter(|it| it.at_ms >= exposed_ms) {
-            let goals = self
-                .spec
-                .evaluation
-                .goals
-                .iter()
-                .zip(&self.sources)
-                .enumerate();
-            self.actions
-                .extend(goals.filter_map(|(at, (goal, source))| action(fact, at, goal, *source)));
-        }
-        if let Some(group) = first {
-            let actions = &mut self.actions;
-            self.tally.add(Unit {
-                stratum,
-                group,
-                exposed_ms,
-                saw_several,
-                actions,
-            });
-        }
+    fn get(&self, counter: Counter, goal: Option<&Goal>) -> u64 {
+        self.0
+            .get(&(counter, goal.map_or(0, Goal::source)))
+            .copied()
+            .unwrap_or(0)
     }
 
-    /// The time before which the goals of units that were never seen may be deleted.
-    pub(super) const fn strays_expired(&self) -> Moment {
-        self.now.before(STRAY)
-    }
-
-    /// How often the sample must be halved to have at most so many units.
-    pub(super) fn excess_halvings(&self, most: u64) -> u32 {
-        let size = self.units.max(self.facts / FACTS_PER_UNIT);
-        size.div_ceil(most.max(1)).next_power_of_two().ilog2()
-    }
-
-    pub(super) fn finish(self) -> (Findings, ExperimentResults) {
-        let Self { spec, run, .. } = self;
-        let sampled_one_in = 2_u64.saturating_pow(run.halvings);
-        let all = run.lost as f64 + run.received as f64;
-        let analysis = self.tally.analyze(run.lost as f64 / all.max(1.0));
-        let has_goals = !spec.evaluation.goals.is_empty();
-        let findings = Findings {
-            health: health::of(spec, run, self.now),
-            fresh_until: None,
-            analyzed: has_goals
-                .then(|| (analysis.units.clone(), sentences::verdict(spec, &analysis))),
-        };
-        let goals = spec.evaluation.goals.iter().enumerate();
-        let mut results = ExperimentResults {
-            experiment: summary::of(spec, &findings),
-            since: run.strata.first().map(|it| it.since_ms),
-            min_effect: spec.evaluation.min_effect,
-            goals: goals
-                .map(|(at, goal)| goal_results(spec, &analysis, at, goal))
-                .collect(),
-            saw_several_groups: analysis.saw_several,
-            lost: run.lost,
-            sampled_one_in,
-            sample_ratio_p_value: analysis.ratio_p_value,
-            notes: Vec::new(),
-        };
-        results.notes = sentences::notes(&results);
-        (findings, results)
+    fn account(&self, goal: &Goal, stored: &GoalAccount) -> EventAccount {
+        EventAccount {
+            counted: stored.count(Fate::Counted),
+            capped: stored.count(Fate::Capped),
+            before_exposure: stored.count(Fate::BeforeExposure)
+                + self.get(Counter::Early, Some(goal)),
+            unmatched: stored.count(Fate::Unmatched) + self.get(Counter::Unmatched, Some(goal)),
+            outside_window: stored.count(Fate::OutsideWindow),
+            excluded: stored.count(Fate::Excluded),
+            dropped: self.get(Counter::Dropped, Some(goal)),
+        }
     }
 }
 
-fn design(spec: &ExperimentSpec, run: &Run) -> Design {
-    let groups = spec.groups.iter().map(|it| {
-        match spec.interventions.stopped_groups.contains_key(&it.name) {
-            true => GroupState::Stopped,
-            false => GroupState::Running,
-        }
-    });
-    let goals = spec.evaluation.goals.iter().map(|goal| analysis::Goal {
-        measure: match goal.value {
-            GoalValue::Conversion => Measure::Conversion,
-            GoalValue::Count | GoalValue::Sum => Measure::Mean,
+pub(super) fn of(
+    study: &Study<'_>,
+    ledger: &Ledger,
+    unstored: &Unstored,
+) -> (Findings, ExperimentResults) {
+    let (
+        Study {
+            spec, run, history, ..
         },
-        better: match goal.better {
-            Better::Higher => analysis::Better::Higher,
-            Better::Lower => analysis::Better::Lower,
-        },
-    });
-    let strata = run.strata.iter().map(|stratum| {
-        let slots = |name: &String| {
-            stratum
+        census,
+    ) = (study, ledger.census());
+    let horizon = match study.stage() {
+        Stage::Open(horizon) => horizon,
+        Stage::TooYoung(_) | Stage::Planned(_) => Horizon::Sequential,
+    };
+    let lost_share = run.lost as f64 / (run.lost as f64 + run.received as f64).max(1.0);
+    let judgement = ledger.judge(
+        horizon,
+        lost_share,
+        unstored.get(Counter::Unmatched, spec.evaluation.goals.first()),
+    );
+    let goals = spec
+        .evaluation
+        .goals
+        .iter()
+        .zip(ledger.accounts())
+        .enumerate();
+    let goals: Vec<_> = goals
+        .map(|(at, (goal, account))| GoalResults {
+            name: goal.name.clone(),
+            value: <&str>::from(goal.value).to_owned(),
+            better: <&str>::from(goal.better).to_owned(),
+            groups: spec
                 .groups
                 .iter()
-                .find(|it| it.0 == *name)
-                .map_or(0, |it| it.1)
-        };
-        spec.groups
+                .enumerate()
+                .filter_map(|(group, spec)| group_result(&judgement, [at, group], &spec.name))
+                .collect(),
+            since: history.start_of(goal).map(Moment::unix_millis),
+            cap: spec.protocol.limits.get(at).and_then(|limits| limits.cap),
+            events: goal.event().map(|_| unstored.account(goal, account)),
+        })
+        .collect();
+    let findings = Findings {
+        health: health::of(spec, run, study.now),
+        fresh_until: None,
+        analyzed: (!goals.is_empty()).then(|| {
+            (
+                judgement.analysis.units.clone(),
+                verdict::of(study, &judgement, &goals),
+            )
+        }),
+        events: goals
             .iter()
-            .map(|it| slots(&it.name).into())
-            .collect()
-    });
-    Design {
-        groups: groups.collect(),
-        goals: goals.collect(),
-        strata: strata.collect(),
+            .filter_map(|goal| Some((goal.name.clone(), goal.events?)))
+            .collect(),
+    };
+    let changes = history.changes().into_iter();
+    let mut results = ExperimentResults {
+        experiment: summary::of(spec, &findings),
+        since: study.since().map(Moment::unix_millis),
         min_effect: spec.evaluation.min_effect,
-    }
-}
-
-/// What a fact adds to the goal at this position.
-fn action(fact: &Fact, position: usize, goal: &Goal, source: u32) -> Option<Action> {
-    let value = match (fact.kind, &goal.trigger, goal.value) {
-        (FactKind::Exposure(..) | FactKind::Withheld, ..) => return None,
-        (FactKind::Goal(other, _), ..) if other != source => return None,
-        (_, GoalTrigger::Event(_), GoalValue::Conversion | GoalValue::Count) => 1.0,
-        (FactKind::Goal(_, value), ..) => value,
-    };
-    Some(Action {
-        goal: position,
-        at_ms: fact.at_ms,
-        value,
-    })
-}
-
-fn goal_results(spec: &ExperimentSpec, analysis: &Analysis, at: usize, goal: &Goal) -> GoalResults {
-    let lift = |it: analysis::Lift| Lift {
-        estimate: it.estimate,
-        low: it.low,
-        high: it.high,
-    };
-    let estimates = analysis.goals.get(at).into_iter().flatten();
-    let groups = spec
-        .groups
-        .iter()
-        .zip(&analysis.units)
-        .zip(estimates)
-        .enumerate();
-    let groups = groups.map(|(number, ((group, units), estimate))| {
-        let timeline = analysis.timeline.iter().filter_map(|look| {
-            let found = look.lifts.get(at)?.get(number)?.map(lift)?;
-            Some(TimedLift {
-                at: look.at_ms,
-                lift: found,
+        goals,
+        saw_several_groups: judgement.analysis.saw_several,
+        lost: run.lost,
+        sampled_one_in: 2_u64.saturating_pow(run.halvings),
+        sample_ratio_p_value: judgement.analysis.ratio_p_value,
+        notes: Vec::new(),
+        people: People {
+            signed_in: census.signed_in,
+            switched_group: census.switched,
+            shared_visitors: census.shared,
+            one_time: census.one_time.clone(),
+        },
+        rejected_events: unstored.get(Counter::Rejected, None),
+        changes: changes
+            .map(|change| ExperimentChange {
+                at: change.at.unix_millis(),
+                text: change.text,
             })
-        });
-        GroupResult {
-            group: group.name.clone(),
-            units: *units,
-            converted: estimate.converted,
-            total: estimate.total,
-            mean: estimate.mean,
-            lift: estimate.lift.map(lift),
-            timeline: timeline.collect(),
-        }
+            .collect(),
+        planned_end: study.planned_end().map(Moment::unix_millis),
+        fixed_horizon: horizon == Horizon::Fixed,
+    };
+    let dropped = spec
+        .evaluation
+        .goals
+        .iter()
+        .map(|goal| unstored.get(Counter::Dropped, Some(goal)));
+    results.notes = notes::of(study, ledger, &results, dropped);
+    (findings, results)
+}
+
+fn group_result(
+    judgement: &Judgement,
+    [goal, group]: [usize; 2],
+    name: &str,
+) -> Option<GroupResult> {
+    let lift = |analysis::Lift {
+                    estimate,
+                    low,
+                    high,
+                }| Lift {
+        estimate,
+        low,
+        high,
+    };
+    let estimate = judgement.analysis.goals.get(goal)?.get(group)?;
+    let figures = judgement.figures.get(goal)?.get(group)?;
+    let timeline = judgement.analysis.timeline.iter().filter_map(|look| {
+        Some(TimedLift {
+            at: look.at_ms,
+            lift: look.lifts.get(goal)?.get(group)?.map(lift)?,
+        })
     });
-    GoalResults {
-        name: goal.name.clone(),
-        value: <&str>::from(goal.value).to_owned(),
-        better: <&str>::from(goal.better).to_owned(),
-        groups: groups.collect(),
-    }
+    Some(GroupResult {
+        group: name.to_owned(),
+        units: figures.units,
+        converted: estimate.converted,
+        total: estimate.total,
+        mean: estimate.mean,
+        lift: estimate.lift.map(lift),
+        difference: figures.difference.map(lift),
+        timeline: timeline.collect(),
+    })
 }

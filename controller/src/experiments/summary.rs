@@ -1,8 +1,11 @@
 //! An experiment at a glance: what the policy says and what was decided, with the last findings.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
-use ombre_api::experiments::{Experiment, ExperimentGroup, ExperimentState, ExperimentVerdict};
+use ombre_api::experiments::{
+    EventAccount, Experiment, ExperimentGroup, ExperimentState, ExperimentVerdict,
+};
 use ombre_language::experiments::ExperimentSpec;
 
 use super::health::Health;
@@ -15,6 +18,8 @@ pub(super) struct Findings {
     pub(super) health: Vec<Health>,
     /// The units of each group, and the verdict.
     pub(super) analyzed: Option<(Vec<u64>, ExperimentVerdict)>,
+    /// By the name of the goal.
+    pub(super) events: BTreeMap<String, EventAccount>,
     /// Until when no analysis is needed in the background.
     pub(super) fresh_until: Option<Instant>,
 }
@@ -58,5 +63,6 @@ pub(super) fn of(spec: &ExperimentSpec, findings: &Findings) -> Experiment {
         needs_person: sentences::needs(spec, &groups),
         groups,
         verdict,
+        events: findings.events.clone(),
     }
 }

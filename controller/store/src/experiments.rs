@@ -3,17 +3,24 @@
 //! fail-back. Every controller writes it, whichever leads. Blocking: call it off the async threads.
 
 mod backup;
+mod changes;
+mod counters;
 mod database;
 mod facts;
 mod health;
 mod intake;
+mod people;
+mod pruning;
 mod runs;
 mod schema;
 
+pub use changes::Cursor;
+pub use counters::Counter;
 use database::Database;
-pub use facts::{Event, Fact, FactKind};
+pub use facts::Event;
 pub use health::GroupHealth;
-pub use intake::Delivery;
+pub use intake::{Delivery, EventStatus};
+pub use ombre_analysis::{Fact, FactKind};
 pub use runs::{Run, StoredStratum};
 
 /// The store of experiments.

@@ -36,7 +36,8 @@ use tables::{audit, history};
 pub use controllers::ControllerRecord;
 pub use error::StoreError;
 pub use experiments::{
-    Delivery, Event, ExperimentStore, Fact, FactKind, GroupHealth, Run, StoredStratum,
+    Counter, Cursor, Delivery, Event, EventStatus, ExperimentStore, Fact, FactKind, GroupHealth,
+    Run, StoredStratum,
 };
 pub use follow::{Question, ReportAge, ReportKey, Request};
 pub use freshness::Freshness;

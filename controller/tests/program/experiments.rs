@@ -145,3 +145,54 @@ fn damaged_store_of_experiments_holds_up_nothing_else() {
         text(&printed.stdout).contains("1 exposures and goals were lost")
     });
 }
+
+#[test]
+fn import_names_rejected_rows_and_can_be_repeated() {
+    let dir = folder();
+    let controller = Stored {
+        serving: Serving::start(dir.path()),
+        state: dir.path().join("state"),
+    };
+    controller.ready(200);
+    group(&controller, 7);
+    wait_until("it is exposed", || totals(&controller) == [1.0, 0.0]);
+    let file = dir.path().join("orders.csv");
+    let rows: String = (0..2500).map(|id| format!("{id};7;0,50\r\n")).collect();
+    fs::write(&file, format!("Order;Unit;Value\r\n{rows}x;7;1.000\r\n")).unwrap();
+    for (flags, code, printed, total) in [
+        (
+            &["--dry-run"][..],
+            1,
+            "2500 accepted, 0 duplicates, 1 rejected",
+            0.0,
+        ),
+        (&[], 1, "line 2502: `value` has a separator", 1250.0),
+        (
+            &["--decimal", "comma"],
+            0,
+            "1 accepted, 2500 duplicates",
+            2250.0,
+        ),
+        (&["--delete", "--dry-run"], 0, "2501 deleted", 2250.0),
+        (&["--delete"], 0, "2501 deleted", 0.0),
+    ] {
+        let import = [
+            "experiment",
+            "import",
+            file.to_str().unwrap(),
+            "--event",
+            "order",
+            "--column",
+            "id=Order",
+        ];
+        let output = controller.ombre(&[&import, flags].concat());
+        assert!(text(&output.stdout).contains(printed), "{output:?}");
+        assert_eq!(
+            (output.status.code(), totals(&controller)),
+            (Some(code), [1.0, total]),
+            "{flags:?}"
+        );
+    }
+    let results = controller.ombre(&["experiment", "results", "shop", "button"]);
+    assert!(text(&results.stdout).contains("rejected as invalid: 1\n"));
+}

@@ -2,7 +2,7 @@
 
 use crate::comparison::{Comparison, Lift, MIN_UNITS};
 use crate::design::{Design, Measure};
-use crate::moments::Moments;
+use crate::interval::Method;
 use crate::sums::Sums;
 use crate::verdict::{Verdict, decide, doubt};
 use crate::{forecast, sample_ratio};
@@ -52,6 +52,7 @@ impl Analysis {
     /// Takes the time of each look and what changed since the look before.
     pub(crate) fn new(
         design: &Design,
+        method: Method,
         changes: &[(u64, Sums)],
         saw_several: u64,
         lost_share: f64,
@@ -60,13 +61,13 @@ impl Analysis {
         let mut timeline = Vec::with_capacity(changes.len());
         for (at_ms, change) in changes {
             sums.absorb(change);
-            timeline.push(look(design, &sums, *at_ms));
+            timeline.push(look(design, method.sequential(), &sums, *at_ms));
         }
         let ratio_p_value = sample_ratio::p_value(design, &sums);
         let several_share = saw_several as f64 / sums.all_units().max(MIN_UNITS) as f64;
         let verdict = match doubt(ratio_p_value, lost_share, several_share) {
             Some(doubt) => Verdict::NotTrustworthy(doubt),
-            None => conclude(design, &sums, &timeline),
+            None => conclude(design, method, &sums, &timeline),
         };
         let units_of = |group| {
             (0..design.strata.len())
@@ -77,14 +78,16 @@ impl Analysis {
             units: (0..design.groups.len()).map(units_of).collect(),
             saw_several,
             ratio_p_value,
-            goals: table(design, |goal, group| estimate(design, &sums, goal, group)),
+            goals: table(design, |goal, group| {
+                estimate(design, method, &sums, goal, group)
+            }),
             timeline,
             verdict,
         }
     }
 }
 
-fn table<T>(design: &Design, cell: impl Fn(usize, usize) -> T) -> Vec<Vec<T>> {
+pub(crate) fn table<T>(design: &Design, cell: impl Fn(usize, usize) -> T) -> Vec<Vec<T>> {
     let row = |goal| {
         (0..design.groups.len())
             .map(|group| cell(goal, group))
@@ -93,7 +96,13 @@ fn table<T>(design: &Design, cell: impl Fn(usize, usize) -> T) -> Vec<Vec<T>> {
     (0..design.goals.len()).map(row).collect()
 }
 
-fn compare(design: &Design, sums: &Sums, goal: usize, group: usize) -> Comparison {
+pub(crate) fn compare(
+    design: &Design,
+    method: Method,
+    sums: &Sums,
+    goal: usize,
+    group: usize,
+) -> Comparison {
     let pair = |stratum| {
         (
             sums.moments(stratum, 0, goal),
@@ -104,15 +113,21 @@ fn compare(design: &Design, sums: &Sums, goal: usize, group: usize) -> Compariso
         .goals
         .get(goal)
         .map_or(Measure::Mean, |goal| goal.measure);
-    Comparison::new((0..design.strata.len()).map(pair), measure, design.alpha())
+    Comparison::new(
+        (0..design.strata.len()).map(pair),
+        measure,
+        method.test(design, goal),
+    )
 }
 
-fn lift(design: &Design, sums: &Sums, goal: usize, group: usize) -> Option<Lift> {
-    (group > 0).then(|| compare(design, sums, goal, group).lift())?
+fn lift(design: &Design, method: Method, sums: &Sums, goal: usize, group: usize) -> Option<Lift> {
+    (group > 0).then(|| compare(design, method, sums, goal, group).lift())?
 }
 
-fn look(design: &Design, sums: &Sums, at_ms: u64) -> Look {
-    let lifts = table(design, |goal, group| lift(design, sums, goal, group));
+fn look(design: &Design, method: Method, sums: &Sums, at_ms: u64) -> Look {
+    let lifts = table(design, |goal, group| {
+        lift(design, method, sums, goal, group)
+    });
     Look {
         at_ms,
         units: sums.all_units(),
@@ -120,19 +135,18 @@ fn look(design: &Design, sums: &Sums, at_ms: u64) -> Look {
     }
 }
 
-fn estimate(design: &Design, sums: &Sums, goal: usize, group: usize) -> Estimate {
-    let strata = (0..design.strata.len()).map(|stratum| sums.moments(stratum, group, goal));
-    let all = strata.fold(Moments::default(), |all, stratum| all + stratum);
+fn estimate(design: &Design, method: Method, sums: &Sums, goal: usize, group: usize) -> Estimate {
+    let all = sums.pooled(group, goal);
     Estimate {
         converted: all.converted,
         total: all.sum,
         mean: all.mean(),
-        lift: lift(design, sums, goal, group),
+        lift: lift(design, method, sums, goal, group),
     }
 }
 
-fn conclude(design: &Design, sums: &Sums, timeline: &[Look]) -> Verdict {
-    let compare = |group| compare(design, sums, 0, group);
+fn conclude(design: &Design, method: Method, sums: &Sums, timeline: &[Look]) -> Verdict {
+    let compare = |group| compare(design, method, sums, 0, group);
     decide(design, compare).unwrap_or_else(|| {
         let comparisons: Vec<_> = (0..design.groups.len()).map(compare).collect();
         let more_units = forecast::more_units(design, &comparisons);

@@ -1,14 +1,12 @@
-//! One group against the control on one goal, stratified with Mantel-Haenszel weights. Intervals are the
-//! asymptotic confidence sequence of Waudby-Smith et al. (arXiv:2103.06476).
+//! One group against the control on one goal, stratified with Mantel-Haenszel weights.
 //!
 //! The delta method's relative interval is too narrow when chance inflates the control's mean or keeps
 //! heavy users out of a small group. Conclusions therefore also need the absolute difference to agree.
 
 use crate::design::Measure;
+use crate::interval::Test;
 use crate::moments::Moments;
 
-/// The units of both groups at which the confidence sequence is tightest. GrowthBook has the same default.
-pub const TUNING_UNITS: f64 = 5000.0;
 /// The units that each of two groups needs for a lift or a verdict.
 pub const MIN_UNITS: u64 = 100;
 /// The converted units that two groups need together for a verdict.
@@ -38,7 +36,7 @@ pub(crate) struct Comparison {
     pooled_variance: f64,
     /// The sum of the strata's weights, to which precision is proportional.
     weight: f64,
-    alpha: f64,
+    test: Test,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -55,13 +53,13 @@ impl Comparison {
     pub(crate) fn new(
         strata: impl Iterator<Item = (Moments, Moments)> + Clone,
         measure: Measure,
-        alpha: f64,
+        test: Test,
     ) -> Self {
         let strata = strata.filter(|(control, group)| control.units > 0 && group.units > 0);
         let weight_of = |(a, b): (Moments, Moments)| weight(a.units as f64, b.units as f64);
         let mut this = Self {
             weight: strata.clone().map(weight_of).sum(),
-            alpha,
+            test,
             ..Self::default()
         };
         for (control, group) in strata {
@@ -84,7 +82,7 @@ impl Comparison {
             group: self.group.projected(group_units, gain),
             pooled_variance: self.pooled_variance / gain,
             weight: self.weight * gain,
-            alpha: self.alpha,
+            test: self.test,
         }
     }
 
@@ -105,6 +103,16 @@ impl Comparison {
             estimate,
             low,
             high,
+        })
+    }
+
+    /// The absolute difference with its interval. Unlike a lift, it needs no conversions in the control.
+    pub(crate) fn absolute(&self) -> Option<Lift> {
+        let (estimate, radius) = (self.difference(), self.absolute_radius());
+        (self.has_enough_data() && radius.is_finite()).then_some(Lift {
+            estimate,
+            low: estimate - radius,
+            high: estimate + radius,
         })
     }
 
@@ -142,11 +150,17 @@ impl Comparison {
         self.radius(welch.max(self.pooled_variance).max(one_unit))
     }
 
-    /// Half the width of the confidence sequence around an estimate with this variance.
+    /// Half the width of the interval around an estimate with this variance.
     fn radius(&self, variance: f64) -> f64 {
-        let level = -2.0 * self.alpha.ln();
-        let time = (self.control.units + self.group.units) / TUNING_UNITS * (level + level.ln_1p());
-        (variance * (1.0 + 1.0 / time) * (time.ln_1p() + level)).sqrt()
+        let (control, group) = (self.control, self.group);
+        let part = |arm: Arm| arm.variance.powi(2) / (arm.units - 1.0);
+        let welch = (control.variance + group.variance).powi(2) / (part(control) + part(group));
+        // Without any variance, Welch's formula is not a number.
+        let freedom = welch.max(control.units.min(group.units) - 1.0);
+        variance.sqrt()
+            * self
+                .test
+                .critical_value(control.units + group.units, freedom)
     }
 }
 

@@ -53,13 +53,17 @@ pub struct Design {
     pub min_effect: f64,
 }
 
-impl Design {
-    /// The alpha of one interval, by Bonferroni's correction.
-    pub(crate) fn alpha(&self) -> f64 {
-        let intervals = self.groups.len().saturating_sub(1) * self.goals.len();
-        ALPHA / intervals.max(1) as f64
+impl Better {
+    /// The factor that turns a difference into a gain.
+    pub(crate) const fn sign(self) -> f64 {
+        match self {
+            Self::Higher => 1.0,
+            Self::Lower => -1.0,
+        }
     }
+}
 
+impl Design {
     /// Each group's expected share of a stratum's units. All are zero if no group has weight.
     pub(crate) fn shares(&self, stratum: usize) -> Vec<f64> {
         let weights = self.strata.get(stratum).into_iter().flatten();

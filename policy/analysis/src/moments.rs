@@ -13,7 +13,39 @@ pub(crate) struct Moments {
     pub(crate) squares: f64,
 }
 
+/// Whether a unit is counted, or taken back because its facts have changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sign {
+    /// It is counted.
+    Add,
+    /// It is taken back, exactly as it was counted.
+    Remove,
+}
+
+impl Sign {
+    pub(crate) const fn count(self, count: &mut u64, by: u64) {
+        *count = match self {
+            Self::Add => count.wrapping_add(by),
+            Self::Remove => count.wrapping_sub(by),
+        };
+    }
+
+    pub(crate) const fn of(self, value: f64) -> f64 {
+        match self {
+            Self::Add => value,
+            Self::Remove => -value,
+        }
+    }
+}
+
 impl Moments {
+    pub(crate) fn apply(&mut self, sign: Sign, change: Self) {
+        sign.count(&mut self.units, change.units);
+        sign.count(&mut self.converted, change.converted);
+        self.sum += sign.of(change.sum);
+        self.squares += sign.of(change.squares);
+    }
+
     pub(crate) fn mean(self) -> Option<f64> {
         (self.units > 0).then(|| self.sum / self.units as f64)
     }

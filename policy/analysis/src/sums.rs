@@ -1,7 +1,7 @@
 //! The moments of a whole experiment, in flat arrays.
 
 use crate::design::Design;
-use crate::moments::Moments;
+use crate::moments::{Moments, Sign};
 
 /// The moments of every stratum, group and goal. Callers keep indices within the design.
 #[derive(Clone, Debug, PartialEq)]
@@ -10,7 +10,7 @@ pub(crate) struct Sums {
     goals: usize,
     /// By stratum and group. Kept apart from `moments`, since a design may have no goal.
     units: Vec<u64>,
-    /// By stratum, group and goal, without their `units`.
+    /// By stratum, group and goal. A goal that was added late has fewer units.
     moments: Vec<Moments>,
 }
 
@@ -26,16 +26,16 @@ impl Sums {
         }
     }
 
-    pub(crate) fn add_unit(&mut self, stratum: usize, group: usize) {
+    pub(crate) fn add_unit(&mut self, sign: Sign, stratum: usize, group: usize) {
         if let Some(units) = self.units.get_mut(stratum * self.groups + group) {
-            *units += 1;
+            sign.count(units, 1);
         }
     }
 
-    pub(crate) fn add(&mut self, stratum: usize, group: usize, goal: usize, change: Moments) {
+    pub(crate) fn add(&mut self, sign: Sign, [stratum, group, goal]: [usize; 3], change: Moments) {
         let index = self.index(stratum, group, goal);
         if let Some(moments) = self.moments.get_mut(index) {
-            *moments = *moments + change;
+            moments.apply(sign, change);
         }
     }
 
@@ -61,10 +61,15 @@ impl Sums {
 
     pub(crate) fn moments(&self, stratum: usize, group: usize, goal: usize) -> Moments {
         let moments = self.moments.get(self.index(stratum, group, goal));
-        Moments {
-            units: self.units(stratum, group),
-            ..moments.copied().unwrap_or_default()
-        }
+        moments.copied().unwrap_or_default()
+    }
+
+    /// The moments of a group in all strata together.
+    pub(crate) fn pooled(&self, group: usize, goal: usize) -> Moments {
+        let strata = 0..self.units.len() / self.groups.max(1);
+        strata.fold(Moments::default(), |all, stratum| {
+            all + self.moments(stratum, group, goal)
+        })
     }
 
     fn index(&self, stratum: usize, group: usize, goal: usize) -> usize {

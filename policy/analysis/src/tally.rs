@@ -2,7 +2,9 @@
 
 use crate::analysis::Analysis;
 use crate::design::{Design, Measure};
-use crate::moments::Moments;
+use crate::interval::{Horizon, Method};
+use crate::judgement::{Judgement, Missing};
+use crate::moments::{Moments, Sign};
 use crate::sums::Sums;
 
 /// The most looks in a timeline.
@@ -66,6 +68,16 @@ impl Tally {
 
     /// Counts a unit with all its actions, without allocating. Ignores a unit of an unknown stratum or group.
     pub fn add(&mut self, unit: Unit<'_>) {
+        self.apply(Sign::Add, unit, |_| true);
+    }
+
+    /// Counts a unit or takes it back. It is in the denominator of the goals for which `is_eligible` holds.
+    pub(crate) fn apply(
+        &mut self,
+        sign: Sign,
+        unit: Unit<'_>,
+        is_eligible: impl Fn(usize) -> bool,
+    ) {
         let Unit {
             stratum,
             group,
@@ -76,9 +88,15 @@ impl Tally {
         if stratum >= self.design.strata.len() || group >= self.design.groups.len() {
             return;
         }
-        self.saw_several += u64::from(saw_several);
+        sign.count(&mut self.saw_several, saw_several.into());
+        let goals = (0..self.design.goals.len()).filter(|goal| is_eligible(*goal));
         if let Some(sums) = self.change_at(exposed_ms) {
-            sums.add_unit(stratum, group);
+            sums.add_unit(sign, stratum, group);
+            let one = Moments {
+                units: 1,
+                ..Moments::default()
+            };
+            goals.for_each(|goal| sums.add(sign, [stratum, group, goal], one));
         }
         actions.sort_unstable_by_key(|action| (action.goal, action.at_ms));
         for actions in actions.chunk_by(|a, b| a.goal == b.goal) {
@@ -89,15 +107,50 @@ impl Tally {
                 };
                 let change = advance(&mut total, goal.measure, action.value);
                 if let Some(sums) = self.change_at(action.at_ms.max(exposed_ms)) {
-                    sums.add(stratum, group, action.goal, change);
+                    sums.add(sign, [stratum, group, action.goal], change);
                 }
             }
         }
     }
 
-    /// The results so far. `lost_share` is the share of events that never reached the tally.
+    /// The results so far, with intervals that hold for all goals jointly. `lost_share`
+    /// is the share of events that never reached the tally.
     pub fn analyze(&self, lost_share: f64) -> Analysis {
-        Analysis::new(&self.design, &self.changes, self.saw_several, lost_share)
+        Analysis::new(
+            &self.design,
+            Method::Joint,
+            &self.changes,
+            self.saw_several,
+            lost_share,
+        )
+    }
+
+    /// The results with the first goal as the decider and the others as guardrails, checked against what is missing.
+    pub fn judge(&self, horizon: Horizon, missing: &Missing) -> Judgement {
+        let (design, method) = (&self.design, Method::Guarded(horizon));
+        let analysis = Analysis::new(
+            design,
+            method,
+            &self.changes,
+            self.saw_several,
+            missing.lost_share,
+        );
+        Judgement::new(design, method, &self.sums(), analysis, missing)
+    }
+
+    pub(crate) fn sums(&self) -> Sums {
+        let mut sums = Sums::new(&self.design);
+        self.changes
+            .iter()
+            .for_each(|(_, change)| sums.absorb(change));
+        sums
+    }
+
+    /// Moves the last look, which has everything after the others, to a later time.
+    pub(crate) fn extend_to(&mut self, until_ms: u64) {
+        if let Some((last_ms, _)) = self.changes.last_mut() {
+            *last_ms = until_ms.max(*last_ms);
+        }
     }
 
     fn change_at(&mut self, at_ms: u64) -> Option<&mut Sums> {

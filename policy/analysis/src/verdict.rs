@@ -1,7 +1,7 @@
 //! What the comparisons on the first goal conclude, and when the data cannot be trusted.
 
 use crate::comparison::Comparison;
-use crate::design::{Better, Design, GroupState};
+use crate::design::{Design, GroupState};
 use crate::sample_ratio::RATIO_ALPHA;
 
 /// The share of lost events above which there is no verdict.
@@ -54,10 +54,7 @@ pub(crate) fn doubt(ratio_p_value: f64, lost_share: f64, several_share: f64) -> 
 
 /// A winner or no difference, if the comparisons decide. `compare` takes the index of a group.
 pub(crate) fn decide(design: &Design, compare: impl Fn(usize) -> Comparison) -> Option<Verdict> {
-    let sign = match design.goals.first()?.better {
-        Better::Higher => 1.0,
-        Better::Lower => -1.0,
-    };
+    let sign = design.goals.first()?.better.sign();
     let is_running = |group: &usize| design.groups.get(*group) == Some(&GroupState::Running);
     let challengers = (1..design.groups.len()).filter(is_running);
     let gain = |group| {

@@ -9,7 +9,7 @@ import random
 from collections import Counter
 from pathlib import Path
 
-from gbstats.frequentist.tests import SequentialConfig, SequentialTwoSidedTTest
+from gbstats.frequentist.tests import FrequentistConfig, SequentialConfig, SequentialTwoSidedTTest, TwoSidedTTest
 from gbstats.models.statistics import ProportionStatistic, SampleMeanStatistic
 
 # Pairs of a value and the number of units that have it. Zero stands for no action.
@@ -55,7 +55,10 @@ def data_set(rng: random.Random, measure: str, groups: list[tuple[int, float]], 
     )
     results = [SequentialTwoSidedTTest(control, other, config).compute_result() for other in others]
     lifts = [[result.expected, *result.ci] for result in results]
-    return {"measure": measure, "goals": goals, "histograms": histograms, "lifts": lifts}
+    once = FrequentistConfig(difference_type="relative", alpha=0.05 / len(others))
+    results = [TwoSidedTTest(control, other, once).compute_result() for other in others]
+    fixed = [[result.expected, *result.ci] for result in results]
+    return {"measure": measure, "goals": goals, "histograms": histograms, "lifts": lifts, "fixed": fixed}
 
 
 def main() -> None:

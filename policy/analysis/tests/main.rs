@@ -6,6 +6,8 @@ mod estimates;
 mod false_winners;
 mod gbstats;
 mod harm;
+mod judgements;
+mod logins;
 mod power;
 mod random;
 mod traffic;

@@ -116,7 +116,7 @@ impl Side<'_> {
                     policy
                         .experiments(side.slots)
                         .into_iter()
-                        .map(|it| it.evaluation),
+                        .map(|spec| (spec.evaluation, spec.protocol)),
                 ),
                 degrade.map(|it| it.settings.clone()),
                 Vec::from_iter(policy.lanes().map(|it| it.version.to_owned())),

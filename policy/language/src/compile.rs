@@ -70,6 +70,9 @@ pub fn compile_part(
             .filter(|_| is_included(&experiment.service))
         {
             plan.measure(experiment.position, measured);
+            if let Some(tracking) = experiment.tracking {
+                plan.track(experiment.position, tracking);
+            }
         }
     }
     plan.finish()

@@ -3,13 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ombre_plan::experiments::{MAX_GROUPS, MeasuredExperiment, RouteGoal, Stratum, UnitKey};
+use ombre_plan::experiments::{
+    MAX_GROUPS, MeasuredExperiment, RouteGoal, Stratum, Tracking, UnitKey,
+};
 use ombre_plan::share::Share;
+use ombre_plan::targeting::Effect;
+use ombre_plan::vocabulary::UnitSource;
 use ombre_release::duration::Millis;
 
 use crate::interventions::Interventions;
-use crate::policy::experiment::Experiment;
-use crate::policy::{Evaluation, GoalTrigger, Policy, Service, SlotTables};
+use crate::policy::experiment::{Experiment, Layer};
+use crate::policy::{Evaluation, GoalTrigger, Policy, Protocol, Service, SlotTables};
 use crate::problem::Problem;
 use crate::raw::{Feature, GoalValue};
 use crate::report::Place;
@@ -34,6 +38,17 @@ pub struct ExperimentSpec {
     pub interventions: Interventions,
     /// `None` if it has one group or too many, or if no controller has given the slots a secret.
     pub measured: Option<Arc<MeasuredExperiment>>,
+    /// What counts, and when there is a verdict.
+    pub protocol: Protocol,
+    /// What is bucketed.
+    pub unit: Vec<UnitSource>,
+    /// Its share of the layer's units.
+    pub share: Share,
+    /// The audience that takes part, in words.
+    pub audience: Option<String>,
+    /// For each group, the version that serves it.
+    pub versions: Vec<Option<String>>,
+    pub(crate) tracking: Option<Arc<Tracking>>,
     pub(crate) key: String,
 }
 
@@ -70,7 +85,8 @@ impl Policy {
             for (layer, written) in service.layers.iter().enumerate() {
                 let experiments = written.experiments.iter().enumerate();
                 all.extend(
-                    experiments.map(|(at, it)| spec([number, layer, at], service, it, slots)),
+                    experiments
+                        .map(|(at, it)| spec([number, layer, at], (service, written), it, slots)),
                 );
             }
         }
@@ -100,7 +116,7 @@ impl Policy {
 
 fn spec(
     position: [usize; 3],
-    service: &Service,
+    (service, layer): (&Service, &Layer),
     written: &Experiment,
     slots: &SlotTables,
 ) -> ExperimentSpec {
@@ -114,16 +130,45 @@ fn spec(
         weight: group.weight,
         features: group.features.clone(),
     });
+    let versions = written.groups.iter().map(|group| {
+        Some(
+            service
+                .versions
+                .get(usize::from(group.version?))?
+                .name
+                .clone(),
+        )
+    });
     ExperimentSpec {
         service: service.name.clone(),
         name: written.name.clone(),
         position,
         groups: groups.collect(),
         evaluation: written.evaluation.clone(),
+        protocol: written.protocol.clone(),
+        unit: if layer.unit.is_empty() {
+            service.units.clone()
+        } else {
+            layer.unit.clone()
+        },
+        share: written.share,
+        audience: audience(service, position),
+        versions: versions.collect(),
+        tracking: (!written.evaluation.goals.is_empty()).then(|| tracking(layer, written)),
         measured: secret.map(|it| measured(it.derive(&key), service, written, &interventions)),
         interventions,
         key,
     }
+}
+
+fn audience(service: &Service, [_, layer, experiment]: [usize; 3]) -> Option<String> {
+    let effect = Effect::Experiment {
+        layer: layer as u32,
+        experiment: experiment as u32,
+    };
+    let mut uses = service.audiences.targeting.uses.iter();
+    uses.find(|used| used.effect == effect)
+        .map(|used| used.text.clone())
 }
 
 fn measured(
@@ -155,6 +200,22 @@ fn measured(
         key,
         limit: limit.get().saturating_mul(1000),
         goals: has_goals.then(|| route_goals(&written.evaluation)),
+    })
+}
+
+/// Requests to a goal's route are normally stored as a unit's first one, or as daily totals. That is not enough where
+/// some precede the exposure, or where a count ends within a day.
+fn tracking(layer: &Layer, written: &Experiment) -> Arc<Tracking> {
+    let protocol = &written.protocol;
+    let goals = written.evaluation.goals.iter().zip(&protocol.limits);
+    let timed = goals.filter(|(goal, limits)| {
+        let ends = limits.window.is_some() || protocol.planned_end.is_some();
+        !protocol.exposure.is_empty() || ends && goal.value == GoalValue::Count
+    });
+    Arc::new(Tracking {
+        login: layer.login.clone(),
+        exposing_routes: protocol.exposure.clone(),
+        timed_goals: timed.map(|(goal, _)| goal.source()).collect(),
     })
 }
 

@@ -38,7 +38,7 @@ pub use degrade::{
     RawRescue, RawScore, RawScorePart, RawSustained, RawSyncLog, RawVerify,
 };
 pub use error_rule::RawErrorRule;
-pub use experiment::{Feature, RawExperiment, RawExperimentSource, RawGroup};
+pub use experiment::{Feature, OnLogin, RawExperiment, RawExperimentSource, RawGroup};
 pub use gate::{GateAfter, GateBefore, RawGate};
 pub use goal::{Better, GoalValue, OnHarm, RawGoal};
 pub use guardrail::RawGuardrail;

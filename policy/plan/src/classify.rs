@@ -9,6 +9,7 @@ mod diversion;
 mod evaluation;
 mod ranking;
 mod unit;
+mod visit;
 mod wish;
 
 use std::cell::OnceCell;
@@ -16,7 +17,7 @@ use std::cell::OnceCell;
 use crate::decisions::ServiceDecision;
 use crate::headers::{HeaderMap, Single};
 use crate::path::{self, Segments};
-use crate::plan::{Binding, Cohort, Plan, RoutePlan, ServicePlan};
+use crate::plan::{Binding, Plan, RoutePlan, ServicePlan};
 use crate::request::{Field, RequestView};
 use crate::routing::Routing;
 use crate::snapshot::PlanSnapshot;
@@ -25,7 +26,7 @@ use crate::targeting::{Admission, Client, EVERYONE, KnownClient, Versions};
 use crate::verdict::{Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, Routed, Verdict};
 use crate::vocabulary::{Writes, is_unsafe_method};
 use admission::Admitter;
-use cohort::Rollout;
+use cohort::{Cohorts, Rollout};
 use ranking::Offers;
 
 /// Buffers that all requests reuse, so that none allocates.
@@ -34,7 +35,7 @@ pub struct Scratch {
     path: Vec<u8>,
     value: Vec<u8>,
     route_name: Vec<u8>,
-    cohorts: Vec<Cohort>,
+    cohorts: Cohorts,
     admitter: Admitter,
 }
 
@@ -121,7 +122,8 @@ impl PlanSnapshot {
                 plan,
                 switches,
                 request,
-                cohorts,
+                cohorts: &cohorts.served,
+                visits: &cohorts.visits,
                 route,
                 route_name,
                 is_bound: binding.is_some_and(|binding| binding.rest.service == route.service),
@@ -174,7 +176,7 @@ struct Chooser<'a, 's, E> {
 }
 
 impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
-    fn choose(&self, cohorts: &mut Vec<Cohort>) -> Result<Choice<'a>, Refusal<'a>> {
+    fn choose(&self, cohorts: &mut Cohorts) -> Result<Choice<'a>, Refusal<'a>> {
         let color = self.color();
         let stage = self.stage();
         let verified = stage.and_then(|stage| self.verified(stage));

@@ -5,7 +5,9 @@ mod observations;
 mod observer;
 mod report;
 
-pub use crate::measuring::{MeasuredExperiment, Participation, RouteGoal, Stratum, UnitKey};
+pub use crate::measuring::{
+    MeasuredExperiment, Participation, RouteGoal, Stratum, Tracking, UnitKey,
+};
 pub use observations::{BUCKETS, GroupCounts, Observations, Sighted, Sighting};
 pub use observer::Observer;
 pub use report::{ObservationError, ObservationReport};

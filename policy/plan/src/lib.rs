@@ -23,6 +23,7 @@ pub mod plan;
 pub mod protection;
 pub mod query;
 mod request;
+pub mod robots;
 pub mod routing;
 pub mod share;
 pub mod slots;

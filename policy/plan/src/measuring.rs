@@ -7,9 +7,48 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
+use crate::vocabulary::UnitSource;
+
 /// The measured experiments of a plan, sorted by the positions of service, layer and experiment.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MeasuringPlan(Vec<([usize; 3], Arc<MeasuredExperiment>)>);
+pub(crate) struct MeasuringPlan {
+    experiments: Vec<([usize; 3], Arc<MeasuredExperiment>)>,
+    /// Encoded in a section of its own.
+    #[serde(skip)]
+    pub(crate) tracking: Vec<([usize; 3], Arc<Tracking>)>,
+}
+
+/// How a filter follows the people of an experiment with goals. Without it, a filter reports only the kinds of sightings
+/// that every controller reads.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tracking {
+    /// Where requests carry a user id, and the sources of a visitor id that is linked to it.
+    pub login: Option<(UnitSource, Vec<UnitSource>)>,
+    /// The routes that expose a unit. Empty: all.
+    pub exposing_routes: Vec<String>,
+    /// The sources of the goals whose requests are each stored with their time.
+    pub timed_goals: Vec<u32>,
+}
+
+/// What a request shows of its sender in one experiment. Ids are hashed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Visit {
+    pub(crate) unit: u64,
+    /// A position past the stratum's groups stands for a stopped group, whose goals still count. `None`: only the visitor
+    /// id of the request is in the experiment.
+    pub(crate) group: Option<usize>,
+    pub(crate) exposes: bool,
+    /// The visitor id and the user id, if it has both.
+    pub(crate) link: Option<[u64; 2]>,
+    pub(crate) cookie: Option<MintedCookie>,
+}
+
+/// The age of a unit that is ombre's own cookie.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum MintedCookie {
+    New,
+    Returned,
+}
 
 /// An experiment as a filter measures it. Requests in flight keep it when the policy changes.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,25 +96,54 @@ pub struct UnitKey([u64; 2]);
 #[derive(Debug)]
 pub struct Participation {
     pub(crate) experiment: Arc<MeasuredExperiment>,
-    /// A position past the stratum's groups stands for a stopped group, whose goals still count.
-    pub(crate) group: usize,
-    pub(crate) unit: u64,
+    pub(crate) tracking: Option<Arc<Tracking>>,
+    pub(crate) visit: Visit,
 }
 
 impl MeasuringPlan {
     pub(crate) fn add(&mut self, position: [usize; 3], experiment: Arc<MeasuredExperiment>) {
-        let at = self.0.partition_point(|(other, _)| *other < position);
-        self.0.insert(at, (position, experiment));
+        insert(&mut self.experiments, position, experiment);
+    }
+
+    pub(crate) fn track(&mut self, position: [usize; 3], tracking: Arc<Tracking>) {
+        insert(&mut self.tracking, position, tracking);
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.experiments.is_empty()
     }
 
     pub(crate) fn find(&self, position: [usize; 3]) -> Option<&Arc<MeasuredExperiment>> {
-        let at = self.0.binary_search_by_key(&position, |it| it.0).ok()?;
-        self.0.get(at).map(|(_, experiment)| experiment)
+        find(&self.experiments, position)
     }
+
+    pub(crate) fn tracking(&self, position: [usize; 3]) -> Option<&Arc<Tracking>> {
+        find(&self.tracking, position)
+    }
+
+    pub(crate) fn participation(
+        &self,
+        position: [usize; 3],
+        visit: Visit,
+    ) -> Option<Participation> {
+        Some(Participation {
+            experiment: self.find(position).cloned()?,
+            tracking: self.tracking(position).cloned(),
+            visit,
+        })
+    }
+}
+
+fn insert<T>(sorted: &mut Vec<([usize; 3], T)>, position: [usize; 3], item: T) {
+    let at = sorted.partition_point(|(other, _)| *other < position);
+    sorted.insert(at, (position, item));
+}
+
+fn find<T>(sorted: &[([usize; 3], T)], position: [usize; 3]) -> Option<&T> {
+    let at = sorted
+        .binary_search_by_key(&position, |(other, _)| *other)
+        .ok()?;
+    sorted.get(at).map(|(_, item)| item)
 }
 
 impl UnitKey {

@@ -8,7 +8,7 @@ mod write;
 use serde::{Deserialize, Serialize};
 
 use crate::color::Color;
-use crate::measuring::Participation;
+use crate::measuring::Visit;
 use crate::outcomes::{CountedRequest, Fingerprint};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan, VersionPlan};
 use crate::protection::Passage;
@@ -46,6 +46,7 @@ pub struct Routed<'a> {
     pub(crate) request: RequestView<'a>,
     /// In the order of the layers.
     pub(crate) cohorts: &'a [Cohort],
+    pub(crate) visits: &'a [([usize; 3], Visit)],
     pub(crate) route: &'a RoutePlan,
     pub(crate) route_name: &'a str,
     /// Whether the service took the request by the cluster of Envoy's route.
@@ -214,21 +215,13 @@ impl<'a> Routed<'a> {
     pub fn counted(&self) -> Option<CountedRequest> {
         let service = self.plan.counting.service(self.route.service);
         let is_detour = matches!(self.passage, Some(Passage::ShortCircuited | Passage::Scout));
-        let cohorts = self.cohorts.iter().filter(|_| !is_detour);
-        if service.is_none() && cohorts.clone().all(|it| it.hashed_unit.is_none()) {
+        let visits = if is_detour { &[] } else { self.visits };
+        if service.is_none() && visits.is_empty() {
             return None;
         }
-        let experiments = cohorts.filter_map(|cohort| {
-            let experiment = self
-                .plan
-                .measuring
-                .find(cohort.position(self.route.service));
-            Some(Participation {
-                unit: cohort.hashed_unit?,
-                experiment: experiment.cloned()?,
-                group: cohort.group(),
-            })
-        });
+        let experiments = visits
+            .iter()
+            .filter_map(|(position, visit)| self.plan.measuring.participation(*position, *visit));
         let unit = self.choice.fingerprint;
         let decided = match self.choice.reason {
             Reason::Rollout | Reason::Diverted => true,

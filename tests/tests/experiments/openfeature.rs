@@ -1,5 +1,6 @@
 //! A stock OpenFeature provider gets the features that Envoy sends to upstreams.
 
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -24,13 +25,71 @@ const LAYERS: &str = r#"    experiments:
           - { name: absent, weight: 25 }
 "#;
 
-async fn agree_on(count: usize) -> Result<()> {
-    let script = std::env::var("OPENFEATURE_PATH")
-        .context("set OPENFEATURE_PATH=$(tests/find-openfeature)")?;
-    let service = policy("");
-    let (service, _) = service
+/// The policy up to its experiments.
+fn service() -> Result<String> {
+    Ok(policy("")
         .split_once("    experiment:")
-        .context("no experiment")?;
+        .context("no experiment")?
+        .0
+        .to_owned())
+}
+
+/// What a script of `tests/openfeature` prints.
+async fn node(stack: &Stack, script: &str, more: Option<String>) -> Result<Vec<u8>> {
+    let path = std::env::var("OPENFEATURE_PATH")
+        .context("set OPENFEATURE_PATH=$(tests/find-openfeature)")?;
+    let mut node = Command::new("node");
+    node.arg(Path::new(&path).with_file_name(script));
+    node.args([
+        format!("http://{}", stack.controller.address()),
+        stack.controller.token(),
+    ])
+    .args(more);
+    let output = tokio::task::spawn_blocking(move || node.output()).await??;
+    ensure!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(output.stdout)
+}
+
+#[tokio::test]
+async fn browser_starts_anonymous_and_reports_exposures() -> Result<()> {
+    Stack::with(
+        &(service()? + &LAYERS.replace("new_cart: true", "new_cart: ~")),
+        async |stack| {
+            let page: Value = serde_json::from_slice(&node(stack, "browser.mjs", None).await?)?;
+            let green = page
+                .get("green")
+                .and_then(Value::as_u64)
+                .context("no count")?;
+            // Null gives the default too, but with an error code.
+            let defaults = [
+                "absent SPLIT",
+                "undefined DEFAULT",
+                "undefined TYPE_MISMATCH",
+            ];
+            ensure!(
+                page == json!({ "anonymous": false, "green": green, "defaults": defaults }),
+                "{page}"
+            );
+            results_with(
+                stack,
+                &[
+                    ("/experiment/groups/0/units", json!(20 - green)),
+                    ("/experiment/groups/1/units", json!(green)),
+                ],
+            )
+            .await
+            .map(drop)
+        },
+    )
+    .await
+}
+
+async fn agree_on(count: usize) -> Result<()> {
+    let service = service()?;
     Stack::with(&format!("{service}{LAYERS}"), async |stack| {
         // Now the groups depend on the slots that the controller has stored.
         let moved =
@@ -38,20 +97,8 @@ async fn agree_on(count: usize) -> Result<()> {
                 .replacen("weight: 50", "weight: 65", 1)
                 .replacen("weight: 50", "weight: 35", 1);
         stack.change_policy(&format!("{service}{moved}")).await?;
-        let mut node = Command::new("node");
-        node.args([
-            script,
-            format!("http://{}", stack.controller.address()),
-            stack.controller.token(),
-            count.to_string(),
-        ]);
-        let output = tokio::task::spawn_blocking(move || node.output()).await??;
-        ensure!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        let evaluated = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>();
+        let printed = node(stack, "evaluate.mjs", Some(count.to_string())).await?;
+        let evaluated = serde_json::Deserializer::from_slice(&printed).into_iter::<Value>();
         let evaluated = evaluated.collect::<Result<Vec<_>, _>>()?;
         let green = evaluated.iter().filter(|it| it["new_cart"] == true).count();
         let units = [

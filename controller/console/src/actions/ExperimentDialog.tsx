@@ -33,7 +33,8 @@ export function ExperimentDialog(props: { command: Action; experiment: Experimen
   const [seen] = useState(props.experiment);
   const { service, name, verdict } = seen;
   const names = groupsFor(command, seen).map((it) => it.name);
-  const [group, setGroup] = useState((command === "ship" && names.find((it) => it === verdict?.winner)) || "");
+  const hasDefault = command === "ship" && !verdict?.needs_review;
+  const [group, setGroup] = useState((hasDefault && names.find((it) => it === verdict?.winner)) || "");
   const { verb, reasons } = ACTIONS[command];
   const act = async (reason: string) => {
     const path = `services/${service}/experiments/${name}/commands`;

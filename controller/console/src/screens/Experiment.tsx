@@ -14,7 +14,7 @@ import { Sentence, Time } from "../parts/Text";
 import { ExperimentGoal } from "./ExperimentGoal";
 import { ExperimentHealth } from "./ExperimentHealth";
 
-/** Each read of the results is a full analysis. */
+/** A read of the results can take a pass over all units. */
 const ANALYSIS = { every: 5000, retry: 5000, events: false } as const;
 
 export function Experiment({ session, service, name }: { session: Session; service: string; name: string }) {
@@ -70,7 +70,7 @@ export function Experiment({ session, service, name }: { session: Session; servi
           <b>Needs attention:</b> <Sentence text={text} />
         </p>
       ))}
-      <Verdict experiment={experiment} notes={results.data?.notes ?? []} />
+      <Verdict experiment={experiment} results={results.data} />
       <Pending of={results} />
       {results.data?.goals.map((goal) => (
         <ExperimentGoal key={goal.name} goal={goal} results={results.data!} />
@@ -82,9 +82,11 @@ export function Experiment({ session, service, name }: { session: Session; servi
   );
 }
 
-function Verdict({ experiment: { verdict, text }, notes }: { experiment: Schema["Experiment"]; notes: string[] }) {
+function Verdict({ experiment, results }: { experiment: Schema["Experiment"]; results?: Schema["ExperimentResults"] }) {
+  const { verdict, text } = experiment;
+  const tone = verdict?.needs_review ? "warn" : verdict ? VERDICT_TONES[verdict.kind] : "plain";
   return (
-    <section class={`card verdict ${verdict ? VERDICT_TONES[verdict.kind] : "plain"}`} aria-label="Verdict">
+    <section class={`card verdict ${tone}`} aria-label="Verdict">
       <strong>
         <Sentence text={verdict?.text ?? "no verdict"} />
       </strong>
@@ -93,7 +95,15 @@ function Verdict({ experiment: { verdict, text }, notes }: { experiment: Schema[
         <dd>
           <Sentence text={text} />
         </dd>
-        {notes.map((note) => (
+        {results?.changes?.map((change) => (
+          <>
+            <dt>Change</dt>
+            <dd>
+              <Time at={change.at} />: <Sentence text={change.text} />
+            </dd>
+          </>
+        ))}
+        {results?.notes.map((note) => (
           <>
             <dt>Note</dt>
             <dd>

@@ -3,7 +3,7 @@
 import type { Schema } from "../api/types";
 import { type Axis, Interval, axisOf, side } from "../charts/Interval";
 import { LiftChart } from "../charts/LiftChart";
-import { count, fraction, number, signed } from "../format";
+import { count, fraction, number, signed, words } from "../format";
 import { Badge } from "../parts/Badge";
 import { Card, Table } from "../parts/Layout";
 
@@ -13,7 +13,8 @@ export function ExperimentGoal({ goal, results }: { goal: Goal; results: Schema[
   const lifts = goal.groups.flatMap((it) => it.lift ?? []);
   const axis = axisOf(lifts, results.min_effect);
   const isRate = goal.value === "conversion";
-  const about = `${goal.value}, ${goal.better} is better${goal === results.goals[0] ? "; decides the verdict" : ""}`;
+  const cap = goal.cap ? ` capped at ${count(goal.cap)}` : "";
+  const about = `${goal.value}${cap}, ${goal.better} is better${goal === results.goals[0] ? "; decides the verdict" : ""}`;
   return (
     <div class="goal">
       <Card title={`Goal ${goal.name}`} aside={<small>{about}</small>}>
@@ -21,7 +22,7 @@ export function ExperimentGoal({ goal, results }: { goal: Goal; results: Schema[
           label={`Groups by ${goal.name}`}
           columns={["Group", "Units", "Converted", isRate ? "Rate" : "Mean", "Lift", "95% interval"]}
         >
-          {goal.groups.map(({ group, units, converted, mean, lift }, index) => (
+          {goal.groups.map(({ group, units, converted, mean, lift, difference }, index) => (
             <tr key={group}>
               <th scope="row">{group}</th>
               <td>{count(units)}</td>
@@ -29,6 +30,8 @@ export function ExperimentGoal({ goal, results }: { goal: Goal; results: Schema[
               <td>{mean == null ? "–" : (isRate ? fraction : number)(mean)}</td>
               {lift ? (
                 <Lift lift={lift} axis={axis} better={goal.better} />
+              ) : difference ? (
+                <Difference {...{ difference, isRate }} better={goal.better} />
               ) : (
                 <td class="muted" colSpan={2}>
                   {index === 0 ? "baseline" : "not enough data"}
@@ -40,6 +43,7 @@ export function ExperimentGoal({ goal, results }: { goal: Goal; results: Schema[
         {lifts.length > 0 && (
           <small>The shaded band is ±{fraction(axis.minEffect)}, the minimum effect of interest.</small>
         )}
+        {goal.events && <Events account={goal.events} />}
       </Card>
       <LiftChart goal={goal} winner={results.experiment.verdict?.winner} />
     </div>
@@ -60,5 +64,31 @@ function Lift({ lift, axis, better }: { lift: Schema["Lift"]; axis: Axis; better
         <Interval {...{ axis, lift, tone }} />
       </td>
     </>
+  );
+}
+
+/** Where the control is too rare for a lift. */
+function Difference({ difference, isRate, better }: { difference: Schema["Lift"]; isRate: boolean; better: string }) {
+  const [tone, word] = side(difference, better, 0);
+  const text = (value: number) => `${value > 0 ? "+" : ""}${number(isRate ? value * 100 : value)}`;
+  return (
+    <td class="lift" colSpan={2}>
+      <b>
+        {text(difference.estimate)} {isRate ? "points" : "per unit"}
+      </b>{" "}
+      <Badge tone={tone}>{word}</Badge>
+      <small>
+        {text(difference.low)} to {text(difference.high)}
+      </small>
+    </td>
+  );
+}
+
+function Events({ account }: { account: Schema["EventAccount"] }) {
+  const fates = Object.entries(account).filter(([fate, events]) => events > 0 || fate === "counted");
+  return (
+    <p>
+      <b>Events:</b> {fates.map(([fate, events]) => `${count(events)} ${words(fate)}`).join(", ")}
+    </p>
   );
 }

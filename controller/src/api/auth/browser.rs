@@ -7,6 +7,16 @@ use ombre_plan::outcomes::Report;
 use crate::api::errors::ApiError;
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+/// JSON, and the other formats of events. A page needs a preflight for each.
+const DATA: [&str; 7] = [
+    "application/json",
+    "application/x-ndjson",
+    "application/ndjson",
+    "application/jsonl",
+    "application/csv",
+    "text/csv",
+    "text/tab-separated-values",
+];
 
 /// Checks the headers of a request that may change something.
 pub(in crate::api) fn check(
@@ -36,18 +46,19 @@ pub(in crate::api) fn check(
     }
     // Pages may send forms and texts without asking, but neither JSON nor a report.
     let kind = headers.get(header::CONTENT_TYPE);
-    if !kind.is_some_and(|kind| is_json(kind) || kind == Report::MEDIA_TYPE) {
+    if !kind.is_some_and(|kind| is_data(kind) || kind == Report::MEDIA_TYPE) {
         let detail = "send the body as JSON, with `Content-Type: application/json`";
         return Err(ApiError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail));
     }
     Ok(())
 }
 
-/// Whether the type is JSON, whatever its parameters are.
-fn is_json(kind: &HeaderValue) -> bool {
+/// Whether the type is one of [`DATA`], whatever its parameters are.
+fn is_data(kind: &HeaderValue) -> bool {
     let kind = kind.to_str().unwrap_or_default();
     let kind = kind.split(';').next().unwrap_or_default();
-    kind.trim().eq_ignore_ascii_case("application/json")
+    DATA.iter()
+        .any(|known| kind.trim().eq_ignore_ascii_case(known))
 }
 
 #[cfg(test)]

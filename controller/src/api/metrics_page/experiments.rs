@@ -40,10 +40,31 @@ pub(super) fn write(all: &[Experiment], out: &mut SampleEncoder<'_>) -> fmt::Res
         "Units whose first exposure in the experiment was to this group",
         each(|it| it.units),
     )?;
+    write_events(all, out)?;
     let help = "1 while the group has significantly more failed or slow requests than another";
     out.gauges(
         "group_harmful",
         help,
         each(|it| Some(it.harm.is_some().into())),
     )
+}
+
+fn write_events(all: &[Experiment], out: &mut SampleEncoder<'_>) -> fmt::Result {
+    let goals = all
+        .iter()
+        .flat_map(|experiment| experiment.events.iter().map(move |goal| (experiment, goal)));
+    let samples = goals.flat_map(|(experiment, (goal, account))| {
+        account.fields().map(|(fate, count)| {
+            (
+                [
+                    ("service", &*experiment.service),
+                    ("experiment", &experiment.name),
+                    ("goal", goal),
+                    ("fate", fate),
+                ],
+                count,
+            )
+        })
+    });
+    out.gauges("goal_events", "Accepted events of each goal, by fate (counted, capped, before_exposure, unmatched, outside_window, excluded or dropped)", samples)
 }

@@ -1,26 +1,24 @@
 //! The evaluation context of OFREP, and its errors.
 
-use std::collections::BTreeMap;
-
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use utoipa::ToSchema;
 
 use crate::api::body;
 use crate::api::explain_request::{ExplainRequest, RequestError};
+use crate::event_file::row::unit_text;
 use crate::experiments::evaluation::Subject;
-use crate::experiments::events::unit_text;
 
 /// The body of an evaluation.
 #[derive(Deserialize, ToSchema)]
 pub(in crate::api) struct EvaluationRequest {
     /// `targetingKey` is the unit. `service` selects among services with the same feature. Audiences read `headers`, `url`,
-    /// `address` and `claims`. Other attributes are ignored.
+    /// `address` and `claims`. Other attributes are ignored, and so are these where they mean something else.
     #[serde(default)]
     #[schema(value_type = Option<Object>)]
     context: Value,
@@ -34,11 +32,11 @@ pub(in crate::api) struct EvaluationRequest {
 )]
 struct Attributes {
     targeting_key: Value,
-    service: Option<String>,
-    headers: BTreeMap<String, String>,
-    url: Option<String>,
-    address: Option<String>,
-    claims: Option<Map<String, Value>>,
+    service: Value,
+    headers: Value,
+    url: Value,
+    address: Value,
+    claims: Value,
 }
 
 /// A valid context.
@@ -70,7 +68,7 @@ pub(super) enum FlagErrorCode {
 
 impl Context {
     pub(super) fn read(body: Result<Bytes, BytesRejection>) -> Result<Self, FlagError> {
-        use FlagErrorCode::{InvalidContext, ParseError, TargetingKeyMissing};
+        use FlagErrorCode::{InvalidContext, ParseError};
         let request = body::json::<EvaluationRequest>(body, "an evaluation request");
         let request = request.map_err(|error| FlagError::new(ParseError, error.detail()))?;
         let attributes = serde_json::from_value::<Option<Attributes>>(request.context);
@@ -78,20 +76,17 @@ impl Context {
             FlagError::new(InvalidContext, format!("the context is not valid: {error}"))
         })?;
         let mut attributes = attributes.unwrap_or_default();
-        if attributes.targeting_key.is_null() || attributes.targeting_key == "" {
-            return Err(FlagError::new(
-                TargetingKeyMissing,
-                "set `targetingKey` to the id of the unit",
-            ));
-        }
-        let unit = unit_text(attributes.targeting_key.take());
-        let unit = unit.ok_or_else(|| {
+        let key = Some(attributes.targeting_key.take()).filter(|key| !key.is_null() && key != "");
+        let invalid = || {
             FlagError::new(
                 InvalidContext,
                 "`targetingKey` must be a text of 1 to 256 bytes",
             )
-        })?;
-        let service = attributes.service.take();
+        };
+        let unit = key
+            .map(|key| unit_text(key).ok_or_else(invalid))
+            .transpose()?;
+        let service = attributes.service.as_str().map(str::to_owned);
         let subject = attributes
             .subject(unit)
             .map_err(|error| FlagError::new(InvalidContext, error.to_string()))?;
@@ -100,13 +95,23 @@ impl Context {
 }
 
 impl Attributes {
-    fn subject(self, unit: String) -> Result<Subject, RequestError> {
-        let request = ExplainRequest {
-            headers: self.headers.into_iter().collect(),
-            address: self.address,
-            claims: self.claims,
-            ..ExplainRequest::new("GET", self.url.as_deref().unwrap_or("/"), &[])?
+    /// An application's own `url` or `address` may be anything, so each counts only if a request could have it.
+    fn subject(self, unit: Option<String>) -> Result<Subject, RequestError> {
+        let url = self.url.as_str().filter(|url| is_request(url, &[]));
+        let headers = self.headers.as_object().into_iter().flatten();
+        let headers =
+            headers.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())));
+        let mut request = ExplainRequest {
+            headers: headers
+                .filter(|header| is_request("/", std::slice::from_ref(header)))
+                .collect(),
+            address: self.address.as_str().map(str::to_owned),
+            claims: self.claims.as_object().cloned(),
+            ..ExplainRequest::new("GET", url.unwrap_or("/"), &[])?
         };
+        if request.client().is_err() {
+            request.address = None;
+        }
         let (headers, client) = (request.question()?.encoded(), request.client()?);
         Ok(Subject {
             unit,
@@ -141,4 +146,15 @@ impl IntoResponse for FlagError {
         };
         (status, Json(self)).into_response()
     }
+}
+
+fn is_request(url: &str, headers: &[(String, String)]) -> bool {
+    ExplainRequest::new("GET", url, &[]).is_ok_and(|plain| {
+        ExplainRequest {
+            headers: headers.to_vec(),
+            ..plain
+        }
+        .question()
+        .is_ok()
+    })
 }

@@ -50,6 +50,7 @@ const OPERATIONS: &[&str] = &[
     "POST /v1/services/{service}/commands",
     "POST /v1/services/{service}/commands/preview",
     "POST /v1/services/{service}/events",
+    "POST /v1/services/{service}/events/{action}",
     "POST /v1/services/{service}/experiments/{experiment}/commands",
     "POST /v1/services/{service}/orders",
     "POST /v1/services/{service}/sync-log",

@@ -1,5 +1,7 @@
 //! Events, samples and OFREP, without an Envoy.
 
+mod trust;
+
 use std::sync::Arc;
 
 use ombre_plan::experiments::{Observations, Sighted, Sighting};
@@ -41,15 +43,24 @@ fn fixture() -> Fixture {
 
 /// Reports that these users got these groups at this time.
 async fn expose(fixture: &Fixture, users: impl Iterator<Item = (u32, u8)>, at_ms: u64) {
+    sight(
+        fixture,
+        users.map(|(user, group)| (user, Sighted::Exposure(group))),
+        at_ms,
+    )
+    .await;
+}
+
+async fn sight(fixture: &Fixture, users: impl Iterator<Item = (u32, Sighted)>, at_ms: u64) {
     let policy = fixture.app.publisher.status().active.unwrap().compiled;
     let measured = policy.experiments[0].measured.as_ref().unwrap();
     let mut observed = Observations::new(Arc::clone(&measured.stratum), at_ms);
     observed
         .sightings
-        .extend(users.map(|(user, group)| Sighting {
+        .extend(users.map(|(user, what)| Sighting {
             unit: measured.key.hash(user.to_string().as_bytes()),
             at_ms,
-            what: Sighted::Exposure(group),
+            what,
         }));
     let intake = &fixture.app.experiments.intake;
     intake
@@ -82,19 +93,19 @@ async fn bad_row_is_named_and_loses_no_good_one() {
             row(4, r#""value":null"#),
             "`value` is missing, and the goal `revenue`",
         ),
-        (row(5, r#""value":"9.99""#), "expected f64"),
+        (row(5, r#""value":"nine""#), "is not a number"),
         (row(6, r#""value":1e999"#), "out of range"),
         (row(7, r#""value":1e16"#), "`value` must be between"),
-        (row(8, r#""value":1,"at":1798000000"#), "not seconds"),
+        (row(8, r#""value":1,"at":46357"#), "before 2001"),
         (
-            row(9, &format!(r#""value":1,"at":{}"#, now * 1000)),
+            row(9, &format!(r#""value":1,"at":{}"#, now + 600_000)),
             "in the future",
         ),
         (
             row(10, r#""value":1,"at":"2026-12-01 08:00""#),
             "with its offset",
         ),
-        (row(11, r#""amount":1"#), "unknown field `amount`"),
+        (row(11, r#""amount":1"#), "`value` is missing"),
         (
             r#"{"event":"order","unit":7,"value":1}"#.to_owned(),
             "missing field `id`",
@@ -150,7 +161,7 @@ async fn batch_past_a_limit_is_refused_whole() {
     for (path, body, expected) in [
         (EVENTS, many, 413),
         (EVENTS, " ".repeat(2 << 20), 413),
-        (EVENTS, "[]".to_owned(), 400),
+        (EVENTS, "{}".to_owned(), 400),
         (
             "/v1/services/shpo/events",
             r#"{"events":[]}"#.to_owned(),
@@ -362,12 +373,6 @@ async fn evaluation_fails_with_the_codes_of_ofrep() {
         (
             "big",
             context(json!({ "targetingKey": "x".repeat(257) })),
-            400,
-            "INVALID_CONTEXT",
-        ),
-        (
-            "big",
-            context(json!({ "targetingKey": "a", "address": "here" })),
             400,
             "INVALID_CONTEXT",
         ),

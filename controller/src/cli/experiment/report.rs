@@ -1,9 +1,14 @@
 //! Experiments as tables for a terminal.
 
-use ombre_api::experiments::{Experiment, ExperimentGroup, ExperimentResults, GoalResults};
+use ombre_api::experiments::{
+    EventAccount, Experiment, ExperimentGroup, ExperimentResults, GoalResults,
+};
+use ombre_release::duration::Moment;
 
 use crate::cli::output::URGENT;
 use crate::cli::table::{headed, optional, table};
+use crate::experiments::verdict::{absolute, relative};
+use crate::timestamp::short;
 
 pub(super) fn list(all: &[Experiment]) -> String {
     if all.is_empty() {
@@ -23,6 +28,14 @@ pub(super) fn results(results: &ExperimentResults) -> String {
     if let Some(verdict) = &experiment.verdict {
         head.push(["verdict".to_owned(), verdict.text.clone()]);
     }
+    let time = |millis| short(Moment::from_unix_millis(millis));
+    head.extend(results.since.map(|since| ["since".to_owned(), time(since)]));
+    head.extend(results.changes.iter().map(|change| {
+        [
+            "change".to_owned(),
+            format!("{}: {}", time(change.at), change.text),
+        ]
+    }));
     for note in &results.notes {
         head.push(["note".to_owned(), note.clone()]);
     }
@@ -45,11 +58,14 @@ fn goal(goal: &GoalResults) -> String {
         "LIFT",
         "95% INTERVAL",
     ];
-    let percent = |share: f64| format!("{:+.1}%", share * 100.0);
     let rows = goal.groups.iter().map(|group| {
-        let interval = group
+        let effect = group
             .lift
-            .map(|it| [it.low, it.high].map(percent).join(" to "));
+            .map(relative)
+            .or_else(|| Some(absolute(goal, group.difference?)));
+        let (estimate, interval) = effect
+            .map(|[estimate, low, high]| (estimate, format!("{low} to {high}")))
+            .unzip();
         [
             format!("  {}", group.group),
             group.units.to_string(),
@@ -58,11 +74,24 @@ fn goal(goal: &GoalResults) -> String {
                 true => format!("{:.2}%", mean * 100.0),
                 false => format!("{mean:.3}"),
             })),
-            optional(group.lift.map(|it| percent(it.estimate))),
+            optional(estimate),
             optional(interval),
         ]
     });
-    headed(head, rows)
+    let fates = goal
+        .events
+        .iter()
+        .flat_map(EventAccount::fields)
+        .filter(|(_, count)| *count > 0);
+    let fates: Vec<_> = fates
+        .map(|(fate, count)| format!("{count} {}", fate.replace('_', " ")))
+        .collect();
+    let table = headed(head, rows);
+    if fates.is_empty() {
+        table
+    } else {
+        format!("{table}\n  events: {}", fates.join(", "))
+    }
 }
 
 fn health(groups: &[ExperimentGroup]) -> String {

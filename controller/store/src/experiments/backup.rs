@@ -4,9 +4,9 @@ use std::path::Path;
 
 use rusqlite::Connection;
 
-use super::facts::{self, Merge};
-use super::runs::StoredStratum;
-use super::{ExperimentStore, schema};
+use super::changes::leave_gap;
+use super::runs::{self, StoredStratum};
+use super::{ExperimentStore, counters, facts, schema};
 use crate::StoreError;
 use crate::sql::{Db, SqlResult, Transaction};
 use crate::sqlite::connection;
@@ -42,7 +42,13 @@ impl ExperimentStore {
     pub fn restore(&self, backup: &Path) -> Result<(), StoreError> {
         let file = connection::open_read_only(backup, FIX)?;
         self.database.write(|change| {
-            for table in ["facts", "strata", "runs"] {
+            let runs = "SELECT run FROM experiment_runs";
+            for db in [**change, Db::Sqlite(&file)] {
+                for run in db.query(runs, &[], |row| row.get(0))? {
+                    leave_gap(change, run)?;
+                }
+            }
+            for table in schema::CONTENTS {
                 let verb = match **change {
                     Db::Sqlite(_) => "DELETE FROM",
                     Db::Postgres(_) => "TRUNCATE",
@@ -77,11 +83,27 @@ fn copy(from: &Db<'_>, to: &Transaction<'_>) -> SqlResult<()> {
         for stratum in StoredStratum::read(from, run, None)? {
             stratum.store(to, run)?;
         }
+        if schema::version(from)? > 1 {
+            copy_accounts(from, to, run)?;
+        }
         let mut rows = facts::page(from, facts::start(run))?;
         while let Some(&(last, ..)) = rows.last() {
-            facts::insert(to, Merge::Keep, &rows)?;
+            facts::put(to, &rows)?;
             rows = facts::page(from, last)?;
         }
     }
     Ok(())
+}
+
+fn copy_accounts(from: &Db<'_>, to: &Transaction<'_>, run: i64) -> SqlResult<()> {
+    for (since, definition) in runs::definitions(from, run)? {
+        runs::define(to, run, since, &definition)?;
+    }
+    let sql = "SELECT kind, source, total FROM experiment_counters WHERE run = ?1";
+    let counts = from.query(sql, &[&run], |row| {
+        Ok(([run, row.get(0)?, row.get(1)?], row.get(2)?))
+    })?;
+    counts
+        .into_iter()
+        .try_for_each(|(key, count)| counters::add(to, key, count))
 }

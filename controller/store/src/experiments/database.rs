@@ -9,7 +9,7 @@ use rustix::fs::statvfs;
 use super::{ExperimentStore, schema};
 use crate::postgres::readers::Readers;
 use crate::postgres::session::Session;
-use crate::postgres::{BEGIN_READING, failure, transaction};
+use crate::postgres::{failure, transaction};
 use crate::sql::{Db, SqlError, SqlResult, Transaction};
 use crate::sqlite::connection;
 use crate::{PostgresServer, StoreError, directory};
@@ -55,12 +55,38 @@ impl ExperimentStore {
         let sized = writer.pragma_update(None, "cache_size", -CACHE);
         sized.map_err(|error| StoreError::of_database(&path, error))?;
         schema::upgrade_file(&writer, &path).map_err(explained)?;
+        Ok(Self::of_file(path, writer))
+    }
+
+    /// Opens the store for [`ExperimentStore::add_to_backup`] without upgrading it, because the controller of an earlier
+    /// release may still use it. `None` if there is none.
+    pub fn open_for_backup(
+        server: Option<&PostgresServer>,
+        dir: &Path,
+    ) -> Result<Option<Self>, StoreError> {
+        let path = dir.join(FILE);
+        let store = match server {
+            Some(server) => Self::of_server(server, None)?,
+            None if path.exists() => {
+                Self::of_file(path.clone(), connection::open(&path).map_err(explained)?)
+            }
+            None => return Ok(None),
+        };
+        let found = store.database.read(schema::version)?;
+        schema::upgrade(
+            found,
+            server.map_or(&path, |server| Path::new(server.address())),
+        )?;
+        Ok((found > 0).then_some(store))
+    }
+
+    fn of_file(path: PathBuf, writer: Connection) -> Self {
         let database = Database::Sqlite(Box::new(File {
             path,
             writer: Mutex::new(writer),
             readers: Mutex::default(),
         }));
-        Ok(Self { database })
+        Self { database }
     }
 
     /// Whether a state directory has such a file.
@@ -74,9 +100,13 @@ impl ExperimentStore {
         if missing.is_some() {
             return Err(StoreError::NotMigrated(server.address().to_owned()));
         }
+        Self::of_server(server, Some(session))
+    }
+
+    fn of_server(server: &PostgresServer, writer: Option<Session>) -> Result<Self, StoreError> {
         let database = Database::Postgres(Box::new(Server {
             server: server.clone(),
-            writer: Mutex::new(Some(session)),
+            writer: Mutex::new(writer),
             readers: Readers::new(server.clone()).map_err(|error| failure(server, error))?,
         }));
         Ok(Self { database })
@@ -156,15 +186,12 @@ impl Database {
         &self,
         work: impl FnOnce(&Db<'_>) -> SqlResult<T>,
     ) -> Result<T, StoreError> {
-        match self {
-            Self::Sqlite(_) => self.read(|db| match db {
-                Db::Sqlite(reader) => reader.unchecked_transaction().map(|_open| work(db))?,
-                Db::Postgres(_) => work(db),
-            }),
-            Self::Postgres(database) => Session::open(&database.server)
-                .and_then(|session| transaction(&session, BEGIN_READING, |db| work(db)))
-                .map_err(|error| self.failed(error)),
-        }
+        self.read(|db| match db {
+            Db::Sqlite(reader) => reader.unchecked_transaction().map(|_open| work(db))?,
+            Db::Postgres(session) => session
+                .run("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+                .and_then(|()| work(db)),
+        })
     }
 
     fn failed(&self, error: SqlError) -> StoreError {

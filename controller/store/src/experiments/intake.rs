@@ -7,11 +7,13 @@ use ombre_plan::experiments::{ObservationReport, Observations};
 use ombre_plan::outcomes::ReportHead;
 use ombre_release::duration::Moment;
 
-use super::facts::{self, Merge, Sightings, last_unit};
+use super::changes::Changes;
+use super::counters::{self, Counter};
+use super::facts::{self, Key, Merge, Row, VISITOR, last_unit};
 use super::runs::{self, StoredStratum};
 use super::{Event, ExperimentStore};
 use crate::StoreError;
-use crate::sql::{SqlResult, Transaction};
+use crate::sql::{Db, SqlResult, Transaction};
 use crate::tables::columns::signed;
 
 /// Something to store.
@@ -23,6 +25,21 @@ pub enum Delivery {
     Observed(Vec<Observations>),
     /// From an application.
     Events(Vec<Event>),
+    /// Events that replace the stored ones with their ids.
+    Corrections(Vec<Event>),
+    /// Events of which only run and id matter.
+    Deletions(Vec<Event>),
+    /// By run, the number of rows that were not valid.
+    Rejections(BTreeMap<u64, u64>),
+}
+
+/// What the store knows of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EventStatus {
+    /// Its id is stored, or an earlier event of the batch has it.
+    pub is_known: bool,
+    /// Its unit is in the sample, and was neither exposed nor linked.
+    pub is_unmatched: bool,
 }
 
 /// The changes of one transaction.
@@ -34,14 +51,18 @@ struct Intake<'c> {
     /// The received and the lost sightings of each run.
     totals: BTreeMap<u64, [u64; 2]>,
     strata: BTreeMap<[i64; 2], StoredStratum>,
-    sightings: Sightings,
+    sightings: BTreeMap<Key, (Merge, Row)>,
+    changes: Changes,
 }
 
 impl Delivery {
     /// Roughly the number of rows that it takes.
     pub fn size(&self) -> usize {
         match self {
-            Self::Events(events) => events.len(),
+            Self::Events(events) | Self::Corrections(events) | Self::Deletions(events) => {
+                events.len()
+            }
+            Self::Rejections(counts) => counts.len(),
             Self::Report(ObservationReport { observed, .. }) | Self::Observed(observed) => {
                 observed.iter().map(Observations::size).sum()
             }
@@ -64,7 +85,8 @@ impl ExperimentStore {
                 samples: BTreeMap::new(),
                 totals: BTreeMap::new(),
                 strata: BTreeMap::new(),
-                sightings: Sightings::default(),
+                sightings: BTreeMap::new(),
+                changes: Changes::default(),
             };
             let known = deliveries.iter().map(|delivery| intake.add(delivery));
             let known = known.collect::<SqlResult<_>>()?;
@@ -74,7 +96,42 @@ impl ExperimentStore {
             for ([run, _], stratum) in &intake.strata {
                 stratum.store(change, *run)?;
             }
-            intake.sightings.store(change).map(|()| known)
+            intake.store_sightings()?;
+            intake.changes.store(change).map(|()| known)
+        })
+    }
+
+    /// Looks events up without storing them.
+    pub fn look_up(&self, events: &[Event]) -> Result<Vec<EventStatus>, StoreError> {
+        let mut samples = BTreeMap::new();
+        for run in events
+            .iter()
+            .map(|event| event.run)
+            .collect::<BTreeSet<_>>()
+        {
+            samples.insert(run, self.run(run)?.last_sampled());
+        }
+        self.database.read(|db| {
+            let mut known: BTreeSet<_> = stored(db, events)?.iter().map(event_id).collect();
+            let unit = |event: &Event| [signed(event.run), signed(event.unit)];
+            let units: Vec<_> = events.iter().map(unit).collect();
+            let seen = facts::select(
+                db,
+                &units,
+                "run = column1 AND unit = column2 AND source <= 0 LIMIT 1",
+            )?;
+            let seen: BTreeSet<_> = seen
+                .into_iter()
+                .map(|([run, unit, ..], ..)| [run, unit])
+                .collect();
+            Ok(events
+                .iter()
+                .map(|event| EventStatus {
+                    is_known: !known.insert(event_id(&event.row())),
+                    is_unmatched: Some(&event.unit) <= samples.get(&event.run)
+                        && !seen.contains(&unit(event)),
+                })
+                .collect())
         })
     }
 }
@@ -83,6 +140,16 @@ impl Intake<'_> {
     fn add(&mut self, delivery: &Delivery) -> SqlResult<Vec<usize>> {
         let observed = match delivery {
             Delivery::Events(events) => return self.add_events(events),
+            Delivery::Corrections(events) => {
+                let known = self.delete_events(events)?;
+                // Of several corrections of one event, the last counts.
+                let last_first: Vec<_> = events.iter().rev().copied().collect();
+                return self.add_events(&last_first).map(|_| known);
+            }
+            Delivery::Deletions(events) => return self.delete_events(events),
+            Delivery::Rejections(counts) => {
+                return self.add_rejections(counts).map(|()| Vec::new());
+            }
             Delivery::Report(report) if !self.is_new(&report.head)? => return Ok(Vec::new()),
             Delivery::Report(report) => &report.observed,
             Delivery::Observed(observed) => observed,
@@ -110,14 +177,24 @@ impl Intake<'_> {
         let [received, lost] = self.totals.entry(run).or_default();
         *received += observed.sightings.len() as u64;
         *lost += u64::from(observed.lost);
-        let last = self.last_unit(run)?;
-        for sighting in observed
+        self.last_unit(run)?;
+        let mut logins = 0;
+        for (merge, row @ (key @ [_, _, source, _], ..)) in observed
             .sightings
             .iter()
-            .filter(|it| signed(it.unit) <= last)
+            .flat_map(|sighting| facts::rows(run, id, *sighting))
         {
-            self.sightings.add(run, id, *sighting);
+            logins += i64::from(source == VISITOR);
+            self.sightings
+                .entry(key)
+                .and_modify(|(_, known)| *known = merge.of(*known, row))
+                .or_insert((merge, row));
         }
+        counters::add(
+            self.change,
+            [signed(run), Counter::Logins as i64, 0],
+            logins,
+        )?;
         // Counts from a clock that is ahead would stay recent for too long.
         let at_ms = observed.since_ms.min(self.now.unix_millis());
         let stratum = match self.strata.entry([signed(run), id]) {
@@ -134,17 +211,87 @@ impl Intake<'_> {
         Ok(())
     }
 
+    /// A user id outside the sample is kept if one of its visitor ids is inside.
+    fn store_sightings(&mut self) -> SqlResult<()> {
+        let is_sampled = |run: i64, unit| Some(&unit) <= self.samples.get(&run.cast_unsigned());
+        let mut outside: Vec<_> = self
+            .sightings
+            .keys()
+            .filter(|[run, unit, ..]| !is_sampled(*run, *unit))
+            .map(|[run, unit, ..]| [*run, *unit, VISITOR])
+            .collect();
+        outside.dedup();
+        let links = facts::get(self.change, &outside)?
+            .into_iter()
+            .map(|(key, ..)| key)
+            .chain(self.sightings.keys().copied());
+        let linked: BTreeSet<_> = links
+            .filter(|[run, _, source, id]| *source == VISITOR && is_sampled(*run, *id))
+            .map(|[run, unit, ..]| [run, unit])
+            .collect();
+        self.sightings.retain(|[run, unit, ..], _| {
+            is_sampled(*run, *unit) || linked.contains(&[*run, *unit])
+        });
+        let keys: Vec<_> = self.sightings.keys().copied().collect();
+        let stored: BTreeMap<_, _> = facts::get(self.change, &keys)?
+            .into_iter()
+            .map(|row| (row.0, row))
+            .collect();
+        let merged = self.sightings.iter().map(|(key, (merge, row))| {
+            let before = stored.get(key).copied();
+            (before.map_or(*row, |before| merge.of(before, *row)), before)
+        });
+        self.changes.put(self.change, merged)
+    }
+
     fn add_events(&mut self, events: &[Event]) -> SqlResult<Vec<usize>> {
-        let mut sampled = Vec::new();
-        for (at, event) in events.iter().enumerate() {
-            if signed(event.unit) <= self.last_unit(event.run)? {
-                sampled.push((at, event.row()));
-            }
+        let mut kept = BTreeMap::new();
+        for run in events
+            .iter()
+            .map(|event| event.run)
+            .collect::<BTreeSet<_>>()
+        {
+            // An order can arrive before the report that links its user to a visitor in the sample.
+            let last = self.last_unit(run)?;
+            let awaits_links = last < i64::MAX
+                && !counters::read(self.change, signed(run), Counter::Logins)?.is_empty();
+            kept.insert(run, if awaits_links { i64::MAX } else { last });
         }
-        let rows = Vec::from_iter(sampled.iter().map(|(_, row)| *row));
-        let mut added = BTreeSet::from_iter(facts::insert(self.change, Merge::Keep, &rows)?);
-        sampled.retain(|(_, ([run, _, _, id], ..))| !added.remove(&[*run, *id]));
-        Ok(sampled.into_iter().map(|(at, _)| at).collect())
+        let mut ids: BTreeSet<_> = stored(self.change, events)?.iter().map(event_id).collect();
+        let sampled = events
+            .iter()
+            .enumerate()
+            .filter(|(_, event)| Some(&signed(event.unit)) <= kept.get(&event.run));
+        let (new, known): (Vec<_>, Vec<_>) =
+            sampled.partition(|(_, event)| ids.insert(event_id(&event.row())));
+        self.changes.put(
+            self.change,
+            new.iter().map(|(_, event)| (event.row(), None)),
+        )?;
+        Ok(known.into_iter().map(|(at, _)| at).collect())
+    }
+
+    fn delete_events(&mut self, events: &[Event]) -> SqlResult<Vec<usize>> {
+        let rows = stored(self.change, events)?;
+        self.changes.delete(self.change, &rows)?;
+        let mut ids: BTreeSet<_> = rows.iter().map(event_id).collect();
+        let known = events
+            .iter()
+            .enumerate()
+            .filter(|(_, event)| ids.remove(&event_id(&event.row())));
+        Ok(known.map(|(at, _)| at).collect())
+    }
+
+    fn add_rejections(&mut self, counts: &BTreeMap<u64, u64>) -> SqlResult<()> {
+        for (run, count) in counts {
+            self.totals.entry(*run).or_default();
+            counters::add(
+                self.change,
+                [signed(*run), Counter::Rejected as i64, 0],
+                signed(*count),
+            )?;
+        }
+        Ok(())
     }
 
     fn last_unit(&mut self, run: u64) -> SqlResult<i64> {
@@ -158,4 +305,15 @@ impl Intake<'_> {
             )?)),
         })
     }
+}
+
+/// The stored rows with the ids of these events.
+fn stored(db: &Db<'_>, events: &[Event]) -> SqlResult<Vec<Row>> {
+    let mut ids: Vec<_> = events.iter().map(|event| event_id(&event.row())).collect();
+    ids.sort_unstable();
+    facts::get_events(db, &ids)
+}
+
+const fn event_id(([run, _, _, id], ..): &Row) -> [i64; 2] {
+    [*run, *id]
 }

@@ -4,9 +4,11 @@ use ombre_plan::experiments::Stratum;
 use ombre_release::duration::Moment;
 use xxhash_rust::xxh64::Xxh64;
 
-use super::facts::last_unit;
+use super::facts::{VISITOR, last_unit};
+use super::schema::CONTENTS;
 use super::{ExperimentStore, GroupHealth};
 use crate::StoreError;
+use crate::clock::wall;
 use crate::sql::{Db, SqlResult, Transaction};
 use crate::tables::columns::{signed, to_json, unsigned};
 
@@ -102,6 +104,33 @@ pub(super) fn touch(
     Ok(halvings.unwrap_or(0) as u32)
 }
 
+pub(super) fn definitions(db: &Db<'_>, run: i64) -> SqlResult<Vec<(Moment, String)>> {
+    let sql = "SELECT since, definition FROM experiment_definitions WHERE run = ?1 ORDER BY since";
+    db.query(sql, &[&run], |row| {
+        Ok((Moment::from_unix_millis(unsigned(row.get(0)?)), row.get(1)?))
+    })
+}
+
+pub(super) fn define(
+    change: &Transaction<'_>,
+    run: i64,
+    since: Moment,
+    definition: &str,
+) -> SqlResult<()> {
+    let sql = "INSERT INTO experiment_definitions VALUES (?1, ?2, ?3)
+        ON CONFLICT (run, since) DO UPDATE SET definition = excluded.definition";
+    change
+        .execute(sql, &[&run, &signed(since.unix_millis()), &definition])
+        .map(drop)
+}
+
+impl Run {
+    /// The largest hash in its sample.
+    pub fn last_sampled(&self) -> u64 {
+        unsigned(last_unit(self.halvings))
+    }
+}
+
 impl ExperimentStore {
     /// A run; an empty one if nothing of it is stored.
     pub fn run(&self, run: u64) -> Result<Run, StoreError> {
@@ -129,7 +158,25 @@ impl ExperimentStore {
         let run = signed(run);
         self.database
             .write(|change| change.execute(sql, &[&run, &i64::from(halvings)]))?;
-        self.delete_after(run, last_unit(halvings), "TRUE")
+        let last = last_unit(halvings);
+        // PostgreSQL plans `NOT EXISTS` as a join, which is quadratic with the statistics of a young run.
+        let is_unlinked = format!("0 = (SELECT count(*) FROM experiment_facts AS link
+                WHERE link.run = ?1 AND link.unit = experiment_facts.unit AND link.source = {VISITOR} AND link.id <= {last})");
+        self.delete_after(run, last, &is_unlinked)
+    }
+
+    /// What the policy has said about a run, and since when. Oldest first.
+    pub fn definitions(&self, run: u64) -> Result<Vec<(Moment, String)>, StoreError> {
+        self.database.read(|db| definitions(db, signed(run)))
+    }
+
+    /// Adds a definition of a run, or replaces the one of that time.
+    pub fn define(&self, run: u64, since: Moment, definition: &str) -> Result<(), StoreError> {
+        self.database.write(|change| {
+            let sql = "INSERT INTO experiment_runs VALUES (?1, 0, 0, 0, ?2) ON CONFLICT DO NOTHING";
+            change.execute(sql, &[&signed(run), &signed(wall().unix_millis())])?;
+            define(change, signed(run), since, definition)
+        })
     }
 
     /// Notes that the policy has these runs, and deletes those that no policy has had since `expired`.
@@ -155,8 +202,13 @@ impl ExperimentStore {
         for run in old {
             self.delete_after(run, -1, "TRUE")?;
             self.database.write(|change| {
-                change.execute("DELETE FROM experiment_strata WHERE run = ?1", &[&run])?;
-                change.execute("DELETE FROM experiment_runs WHERE run = ?1", &[&run])
+                for table in CONTENTS.iter().chain(&["changes"]) {
+                    change.execute(
+                        &format!("DELETE FROM experiment_{table} WHERE run = ?1"),
+                        &[&run],
+                    )?;
+                }
+                Ok(())
             })?;
         }
         Ok(())

@@ -43,7 +43,33 @@ const STEPS: &[&str] = &["
         PRIMARY KEY (run, unit, source, id)
     ) /* clustered */;
     CREATE UNIQUE INDEX experiment_events ON experiment_facts (run, id) WHERE id < 0;
+", "
+    -- See changes.rs.
+    CREATE TABLE experiment_changes (
+        run BIGINT NOT NULL,
+        position BIGINT NOT NULL,
+        previous BYTEA NOT NULL,
+        PRIMARY KEY (run, position)
+    );
+    -- See counters.rs.
+    CREATE TABLE experiment_counters (
+        run BIGINT NOT NULL,
+        kind BIGINT NOT NULL,
+        source BIGINT NOT NULL,
+        total BIGINT NOT NULL,
+        PRIMARY KEY (run, kind, source)
+    );
+    -- What the policy said about a run from a time on.
+    CREATE TABLE experiment_definitions (
+        run BIGINT NOT NULL,
+        since BIGINT NOT NULL,
+        definition TEXT NOT NULL,
+        PRIMARY KEY (run, since)
+    );
 "];
+
+/// The tables that a backup holds, without the prefix.
+pub(super) const CONTENTS: [&str; 5] = ["facts", "strata", "counters", "definitions", "runs"];
 
 const KNOWN: i64 = STEPS.len() as i64;
 

@@ -1,10 +1,12 @@
 use std::sync::Arc;
 
+use ombre_analysis::{Id, Person, Sign};
 use ombre_plan::experiments::{
     GroupCounts, ObservationReport, Observations, Sighted, Sighting, Stratum,
 };
 use ombre_plan::outcomes::ReportHead;
 use ombre_release::duration::Moment;
+use proptest::prelude::*;
 
 use super::*;
 use crate::Store;
@@ -166,6 +168,7 @@ fn file_keeps_facts() {
     let reopened = ExperimentStore::open(first.path()).unwrap();
     backup_comes_back(&reopened, &ExperimentStore::open(second.path()).unwrap());
     sample_and_retention_bound_it(&reopened);
+    people_are_corrected_and_pruned(&reopened);
 }
 
 #[test]
@@ -198,4 +201,147 @@ fn postgres_keeps_facts() {
     backup_comes_back(&second, &file);
     backup_comes_back(&file, &first);
     sample_and_retention_bound_it(&second);
+    people_are_corrected_and_pruned(&first);
+}
+
+fn ids(person: &Person<'_>) -> Vec<Id> {
+    person.ids().cloned().collect()
+}
+
+fn people(store: &ExperimentStore) -> (Vec<Vec<Id>>, Cursor) {
+    let mut all = Vec::new();
+    let cursor = store.people(RUN, |person| all.push(ids(person))).unwrap();
+    (all, cursor)
+}
+
+/// Stores deliveries. Returns whether the changes could be followed, which must give what a full pass gives.
+fn follow(store: &ExperimentStore, deliveries: &[Delivery]) -> bool {
+    let (mut known, cursor) = people(store);
+    for some in deliveries.chunks(2) {
+        store.write(some, NOW).unwrap();
+    }
+    let followed = store.changed_people(RUN, cursor, |sign, person| match sign {
+        Sign::Add => known.push(ids(person)),
+        Sign::Remove => drop(
+            known.remove(
+                known
+                    .iter()
+                    .position(|other| *other == ids(person))
+                    .unwrap(),
+            ),
+        ),
+    });
+    known.sort_by_key(|ids| ids[0].hash);
+    followed
+        .unwrap()
+        .inspect(|cursor| assert_eq!((known, *cursor), people(store)))
+        .is_some()
+}
+
+fn people_are_corrected_and_pruned(store: &ExperimentStore) {
+    const USER: u64 = 1 << 62;
+    let sizes = || {
+        people(store)
+            .0
+            .iter()
+            .map(|ids| ids.iter().map(|id| id.facts.len()).collect())
+            .collect::<Vec<Vec<_>>>()
+    };
+    let orders = (0..30).map(|id| event(USER, id, 1.0)).chain([
+        event(2, 40, 1.0),
+        event(3, 41, 1.0),
+        event(4, 42, 1.0),
+    ]);
+    let visit = report(
+        10,
+        [
+            (1, 20, Sighted::Exposure(0)),
+            (1, 21, Sighted::SignedIn(USER)),
+        ],
+    );
+    assert!(follow(store, &[visit, Delivery::Events(orders.collect())]));
+    let statuses = store
+        .look_up(&[event(USER, 99, 1.0), event(2, 40, 1.0)])
+        .unwrap();
+    assert_eq!(
+        statuses,
+        [false, true].map(|both| EventStatus {
+            is_known: both,
+            is_unmatched: both
+        })
+    );
+
+    assert!(!follow(
+        store,
+        &[
+            Delivery::Corrections(vec![event(1, 40, 2.0)]),
+            Delivery::Deletions(vec![event(0, 41, 0.0)])
+        ]
+    ));
+    assert_eq!(sizes(), [vec![1], vec![31, 3]]);
+
+    store.delete_strays(RUN, NOW).unwrap();
+    store.trim(RUN, 10).unwrap();
+    // The user id is outside the sample, and its visitor id inside.
+    store.narrow(RUN, 4).unwrap();
+    assert!(follow(
+        store,
+        &[report(
+            11,
+            [
+                (USER, 40, Sighted::Conversion(6)),
+                (USER + 1, 40, Sighted::Conversion(6))
+            ]
+        )]
+    ));
+    assert_eq!(sizes(), [[12, 3]]);
+    assert_eq!(
+        [Counter::Unmatched, Counter::Dropped]
+            .map(|counter| store.counts(RUN, counter).unwrap()[&9]),
+        [1, 20]
+    );
+}
+
+#[test]
+fn first_schema_is_backed_up_as_it_is_and_restored() {
+    let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    repetitions_count_once(&ExperimentStore::open(old.path()).unwrap());
+    let file = old.path().join("experiments.db");
+    let db = rusqlite::Connection::open(&file).unwrap();
+    db.execute_batch("DROP TABLE experiment_changes; DROP TABLE experiment_counters; DROP TABLE experiment_definitions; UPDATE experiment_schema SET version = 1").unwrap();
+
+    let (from, to) = (
+        ExperimentStore::open_for_backup(None, old.path())
+            .unwrap()
+            .unwrap(),
+        ExperimentStore::open(new.path()).unwrap(),
+    );
+    let (_, cursor) = people(&to);
+    to.restore(&file).unwrap();
+    assert_eq!(units(&to), units(&from));
+    assert_eq!(to.changed_people(RUN, cursor, |_, _| ()).unwrap(), None);
+    backup_comes_back(&from, &to);
+    assert_eq!(from.database.read(schema::version).unwrap(), 1);
+}
+
+proptest! {
+    #[test]
+    fn following_changes_equals_a_full_pass(steps in prop::collection::vec((0..6_u64, 0..6_u64, 0..8_u8), 1..40)) {
+        let dir = tempfile::tempdir().unwrap();
+        let store = ExperimentStore::open(dir.path()).unwrap();
+        let deliveries: Vec<_> = (1..).zip(steps).map(|(sequence, (unit, other, kind))| {
+            let what = match kind {
+                0 | 1 if unit != other => Sighted::SignedIn(other),
+                2 => Sighted::Exposure(other as u8 % 2),
+                3 | 4 => Sighted::Hit(5),
+                5 => Sighted::Minted,
+                6 => Sighted::Returned,
+                _ => return Delivery::Events(vec![event(unit, other, 2.0)]),
+            };
+            report(sequence, [(unit, other, what)])
+        }).collect();
+        for some in deliveries.chunks(7) {
+            prop_assert!(follow(&store, some));
+        }
+    }
 }

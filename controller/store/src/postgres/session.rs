@@ -63,7 +63,7 @@ impl Session {
     }
 
     /// Runs statements without parameters.
-    pub(super) fn run(&self, sql: &str) -> SqlResult<()> {
+    pub(crate) fn run(&self, sql: &str) -> SqlResult<()> {
         self.wait(ANSWER, self.client.batch_execute(sql))
     }
 

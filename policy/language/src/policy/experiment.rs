@@ -5,14 +5,28 @@ use std::collections::BTreeMap;
 use ombre_plan::share::Share;
 use ombre_plan::vocabulary::UnitSource;
 
-use super::features;
 use super::goal::Evaluation;
 use super::names::{Unique, check_name, checked_name, lenient_header_name};
+use super::protocol::Protocol;
 use super::version::find_version;
-use crate::raw::{Feature, RawExperiment, RawGroup, RawService};
+use super::{features, login, mint};
+use crate::raw::{Feature, Hint, OnLogin, RawExperiment, RawGroup, RawService};
 use crate::report::{Field, Place};
 
 const MAX_SALT: usize = 256;
+/// Parts of the names of headers that have a new value in every request.
+const PER_REQUEST: &[&str] = &[
+    "request-id",
+    "requestid",
+    "correlation",
+    "trace",
+    "span-id",
+    "spanid",
+    "cf-ray",
+    "idempotency",
+    "nonce",
+    "timestamp",
+];
 /// The most features that all layers of a service may send together. Many upstreams accept only 8 KB of headers.
 const MAX_SERVICE_BYTES: usize = 4096;
 
@@ -23,6 +37,8 @@ pub(crate) struct Layer {
     /// What is bucketed. If it is empty, the service's unit is.
     pub(crate) unit: Vec<UnitSource>,
     pub(crate) experiments: Vec<Experiment>,
+    /// The sources of the user id and of the visitor id.
+    pub(crate) login: Option<(UnitSource, Vec<UnitSource>)>,
 }
 
 /// A validated experiment. Its first group is the default group.
@@ -33,6 +49,8 @@ pub(crate) struct Experiment {
     pub(crate) share: Share,
     pub(crate) groups: Vec<Group>,
     pub(crate) evaluation: Evaluation,
+    pub(crate) protocol: Protocol,
+
     /// Where its groups are written.
     pub(crate) place: Place,
 }
@@ -66,7 +84,11 @@ impl Experiment {
 }
 
 /// Validates a service's experiments and groups them by layer.
-pub(crate) fn layers(service: &RawService, written: &[(Field<'_>, RawExperiment)]) -> Vec<Layer> {
+pub(crate) fn layers(
+    service: &RawService,
+    service_unit: &[UnitSource],
+    written: &[(Field<'_>, RawExperiment)],
+) -> Vec<Layer> {
     let mut names = Unique::default();
     let mut salts = Unique::default();
     let mut layers: Vec<Layer> = Vec::new();
@@ -87,18 +109,13 @@ pub(crate) fn layers(service: &RawService, written: &[(Field<'_>, RawExperiment)
         };
         salts.check(&at.key("salt"), &experiment.salt);
         let unit_at = at.key("unit");
-        let unit = units(&unit_at, raw.unit.as_deref().unwrap_or_default());
-        let salt = format!("{}/{layer_name}", service.name);
-        let Some(layer) = layers.iter_mut().find(|layer| layer.salt == salt) else {
+        let own = empty_layer(at, raw, service, service_unit);
+        let Some(layer) = layers.iter_mut().find(|layer| layer.salt == own.salt) else {
             let experiments = vec![experiment];
-            layers.push(Layer {
-                salt,
-                unit,
-                experiments,
-            });
+            layers.push(Layer { experiments, ..own });
             continue;
         };
-        if layer.unit != unit {
+        if layer.unit != own.unit {
             unit_at.error(format!("differs from the unit of the other experiments in layer `{layer_name}`: give them the same unit"));
         }
         layer.experiments.push(experiment);
@@ -111,6 +128,41 @@ pub(crate) fn layers(service: &RawService, written: &[(Field<'_>, RawExperiment)
         }
     }
     layers
+}
+
+/// The layer as one of its experiments describes it.
+fn empty_layer(
+    at: &Field<'_>,
+    raw: &RawExperiment,
+    service: &RawService,
+    service_unit: &[UnitSource],
+) -> Layer {
+    let own = units(&at.key("unit"), raw.unit.as_deref().unwrap_or_default());
+    let unit = if own.is_empty() { service_unit } else { &own };
+    for source in unit {
+        if let UnitSource::Header(name) = source
+            && PER_REQUEST.iter().any(|part| name.contains(part))
+        {
+            at.hint(&service.allow, Hint::UnstableUnit, format!("its unit `{name}` changes with every request, so each user sees all groups: use a user id or `mint`"));
+        }
+    }
+    let cookie = service.mint.cookie.as_deref().unwrap_or(mint::COOKIE);
+    let reordered = raw.on_login.and_then(|OnLogin::KeepGroup| {
+        let problem =
+            "needs a `unit` with a user id and a visitor id, like `[{ header: x-user-id }, mint]`";
+        at.key("on_login")
+            .take(login::visitor_first(unit, cookie).ok_or(problem))
+    });
+    Layer {
+        salt: format!(
+            "{}/{}",
+            service.name,
+            raw.layer.as_ref().unwrap_or(&raw.experiment)
+        ),
+        login: login::sources(unit, service_unit, cookie),
+        unit: reordered.unwrap_or(own),
+        experiments: Vec::new(),
+    }
 }
 
 /// Checks unit sources and converts header names to lower case.
@@ -168,6 +220,8 @@ fn experiment(at: &Field<'_>, service: &RawService, raw: &RawExperiment) -> Opti
         name: name.clone(),
         salt,
         evaluation: Evaluation::validate(at, raw, service),
+        protocol: Protocol::validate(at, raw, service),
+
         place: groups_at.place.clone(),
         share: share?,
         groups,

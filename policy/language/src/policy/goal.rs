@@ -5,13 +5,14 @@ use std::ops::RangeInclusive;
 use ombre_plan::experiments::MAX_GROUPS;
 use xxhash_rust::xxh64::xxh64;
 
-use super::names::{Unique, check_name};
+use super::names::Unique;
 use crate::raw::{Better, GoalValue, OnHarm, RawExperiment, RawGoal, RawService};
 use crate::report::Field;
 use crate::similar::similar;
 
-/// Each goal widens the intervals of all others.
+/// Each guardrail goal widens the intervals of the other guardrails.
 const MAX_GOALS: usize = 16;
+const MAX_EVENT_NAME: usize = 200;
 /// In percent.
 const MIN_EFFECT: f64 = 5.0;
 
@@ -49,6 +50,14 @@ pub enum GoalTrigger {
 }
 
 impl Goal {
+    /// The name of the event that reaches it.
+    pub fn event(&self) -> Option<&str> {
+        match &self.trigger {
+            GoalTrigger::Event(name) => Some(name),
+            GoalTrigger::Route(..) => None,
+        }
+    }
+
     /// Identifies what is recorded for it; never zero. It is stored, and a renamed goal keeps it. All goals of one event
     /// share it.
     pub fn source(&self) -> u32 {
@@ -106,7 +115,12 @@ impl Evaluation {
 fn trigger(at: &Field<'_>, raw: &RawGoal, service: &RawService) -> Option<GoalTrigger> {
     match (&raw.route, &raw.event) {
         (Some(route), None) => {
-            check_route(&at.key("route"), route, service);
+            check_route(
+                &at.key("route"),
+                route,
+                service,
+                "add it to `routes`, or post an `event` instead",
+            );
             if raw.value == GoalValue::Sum {
                 at.key("value").error(
                     "`sum` adds the values of events, and a request has none: write `count`",
@@ -122,7 +136,12 @@ fn trigger(at: &Field<'_>, raw: &RawGoal, service: &RawService) -> Option<GoalTr
             Some(GoalTrigger::Route(route.clone(), statuses?))
         }
         (None, Some(event)) => {
-            check_name(&at.key("event"), event);
+            if !(1..=MAX_EVENT_NAME).contains(&event.len())
+                || event.trim() != event
+                || event.contains(char::is_control)
+            {
+                at.key("event").error(format!("use 1 to {MAX_EVENT_NAME} bytes, without control characters or surrounding spaces"));
+            }
             if raw.status.is_some() {
                 at.key("status")
                     .error("belongs to a goal with `route`: remove it");
@@ -136,13 +155,11 @@ fn trigger(at: &Field<'_>, raw: &RawGoal, service: &RawService) -> Option<GoalTr
     }
 }
 
-fn check_route(at: &Field<'_>, route: &str, service: &RawService) {
+pub(super) fn check_route(at: &Field<'_>, route: &str, service: &RawService, fix: &str) {
     let known = Vec::from_iter(service.routes.iter().map(|it| it.name.as_str()));
     if !known.contains(&route) {
-        let hint = similar(route, &known).map_or_else(
-            || "add it to `routes`, or post an `event` instead".to_owned(),
-            |name| format!("did you mean `{name}`?"),
-        );
+        let hint = similar(route, &known)
+            .map_or_else(|| fix.to_owned(), |name| format!("did you mean `{name}`?"));
         at.error(format!(
             "`{route}` is not a route of `{}`: {hint}",
             service.name

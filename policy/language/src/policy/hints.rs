@@ -57,7 +57,13 @@ pub(crate) fn dropped(name: &str) -> String {
 fn unread_units(at: &Field<'_>, raw: &RawService, service: &Service) {
     let mut units = service.units.iter();
     let mint = units.position(|unit| *unit == UnitSource::Mint);
-    if let (Some(index), Some(_)) = (mint, units.next()) {
+    // Experiments with goals link the user id to the minted one.
+    let is_linked = service
+        .experiments()
+        .any(|experiment| !experiment.evaluation.goals.is_empty());
+    if let (Some(index), Some(_)) = (mint, units.next())
+        && !is_linked
+    {
         let at = at.key("unit").item(index.saturating_add(1));
         at.hint(
             &raw.allow,

@@ -6,7 +6,7 @@ use super::names::{check_name, is_name_byte};
 use crate::raw::{MintFor, RawMint, RawSecure, SameSite};
 use crate::report::Field;
 
-const COOKIE: &str = "ombre_uid";
+pub(super) const COOKIE: &str = "ombre_uid";
 const YEAR_SECONDS: u64 = 365 * 24 * 60 * 60;
 
 /// A validated `mint` block.

@@ -149,7 +149,12 @@ impl Service {
             at.error("begin with a shadow, which needs `degrade`: without it nothing judges the candidate");
         }
         let experiments_at = at.key("experiments");
-        let layers = layers(raw, &included.experiments);
+        let unit_at = at.key("unit");
+        let units = match raw.unit.as_slice() {
+            [] => vec![UnitSource::Mint],
+            given => units(&unit_at, given),
+        };
+        let layers = layers(raw, &units, &included.experiments);
         let count = layers.len();
         if count > MAX_LAYERS {
             experiments_at.error(format!(
@@ -159,11 +164,6 @@ impl Service {
         check_features_size(&experiments_at, &layers);
         let token = included.token.as_deref();
         let verification = verification(&at.key("verification"), &raw.verification, token);
-        let unit_at = at.key("unit");
-        let units = match raw.unit.as_slice() {
-            [] => vec![UnitSource::Mint],
-            given => units(&unit_at, given),
-        };
         let headers = Headers::validate(&at.key("headers"), raw);
         let experiments = layers.iter().flat_map(|layer| &layer.experiments);
         let mut groups = experiments.flat_map(|experiment| &experiment.groups);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ombre_plan::vocabulary::UnitSource;
+use ombre_release::duration::Millis;
 use schemars::JsonSchema;
 use serde::de::Unexpected;
 use serde::{Deserialize, Deserializer};
@@ -53,6 +54,25 @@ pub struct RawExperiment {
     /// What happens to a group with clearly more errors or slow answers than the first.
     #[serde(default)]
     pub on_harm: OnHarm,
+    /// Which group a visitor gets after signing in. Default: that of the first id in `unit`.
+    pub on_login: Option<OnLogin>,
+    /// The routes whose requests expose a unit. Default: all.
+    pub exposure: Option<Vec<String>>,
+    /// How long after its first exposure a unit can reach a goal. Default: no limit.
+    pub conversion_window: Option<Millis>,
+    /// There is no verdict before the experiment has run for this long.
+    pub min_duration: Option<Millis>,
+    /// A duration such as `14d`, a last day in UTC, or a time. The only verdict is then a fixed-horizon test at that end.
+    /// Set it before the experiment starts.
+    pub planned_end: Option<String>,
+}
+
+/// Which group a visitor gets after signing in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum OnLogin {
+    /// The visitor's. The user id decides only in requests without a visitor id.
+    KeepGroup,
 }
 
 /// A group of an experiment.

@@ -1,5 +1,6 @@
 //! The goals of an experiment.
 
+use ombre_release::duration::Millis;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -22,6 +23,10 @@ pub struct RawGoal {
     /// Which direction is an improvement.
     #[serde(default)]
     pub better: Better,
+    /// With `count` or `sum`: the most that one unit adds, so that an outlier cannot hide the result.
+    pub cap: Option<f64>,
+    /// How long after its first exposure a unit can reach this goal. Default: the experiment's.
+    pub conversion_window: Option<Millis>,
 }
 
 /// What a goal measures of each unit.

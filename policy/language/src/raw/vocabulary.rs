@@ -110,6 +110,8 @@ pub enum Hint {
     HiddenRule,
     /// A line of a list file that looks like something other than an id, such as a row of CSV.
     DoubtfulId,
+    /// A unit of an experiment that changes with every request.
+    UnstableUnit,
 }
 
 impl Hint {
@@ -125,6 +127,7 @@ impl Hint {
             Self::NoHealthCheck => "no_health_check",
             Self::HiddenRule => "hidden_rule",
             Self::DoubtfulId => "doubtful_id",
+            Self::UnstableUnit => "unstable_unit",
         }
     }
 }

@@ -5,7 +5,9 @@ use std::cell::OnceCell;
 
 use super::Chooser;
 use super::unit::UnitReader;
+use super::visit::Sender;
 use crate::headers::Single;
+use crate::measuring::Visit;
 use crate::outcomes::Fingerprint;
 use crate::plan::{Cohort, RolloutPlan};
 use crate::request::Field;
@@ -14,6 +16,13 @@ use crate::switches::FeatureSwitch;
 use crate::targeting::{Effect, Versions};
 use crate::verdict::{MINTED_LENGTH, ResolvedUnit, RolloutSlot};
 use crate::vocabulary::{Caching, UnitSource};
+
+/// The groups of a request, and its visits to measured experiments by their positions.
+#[derive(Debug, Default)]
+pub(super) struct Cohorts {
+    pub(super) served: Vec<Cohort>,
+    pub(super) visits: Vec<([usize; 3], Visit)>,
+}
 
 /// What the experiments of a service say.
 #[derive(Default)]
@@ -37,8 +46,9 @@ pub(super) struct Rollout<'a> {
 impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     /// Finds the groups of the request, also when its version is pinned: their features are sent with every version.
     /// `stage` is the value of `X-Stage`, if the request may use it: it may name groups.
-    pub(super) fn bucket(&self, stage: Option<&[u8]>, cohorts: &mut Vec<Cohort>) -> Bucketed<'a> {
-        cohorts.clear();
+    pub(super) fn bucket(&self, stage: Option<&[u8]>, cohorts: &mut Cohorts) -> Bucketed<'a> {
+        cohorts.served.clear();
+        cohorts.visits.clear();
         let mut bucketed = Bucketed::default();
         if !self.service.layers.is_empty() && self.switches.has(FeatureSwitch::Experiments) {
             self.bucket_layers(stage, cohorts, &mut bucketed);
@@ -50,9 +60,14 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     fn bucket_layers(
         &self,
         stage: Option<&[u8]>,
-        cohorts: &mut Vec<Cohort>,
+        cohorts: &mut Cohorts,
         bucketed: &mut Bucketed<'a>,
     ) {
+        // A preflight shows a user nothing.
+        let is_measured = stage.is_none()
+            && !self.plan.measuring.is_empty()
+            && self.request.first(Field::Method) != b"OPTIONS";
+        let sender = Sender::new(&self.plan.measuring, self.units(), self.route_name);
         for (number, layer) in self.service.layers.iter().enumerate() {
             let named = stage.and_then(|stage| self.service.named_cohort(number, stage));
             let unit = OnceCell::new();
@@ -67,28 +82,20 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             });
             let unit = unit.into_inner().unwrap_or_default();
             bucketed.keep_unit(unit);
-            let Some(mut cohort) = found else { continue };
+            if is_measured {
+                for experiment in 0..layer.experiments.len() {
+                    let position = [self.route.service as usize, number, experiment];
+                    let visit = sender.visit(position, found, unit);
+                    cohorts.visits.extend(visit.map(|visit| (position, visit)));
+                }
+            }
+            let Some(cohort) = found else { continue };
             if named.is_some() || !self.admission.outside.contains(&cohort.experiment()) {
                 let version = self.service.group(&cohort).and_then(|it| it.version);
                 bucketed.group_version = bucketed.group_version.or(version);
             }
-            if cohort.slot.is_some() && stage.is_none() {
-                cohort.hashed_unit = self.hash_unit(cohort, unit);
-            }
-            cohorts.push(cohort);
+            cohorts.served.push(cohort);
         }
-    }
-
-    /// The unit as it is reported, if the experiment is measured. A preflight shows a user nothing.
-    fn hash_unit(&self, cohort: Cohort, unit: ResolvedUnit<'_>) -> Option<u64> {
-        let measured = self
-            .plan
-            .measuring
-            .find(cohort.position(self.route.service))?;
-        let unit = unit
-            .bytes()
-            .filter(|_| self.request.first(Field::Method) != b"OPTIONS")?;
-        Some(measured.key.hash(unit))
     }
 
     /// What the release says. A share of nothing or everything needs no unit.

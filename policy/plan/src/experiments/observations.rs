@@ -47,6 +47,14 @@ pub enum Sighted {
     Hit(u32),
     /// Its group is stopped. After a resume it would look like a new unit, unlike the regular users of other groups.
     Withheld,
+    /// It is a visitor id, and came with the user id of this hash.
+    SignedIn(u64),
+    /// It was minted for this request.
+    Minted,
+    /// It is a minted id that the client sent back.
+    Returned,
+    /// It reached the goal with this source, and the time of each request matters.
+    TimedHit(u32),
 }
 
 /// The requests of one group.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::{Observations, Participation, Sighted, Sighting, Stratum};
+use crate::measuring::MintedCookie;
 use crate::outcomes::{Ending, Latency};
 
 /// The number of recent sightings that are remembered, so that a unit's further requests report nothing.
@@ -30,11 +31,24 @@ impl Observer {
     /// A request begins, and exposes its unit to its groups.
     pub fn on_request(&mut self, parts: &[Participation], at_ms: u64) {
         for part in parts.iter().filter(|it| it.experiment.goals.is_some()) {
-            let what = match part.group < part.experiment.stratum.groups.len() {
-                true => Sighted::Exposure(part.group as u8),
-                false => Sighted::Withheld,
-            };
-            self.sight(part, what, at_ms);
+            let visit = part.visit;
+            if let Some([visitor, user]) = visit.link {
+                self.sight(part, visitor, Sighted::SignedIn(user), at_ms);
+            }
+            let exposure = visit.group.filter(|_| visit.exposes).map(|group| {
+                if group < part.experiment.stratum.groups.len() {
+                    Sighted::Exposure(group as u8)
+                } else {
+                    Sighted::Withheld
+                }
+            });
+            let cookie = visit.cookie.and_then(|cookie| match cookie {
+                MintedCookie::New => exposure.and(Some(Sighted::Minted)),
+                MintedCookie::Returned => Some(Sighted::Returned),
+            });
+            for what in exposure.into_iter().chain(cookie) {
+                self.sight(part, visit.unit, what, at_ms);
+            }
         }
     }
 
@@ -43,11 +57,18 @@ impl Observer {
         for part in parts {
             for goal in part.experiment.goals.iter().flatten() {
                 if goal.route == route && goal.statuses.contains(&status) {
-                    let what = match goal.counts_all {
-                        true => Sighted::Hit(goal.source),
-                        false => Sighted::Conversion(goal.source),
+                    let is_timed = part
+                        .tracking
+                        .as_ref()
+                        .is_some_and(|tracking| tracking.timed_goals.contains(&goal.source));
+                    let what = if is_timed {
+                        Sighted::TimedHit(goal.source)
+                    } else if goal.counts_all {
+                        Sighted::Hit(goal.source)
+                    } else {
+                        Sighted::Conversion(goal.source)
                     };
-                    self.sight(part, what, at_ms);
+                    self.sight(part, part.visit.unit, what, at_ms);
                 }
             }
         }
@@ -60,10 +81,11 @@ impl Observer {
                 &part.experiment,
                 Latency::new(micros, part.experiment.limit),
             );
-            if part.group < experiment.stratum.groups.len()
+            if let Some(group) = part.visit.group
+                && group < experiment.stratum.groups.len()
                 && let Some(observed) = self.of(&experiment.stratum, now_ms)
             {
-                observed.count(part.group, part.unit, ending, latency);
+                observed.count(group, part.visit.unit, ending, latency);
             }
         }
     }
@@ -88,13 +110,12 @@ impl Observer {
         }
     }
 
-    fn sight(&mut self, part: &Participation, what: Sighted, at_ms: u64) {
-        if self.is_repeated(part.unit, what, at_ms) {
+    fn sight(&mut self, part: &Participation, unit: u64, what: Sighted, at_ms: u64) {
+        if self.is_repeated(unit, what, at_ms) {
             return;
         }
         let has_room = self.waiting < Self::CAPACITY;
         self.waiting += usize::from(has_room);
-        let unit = part.unit;
         match self.of(&part.experiment.stratum, at_ms) {
             Some(observed) if has_room => observed.sightings.push(Sighting { unit, at_ms, what }),
             Some(observed) => observed.lost = observed.lost.saturating_add(1),
@@ -108,7 +129,9 @@ impl Observer {
             Sighted::Exposure(group) => u64::from(group) + 1,
             Sighted::Conversion(source) => u64::from(source) << 8,
             Sighted::Withheld => 0,
-            Sighted::Hit(_) => return false,
+            Sighted::Returned => u64::from(u8::MAX),
+            Sighted::SignedIn(user) => user,
+            Sighted::Hit(_) | Sighted::TimedHit(_) | Sighted::Minted => return false,
         };
         let key = unit ^ kind.wrapping_mul(GOLDEN);
         // Each unit's period begins at another time, so that the repetitions do not come in a burst.

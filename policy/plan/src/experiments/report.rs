@@ -75,7 +75,10 @@ fn is_valid(observed: &Observations) -> bool {
         && sightings.all(|it| match it.what {
             _ if it.unit >> 63 != 0 => false,
             Sighted::Exposure(group) => usize::from(group) < groups.len(),
-            Sighted::Conversion(source) | Sighted::Hit(source) => source != 0,
-            Sighted::Withheld => true,
+            Sighted::Conversion(source) | Sighted::Hit(source) | Sighted::TimedHit(source) => {
+                source != 0
+            }
+            Sighted::SignedIn(user) => user >> 63 == 0 && user != it.unit,
+            Sighted::Withheld | Sighted::Minted | Sighted::Returned => true,
         })
 }

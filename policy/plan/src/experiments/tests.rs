@@ -3,6 +3,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
+use crate::measuring::Visit;
 use crate::outcomes::{Ending, ReportHead};
 
 const KEY: UnitKey = UnitKey::new([7; 16]);
@@ -29,8 +30,14 @@ fn experiment() -> Arc<MeasuredExperiment> {
 fn request(experiment: &Arc<MeasuredExperiment>, user: usize, group: usize) -> [Participation; 1] {
     [Participation {
         experiment: Arc::clone(experiment),
-        group,
-        unit: KEY.hash(&user.to_le_bytes()),
+        tracking: None,
+        visit: Visit {
+            unit: KEY.hash(&user.to_le_bytes()),
+            group: Some(group),
+            exposes: true,
+            link: None,
+            cookie: None,
+        },
     }]
 }
 

@@ -8,7 +8,7 @@ use super::bindings::{Binding, CLUSTERS};
 use super::paths::{End, FOLDED, PatternEdge, Tree};
 use super::table::{LabelTable, TextSpan};
 use super::{Plan, RouteOptions, RoutePlan, ServicePlan};
-use crate::measuring::MeasuredExperiment;
+use crate::measuring::{MeasuredExperiment, Tracking};
 use crate::outcomes::{CountedService, CountingOptions};
 use crate::path::folded;
 use crate::pattern::Pattern;
@@ -114,6 +114,11 @@ impl PlanBuilder {
     /// Lets filters measure the experiment at these positions of service, layer and experiment.
     pub fn measure(&mut self, position: [usize; 3], experiment: Arc<MeasuredExperiment>) {
         self.plan.measuring.add(position, experiment);
+    }
+
+    /// Lets filters follow the people of a measured experiment.
+    pub fn track(&mut self, position: [usize; 3], tracking: Arc<Tracking>) {
+        self.plan.measuring.track(position, tracking);
     }
 
     /// Sets the token of requests that get a trace of their decision.

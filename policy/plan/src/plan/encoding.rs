@@ -54,6 +54,10 @@ impl Plan {
                 encoded(&self.counting.options),
             ),
             (!diversions.is_empty(), encoded(&diversions)),
+            (
+                !self.measuring.tracking.is_empty(),
+                encoded(&self.measuring.tracking),
+            ),
         ];
         let last = sections.iter().rposition(|(is_needed, _)| *is_needed);
         let sections = sections.into_iter().take(last.unwrap_or_default() + 1);
@@ -95,7 +99,10 @@ impl Plan {
             if !rest.is_empty() {
                 (plan.counting.options, rest) = postcard::take_from_bytes(rest)?;
             }
-            decisions.take_diversions(rest)?;
+            rest = decisions.take_diversions(rest)?;
+            if !rest.is_empty() {
+                (plan.measuring.tracking, _) = postcard::take_from_bytes(rest)?;
+            }
             plan.take_first_section(first);
             plan.collect_token_headers();
             Ok((plan, decisions))

@@ -187,19 +187,12 @@ pub struct Cohort {
     group: usize,
     /// The unit's slot in the experiment. `None` for the default group of a request without a unit.
     pub slot: Option<u32>,
-    /// The unit as it is reported, if the experiment is measured.
-    pub(crate) hashed_unit: Option<u64>,
 }
 
 impl Cohort {
     /// The positions of its layer and its experiment.
     pub const fn experiment(self) -> (usize, usize) {
         (self.layer, self.experiment)
-    }
-
-    /// The same after the number of its service.
-    pub(crate) const fn position(self, service: u32) -> [usize; 3] {
-        [service as usize, self.layer, self.experiment]
     }
 
     /// The position of its group.

@@ -1,5 +1,6 @@
 //! A condition on one input: which input it is, and its tests.
 
+use ombre_plan::robots::CRAWLERS;
 use ombre_plan::targeting::{AppVersion, Check, Input, Test};
 
 use super::matchers::{Matchers, ValueKind};
@@ -12,8 +13,8 @@ use crate::report::Field;
 pub const DEFAULT_PAYLOAD: &str = "payload";
 /// The longest description of a check, in bytes. A trace has several.
 const MAX_TEXT: usize = 160;
-/// What crawlers, link previews and headless browsers have in `User-Agent`. Cubot is a make of phones.
-const CRAWLERS: &str = "(?s)(|.*[^u]|u|.*[^c]u)bot.*|.*(crawl|spider|slurp|scrapy|archiver|facebookexternalhit|meta-external|whatsapp/|mediapartners|googleother|-google|google-(inspection|read|site)|bingpreview|chatgpt-user|claude-user|perplexity-user|headlesschrome|lighthouse).*";
+/// `bot` in a `User-Agent`. Cubot is a make of phones.
+const BOT: &str = "(|.*[^u]|u|.*[^c]u)bot.*";
 
 /// Validates the checks of one service.
 pub(super) struct Checks<'s> {
@@ -83,7 +84,9 @@ impl Checks<'_> {
     pub(super) fn crawlers(&mut self, at: &Field<'_>) -> Option<Check> {
         let input = Input::Header("user-agent".to_owned());
         let subject = Subject::new(input, "the user agent".to_owned(), true);
-        let test = self.matchers.regex(at, CRAWLERS)?;
+        let test = self
+            .matchers
+            .regex(at, &format!("(?s){BOT}|.*({}).*", CRAWLERS.join("|")))?;
         Some(subject.check(test, "is a crawler's"))
     }
 

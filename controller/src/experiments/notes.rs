@@ -1,0 +1,101 @@
+//! What a reader of results must know beside the figures, in sentences.
+
+use ombre_analysis::{Ledger, Outlier};
+use ombre_api::experiments::{ExperimentResults, GoalResults};
+use ombre_release::duration::Moment;
+
+use super::sentences::name;
+use super::study::Study;
+use crate::timestamp::short;
+
+/// `dropped` has, for each goal, the actions past the limit of their unit.
+pub(super) fn of(
+    study: &Study<'_>,
+    ledger: &Ledger,
+    results: &ExperimentResults,
+    dropped: impl Iterator<Item = u64>,
+) -> Vec<String> {
+    let mut notes: Vec<_> = data(study, results)
+        .into_iter()
+        .chain(people(results))
+        .collect();
+    let is_for_all = ledger.scheme().coverage == Some(1.0);
+    for (at, (goal, dropped)) in results.goals.iter().zip(dropped).enumerate() {
+        let own = [
+            goal.since.map(|since| format!("it was added late, and compares the units that came from {} on", time(since))),
+            unmatched(goal, is_for_all),
+            (dropped > 0).then(|| format!("{dropped} actions of the heaviest units were dropped, so that the other units keep their data")),
+            ledger.outlier(at).map(|unit| outlier(study, goal, unit)),
+        ];
+        notes.extend(own.map(|note| Some(format!("{}: {}", goal.name, note?))));
+    }
+    notes.into_iter().flatten().collect()
+}
+
+fn data(study: &Study<'_>, results: &ExperimentResults) -> [Option<String>; 6] {
+    let ExperimentResults {
+        lost,
+        rejected_events: rejected,
+        sampled_one_in: sample,
+        ..
+    } = *results;
+    let has_none = results.since.is_none() && results.experiment.groups.len() > 1;
+    let is_unplanned = study.spec.protocol.planned_end.is_some()
+        && results.since.is_some()
+        && results.planned_end.is_none();
+    let horizon = results.planned_end.filter(|_| results.fixed_horizon);
+    [
+        has_none.then(|| "nothing was reported yet: behind Envoy, check that requests carry the `unit` and that the filter is up to date; with OpenFeature, only the evaluation of a single flag is an exposure, so browsers need the exposure hook".to_owned()),
+        horizon.map(|end| format!("fixed-horizon test of the units that came until the planned end, {}", time(end))),
+        is_unplanned.then(|| "`planned_end` was set after the start, so the test stays sequential; another `salt` starts over".to_owned()),
+        (lost > 0).then(|| format!("{lost} exposures and goals were lost while the controller could not store them")),
+        (rejected > 0).then(|| format!("posted events that were rejected as invalid: {rejected}")),
+        (sample > 1).then(|| format!("units are a sample of 1 in {sample}, in every group")),
+    ]
+}
+
+fn people(results: &ExperimentResults) -> [Option<String>; 4] {
+    let (several, people) = (results.saw_several_groups, &results.people);
+    let one_time = results.experiment.groups.iter().zip(&people.one_time);
+    let one_time: Vec<_> = one_time
+        .map(|(group, count)| format!("{count} in {}", group.name))
+        .collect();
+    [
+        (several > 0).then(|| format!("units that saw more than one group, and count for their first: {several}")),
+        (people.switched_group > 0).then(|| format!("{} of the {} people who signed in saw another group afterwards, and count for their first; `on_login: keep_group` prevents that within one browser", people.switched_group, people.signed_in)),
+        (people.shared_visitors > 0).then(|| format!("browsers that several users share, and that are linked to none of them: {}", people.shared_visitors)),
+        people.one_time.iter().any(|count| *count > 0).then(|| format!("units whose cookie never came back, such as bounces and scripts: {}", one_time.join(", "))),
+    ]
+}
+
+fn unmatched(goal: &GoalResults, is_for_all: bool) -> Option<String> {
+    let account = goal.events.filter(|account| account.unmatched > 0)?;
+    let all: u64 = account.fields().iter().map(|(_, count)| count).sum();
+    let advice = if is_for_all {
+        "send `unit` exactly as Envoy sees it, and correct them with `ombre experiment import --replace`"
+    } else {
+        "that is expected of users outside the `share`, `audience` or `exposure`"
+    };
+    Some(format!(
+        "{} of {all} events match no exposed unit; {advice}",
+        account.unmatched
+    ))
+}
+
+fn outlier(study: &Study<'_>, goal: &GoalResults, unit: Outlier) -> String {
+    let fix = if goal.cap.is_some() {
+        "lower the goal's `cap`"
+    } else {
+        "give the goal a `cap`"
+    };
+    format!(
+        "one unit of {}, first exposed at {}, has a total of {:.2} and causes most of the variance; {fix}",
+        name(study.spec, unit.group),
+        time(unit.exposed_ms),
+        unit.total
+    )
+}
+
+fn time(unix_millis: u64) -> String {
+    short(Moment::from_unix_millis(unix_millis))
+}

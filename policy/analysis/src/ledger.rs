@@ -1,0 +1,187 @@
+//! Counts people into a [`Tally`], and gives each of their actions a [`Fate`]. A person whose facts change is taken back
+//! and counted again, so results follow new data without a pass over everybody.
+
+mod accounts;
+mod scheme;
+
+use crate::comparison::MIN_CONVERTED;
+use crate::design::Measure;
+use crate::interval::Horizon;
+use crate::judgement::{Judgement, Missing};
+use crate::moments::Sign;
+use crate::people::Person;
+use crate::tally::{Action, Tally, Unit};
+pub use accounts::{Census, GoalAccount, Outlier};
+use scheme::Standing;
+pub use scheme::{Fate, Metric, Scheme};
+
+/// The running results of an experiment.
+#[derive(Clone, Debug)]
+pub struct Ledger {
+    scheme: Scheme,
+    tally: Tally,
+    census: Census,
+    accounts: Vec<GoalAccount>,
+    actions: Vec<Action>,
+}
+
+impl Ledger {
+    /// An empty ledger whose timeline ends at `until_ms`.
+    pub fn new(scheme: Scheme, until_ms: u64) -> Self {
+        Self {
+            tally: Tally::new(scheme.design.clone(), scheme.since_ms, until_ms),
+            census: Census {
+                one_time: vec![0; scheme.design.groups.len()],
+                ..Census::default()
+            },
+            accounts: vec![GoalAccount::default(); scheme.metrics.len()],
+            actions: Vec::new(),
+            scheme,
+        }
+    }
+
+    /// How it counts.
+    pub const fn scheme(&self) -> &Scheme {
+        &self.scheme
+    }
+
+    /// Its people.
+    pub const fn census(&self) -> &Census {
+        &self.census
+    }
+
+    /// In the order of the goals.
+    pub fn accounts(&self) -> &[GoalAccount] {
+        &self.accounts
+    }
+
+    /// Lets the timeline end later.
+    pub fn extend_to(&mut self, until_ms: u64) {
+        self.tally.extend_to(until_ms);
+    }
+
+    /// Counts a person for the group of the first exposure, or takes the person back.
+    pub fn apply(&mut self, sign: Sign, person: &Person<'_>) {
+        let is_sampled = person.is_sampled(self.scheme.last_sampled);
+        self.census
+            .measure(sign, person, is_sampled && person.was_assigned());
+        if !is_sampled {
+            return;
+        }
+        let standing = self.scheme.standing(person);
+        self.actions.clear();
+        for goal in 0..self.accounts.len() {
+            self.account(sign, person, standing, goal);
+        }
+        let Standing::Exposed {
+            at_ms,
+            stratum,
+            group,
+        } = standing
+        else {
+            return;
+        };
+        let groups = |facts| self.scheme.exposures(facts).map(|exposure| exposure.group);
+        let saw_several = person
+            .ids()
+            .any(|id| groups(&id.facts).min() != groups(&id.facts).max());
+        let switched = person.ids().any(|id| {
+            groups(&id.facts).next().is_some()
+                && groups(&id.facts).all(|other| other != Some(group))
+        });
+        sign.count(&mut self.census.switched, switched.into());
+        self.census.classify(sign, person, group);
+        let unit = Unit {
+            stratum,
+            group,
+            exposed_ms: at_ms,
+            saw_several,
+            actions: &mut self.actions,
+        };
+        self.tally.apply(sign, unit, |goal| {
+            self.scheme
+                .metrics
+                .get(goal)
+                .is_some_and(|metric| metric.since_ms <= at_ms)
+        });
+    }
+
+    /// The results. `deleted` is the number of the first goal's unmatched events that are no longer stored.
+    pub fn judge(&self, horizon: Horizon, lost_share: f64, deleted: u64) -> Judgement {
+        let unmatched =
+            self.accounts
+                .first()
+                .zip(self.scheme.coverage)
+                .map_or(0.0, |(account, coverage)| {
+                    let sums = self.tally.sums();
+                    let matched: f64 = (0..self.scheme.design.groups.len())
+                        .map(|group| sums.pooled(group, 0).sum.abs())
+                        .sum();
+                    let per_event = matched
+                        / (account.count(Fate::Counted) + account.count(Fate::Capped)).max(1)
+                            as f64;
+                    // Users outside the share have events too, as many as those inside.
+                    ((matched + account.unmatched + deleted as f64 * per_event) * coverage
+                        - matched)
+                        .max(0.0)
+                });
+        self.tally.judge(
+            horizon,
+            &Missing {
+                lost_share,
+                unmatched,
+            },
+        )
+    }
+
+    /// The unit that causes more of a goal's variance than all others together.
+    pub fn outlier(&self, goal: usize) -> Option<Outlier> {
+        let (largest, sums) = (self.accounts.get(goal)?.largest?, self.tally.sums());
+        let all = (0..self.scheme.design.groups.len())
+            .map(|group| sums.pooled(group, goal))
+            .reduce(|a, b| a + b)?;
+        (all.converted >= MIN_CONVERTED && largest.total.powi(2) > all.squares / 2.0)
+            .then_some(largest)
+    }
+
+    /// Gives each action for a goal its fate, and appends those that count to `actions`.
+    fn account(&mut self, sign: Sign, person: &Person<'_>, standing: Standing, goal: usize) {
+        let (Some(metric), Some(account)) =
+            (self.scheme.metrics.get(goal), self.accounts.get_mut(goal))
+        else {
+            return;
+        };
+        let is_conversion = self
+            .scheme
+            .design
+            .goals
+            .get(goal)
+            .is_some_and(|goal| goal.measure == Measure::Conversion);
+        let cap = metric.cap.map_or(f64::INFINITY, f64::abs);
+        let (first, mut unmatched) = (self.actions.len(), 0.0);
+        for (at_ms, value) in person.facts().filter_map(|fact| metric.read(fact)) {
+            match self.scheme.fate(metric, standing, at_ms) {
+                Fate::Counted => self.actions.push(Action { goal, at_ms, value }),
+                Fate::Unmatched => {
+                    unmatched += value.abs();
+                    account.add(sign, Fate::Unmatched);
+                }
+                fate => account.add(sign, fate),
+            }
+        }
+        account.unmatched += sign.of(unmatched.min(if is_conversion { 1.0 } else { cap }));
+        let total = account.cap(sign, self.actions.get_mut(first..).unwrap_or_default(), cap);
+        if let Standing::Exposed { at_ms, group, .. } = standing
+            && !is_conversion
+        {
+            account.rank(
+                sign,
+                Outlier {
+                    group,
+                    exposed_ms: at_ms,
+                    total,
+                },
+            );
+        }
+    }
+}
