@@ -13,7 +13,7 @@ use std::io::{self, BufReader, Cursor, Read};
 use ombre_language::text::decoding;
 
 pub(crate) use number::Decimal;
-use row::{Dialect, FileError, Place, Row};
+use row::{Dialect, FileError, Place, Row, is_remark};
 pub(crate) use time::{Clock, Zone};
 
 /// How much is read to find the format and the header.
@@ -35,6 +35,11 @@ pub(crate) fn read(
 ) -> Result<(), FileError> {
     let (mut input, mut head) = (decoding(input)?, Vec::new());
     input.by_ref().take(HEAD).read_to_end(&mut head)?;
+    // Blanked, so that lines keep their numbers.
+    let lines = head.split_mut(|byte| matches!(byte, b'\n' | b'\r'));
+    lines
+        .take_while(|line| line.is_empty() || is_remark(line) && !line.contains(&b','))
+        .for_each(|line| line.fill(b' '));
     let since_row = Cell::new(0);
     let whole = BufReader::new(Bounded {
         inner: Cursor::new(&head).chain(input),

@@ -8,7 +8,7 @@ use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visit
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::row::{Dialect, Field, FileError, Place, Row, RowError};
+use super::row::{Dialect, Field, FileError, Place, Row, RowError, is_remark};
 
 /// The keys of a list of events.
 const LISTS: [&str; 2] = ["events", "batch"];
@@ -23,22 +23,30 @@ struct Stream<'a> {
     is_stopped: bool,
 }
 
-/// With an event on the first line, each line is read by itself, so that a damaged one costs no other.
+/// With an event on one of the first lines, each line is read by itself, so that a damaged one costs no other.
 pub(super) fn read(
     head: &[u8],
     input: impl BufRead,
     dialect: &Dialect,
     take: &mut dyn FnMut(Place, Row) -> bool,
 ) -> Result<(), FileError> {
-    let first = head.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    if serde_json::from_slice(first).is_ok_and(|object| is_event(&object, dialect)) {
+    let lines = head
+        .split(|byte| *byte == b'\n')
+        .take_while(|line| line.starts_with(b"{") && line.trim_ascii().ends_with(b"}"));
+    if lines
+        .flat_map(serde_json::from_slice)
+        .any(|object| is_event(&object, dialect))
+    {
         for (number, line) in (1..).zip(input.split(b'\n')) {
             let line = line?;
             let line = line
                 .strip_prefix("\u{feff}".as_bytes())
                 .unwrap_or(&line)
                 .trim_ascii();
-            if !line.is_empty() && !take(Place::Line(number), parse(line, dialect)) {
+            if !line.is_empty()
+                && !is_remark(line)
+                && !take(Place::Line(number), parse(line, dialect))
+            {
                 break;
             }
         }

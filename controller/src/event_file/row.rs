@@ -216,6 +216,13 @@ impl fmt::Display for Place {
     }
 }
 
+/// Whether a line is a comment or a Markdown fence.
+pub(super) fn is_remark(line: &[u8]) -> bool {
+    ["# ", "//", "```"]
+        .iter()
+        .any(|mark| line.starts_with(mark.as_bytes()))
+}
+
 /// The id that a JSON value stands for, as a header would carry it.
 pub(crate) fn unit_text(value: Value) -> Option<String> {
     let text = match value {

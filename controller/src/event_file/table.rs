@@ -1,4 +1,4 @@
-//! Events in CSV, with any common separator. Titles above the header, empty rows and repeated headers are skipped.
+//! Events in CSV, with any common separator. Titles above the header, empty rows, totals and repeated headers are skipped.
 
 use std::io::{self, Read};
 use std::mem::replace;
@@ -9,7 +9,7 @@ use serde_json::Value;
 use strum::VariantArray;
 
 use super::number::{NumberError, is_ambiguous};
-use super::row::{Dialect, Field, FileError, Place, Row, RowError};
+use super::row::{Dialect, Field, FileError, Place, Row, RowError, is_remark};
 
 /// The rows among which the header is looked for.
 const TITLES: usize = 50;
@@ -63,7 +63,7 @@ pub(super) fn read(
         match record.as_slice().strip_suffix(END.as_bytes()) {
             Some([]) => break,
             Some(_) => return Err(FileError::OpenQuote(line + 1)),
-            None if number <= titles || is_blank(&record) => {}
+            None if number <= titles || is_blank(&record) || header.is_total(&record) => {}
             None if header.is_repeated(&record) => {
                 header = Header::new(record.clone(), header.separator, dialect).checked()?
             }
@@ -153,6 +153,14 @@ impl<'d> Header<'d> {
         })
     }
 
+    fn is_total(&self, record: &ByteRecord) -> bool {
+        let label = record.get(0).unwrap_or_default().trim_ascii();
+        ["total", "grand total", "sum"]
+            .iter()
+            .any(|word| label.eq_ignore_ascii_case(word.as_bytes()))
+            && self.row(record).is_err()
+    }
+
     fn row(&self, record: &ByteRecord) -> Row {
         if record
             .iter()
@@ -178,6 +186,7 @@ impl<'d> Header<'d> {
                 Field::Id | Field::Unit | Field::At if is_rounded(text) => {
                     Err(RowError::Rounded(field))
                 }
+                Field::Id | Field::Unit => Ok(integer(text).unwrap_or(text).into()),
                 _ => Ok(text.into()),
             };
         }
@@ -220,7 +229,7 @@ impl<R: Read> Read for LineFeeds<R> {
 
 fn is_blank(record: &ByteRecord) -> bool {
     let text = String::from_utf8_lossy(record.as_slice());
-    matches!(trim(&text), "" | "\x1a") || text.starts_with("# ") && record.len() == 1
+    matches!(trim(&text), "" | "\x1a") || is_remark(record.as_slice()) && record.len() == 1
 }
 
 /// Without the quotes that follow a space, or that keep a spreadsheet from reading `="007"` as a number.
@@ -234,4 +243,10 @@ fn unquoted(cell: &str) -> &str {
 
 fn is_rounded(text: &str) -> bool {
     (text.contains("E+") || text.contains("e+")) && text.replace(',', ".").parse::<f64>().is_ok()
+}
+
+/// Data frames write the integers of a column with gaps as `123.0`.
+fn integer(text: &str) -> Option<&str> {
+    text.strip_suffix(".0")
+        .filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))
 }

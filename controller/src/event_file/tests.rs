@@ -44,7 +44,7 @@ fn every_format_gives_the_same_events() {
         format!("\u{feff} [{a},\n{b}]\n"),
         format!("{a}\r\n\r\n{b}"),
         format!("{}\n{b}", a.replace(',', ",\n")),
-        csv.to_owned(),
+        csv.to_owned(), format!("// export\n{a}\n{b}\n"), format!("{}\nTotal,,,1256.9", csv.replace(",buy", ".0,buy")),
         csv.replace(',', "\t").replace('\n', "\r"),
         "\u{feff}sep=;\r\nOrders;;;\r\n\r\nEvent ID;Event;User ID;Value (EUR)\r\n1;buy;ann;1.259,90 €\r\n;;;\r\n2;buy;bé;-3,00\r\n".to_owned(),
         "id,event,unit,value,note\n=\"1\",buy, ann ,\"$1,259.90\",\"a\nb\"\nunit,id,event,value\nbé,2,buy,(3.00),,\n".to_owned(),

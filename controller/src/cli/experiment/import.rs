@@ -84,6 +84,8 @@ struct Summary {
     /// The first and the last time, in Unix milliseconds.
     period: Option<[u64; 2]>,
     problems: Vec<Problem>,
+    #[serde(skip)]
+    first_rejection: Option<String>,
 }
 
 /// Rows that were skipped for one reason.
@@ -124,12 +126,13 @@ pub(super) fn run(args: &ImportArgs, output: OutputFormat) -> anyhow::Result<()>
         output.print(summary, &upload)?;
     }
     done?;
-    ensure!(
-        summary.rejected == 0,
-        "{} of {} rows were rejected; fix them and import the file again, which counts no event twice",
-        summary.rejected,
-        summary.rows
-    );
+    if let Some(first) = &summary.first_rejection {
+        bail!(
+            "{first} ({} of {} rows rejected; importing the fixed file counts no event twice)",
+            summary.rejected,
+            summary.rows
+        );
+    }
     ensure!(
         summary.ignored < summary.rows.max(1),
         "no row belongs to a goal of a running experiment"
@@ -251,6 +254,11 @@ impl Summary {
         self.unmatched = found
             .unmatched
             .map(|more| more + self.unmatched.unwrap_or(0));
+        if let (None, Some(problem)) = (&self.first_rejection, found.rejected.first()) {
+            self.first_rejection = rows
+                .get(problem.row)
+                .map(|(place, row)| format!("{place}: {}", reason(row, &problem.detail)));
+        }
         let skipped: BTreeMap<_, _> = found
             .rejected
             .iter()
@@ -259,8 +267,8 @@ impl Summary {
             .collect();
         for (at, (place, row)) in rows.iter().enumerate() {
             match (row, skipped.get(&at)) {
-                (Err(invalid), _) => self.note(*place, &invalid.error.to_string()),
-                (_, Some(detail)) => self.note(*place, detail),
+                (_, Some(detail)) => self.note(*place, &reason(row, detail)),
+                (Err(_), None) => {}
                 (Ok(parsed), None) => {
                     self.total += parsed.value.unwrap_or(0.0);
                     self.without_time += usize::from(parsed.at.is_none());
@@ -350,6 +358,12 @@ impl fmt::Display for Upload<'_> {
             },
         )
     }
+}
+
+/// The controller saw only the name of a row that was invalid here.
+fn reason(row: &Row, answered: &str) -> String {
+    row.as_ref()
+        .map_or_else(|invalid| invalid.error.to_string(), |_| answered.to_owned())
 }
 
 fn only_service(client: &ControllerClient) -> anyhow::Result<String> {

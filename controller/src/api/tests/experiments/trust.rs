@@ -79,7 +79,7 @@ async fn unmatched_events_withhold_a_winner_until_corrected() {
     post(&fixture, "", &rows("order", [100, 300], now)).await;
     assert_eq!(verdict(&fixture).await["winner"], "green");
     let right = rows("order", [300, 0], now);
-    let wrong = right.replace(&format!(",48,{now}"), &format!(".0,48,{now}"));
+    let wrong = right.replace(&format!(",48,{now}"), &format!("?,48,{now}"));
     assert_eq!(post(&fixture, "/check", &wrong).await["unmatched"], 300);
     assert_eq!(post(&fixture, "", &wrong).await["accepted"], 200);
     says(
