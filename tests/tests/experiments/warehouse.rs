@@ -1,4 +1,4 @@
-//! The access log and the query of `docs/experiments.md` give the groups that users got.
+//! The access log and the query of `docs/reference/events.md` give the groups that users got.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -45,7 +45,7 @@ fn first_groups(log: &str, query: &str) -> Result<BTreeMap<String, bool>> {
 
 #[tokio::test]
 async fn access_log_gives_first_exposures() -> Result<()> {
-    let docs = fs::read_to_string(binaries::workspace().join("docs/experiments.md"))?;
+    let docs = fs::read_to_string(binaries::workspace().join("docs/reference/events.md"))?;
     let (_, section) = docs
         .split_once("## With a warehouse")
         .context("no section")?;

@@ -21,7 +21,7 @@ use crate::tables::columns::{signed, unsigned};
 
 const GROUPS: i64 = MAX_GROUPS as i64;
 const DAY_MS: i64 = 86_400_000;
-const USER: i64 = -1;
+pub(super) const USER: i64 = -1;
 pub(super) const VISITOR: i64 = -2;
 const COOKIE: i64 = -3;
 /// The rows that are read at once.

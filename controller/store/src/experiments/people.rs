@@ -6,21 +6,19 @@ use ombre_analysis::{Fact, Id, Person, Sign};
 
 use super::ExperimentStore;
 use super::changes::{self, Cursor, Previous};
-use super::facts::{self, Row, fact, last_unit};
+use super::facts::{self, Row, USER, fact, last_unit};
 use crate::StoreError;
 use crate::sql::{Db, SqlResult};
 use crate::tables::columns::{signed, unsigned};
 
-/// The most facts that are read for changed people. A full pass needs less memory than more.
-const MAX_CHANGED: usize = 400_000;
+/// The changed people that are read at once.
+const AT_ONCE: usize = 100;
 
 /// Ids as they were at a cursor, and as they are.
-struct Versions<'a> {
-    run: i64,
-    previous: &'a Previous,
+#[derive(Default)]
+struct Versions {
     before: BTreeMap<u64, Id>,
     after: BTreeMap<u64, Id>,
-    facts: usize,
 }
 
 impl ExperimentStore {
@@ -64,37 +62,40 @@ impl ExperimentStore {
             let Some(previous) = changes::since(db, run, since)? else {
                 return Ok(None);
             };
-            let mut versions = Versions {
-                run,
-                previous: &previous,
-                before: BTreeMap::new(),
-                after: BTreeMap::new(),
-                facts: 0,
-            };
-            versions.load(
-                db,
-                previous
-                    .keys()
-                    .map(|[_, unit, ..]| unsigned(*unit))
-                    .collect(),
-            )?;
-            let owners: BTreeSet<_> = versions
-                .all()
-                .flat_map(|id| [id.hash, id.owner()])
+            let mut owners: BTreeSet<_> = previous
+                .keys()
+                .map(|[_, unit, ..]| unsigned(*unit))
                 .collect();
-            versions.load(db, owners.clone())?;
-            versions.load(db, versions.all().flat_map(Id::visitors).collect())?;
-            if versions.facts > MAX_CHANGED {
-                return Ok(None);
-            }
-            for (sign, ids) in [
-                (Sign::Remove, &versions.before),
-                (Sign::Add, &versions.after),
-            ] {
-                let people = owners
-                    .iter()
-                    .filter_map(|owner| Person::of(ids.get(owner)?, |hash| ids.get(&hash)));
-                people.for_each(|person| take(sign, &person));
+            let links: Vec<_> = owners
+                .iter()
+                .map(|unit| [run, signed(*unit), USER])
+                .collect();
+            owners.extend(
+                facts::get(db, &links)?
+                    .into_iter()
+                    .map(|([.., user], ..)| unsigned(user)),
+            );
+            for owners in Vec::from_iter(owners).chunks(AT_ONCE) {
+                let mut versions = Versions::default();
+                versions.add(rows_of(db, run, owners)?, &previous);
+                let visitors = versions
+                    .after
+                    .values()
+                    .flat_map(Id::visitors)
+                    .filter(|hash| !versions.after.contains_key(hash));
+                versions.add(
+                    rows_of(db, run, &visitors.collect::<BTreeSet<_>>())?,
+                    &previous,
+                );
+                for (sign, ids) in [
+                    (Sign::Remove, &versions.before),
+                    (Sign::Add, &versions.after),
+                ] {
+                    let people = owners
+                        .iter()
+                        .filter_map(|owner| Person::of(ids.get(owner)?, |hash| ids.get(&hash)));
+                    people.for_each(|person| take(sign, &person));
+                }
             }
             changes::latest(db, run).map(Some)
         })
@@ -119,35 +120,14 @@ impl ExperimentStore {
     }
 }
 
-impl Versions<'_> {
-    fn all(&self) -> impl Iterator<Item = &Id> {
-        self.before.values().chain(self.after.values())
-    }
-
-    /// Stops once it has more than [`MAX_CHANGED`] facts.
-    fn load(&mut self, db: &Db<'_>, hashes: BTreeSet<u64>) -> SqlResult<()> {
-        let missing: Vec<_> = hashes
-            .into_iter()
-            .filter(|hash| !self.after.contains_key(hash))
-            .collect();
-        for hashes in missing.chunks(100) {
-            if self.facts > MAX_CHANGED {
-                break;
-            }
-            for row @ (key, at, value) in rows_of(db, self.run, hashes)? {
-                self.facts += 1;
-                add(&mut self.after, row);
-                if let Some((at, value)) = self
-                    .previous
-                    .get(&key)
-                    .copied()
-                    .unwrap_or(Some((at, value)))
-                {
-                    add(&mut self.before, (key, at, value));
-                }
+impl Versions {
+    fn add(&mut self, rows: Vec<Row>, previous: &Previous) {
+        for row @ (key, at, value) in rows {
+            add(&mut self.after, row);
+            if let Some((at, value)) = previous.get(&key).copied().unwrap_or(Some((at, value))) {
+                add(&mut self.before, (key, at, value));
             }
         }
-        Ok(())
     }
 }
 
