@@ -49,7 +49,7 @@ install: build ## build the program, which carries the filter, and copy it to ~/
 	@install -D target/release/ombre "$(DESTDIR)$(PREFIX)/bin/ombre"
 	@echo "installed $(DESTDIR)$(PREFIX)/bin/ombre"
 
-release: ## make what people download, in target/dist: archive, program, filter, its OCI image, module, checksums, SBOM
+release: ## make what people download, in target/dist: archive, program, filter, their OCI images, module, checksums, SBOM
 	@.ci/release
 
 console: ## build the console after an edit of it: controller/console/dist, which is committed

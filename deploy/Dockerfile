@@ -1,4 +1,4 @@
-# The image of the Helm chart. From the root of the repository:
+# An alternative to the image of `make release`. From the root of the repository:
 #   docker build --file deploy/Dockerfile --build-arg OMBRE_COMMIT=$(git rev-parse HEAD) --tag ombre:0.2.0 .
 FROM rust:1.95.0-bookworm AS build
 WORKDIR /src

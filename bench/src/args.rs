@@ -84,6 +84,8 @@ pub(crate) enum Part {
     Experiments,
     /// Time from an applied Release to Envoy among a thousand, and the statuses that an idle fleet writes.
     Kubernetes,
+    /// Writes and memory of the controller with 20 and 200 managed Deployments at rest.
+    Workloads,
     /// Time to load, apply and look up policies, by number of routes.
     Plans,
     /// Instructions per decision, counted by valgrind.

@@ -20,6 +20,7 @@ mod requests;
 mod statistics;
 mod table;
 mod takeover;
+mod workloads;
 mod xds;
 
 use anyhow::Result;

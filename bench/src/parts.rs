@@ -14,7 +14,7 @@ use crate::table::Table;
 use crate::xds::pushes::What as Pushed;
 use crate::{
     changes, counts, evidence, experiments, failback, fanout, harm, kubernetes, plans, report,
-    takeover, xds,
+    takeover, workloads, xds,
 };
 
 /// Numbers of clients, and of routes in their policy.
@@ -38,7 +38,7 @@ pub(crate) async fn all(effort: Effort) -> Result<()> {
 
 impl Part {
     /// All benchmarks with their names.
-    fn all() -> [(&'static str, Self); 15] {
+    fn all() -> [(&'static str, Self); 16] {
         let (build, selection) = (Vec::new(), requests::Selection::default());
         let (clients, routes) = (None, None);
         [
@@ -56,6 +56,7 @@ impl Part {
             ("evidence", Self::Evidence),
             ("experiments", Self::Experiments),
             ("kubernetes", Self::Kubernetes),
+            ("workloads", Self::Workloads),
             ("plans", Self::Plans),
         ]
     }
@@ -87,6 +88,7 @@ impl Part {
                 evidence::measure(Duration::from_secs(effort.of(30, 10) as u64)).await
             }
             Self::Experiments => experiments::measure(effort).await,
+            Self::Workloads => workloads::measure().await,
             Self::Kubernetes => kubernetes::measure(effort.of(60, 15)).await,
             Self::Plans => plans(effort),
             Self::Counts => counts::measure(),

@@ -5,3 +5,4 @@ mod inspector;
 pub(crate) mod rbac;
 pub(crate) mod reporter;
 pub(crate) mod source;
+pub(crate) mod workloads;

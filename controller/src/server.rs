@@ -35,6 +35,7 @@ use crate::ha::{Elector, peers};
 use crate::http_clients::Clients;
 use crate::kubernetes::reporter::Reporter;
 use crate::kubernetes::source::ReleaseSource;
+use crate::kubernetes::workloads::Workloads;
 use crate::metrics::Metrics;
 use crate::notify::audit_export::AuditExport;
 use crate::notify::webhooks::Webhook;
@@ -194,8 +195,18 @@ fn start_kubernetes(
     (client, settings): (Client, Settings),
 ) -> ReleaseSource {
     let (publisher, envoys) = (Arc::clone(&app.publisher), Arc::clone(&app.envoys));
-    let source = ReleaseSource::new(files, client.clone(), settings, publisher, envoys);
+    let source = ReleaseSource::new(files, client.clone(), settings.clone(), publisher, envoys);
+    let workloads = Workloads {
+        client: client.clone(),
+        settings,
+        reconciled: source.subscribe(),
+        publisher: Arc::clone(&app.publisher),
+        releases: app.releases.clone(),
+        envoys: Arc::clone(&app.envoys),
+        reports: Default::default(),
+    };
     let reporter = Reporter {
+        reports: workloads.reports.subscribe(),
         client,
         reconciled: source.subscribe(),
         publisher: Arc::clone(&app.publisher),
@@ -203,6 +214,7 @@ fn start_kubernetes(
         envoys: Arc::clone(&app.envoys),
     };
     tokio::spawn(reporter.run());
+    tokio::spawn(workloads.run());
     source
 }
 

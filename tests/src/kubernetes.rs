@@ -1,5 +1,5 @@
-//! A real Kubernetes control plane on the loopback, and the Helm chart installed in it. There is no node: the chart's
-//! pods run as local processes, and a test says when other pods are ready.
+//! A real Kubernetes control plane on the loopback, and the Helm chart installed in it. The chart's pods run as local
+//! processes. A [`Kubelet`] runs other pods, or a test says when they are ready.
 
 mod api;
 mod chart;
@@ -7,6 +7,7 @@ mod cluster;
 mod controller_pod;
 mod envoy_gateway;
 mod istio;
+mod kubelet;
 mod mesh;
 mod pod;
 mod relay;
@@ -22,6 +23,7 @@ pub use cluster::{Cluster, Options};
 pub use controller_pod::ControllerPod;
 pub use envoy_gateway::EnvoyGateway;
 pub use istio::{Istio, IstioProxy};
+pub use kubelet::Kubelet;
 pub use mesh::{MeshCluster, Workload};
 pub use pod::{Pod, Probe};
 pub use rollout::{finish_rollout, mark_pods_ready};

@@ -13,3 +13,4 @@ mod outages;
 mod shop;
 mod templates;
 mod tenants;
+mod workloads;

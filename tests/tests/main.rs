@@ -4,6 +4,7 @@ mod adoption;
 mod agreement;
 mod alerts;
 mod approvals;
+mod argocd;
 mod audiences;
 mod backup;
 mod bound;

@@ -1,4 +1,4 @@
-//! The API server: watches, writes of statuses and Events, and reviews of tokens and permissions.
+//! The API server: watches, writes of statuses, Events and workloads, and reviews of tokens and permissions.
 
 mod mesh_watch;
 mod mirror;
@@ -12,19 +12,27 @@ use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec,
 };
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::api::{Api, ApiResource, GroupVersionKind, Patch, PatchParams, PostParams};
+use kube::api::{
+    Api, ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams,
+    PostParams, Preconditions,
+};
 use kube::runtime::events::{self, EventType, Recorder};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::mesh::{Kind, MeshObjects};
 use crate::names::{API_VERSION, GROUP, Key, Proxy};
 use crate::objects::{Objects, Release};
+use crate::settings::Settings;
 use crate::status::{Event, Status};
+use crate::workload::{Request, Verb, resources};
+use mesh_watch::{Purpose, resource};
 use object::Object;
 
 /// The audience of tokens that are meant for ombre alone.
 const AUDIENCE: &str = "ombre";
+/// The field manager of all writes. The chart's admission policies let it resume a Deployment.
+const MANAGER: &str = "ombre";
 const TIME_LIMIT: Duration = Duration::from_secs(5);
 
 /// A connection to the API server.
@@ -72,6 +80,27 @@ async fn in_time<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T,
         .or(Err(Error::Timeout))??)
 }
 
+fn unless_outdated<T>(written: Result<T, Error>) -> Result<bool, Error> {
+    match written {
+        Err(error) if matches!(error.code(), Some(404 | 409)) => Ok(false),
+        written => written.map(|_| true),
+    }
+}
+
+impl Error {
+    /// The HTTP status with which the API server has refused.
+    pub fn code(&self) -> Option<u16> {
+        let Self::Request(error) = self else {
+            return None;
+        };
+        if let kube::Error::Api(status) = &**error {
+            Some(status.code)
+        } else {
+            None
+        }
+    }
+}
+
 impl Client {
     /// By `KUBECONFIG`, or else as the pod's service account. Sends no request.
     ///
@@ -85,8 +114,8 @@ impl Client {
     }
 
     /// Keeps `objects` up to date, and never returns. It notifies only of changes that may change a document.
-    pub async fn watch(self, proxy: Proxy, objects: tokio::sync::watch::Sender<Objects>) {
-        watch::all(self.0, releases(), proxy, &objects).await;
+    pub async fn watch(self, _: Proxy, objects: tokio::sync::watch::Sender<Objects>) {
+        watch::all(self.0, releases(), &objects).await;
     }
 
     /// Keeps the objects of these kinds up to date, and never returns. A kind without a CRD has no objects.
@@ -95,7 +124,7 @@ impl Client {
         kinds: &[Kind],
         objects: tokio::sync::watch::Sender<MeshObjects>,
     ) {
-        mesh_watch::all(self.0, kinds, &objects).await;
+        mesh_watch::all(self.0, kinds, Purpose::Routing, &objects).await;
     }
 
     /// Replaces the status, and returns whether it did: a Release that has changed meanwhile is left alone.
@@ -111,15 +140,85 @@ impl Client {
         let api = Api::<Object>::namespaced_with(self.0.clone(), &key.namespace, &releases());
         let patch = json!({ "metadata": { "resourceVersion": release.resource_version }, "status": status });
         let options = PatchParams {
-            field_manager: Some("ombre".to_owned()),
+            field_manager: Some(MANAGER.to_owned()),
             ..PatchParams::default()
         };
-        match in_time(api.patch_status(&key.name, &options, &Patch::Merge(patch))).await {
-            Err(Error::Request(error)) if matches!(&*error, kube::Error::Api(it) if matches!(it.code, 404 | 409)) => {
-                Ok(false)
+        unless_outdated(in_time(api.patch_status(&key.name, &options, &Patch::Merge(patch))).await)
+    }
+
+    /// Keeps the objects that workloads depend on up to date, and never returns.
+    pub async fn watch_workloads(
+        self,
+        settings: &Settings,
+        objects: tokio::sync::watch::Sender<MeshObjects>,
+    ) {
+        mesh_watch::all(
+            self.0,
+            &resources::kinds(),
+            Purpose::Workloads(settings),
+            &objects,
+        )
+        .await;
+    }
+
+    /// One object in JSON.
+    ///
+    /// # Errors
+    /// When the request fails, or there is no such object.
+    pub async fn get(&self, kind: Kind, key: &Key) -> Result<Value, Error> {
+        Ok(json!(in_time(self.api(kind, key).get(&key.name)).await?))
+    }
+
+    /// Carries out a write, and returns whether it did: an object that has changed meanwhile is left alone.
+    ///
+    /// # Errors
+    /// When the request fails for another reason.
+    pub async fn write(&self, request: &Request) -> Result<bool, Error> {
+        let Request {
+            kind,
+            key,
+            verb,
+            version,
+            ..
+        } = request;
+        let (api, body) = (self.api(*kind, key), request.body());
+        let post = PostParams {
+            field_manager: Some(MANAGER.to_owned()),
+            ..PostParams::default()
+        };
+        let patch = PatchParams {
+            field_manager: post.field_manager.clone(),
+            ..PatchParams::default()
+        };
+        let delete = DeleteParams::default().preconditions(Preconditions {
+            resource_version: version.clone(),
+            uid: None,
+        });
+        let object = || serde_json::from_value(body.clone()).map_err(kube::Error::SerdeError);
+        let written = in_time(async {
+            match verb {
+                Verb::Create(_) => api.create(&post, &object()?).await.map(drop),
+                Verb::Replace(_) => api.replace(&key.name, &post, &object()?).await.map(drop),
+                Verb::Patch(_) => api
+                    .patch(&key.name, &patch, &Patch::Merge(&body))
+                    .await
+                    .map(drop),
+                Verb::Delete => api.delete(&key.name, &delete).await.map(drop),
             }
-            written => written.map(|_| true),
+        });
+        let is_written = unless_outdated(written.await)?;
+        if let Some((regarding, event)) = request.event.clone().filter(|_| is_written) {
+            self.publish(
+                &serde_json::from_value(regarding).unwrap_or_default(),
+                event,
+            )
+            .await?;
         }
+        Ok(is_written)
+    }
+
+    fn api(&self, kind: Kind, key: &Key) -> Api<DynamicObject> {
+        Api::namespaced_with(self.0.clone(), &key.namespace, &resource(kind))
     }
 
     /// Creates an Event about a Release.
@@ -135,6 +234,10 @@ impl Client {
             uid: Some(release.edition.uid.clone()),
             ..ObjectReference::default()
         };
+        self.publish(&regarding, event).await
+    }
+
+    async fn publish(&self, regarding: &ObjectReference, event: Event) -> Result<(), Error> {
         let event = events::Event {
             type_: if event.is_warning {
                 EventType::Warning
@@ -147,7 +250,7 @@ impl Client {
             secondary: None,
         };
         // A recorder that lived longer would fold the steps of a ramp into the first one.
-        in_time(Recorder::new(self.0.clone(), "ombre".into()).publish(&event, &regarding)).await
+        in_time(Recorder::new(self.0.clone(), "ombre".into()).publish(&event, regarding)).await
     }
 
     /// The holder of a token for the audience `ombre`, or for the API server.

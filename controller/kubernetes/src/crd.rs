@@ -6,7 +6,7 @@ use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
 use crate::names::{GROUP, ServiceRef};
-use crate::spec::Deployments;
+use crate::spec::{Deployments, Workload};
 use crate::status::Status;
 
 /// The keywords that are copied as they are. Defaults stay with the controller.
@@ -30,17 +30,18 @@ struct ExceptRules(#[expect(dead_code, reason = "only its schema is used")] Vec<
 
 /// The definition.
 pub fn definition() -> Value {
-    let column = |name, kind, path: &str, priority| json!({ "name": name, "type": kind, "jsonPath": path, "priority": priority });
+    // A field that the API server drops, such as `priority: 0`, makes a later `helm install` conflict with `kubectl apply`.
+    let column = |name, kind, path: &str| json!({ "name": name, "type": kind, "jsonPath": path });
     let ready = r#".status.conditions[?(@.type=="Ready")]"#;
     let columns = [
-        column("Phase", "string", ".status.phase", 0),
-        column("Share", "number", ".status.share", 0),
-        column("Stable", "string", ".status.stable.revision", 0),
-        column("Candidate", "string", ".status.candidate.revision", 0),
-        column("Ready", "string", &format!("{ready}.status"), 0),
-        column("Reason", "string", &format!("{ready}.reason"), 0),
-        column("Age", "date", ".metadata.creationTimestamp", 0),
-        column("Message", "string", &format!("{ready}.message"), 1),
+        column("Phase", "string", ".status.phase"),
+        column("Share", "number", ".status.share"),
+        column("Stable", "string", ".status.stable.revision"),
+        column("Candidate", "string", ".status.candidate.revision"),
+        column("Ready", "string", &format!("{ready}.status")),
+        column("Reason", "string", &format!("{ready}.reason")),
+        column("Age", "date", ".metadata.creationTimestamp"),
+        json!({ "name": "Message", "type": "string", "jsonPath": format!("{ready}.message"), "priority": 1 }),
     ];
     let mut status = schema::<Status>();
     // Helm takes a resource without a status for ready.
@@ -74,6 +75,14 @@ pub fn definition() -> Value {
 fn spec() -> Value {
     let mut spec = Value::from(schema::<RawService>());
     replace(&mut spec, "name", "deployments", schema::<Deployments>());
+    replace(&mut spec, "", "workload", schema::<Workload>());
+    if let Some(fields) = spec.as_object_mut() {
+        fields.remove("required");
+        fields.insert(
+            "anyOf".to_owned(),
+            json!([{ "required": ["workload"] }, { "required": ["versions", "default"] }]),
+        );
+    }
     replace(&mut spec, "bind", "bind", schema::<Bind>());
     replace(&mut spec, "", "except_rules", schema::<ExceptRules>());
     if let Some(Value::Object(routes)) = spec.pointer_mut("/properties/routes") {

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
+use crate::json::{Labels, labels, list};
+
 /// `kubectl rollout restart` sets it.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
@@ -18,6 +20,9 @@ pub struct Deployment {
     pub(crate) image: String,
     pub(crate) rollout: Rollout,
     pub(crate) has_available_pods: bool,
+    pub(crate) pod_labels: Labels,
+    /// The record of a candidate that ombre runs.
+    pub(crate) record: Option<String>,
     /// The pod template without its identity, as JSON.
     template: String,
 }
@@ -39,16 +44,16 @@ impl Deployment {
     /// Reads `metadata.generation`, `spec` and `status`.
     pub fn new(generation: i64, spec: &Value, status: &Value) -> Self {
         let template = without_identity(spec);
-        let containers = list(&template, "/spec/containers");
-        let images = containers.filter_map(|it| it.get("image")?.as_str());
         let text = template.to_string();
         Self {
             generation,
-            revision: hex::encode(Vec::from_iter(Sha256::digest(&text).into_iter().take(5))),
-            image: Vec::from_iter(images).join(","),
+            revision: hash(&text),
+            image: images(&template),
             rollout: rollout(generation, spec, status),
             has_available_pods: number(status, "availableReplicas") > 0,
             template: text,
+            pod_labels: labels(spec, "/template/metadata/labels"),
+            record: None,
         }
     }
 
@@ -59,13 +64,25 @@ impl Deployment {
     }
 }
 
-fn number(object: &Value, field: &str) -> i64 {
-    object.get(field).and_then(Value::as_i64).unwrap_or(0)
+/// The revision of a pod template with all its labels. Only a restart leaves it the same.
+pub(crate) fn revision(template: &Value) -> String {
+    let mut template = template.clone();
+    strip(&mut template, &BTreeSet::new());
+    hash(&template.to_string())
 }
 
-fn list<'v>(value: &'v Value, pointer: &str) -> impl Iterator<Item = &'v Value> {
-    let list = value.pointer(pointer).and_then(Value::as_array);
-    list.into_iter().flatten()
+pub(crate) fn images(template: &Value) -> String {
+    let images =
+        list(template, "/spec/containers").filter_map(|container| container.get("image")?.as_str());
+    images.collect::<Vec<_>>().join(",")
+}
+
+fn hash(text: &str) -> String {
+    hex::encode(Vec::from_iter(Sha256::digest(text).into_iter().take(5)))
+}
+
+fn number(object: &Value, field: &str) -> i64 {
+    object.get(field).and_then(Value::as_i64).unwrap_or(0)
 }
 
 fn rollout(generation: i64, spec: &Value, status: &Value) -> Rollout {

@@ -23,7 +23,7 @@ const SERVICE: &str = "services[0]";
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Origin {
     pub(crate) spec: Spec,
-    /// `None` without `deployments`.
+    /// `None` without `deployments` or `workload`.
     pub(crate) track: Option<Track>,
 }
 
@@ -92,6 +92,22 @@ pub(crate) fn check(
             .check(&at, service);
         }
     })?;
+    if let (Some(workload), Some(release)) = (&mut spec.workload, policy.release_of(&key.service()))
+    {
+        if !settings.manages(namespace) {
+            let message = format!(
+                "lets ombre write Deployments and Services: ask ombre's administrator for `namespaces.{namespace}.workloads`"
+            );
+            return Err(problem(key, (".workload".to_owned(), message)).into());
+        }
+        workload.first_share = release.rules.weight.max(
+            release
+                .rules
+                .shadow
+                .map(|shadow| shadow.share)
+                .unwrap_or_default(),
+        );
+    }
     let plan = compile(&policy, &policy.slots(&SlotTables::default()));
     spec.plan_bytes = plan.encode(&DecisionTable::default()).len();
     Ok((spec, warnings))

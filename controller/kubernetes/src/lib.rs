@@ -1,17 +1,20 @@
 //! Releases in Kubernetes. [`objects`] holds what the API server has, [`reconcile`] turns it into policy documents, and
-//! [`status`] describes the result. Only [`client`] does I/O.
+//! [`status`] describes the result. [`workload`] runs the candidates of single Deployments. Only [`client`] does I/O.
 
+pub mod awaited;
 pub mod binding;
 #[cfg_attr(not(feature = "client"), path = "no_client.rs")]
 pub mod client;
 pub mod crd;
 pub mod deployment;
 mod document;
+mod json;
 pub mod mesh;
 pub mod names;
 pub mod objects;
 mod quota;
 pub mod reconcile;
+mod record;
 pub mod service;
 pub mod settings;
 mod spec;
@@ -20,3 +23,4 @@ mod tenancy;
 #[cfg(test)]
 mod testing;
 pub mod track;
+pub mod workload;

@@ -18,6 +18,9 @@ pub const ANY_PORT: u16 = 0;
 /// The name of the document that all Releases share, and the prefix of their own.
 pub const DOCUMENTS: &str = "kubernetes:";
 
+/// What the names of a candidate's Deployment and Service add to that of the user's Deployment.
+pub(crate) const CANDIDATE_SUFFIX: &str = "-ombre";
+
 /// Identifies an object among those of its kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
@@ -61,6 +64,11 @@ const fn is_any_port(port: &u16) -> bool {
 /// The name of a Release's service. A namespace has no dot.
 pub fn service_name(namespace: &str, name: &str) -> String {
     format!("{namespace}.{name}")
+}
+
+/// The name of the Deployment and the Service that ombre runs beside a Deployment.
+pub(crate) fn candidate_name(deployment: &str) -> String {
+    format!("{deployment}{CANDIDATE_SUFFIX}")
 }
 
 /// Whether this is a DNS label, as the names of namespaces, Services and subsets are.

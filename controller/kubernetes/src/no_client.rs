@@ -4,7 +4,9 @@
 use crate::mesh::{Kind, MeshObjects};
 use crate::names::{Key, Proxy};
 use crate::objects::{Objects, Release};
+use crate::settings::Settings;
 use crate::status::{Event, Status};
+use crate::workload::Request;
 
 #[derive(Clone)]
 pub enum Client {}
@@ -24,7 +26,23 @@ impl User {
     }
 }
 
+impl Error {
+    pub const fn code(&self) -> Option<u16> {
+        None
+    }
+}
+
 impl Client {
+    pub async fn watch_workloads(self, _: &Settings, _: tokio::sync::watch::Sender<MeshObjects>) {}
+
+    pub async fn get(&self, _: Kind, _: &Key) -> Result<serde_json::Value, Error> {
+        Err(Error)
+    }
+
+    pub async fn write(&self, _: &Request) -> Result<bool, Error> {
+        Err(Error)
+    }
+
     pub async fn new() -> Result<Self, Error> {
         Err(Error)
     }

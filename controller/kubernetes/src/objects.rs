@@ -23,7 +23,7 @@ pub struct Objects {
     pub releases: Listing<Release>,
     /// The Deployments.
     pub deployments: Listing<Deployment>,
-    /// The Services. Meshes need none.
+    /// The Services.
     pub services: Listing<Service>,
 }
 

@@ -9,9 +9,10 @@ use serde_json::{Value, json};
 
 use crate::binding::Binding;
 use crate::document::{self, Origin};
-use crate::names::{DOCUMENTS, Key, Proxy, ServiceRef};
+use crate::names::{DOCUMENTS, Key, Proxy, ServiceRef, candidate_name};
 use crate::objects::{Edition, Objects, Release};
 use crate::quota::Quota;
+use crate::record::Record;
 use crate::service::Unusable;
 use crate::settings::Settings;
 use crate::spec::Spec;
@@ -78,6 +79,17 @@ impl Desired {
             .collect()
     }
 
+    /// The services of the Releases with two `deployments`.
+    pub fn paired(&self) -> BTreeSet<String> {
+        let paired = self.standings.iter().filter(|(_, standing)| {
+            standing
+                .origin
+                .as_ref()
+                .is_some_and(|origin| origin.spec.deployments.is_some())
+        });
+        paired.map(|(key, _)| key.service()).collect()
+    }
+
     /// Whether both have the same documents and rejections.
     pub fn asks_the_same(&self, other: &Self) -> bool {
         self.documents == other.documents && self.rejected == other.rejected
@@ -138,12 +150,21 @@ impl Reconciler {
             });
             // The last good spec returns if the newest one contradicts another document.
             let specs = || newest.iter().map(|it| &it.0).chain(last_good);
-            let used = specs().flat_map(|it| &it.backends);
+            let used = specs().flat_map(|spec| {
+                spec.used_backends(recorded_track(key, spec, objects).as_ref())
+                    .collect::<Vec<_>>()
+            });
             backends.extend(used.map(|it| (&key.namespace, it.clone())));
             let rendered = specs().next().map(|spec| {
                 let track = before.as_ref().and_then(|it| it.track.clone());
                 let next = |pair| track.unwrap_or_default().next(pair, &release.edition.uid);
-                self.render(key, spec, pair(key, spec, objects).map(next))
+                self.render(
+                    key,
+                    spec,
+                    pair(key, spec, objects)
+                        .map(next)
+                        .or_else(|| recorded_track(key, spec, objects)),
+                )
             });
             let (origin, document) = rendered.unzip();
             let standing = Standing {
@@ -154,6 +175,16 @@ impl Reconciler {
             };
             documents.extend(document);
             desired.add(key, standing);
+        }
+        let retained = retained(objects, in_force, &desired, &self.checked);
+        for (key, origin) in &retained {
+            backends.extend(
+                origin
+                    .spec
+                    .used_backends(origin.track.as_ref())
+                    .map(|backend| (&key.namespace, backend.clone())),
+            );
+            documents.push(origin.document(key, &self.settings));
         }
         documents.insert(0, self.shared(&backends, objects));
         desired.documents = Some(documents);
@@ -197,15 +228,19 @@ impl Reconciler {
     }
 
     fn check_services(&self, key: &Key, spec: &Spec, objects: &Objects) -> Result<(), Problems> {
-        let backends = spec.backends.iter().enumerate();
+        let backends = spec.used_backends(None).enumerate();
         let problems = backends
             .filter(|_| self.has_clusters())
             .filter_map(|(index, backend)| {
                 let error = self.cluster(&key.namespace, backend, objects).err()?;
                 let message = format!("the Service `{}` {error}", backend.name);
+                let place = spec
+                    .workload
+                    .as_ref()
+                    .map_or_else(|| format!(".versions[{index}]"), |_| ".workload".to_owned());
                 Some(document::problem(
                     key,
-                    (format!(".versions[{index}].service"), message),
+                    (format!("{place}.service"), message),
                 ))
             });
         Problems::none_of(problems.collect())
@@ -253,6 +288,43 @@ impl Reconciler {
             text: format!("{policy}\n"),
         }
     }
+}
+
+/// A deleted Release keeps its document while its workload has a record, unless another Release takes its Service.
+fn retained(
+    objects: &Objects,
+    in_force: &BTreeMap<&str, &str>,
+    desired: &Desired,
+    checked: &BTreeMap<Key, (Edition, Checked)>,
+) -> Vec<(Key, Origin)> {
+    let found = in_force.iter().filter_map(|(name, text)| {
+        let key = Key::of_document(name).filter(|key| !desired.standings.contains_key(key))?;
+        let spec = Origin::of(text)?.spec;
+        let record = record(&key, &spec, objects).filter(|record| record.release == key.name)?;
+        let mut others = checked
+            .iter()
+            .filter(|(other, _)| other.namespace == key.namespace)
+            .flat_map(|(_, (_, checked))| checked);
+        let is_replaced = others.any(|other| other.0.default_backend() == spec.default_backend());
+        let track = Some(record.track(&key.name));
+        (!is_replaced).then_some((key, Origin { spec, track }))
+    });
+    found.collect()
+}
+
+fn record(key: &Key, spec: &Spec, objects: &Objects) -> Option<Record> {
+    let candidate = key.sibling(&candidate_name(&spec.workload.as_ref()?.deployment));
+    Record::parse(objects.deployments.get(&candidate)?.record.as_ref()?)
+}
+
+/// `None` without a `workload`.
+fn recorded_track(key: &Key, spec: &Spec, objects: &Objects) -> Option<Track> {
+    spec.workload.as_ref()?;
+    Some(
+        record(key, spec, objects)
+            .map(|record| record.track(&key.name))
+            .unwrap_or_default(),
+    )
 }
 
 /// The Deployments that a spec names.

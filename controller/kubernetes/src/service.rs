@@ -5,6 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::json::Labels;
+
 /// The `spec` of a Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
@@ -12,6 +14,7 @@ pub struct Service {
     #[serde(rename = "clusterIP")]
     cluster_ip: String,
     ports: Vec<Port>,
+    selector: Labels,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -36,6 +39,14 @@ pub(crate) enum Unusable {
 }
 
 impl Service {
+    pub(crate) fn selects(&self, pod: &Labels) -> bool {
+        !self.selector.is_empty()
+            && self
+                .selector
+                .iter()
+                .all(|(key, value)| pod.get(key) == Some(value))
+    }
+
     /// The fields of a policy's cluster that lead to a port. `host` is the Service's DNS name.
     pub(crate) fn cluster(&self, host: &str, number: u16) -> Result<Value, Unusable> {
         if self.cluster_ip.is_empty() {

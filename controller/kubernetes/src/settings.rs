@@ -19,6 +19,22 @@ pub struct Settings {
     pub(crate) cluster_domain: String,
     #[serde(default)]
     pub(crate) namespaces: BTreeMap<String, Grant>,
+    #[serde(default)]
+    pub(crate) hold: Hold,
+    /// Its policies cover the pods of all namespaces.
+    #[serde(default = "istio_namespace")]
+    pub(crate) istio_namespace: String,
+}
+
+/// What holds a new template of a workload back.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Hold {
+    /// The chart's admission policy pauses the Deployment when its template changes.
+    Admission,
+    /// ombre keeps the Deployment paused.
+    #[default]
+    Pause,
 }
 
 /// What the Releases of a namespace may use beyond its own Services.
@@ -31,13 +47,30 @@ pub(crate) struct Grant {
     pub(crate) urls: Vec<String>,
     /// Whether they may query the store of guardrails, which has the metrics of all namespaces.
     pub(crate) guardrails: bool,
+    /// Whether ombre may run candidates of its Deployments.
+    pub(crate) workloads: bool,
 }
 
 fn cluster_domain() -> String {
     CLUSTER_DOMAIN.to_owned()
 }
 
+fn istio_namespace() -> String {
+    "istio-system".to_owned()
+}
+
 impl Settings {
+    /// Whether any namespace lets ombre run candidates.
+    pub fn has_workloads(&self) -> bool {
+        self.namespaces.values().any(|grant| grant.workloads)
+    }
+
+    pub(crate) fn manages(&self, namespace: &str) -> bool {
+        self.namespaces
+            .get(namespace)
+            .is_some_and(|grant| grant.workloads)
+    }
+
     /// Reads the file.
     ///
     /// # Errors

@@ -1,6 +1,8 @@
 //! The spec of a Release: a policy's service, with Services in place of clusters. This file knows the fields that differ.
 //! The policy language checks all others.
 
+mod workload;
+
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -9,6 +11,7 @@ use serde_json::{Map, Value, json};
 use crate::names::{ANY_PORT, Key, Proxy, ServiceRef, is_label};
 use crate::settings::Settings;
 use crate::track::Track;
+pub(crate) use workload::Workload;
 
 /// Every Release is loaded again with each edit of another.
 const MOST_KIB: usize = 256;
@@ -22,6 +25,8 @@ pub(crate) struct Spec {
     /// The Service of each version.
     pub(crate) backends: Vec<ServiceRef>,
     pub(crate) deployments: Option<Deployments>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) workload: Option<Workload>,
     /// The Services whose rules it takes. Empty if its `routes` say which requests it takes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) bind: Vec<ServiceRef>,
@@ -61,6 +66,12 @@ impl Spec {
         }
         let mut service: Map<String, Value> = serde_json::from_str(text)
             .or_else(|error| mistake("", &format!("cannot be read: {error}")))?;
+        let workload: Option<Workload> = take(&mut service, "", "workload")?;
+        if let Some(workload) = &workload {
+            workload
+                .expand(&mut service)
+                .or_else(|(path, message)| mistake(path, message))?;
+        }
         let deployments = take(&mut service, "", "deployments")?;
         let mut backends = Vec::new();
         for (index, version) in items(service.get_mut("versions")).enumerate() {
@@ -78,6 +89,7 @@ impl Spec {
             backends,
             deployments,
             bind,
+            workload,
             except_rules,
             plan_bytes: 0,
         };
@@ -98,6 +110,11 @@ impl Spec {
             Some(Track::Releasing(build)) => {
                 let version = candidate.and_then(|at| items(service.get_mut("versions")).nth(at));
                 version.map(|it| it.insert("build_id".to_owned(), build.id().into()));
+                if let (Some(_), Some(Value::Object(rollout))) =
+                    (&self.workload, service.get_mut("rollout"))
+                {
+                    rollout.insert("workload".to_owned(), build.serial().into());
+                }
             }
             Some(Track::Settled(_) | Track::Waiting(_)) => {
                 service.remove("rollout");
@@ -152,6 +169,15 @@ impl Spec {
                 .and_then(Value::as_str)
                 .unwrap_or_default()
         })
+    }
+
+    /// The Services that need a cluster. That of a workload's candidate is new in each release, so that Envoy checks its
+    /// health before the first request.
+    pub(crate) fn used_backends(&self, track: Option<&Track>) -> impl Iterator<Item = &ServiceRef> {
+        let is_idle = self.workload.is_some() && !matches!(track, Some(Track::Releasing(_)));
+        self.backends
+            .iter()
+            .take(if is_idle { 1 } else { usize::MAX })
     }
 
     pub(crate) fn default_backend(&self) -> Option<&ServiceRef> {
@@ -333,7 +359,7 @@ fn qualify(key: &Key, service: &mut Map<String, Value>) -> Result<(), Mistake> {
                 if rollout.get("slots").is_some() {
                     return mistake(
                         ".rollout.slots",
-                        "cannot be used in a Release: name a `candidate`, and let `deployments` release each build",
+                        "cannot be used in a Release: let `workload` release each build",
                     );
                 }
                 // A Release of another namespace must not join the group, and fail it back.

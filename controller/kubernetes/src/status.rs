@@ -1,6 +1,7 @@
 //! The status of a Release. Its conditions follow the convention that `kubectl wait`, `helm --wait` and Flux read:
 //! exactly one of Ready, Reconciling and Stalled is true.
 
+mod observed;
 mod situation;
 
 use ombre_language::problem::Problem;
@@ -11,8 +12,10 @@ use crate::document::in_release;
 use crate::names::Key;
 use crate::objects::{Objects, Release};
 use crate::reconcile::Standing;
-pub use situation::{Fault, FaultKind, Inspection, Phase, Progress, Revision};
-use situation::{Outlook, Situation};
+pub(crate) use observed::Outlook;
+pub use observed::{Fault, FaultKind, Inspection, Observed, Phase, Progress, Report, Revision};
+pub(crate) use situation::NOT_ISOLATED;
+use situation::Situation;
 
 /// The limit of an Event's note, in bytes.
 const LONGEST_MESSAGE: usize = 1024;
@@ -33,6 +36,8 @@ pub struct Status {
     pub candidate: Option<Revision>,
     /// The candidate while it is promoted, otherwise the default version. Pipelines wait for this.
     pub promoted: Option<Revision>,
+    /// With a `workload`: the ConfigMaps and Secrets that both versions use. An edit in place reaches all users at once.
+    pub shared: Option<Vec<String>>,
     /// Accepted, Ready, Reconciling and Stalled, and with a mesh Routed.
     pub conditions: Vec<Condition>,
 }
@@ -106,11 +111,39 @@ impl Status {
         inspection: Option<&Inspection>,
         now: &str,
     ) -> Option<Self> {
+        let observed = Observed {
+            progress: progress.cloned(),
+            inspection: inspection.cloned(),
+            ..Observed::default()
+        };
+        self.after(key, standing, objects, &observed, now)
+    }
+
+    /// [`Self::next`], with everything that is observed.
+    pub fn after(
+        &self,
+        key: &Key,
+        standing: &Standing,
+        objects: &Objects,
+        observed: &Observed,
+        now: &str,
+    ) -> Option<Self> {
+        let (progress, inspection) = (observed.progress.as_ref(), observed.inspection.as_ref());
         let is_current = objects.releases.get(key)?.edition == standing.edition;
         if !is_current || !standing.is_in_force && standing.verdict.is_ok() {
             return None;
         }
         let mut situation = Situation::of(key, standing.origin.as_deref(), objects, progress);
+        if standing
+            .origin
+            .as_ref()
+            .is_some_and(|origin| origin.spec.workload.is_some())
+        {
+            situation.follow_workload(observed.workload.as_ref()?);
+        }
+        if observed.lacks_proxies && inspection.is_none() {
+            situation.lack_proxies();
+        }
         if let Some((inspection, origin)) = inspection.zip(standing.origin.as_deref()) {
             situation.follow_mesh(&origin.spec, inspection);
         }
@@ -122,8 +155,7 @@ impl Status {
                     .iter()
                     .map(|_| "the last good spec stays in force; ");
                 let message = String::from_iter(kept) + &sentences(problems.iter());
-                situation.outlook = Outlook::Stalled;
-                (situation.reason, situation.message) = ("Refused", message.clone());
+                situation.say(Outlook::Stalled, "Refused", message.clone());
                 ("Refused", message)
             }
         };
@@ -146,7 +178,7 @@ impl Status {
                 true => situation.message.clone(),
                 false => String::new(),
             };
-            condition(outlook.into(), holds, (situation.reason, message))
+            condition(outlook.into(), holds, (&situation.reason, message))
         });
         let accepted = condition("Accepted", standing.verdict.is_ok(), accepted);
         let routed = inspection.map(|inspection| match &inspection.fault {
@@ -158,13 +190,18 @@ impl Status {
             observed_generation: generation,
             phase: Some(situation.phase),
             share: situation.share.as_percent(),
-            promoted: if is_promoted {
+            promoted: if is_promoted && situation.candidate.is_some() {
                 &situation.candidate
             } else {
                 &situation.stable
             }
             .clone(),
             stable: situation.stable,
+            shared: observed
+                .workload
+                .as_ref()
+                .map(|report| report.shared.clone())
+                .filter(|shared| !shared.is_empty()),
             candidate: situation.candidate,
             conditions: [accepted]
                 .into_iter()

@@ -56,7 +56,7 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(proxy: &str) -> Self {
-        let grants = "namespaces: { shop: { hosts: [shop.example.com], urls: ['http://checks.test/shop/'] } }";
+        let grants = "namespaces: { shop: { workloads: true, hosts: [shop.example.com], urls: ['http://checks.test/shop/'] } }";
         let mut objects = Objects::default();
         objects.releases.items = Some(BTreeMap::new());
         objects.deployments.items = Some(BTreeMap::new());

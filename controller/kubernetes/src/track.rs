@@ -2,6 +2,7 @@
 //! its share.
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::deployment::{Deployment, Rollout};
 
@@ -24,7 +25,7 @@ pub struct Build {
     pub(crate) revision: String,
     pub(crate) image: String,
     /// The start of the Release's uid, and the candidate's generation when the template appeared.
-    attempt: String,
+    pub(crate) attempt: String,
 }
 
 /// The Deployments of a Release, if they exist.
@@ -41,6 +42,14 @@ impl Build {
             image: candidate.image.clone(),
             attempt: format!("{uid:.4}{}", candidate.generation),
         }
+    }
+
+    /// Its id as a number that JSON keeps exact.
+    pub(crate) fn serial(&self) -> u64 {
+        Sha256::digest(self.id())
+            .into_iter()
+            .take(6)
+            .fold(0, |number, byte| number << 8 | u64::from(byte))
     }
 
     /// Its `build_id`. A template that comes back is another build, or it would resume with the share that it once had.

@@ -1,5 +1,7 @@
 //! `ombre wait`: waits for the end of a release, for pipelines.
 
+mod template;
+
 use ombre_api::builds::BuildsView;
 use ombre_api::messages::Running;
 use ombre_api::records::HistoryEntry;
@@ -30,7 +32,8 @@ pub struct WaitArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
-    /// The name of the service.
+    /// The name of the service. `NAMESPACE/RELEASE` instead waits for the present pod template of a Kubernetes Release, and
+    /// needs only a kubeconfig.
     pub service: String,
     /// The state to wait for.
     #[arg(long = "for", value_enum, default_value_t = WaitFor::Stable)]
@@ -97,6 +100,13 @@ impl Standing {
 
 /// Waits until the release has ended, or the time is up.
 pub fn run(args: &WaitArgs, output: OutputFormat) -> anyhow::Result<Ended> {
+    if let Some((namespace, name)) = args.service.split_once('/') {
+        anyhow::ensure!(
+            args.candidate.is_none() && args.build_id.is_none() && args.what != WaitFor::FailedBack,
+            "`NAMESPACE/RELEASE` waits for the promotion of the present template: remove `--candidate`, `--build-id` and `--for`"
+        );
+        return template::wait(namespace, name, args.timeout, output);
+    }
     let client = ControllerClient::new(&args.at)?;
     let wanted = Wanted {
         candidate: args.candidate.as_deref(),

@@ -8,12 +8,13 @@ use futures_util::{StreamExt, stream};
 use ombre_kubernetes::client::{Client, Error};
 use ombre_kubernetes::names::Key;
 use ombre_kubernetes::objects::Release;
-use ombre_kubernetes::status::{Change, Inspection, Progress, Status};
+use ombre_kubernetes::status::{Change, Observed, Progress, Status};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::source::Reconciled;
+use super::workloads::{CONNECTING, Reports};
 use crate::envoys::{Envoy, Envoys};
 use crate::logging::LogLimit;
 use crate::policies::publish::Publisher;
@@ -42,6 +43,7 @@ pub(crate) struct Reporter {
     pub(crate) publisher: Arc<Publisher>,
     pub(crate) releases: Handle,
     pub(crate) envoys: Arc<Envoys>,
+    pub(crate) reports: watch::Receiver<Reports>,
 }
 
 /// The last attempt to write each status.
@@ -63,8 +65,7 @@ struct Verified {
 
 struct StatusInputs {
     release: Arc<Release>,
-    progress: Option<Progress>,
-    inspection: Option<Inspection>,
+    observed: Observed,
 }
 
 struct Update {
@@ -78,6 +79,7 @@ impl Reporter {
     pub(crate) async fn run(mut self) {
         let (mut attempts, mut verified, mut has_more) =
             (Attempts::new(), Verified::default(), false);
+        let begun = Instant::now();
         loop {
             if !std::mem::take(&mut has_more)
                 && let Ok(Err(_)) = timeout(INTERVAL, self.reconciled.changed()).await
@@ -96,8 +98,11 @@ impl Reporter {
                     ..Verified::default()
                 };
             }
+            let lacks_proxies = begun.elapsed() > CONNECTING && self.envoys.live().is_empty();
+            let reports = self.reports.borrow().clone();
             let updates = updates(
                 &reconciled,
+                (&reports, lacks_proxies),
                 &self.releases.snapshot(),
                 &attempts,
                 &mut verified,
@@ -160,6 +165,7 @@ impl Reporter {
 /// The statuses to write now, those that replace another one first.
 fn updates(
     reconciled: &Reconciled,
+    (reports, lacks_proxies): (&Reports, bool),
     snapshot: &ReleaseSnapshot,
     attempts: &Attempts,
     verified: &mut Verified,
@@ -193,31 +199,27 @@ fn updates(
             if inspections.is_some() && inspection.is_none() && standing.has_document() {
                 return None;
             }
+            let observed = Observed {
+                progress,
+                inspection: inspection.cloned(),
+                workload: reports.get(key).cloned(),
+                lacks_proxies,
+            };
             let is_known = known.is_some_and(|known| {
-                Arc::ptr_eq(&known.release, release)
-                    && known.progress == progress
-                    && known.inspection.as_ref() == inspection
+                Arc::ptr_eq(&known.release, release) && known.observed == observed
             });
             if is_known {
                 return None;
             }
             let before = Status::of(release);
-            let status = before.next_in_mesh(
-                key,
-                standing,
-                &objects,
-                progress.as_ref(),
-                inspection,
-                &now,
-            )?;
+            let status = before.after(key, standing, &objects, &observed, &now)?;
             let is_due = match (status.change(&before), attempts.get(key)) {
                 (Change::None, _) => {
                     verified.releases.insert(
                         key.clone(),
                         StatusInputs {
                             release: Arc::clone(release),
-                            progress,
-                            inspection: inspection.cloned(),
+                            observed,
                         },
                     );
                     false

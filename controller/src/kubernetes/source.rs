@@ -59,6 +59,8 @@ struct Term {
 pub(crate) struct Reconciled {
     pub(super) desired: Desired,
     pub(super) policy: Weak<Compiled>,
+    /// Identifies the term as leader.
+    pub(super) term: u32,
     pub(super) objects: watch::Receiver<Objects>,
     pub(super) inspector: Option<Arc<Inspector>>,
 }
@@ -100,11 +102,14 @@ impl PolicySource for ReleaseSource {
         if !term.contradicted.is_empty() {
             desired = term.desired(&status, term.contradicted.clone()).await?;
         }
+        self.publisher
+            .know_hosts(|hosts| hosts.paired = Arc::new(desired.paired()));
         let objects = term.objects.clone();
         let reconciled = Reconciled {
             desired,
             policy,
             objects,
+            term: term.reloads,
             inspector: self.inspector.clone(),
         };
         self.reconciled.send_replace(Some(Arc::new(reconciled)));

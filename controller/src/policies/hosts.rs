@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ombre_kubernetes::status::Fault;
 use ombre_language::policy::{Health, Hosts, Policy};
 use ombre_language::problem::Problem;
+use ombre_plan::share::Share;
 use ombre_release::fleet::ReleaseSpec;
 use ombre_release::machine::HostStatus;
 use serde::{Deserialize, Serialize};
@@ -26,6 +27,12 @@ pub(crate) struct KnownHosts {
     /// What each Envoy has reported last. Empty where no statistics are read.
     pub(crate) envoys: BTreeMap<u64, Arc<EnvoyHosts>>,
     pub(crate) mesh: Arc<MeshState>,
+    /// By service, the largest share for which the candidate of a workload has ready pods.
+    pub(crate) capacities: BTreeMap<String, Share>,
+    /// By service, a larger share that an operator has asked for.
+    pub(crate) requested: BTreeMap<String, Share>,
+    /// The services whose versions are the two `deployments` of a Release.
+    pub(crate) paired: Arc<BTreeSet<String>>,
 }
 
 /// What the objects of a mesh show. Empty without a mesh.

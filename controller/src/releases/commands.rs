@@ -1,5 +1,6 @@
 //! Carries out what people and programs command, one command after the other.
 
+use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
 use ombre_release::machine::{Command, CommandRefusal, CommandRequest, Event};
 use tracing::info;
@@ -21,7 +22,7 @@ pub enum CommandError {
     /// Another release of its group does not allow it.
     #[error("`{0}` is in the same release group, and refuses it: {1}")]
     PeerRefused(String, CommandRefusal),
-    /// It would raise the share while the mesh does not follow the filter.
+    /// It would raise the share while the mesh does not follow the filter, or beyond the candidate's pods.
     #[error("the share cannot rise, because {0}")]
     Unrouted(String),
     /// The caller has sent it before with the same id.
@@ -58,8 +59,10 @@ impl Engine {
             }
         }
         self.check_routed(service, request.command)?;
+        self.check_capacity(service, request.command)?;
         for (peer, _) in self.fleet.peers(service) {
             self.check_routed(peer, request.command)?;
+            self.check_capacity(peer, request.command)?;
         }
         let forced = matches!(request.command, Command::Rollback { force: true });
         let gives_up = forced && self.owns_writes(service);
@@ -84,6 +87,33 @@ impl Engine {
             self.give_up(service).await;
         }
         done
+    }
+
+    /// A share without enough ready pods is refused, and the candidate is scaled for it.
+    fn check_capacity(&self, service: &str, command: Command) -> Result<(), CommandError> {
+        let Some(member) = self.fleet.member(service) else {
+            return Ok(());
+        };
+        let (rules, share) = (&member.spec.rules, member.release.phase.share());
+        let wanted = match command {
+            Command::SetWeight(wanted) => wanted,
+            Command::Promote => rules.step_after(share, Share::FULL).unwrap_or(share),
+            Command::FollowPolicy => rules.weight,
+            _ => share,
+        };
+        let Some(capacity) = self
+            .fleet
+            .capacity(service, member)
+            .filter(|capacity| wanted > share.max(*capacity))
+        else {
+            return Ok(());
+        };
+        self.publisher.know_hosts(|hosts| {
+            hosts.requested.insert(service.to_owned(), wanted);
+        });
+        Err(CommandError::Unrouted(format!(
+            "the candidate of `{service}` has ready pods for only {capacity}; it is being scaled for {wanted}, so repeat the command when its pods are ready"
+        )))
     }
 
     /// An operator may overrule a missing host, but in a mesh with a fault a higher share would not hold for all requests.

@@ -11,7 +11,7 @@ use ombre_release::breaker::{Circuit, CircuitState};
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member};
 use ombre_release::judge::Judgement;
-use ombre_release::machine::{Alert, PendingEdit, Phase, PhaseName, Release, WriteOwner};
+use ombre_release::machine::{Alert, Outside, PendingEdit, Phase, PhaseName, Release, WriteOwner};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -228,7 +228,11 @@ impl Engine {
                 .fault(service)
                 .map(|fault| fault.message.clone()),
             blackout,
-            outside: self.outside(blackout),
+            outside: Outside {
+                capacity: self.fleet.capacity(service, member),
+                ..self.outside(blackout)
+            },
+            has_deployments: self.publisher.hosts().paired.contains(service),
             guardrail_problems,
         };
         let mut view = ServiceView::of(service, member, runtime, &around);

@@ -103,6 +103,7 @@ impl Engine {
             outside: circumstances.outside,
             guardrails: self.guardrails.take_new(),
             hosts: self.follow_hosts(scrapes),
+            capacities: self.publisher.hosts().capacities.clone(),
             early,
             ..Samples::default()
         };

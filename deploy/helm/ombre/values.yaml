@@ -1,6 +1,6 @@
 # docs/helm.md explains these values. A choice under `tls` is required.
 
-# Built from deploy/Dockerfile.
+# `make release` writes it.
 image:
   repository: ombre
   # The default is the chart's appVersion.
@@ -18,6 +18,15 @@ namespaces: {}
 #    hosts: [shop.example.com, "*.shop.example.com"]
 #    urls: ["http://loadtester.test/"]
 #    guardrails: false
+#    # Lets ombre write Deployments and Services there, for Releases with a `workload`. The namespace must exist.
+#    workloads: false
+
+workloads:
+  # What holds a new template back: admission (a MutatingAdmissionPolicy), pause (a standing pause), or auto, which
+  # prefers admission if the cluster has that API.
+  hold: auto
+  # Istio's root namespace, whose policies cover the pods of all namespaces.
+  istioNamespace: istio-system
 
 tls:
   # A Secret with tls.crt and tls.key for the name SERVICE.NAMESPACE.svc, and with ca.crt for the gateway and Prometheus.

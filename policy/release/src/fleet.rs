@@ -76,6 +76,8 @@ pub struct Fleet {
     dormant: BTreeMap<String, (Attempt, Release)>,
     /// By service, what is known of the hosts of its candidate.
     hosts: BTreeMap<String, HostStatus>,
+    /// By service, the capacity of a candidate that ombre scales. It has none until a tick says so.
+    capacities: BTreeMap<String, Share>,
     /// The breakers of all clusters.
     pub breakers: BreakerSet,
 }
@@ -155,6 +157,16 @@ impl Fleet {
     /// [`Fleet::reconcile`], for the candidates of the new policy.
     pub fn know_hosts(&mut self, hosts: BTreeMap<String, HostStatus>) {
         self.hosts = hosts;
+    }
+
+    /// The largest share for which a candidate has ready pods, if ombre scales it.
+    #[must_use]
+    pub fn capacity(&self, service: &str, member: &Member) -> Option<Share> {
+        member
+            .spec
+            .rules
+            .is_scaled
+            .then(|| self.capacities.get(service).copied().unwrap_or_default())
     }
 
     /// Judges what happened since the last tick, permits moves, and steps breakers and releases.
@@ -309,6 +321,7 @@ impl Fleet {
             outside: Outside {
                 hosts: member.hosts.evidence(self.hosts.get(service).copied()),
                 routing: member.routing.routing(),
+                capacity: self.capacity(service, member),
                 ..member.outside(circumstances.outside, circumstances.now)
             },
         };
@@ -332,6 +345,7 @@ impl Fleet {
 
     fn watch_hosts(&mut self, samples: &Samples, judged: &[Option<Assessment>], now: Moment) {
         self.hosts.clone_from(&samples.hosts);
+        self.capacities.clone_from(&samples.capacities);
         for ((service, member), assessment) in self.members.iter_mut().zip(judged) {
             let fired = match (assessment, &member.judgement) {
                 (Some(Assessment::Fired(trigger)), Some(it)) => Some((*trigger, it.span)),

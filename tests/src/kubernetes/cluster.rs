@@ -52,11 +52,38 @@ impl Cluster {
     /// # Errors
     /// When its programs are not installed or do not start.
     pub async fn start(options: Options) -> Result<Self> {
+        Self::start_with(options, "", "").await
+    }
+
+    /// The same for a [`super::Kubelet`]: with EndpointSlices, and with or without MutatingAdmissionPolicy.
+    ///
+    /// # Errors
+    /// As [`Cluster::start`].
+    pub async fn for_pods(has_admission: bool) -> Result<Self> {
+        let admission = "--feature-gates=MutatingAdmissionPolicy=true --runtime-config=admissionregistration.k8s.io/v1beta1=true";
+        Self::start_with(
+            Options {
+                workloads: true,
+                watch_cache: true,
+            },
+            if has_admission { admission } else { "" },
+            ",endpointslice",
+        )
+        .await
+    }
+
+    async fn start_with(
+        options: Options,
+        features: &'static str,
+        controllers: &str,
+    ) -> Result<Self> {
         let dir = tempfile::Builder::new().prefix("ombre-k8s").tempdir()?;
         let (tools, ca) = (Tools::find(dir.path())?, TestCa::new()?);
         // The name of the directory is random.
         let token = dir.path().display().to_string().replace('/', "-");
-        let servers = Servers::prepare(&tools.bin, dir.path(), &ca, &token, options.watch_cache)?;
+        let mut servers =
+            Servers::prepare(&tools.bin, dir.path(), &ca, &token, options.watch_cache)?;
+        servers.features = features;
         fs::write(dir.path().join("ca.pem"), ca.pem())?;
         let mut cluster = Self {
             api: Api::new(servers.api.address(), &ca.pem(), &token)?,
@@ -73,7 +100,7 @@ impl Cluster {
         cluster.reconnect_pods();
         cluster.ready().await?;
         if options.workloads {
-            cluster.manager = Some(cluster.servers.start_controller_manager()?);
+            cluster.manager = Some(cluster.servers.start_controller_manager(controllers)?);
         }
         Ok(cluster)
     }

@@ -19,6 +19,8 @@ pub(super) struct Servers {
     peer: Port,
     pub(super) api: Port,
     pub(super) watch_cache: bool,
+    /// Further arguments of the API server.
+    pub(super) features: &'static str,
 }
 
 impl Servers {
@@ -40,6 +42,7 @@ impl Servers {
             etcd: Port::free()?,
             peer: Port::free()?,
             api: Port::free()?,
+            features: "",
             watch_cache,
         })
     }
@@ -69,13 +72,13 @@ impl Servers {
              --authorization-mode=RBAC --service-account-issuer=https://127.0.0.1:{port}
              --service-account-key-file=accounts.pem --service-account-signing-key-file=accounts.key"
         );
-        self.start("kube-apiserver", &arguments)
+        self.start("kube-apiserver", &format!("{arguments} {}", self.features))
     }
 
-    pub(super) fn start_controller_manager(&self) -> Result<Process> {
+    pub(super) fn start_controller_manager(&self, more: &str) -> Result<Process> {
         let arguments = "--kubeconfig=kubeconfig --secure-port=0 --leader-elect=false --kube-api-qps=500
             --kube-api-burst=1000 --controllers=deployment,replicaset,garbagecollector,namespace,serviceaccount";
-        self.start("kube-controller-manager", arguments)
+        self.start("kube-controller-manager", &format!("{arguments}{more}"))
     }
 
     fn start(&self, name: &'static str, arguments: &str) -> Result<Process> {

@@ -36,6 +36,14 @@ impl Tools {
         self.command("helm", arguments)
     }
 
+    /// `ombre` with these arguments, and nothing but the kubeconfig.
+    ///
+    /// # Errors
+    /// When the program is missing.
+    pub fn ombre(&self, arguments: &[&str]) -> Result<Command> {
+        Ok(self.command(&binaries::ombre()?.to_string_lossy(), arguments))
+    }
+
     fn command(&self, program: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new(self.bin.join(program));
         command.args(arguments).env_clear().env("HOME", &self.home);

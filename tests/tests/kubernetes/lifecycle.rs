@@ -84,6 +84,7 @@ async fn new_image_fails_back_and_its_fix_is_promoted_and_finished() -> Result<(
     assert_eq!(images, ["shop:2", "shop:1"]);
     assert!(message(&status).contains("fail"), "{status}");
     shop.wait("condition=Stalled", "0s").await?;
+    assert_eq!(shop.ombre_wait("60s").await?.0, 2);
     shop.serves_only("stable").await?;
     load.stop().await?;
 
@@ -94,6 +95,13 @@ async fn new_image_fails_back_and_its_fix_is_promoted_and_finished() -> Result<(
         .await?;
     let status = shop.shows(CHECKOUT, "Promoted Promoted").await?;
     assert!(message(&status).contains("containers[0].image"), "{status}");
+    assert_eq!(shop.ombre_wait("60s").await?.0, 0);
+    let advice = run(shop.controller.cli(&["status", "shop.checkout"])?).await?
+        + &run(shop.controller.cli(&["history"])?).await?;
+    assert!(
+        advice.contains("give the stable Deployment") && !advice.contains("`default"),
+        "{advice}"
+    );
     let table = shop.cluster.kubectl(&["get", "releases", "-A"]).await?;
     assert!(table.contains("Promoted   100"), "{table}");
 
@@ -109,6 +117,16 @@ async fn new_image_fails_back_and_its_fix_is_promoted_and_finished() -> Result<(
     assert!(shop.versions().await?.iter().all(|it| it == "stable"));
     let report = load.stop().await?;
     assert_eq!(report.statuses, [(200, report.sent)].into());
+
+    let selector = json!({ "spec": { "selector": { "track": null, "app": "checkout" } } });
+    shop.cluster
+        .api
+        .patch(Kind::SERVICE, "shop", "stable", &selector)
+        .await?;
+    assert!(
+        message(&shop.shows(CHECKOUT, "Stable NotIsolated").await?)
+            .contains("also selects the candidate's pods")
+    );
 
     let events = shop
         .cluster

@@ -28,7 +28,7 @@ impl Shop {
     pub(super) async fn install(cluster: Cluster, mut values: Value) -> Result<Self> {
         let fallback = Upstream::start("fallback", "127.0.0.1:0".parse()?).await?;
         values["tls"] = json!({ "existingSecret": "ombre-tls" });
-        values["namespaces"] = json!({ "shop": { "hosts": ["shop.example.com"] } });
+        values["namespaces"]["shop"]["hosts"] = json!(["shop.example.com"]);
         values["gateway"] = json!({ "enabled": true, "concurrency": 1, "defaultCluster": { "endpoints": [fallback.address()] } });
         let mut installation = Installation::install(&cluster, &values).await?;
         Ok(Self {
@@ -100,6 +100,19 @@ impl Shop {
             Ok(())
         })
         .await
+    }
+
+    /// The exit code and the output of `ombre wait shop/checkout`.
+    pub(super) async fn ombre_wait(&self, timeout: &str) -> Result<(i32, String)> {
+        let mut wait =
+            self.cluster
+                .tools
+                .ombre(&["wait", "shop/checkout", "--timeout", timeout])?;
+        let output = tokio::task::spawn_blocking(move || wait.output()).await??;
+        Ok((
+            output.status.code().context("it was killed")?,
+            String::from_utf8([output.stderr, output.stdout].concat())?,
+        ))
     }
 
     pub(super) fn load(&self) -> Result<Load> {

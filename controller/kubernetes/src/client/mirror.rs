@@ -29,6 +29,11 @@ pub(super) trait Store {
     const IS_OPTIONAL: bool = false;
 
     fn read(&self, object: &Object) -> Self::Item;
+    /// A label selector. An empty one selects all.
+    fn selector(&self) -> &str {
+        ""
+    }
+
     /// Notifies if `change` returns true.
     fn update(&self, change: impl FnOnce(&mut Listing<Self::Item>) -> bool);
     /// Replaces or removes one object.
@@ -39,7 +44,12 @@ pub(super) async fn follow<S: Store>(client: &kube::Client, resource: ApiResourc
     let mut pause = FIRST_PAUSE;
     loop {
         let api = Api::all_with(client.clone(), &resource);
-        let events = watcher(api, watcher::Config::default().timeout(WATCH_SECONDS));
+        let events = watcher(
+            api,
+            watcher::Config::default()
+                .timeout(WATCH_SECONDS)
+                .labels(store.selector()),
+        );
         let begun = tokio::time::Instant::now();
         let error = mirror(events, &store).await;
         pause = match begun.elapsed() > SILENCE {

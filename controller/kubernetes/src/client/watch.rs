@@ -1,6 +1,5 @@
 //! Follows the three kinds of objects that documents are made from.
 
-use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
@@ -11,8 +10,9 @@ use tokio::sync::watch::Sender;
 use super::mirror::{self, Store};
 use super::object::Object;
 use crate::deployment::Deployment;
-use crate::names::{Key, Proxy};
+use crate::names::Key;
 use crate::objects::{Edition, Listing, Objects, Release};
+use crate::record::RECORD;
 use crate::service::Service;
 
 /// A kind of object.
@@ -25,27 +25,12 @@ trait Kind: PartialEq + Sized {
     }
 }
 
-pub(super) async fn all(
-    client: kube::Client,
-    releases: ApiResource,
-    proxy: Proxy,
-    objects: &Sender<Objects>,
-) {
-    let services = async {
-        match proxy {
-            Proxy::Gateway => {
-                follow::<Service>(
-                    &client,
-                    ApiResource::erase::<core::v1::Service>(&()),
-                    objects,
-                )
-                .await
-            }
-            Proxy::Istio | Proxy::EnvoyGateway => {
-                objects.send_modify(|it| it.services.items = Some(BTreeMap::new()))
-            }
-        }
-    };
+pub(super) async fn all(client: kube::Client, releases: ApiResource, objects: &Sender<Objects>) {
+    let services = follow::<Service>(
+        &client,
+        ApiResource::erase::<core::v1::Service>(&()),
+        objects,
+    );
     let deployments = ApiResource::erase::<apps::v1::Deployment>(&());
     tokio::join!(
         follow::<Release>(&client, releases, objects),
@@ -99,7 +84,16 @@ fn put<K: Kind>(objects: &Sender<Objects>, key: Key, new: Option<K>) {
 fn has_release(objects: &Objects, namespace: &str) -> bool {
     let releases = objects.releases.items.as_ref();
     let next = releases.and_then(|all| all.range(Key::new(namespace, "")..).next());
+    // The workload of a deleted Release may still have a document.
+    let deployments = objects
+        .deployments
+        .items
+        .iter()
+        .flat_map(|all| all.range(Key::new(namespace, "")..));
     next.is_some_and(|(key, _)| key.namespace == namespace)
+        || deployments
+            .take_while(|(key, _)| key.namespace == namespace)
+            .any(|(_, deployment)| deployment.record.is_some())
 }
 
 impl Kind for Release {
@@ -129,11 +123,18 @@ impl Kind for Deployment {
     fn read(object: &Object) -> Self {
         let [spec, status] =
             [object.spec(), object.status()].map(|it| serde_json::from_str(it).unwrap_or_default());
-        Self::new(
+        let mut deployment = Self::new(
             object.metadata.generation.unwrap_or_default(),
             &spec,
             &status,
-        )
+        );
+        deployment.record = object
+            .metadata
+            .annotations
+            .as_ref()
+            .and_then(|all| all.get(RECORD))
+            .cloned();
+        deployment
     }
 
     fn listing(objects: &mut Objects) -> &mut Listing<Self> {

@@ -2,21 +2,22 @@
 
 use ombre_plan::share::Share;
 use ombre_release::machine::PhaseName;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
+use super::observed::{FaultKind, Inspection, Outlook, Phase, Progress, Report, Revision};
 use crate::deployment::{Deployment, Rollout};
 use crate::document::Origin;
-use crate::names::{Key, ServiceRef};
+use crate::names::Key;
 use crate::objects::Objects;
 use crate::reconcile::pair;
 use crate::spec::{Deployments, Spec};
 use crate::track::{Pair, Track};
 
 const NEEDS_ATTENTION: &str = "NeedsAttention";
+pub(crate) const NOT_ISOLATED: &str = "NotIsolated";
 const NO_ENDPOINTS: &str = "NoEndpoints";
 /// The reasons whose Events are warnings, although the Release is not stalled.
-pub(super) const WARNINGS: [&str; 5] = [
+pub(super) const WARNINGS: [&str; 6] = [
+    NOT_ISOLATED,
     NEEDS_ATTENTION,
     NO_ENDPOINTS,
     "Drifted",
@@ -24,106 +25,13 @@ pub(super) const WARNINGS: [&str; 5] = [
     "Unreadable",
 ];
 
-/// Where a Release stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum Phase {
-    /// It has never had a valid spec, and routes nothing.
-    Refused,
-    /// No candidate is being released.
-    Stable,
-    /// The candidate Deployment is rolling out a new build, which has no users yet.
-    Waiting,
-    /// The candidate is on its way to all users.
-    Progressing,
-    /// The candidate has all users.
-    Promoted,
-    /// The stable Deployment is rolling out the promoted build.
-    Finishing,
-    /// The candidate is losing its users.
-    FailingBack,
-    /// The stable version has taken over.
-    FailedBack,
-}
-
-/// A version and what it runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub struct Revision {
-    /// The name of the version.
-    pub version: String,
-    /// The hash of its pod template, or else its `build_id`.
-    pub revision: Option<String>,
-    /// The images of its pod template, separated by commas.
-    pub image: Option<String>,
-}
-
-/// What the release loop says of a candidate.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Progress {
-    /// Its phase.
-    pub phase: PhaseName,
-    /// Its share.
-    pub share: Share,
-    /// Its build.
-    pub build_id: Option<String>,
-    /// Whether it is about to begin, and waits for a host, a gate or a window.
-    pub waits: bool,
-    /// Whether it has failed too often, or cannot fail back.
-    pub is_blocked: bool,
-    /// What moved it last.
-    pub why: String,
-    /// What happens next.
-    pub next: String,
-    /// What a person should do.
-    pub needs_person: Vec<String>,
-}
-
-/// What the objects of a mesh show about a Release.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Inspection {
-    /// What keeps its requests from following the filter.
-    pub fault: Option<Fault>,
-    /// The Services of its versions that have no ready endpoint, each with the reason and the fix.
-    pub unserved: Vec<(ServiceRef, String)>,
-}
-
-/// Something that keeps a mesh from following the filter. The share does not rise while it lasts.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
-    /// The reason of the conditions.
-    pub kind: FaultKind,
-    /// What is wrong, and the fix.
-    pub message: String,
-}
-
-/// The kinds of [`Fault`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
-pub enum FaultKind {
-    /// The routes, patches or plugins differ from what `ombre init` would write.
-    Drifted,
-    /// No proxy runs the filter.
-    NoProxy,
-    /// The controller cannot read the mesh's objects.
-    Unreadable,
-}
-
-/// The conditions of which one is true.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
-pub(super) enum Outlook {
-    /// Nothing more happens by itself.
-    Ready,
-    Reconciling,
-    /// It cannot reach its goal as it is.
-    Stalled,
-}
-
 pub(super) struct Situation {
     pub(super) phase: Phase,
     pub(super) share: Share,
     pub(super) stable: Option<Revision>,
     pub(super) candidate: Option<Revision>,
     pub(super) outlook: Outlook,
-    pub(super) reason: &'static str,
+    pub(super) reason: String,
     pub(super) message: String,
 }
 
@@ -140,7 +48,7 @@ impl Situation {
             stable: None,
             candidate: None,
             outlook: Outlook::Ready,
-            reason: "Stable",
+            reason: "Stable".to_owned(),
             message: "the stable version serves all users".to_owned(),
         };
         let Some(Origin { spec, track }) = origin else {
@@ -179,12 +87,57 @@ impl Situation {
         {
             situation.follow_track(names, pair, track);
             situation.check_deployments(names, pair, track);
+            situation.check_selector(key, spec, pair, objects);
         }
         situation
     }
 
-    fn say(&mut self, outlook: Outlook, reason: &'static str, message: String) {
-        (self.outlook, self.reason, self.message) = (outlook, reason, message);
+    pub(super) fn say(&mut self, outlook: Outlook, reason: &str, message: String) {
+        (self.outlook, self.reason, self.message) = (outlook, reason.to_owned(), message);
+    }
+
+    pub(super) fn follow_workload(&mut self, report: &Report) {
+        (self.stable, self.candidate) = (report.stable.clone(), report.candidate.clone());
+        // The report may be a moment older than the release loop's word, and only the report ends a release.
+        if matches!(self.phase, Phase::Promoted | Phase::Stable) {
+            self.outlook = Outlook::Reconciling;
+        }
+        self.phase = report.phase.unwrap_or(self.phase);
+        if let Some((outlook, reason, message)) = &report.verdict {
+            self.say(*outlook, reason, message.clone());
+        }
+        for note in &report.notes {
+            self.message += &format!("; {note}");
+        }
+    }
+
+    pub(super) fn lack_proxies(&mut self) {
+        let message = "no proxy runs this Release: start the gateway, and check `ombre envoys`";
+        if self.outlook == Outlook::Reconciling && self.phase == Phase::Progressing {
+            self.say(self.outlook, FaultKind::NoProxy.into(), message.to_owned());
+        } else {
+            self.message += &format!("; {message}");
+        }
+    }
+
+    /// Names a stable Service that also selects the pods of the second Deployment.
+    fn check_selector(&mut self, key: &Key, spec: &Spec, pair: Pair<'_>, objects: &Objects) {
+        if let Some(backend) = spec
+            .default_backend()
+            .filter(|backend| backend.subset.is_none())
+            && let Some((service, candidate)) = objects
+                .services
+                .get(&key.sibling(&backend.name))
+                .zip(pair.candidate)
+            && service.selects(&candidate.pod_labels)
+            && self.outlook != Outlook::Stalled
+        {
+            let message = format!(
+                "the Service `{}` also selects the candidate's pods, so they get users whatever their share: add a label to its selector that only the stable pods have",
+                backend.name
+            );
+            self.say(self.outlook, NOT_ISOLATED, message);
+        }
     }
 
     /// A fault stalls nothing: `helm --wait` would fail at once, although a Release and its route never arrive together.

@@ -5,6 +5,7 @@ use ombre_plan::outcomes::Exemplar;
 use ombre_release::fleet::{Member, Proposal};
 use ombre_release::machine::{Action, Event, PhaseName, Transition};
 
+use super::next_step::FINISH_PAIR;
 use crate::releases::sentences::{self, MoveContext};
 use crate::store::NewEntry;
 
@@ -97,6 +98,10 @@ fn of_action(
                 (Some(build), Some(_)) => {
                     format!("build {build} is promoted: it has all users of {service}")
                 }
+                _ if known.has_deployments && !is_limited => format!(
+                    "{} is promoted: it has all users of {service}; {FINISH_PAIR}",
+                    attempt.candidate
+                ),
                 _ => sentences::promoted(service, attempt, is_limited),
             };
             let attempt = attempt.into();

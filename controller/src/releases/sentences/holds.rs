@@ -138,7 +138,7 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
         },
         Hold::Failed => {
             let retry = match (&member.attempt.build_id, release.serial) {
-                (Some(build), Some(_)) if release.is_out() => {
+                (Some(build), Some(_)) if release.is_out() && !member.spec.rules.is_scaled => {
                     format!("`ombre release {service} --build {build} --retry`")
                 }
                 _ => command("promote", service),
@@ -228,7 +228,9 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             (text, true)
         }
         // The sentence on the next step covers these.
-        Hold::Manual | Hold::Time | Hold::Propagation | Hold::Evidence => (String::new(), false),
+        Hold::Manual | Hold::Time | Hold::Propagation | Hold::Evidence | Hold::Capacity => {
+            (String::new(), false)
+        }
     }
 }
 

@@ -18,6 +18,9 @@ pub const HOLDS: [&str; 22] = match Hold::VARIANTS.first_chunk() {
     None => [""; 22],
 };
 
+/// How a release of two Deployments ends.
+pub(super) const FINISH_PAIR: &str =
+    "to finish, give the stable Deployment the candidate's pod template";
 const WITH_A_HOST: &str = "when it has a healthy host";
 
 /// What holds a release now.
@@ -84,7 +87,8 @@ pub(in crate::releases) fn next(
         Phase::Stable { .. } if member.spec.is_limited => {
             "has its whole audience; to go on to everybody, lower the share with `ombre set-weight`, then remove the rollout's `audience`".to_owned()
         }
-        Phase::Stable { .. } => {
+        Phase::Stable { .. } if around.has_deployments => FINISH_PAIR.to_owned(),
+Phase::Stable { .. } => {
             let (candidate, stable) = (&member.attempt.candidate, &member.attempt.stable);
             format!(
                 "write `default: {candidate}` in the policy and remove its `rollout`, make the cluster of {candidate} Envoy's fallback (`ombre init` does), and then switch {stable} off"
@@ -250,6 +254,7 @@ fn held_step(member: &Member, holds: &[Hold], around: &Surroundings<'_>) -> Opti
                 Concern::Users => "when all of its users do well, or by `ombre promote`",
             },
             Hold::NoHost => WITH_A_HOST,
+            Hold::Capacity => "when the pods for that step are ready",
             Hold::Closed => &later(member, around),
             Hold::Guardrail => "when the values of its guardrails are good, or by `ombre promote`",
             Hold::Gate if release.approval.asks_gates.is_some() => {

@@ -14,31 +14,24 @@ spec:
   - additionalPrinterColumns:
     - jsonPath: .status.phase
       name: Phase
-      priority: 0
       type: string
     - jsonPath: .status.share
       name: Share
-      priority: 0
       type: number
     - jsonPath: .status.stable.revision
       name: Stable
-      priority: 0
       type: string
     - jsonPath: .status.candidate.revision
       name: Candidate
-      priority: 0
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
-      priority: 0
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
-      priority: 0
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
-      priority: 0
       type: date
     - jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
@@ -50,6 +43,12 @@ spec:
         description: A service whose versions ombre routes, judges and ramps.
         properties:
           spec:
+            anyOf:
+            - required:
+              - workload
+            - required:
+              - versions
+              - default
             description: "A service: its routes and versions, and how requests are distributed over the versions."
             properties:
               allow:
@@ -66,6 +65,7 @@ spec:
                   - no_health_check
                   - hidden_rule
                   - doubtful_id
+                  - unstable_unit
                   type: string
                 type: array
               audiences:
@@ -898,9 +898,39 @@ spec:
                   - service
                   type: object
                 type: array
-            required:
-            - versions
-            - default
+              workload:
+                description: >-
+                  Releases each new pod template of one Deployment. ombre runs the candidate. The
+                  versions are `stable` and `candidate`.
+                properties:
+                  deployment:
+                    description: The name of the Deployment.
+                    type: string
+                  drain:
+                    description: "How long pods stay after every proxy has stopped using them. Default: 30s."
+                    pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
+                    type: string
+                  service:
+                    description: The Service that selects its pods.
+                    properties:
+                      name:
+                        description: Its name.
+                        type: string
+                      port:
+                        description: One of its ports. With Istio, a bound Release may omit it.
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                      subset:
+                        description: "With Istio: a subset of its DestinationRule."
+                        type: string
+                    required:
+                    - name
+                    type: object
+                required:
+                - deployment
+                - service
+                type: object
             type: object
           status:
             default:
@@ -978,6 +1008,11 @@ spec:
               share:
                 description: The candidate's share of the users, in percent.
                 type: number
+              shared:
+                description: "With a `workload`: the ConfigMaps and Secrets that both versions use. An edit in place reaches all users at once."
+                items:
+                  type: string
+                type: array
               stable:
                 description: The default version.
                 properties:

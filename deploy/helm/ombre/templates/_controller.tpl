@@ -12,6 +12,10 @@
 {{/* The file of `--kubernetes`. */}}
 {{- define "ombre.settings" -}}
 {{ toYaml (dict "proxy" .Values.proxy "cluster_domain" .Values.clusterDomain "namespaces" .Values.namespaces) }}
+{{- if include "ombre.managed" . }}
+hold: {{ ternary "pause" "admission" (empty (include "ombre.mutatingApi" .)) }}
+istio_namespace: {{ (.Values.workloads).istioNamespace | default "istio-system" | quote }}
+{{- end }}
 {{- end }}
 
 {{/* The files of `--policy`, by name. */}}

@@ -25,6 +25,16 @@ rules:
   # Only their labels are kept, to find the endpoints of a subset.
   - { apiGroups: [""], resources: [pods], verbs: [list, watch] }
   {{- end }}
+  {{- if include "ombre.managed" . }}
+  # Only those of candidates are watched.
+  - { apiGroups: [""], resources: [pods], verbs: [list, watch] }
+  - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch] }
+  # The policies that must cover a candidate.
+  - { apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch] }
+  - { apiGroups: [security.istio.io], resources: [authorizationpolicies, peerauthentications, requestauthentications], verbs: [list, watch] }
+  - { apiGroups: [networking.istio.io], resources: [sidecars, envoyfilters], verbs: [list, watch] }
+  - { apiGroups: [extensions.istio.io], resources: [wasmplugins], verbs: [list, watch] }
+  {{- end }}
   - { apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch] }
   - { apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create] }
   - { apiGroups: [authorization.k8s.io], resources: [subjectaccessreviews], verbs: [create] }

@@ -99,6 +99,7 @@ impl Service {
                     .protection()
                     .is_some_and(|protection| protection.has_breaker),
                 serial: rollout.serial,
+                is_scaled: rollout.is_scaled,
                 shadow: rollout.shadow,
                 approved_steps: rollout.approved_steps.clone(),
                 calendar: rollout.calendar.clone(),

@@ -39,6 +39,7 @@ pub(crate) struct Rollout {
     pub(crate) group: Option<String>,
     /// Identifies the release if the candidate is a build in a slot.
     pub(crate) serial: Option<Serial>,
+    pub(crate) is_scaled: bool,
 }
 
 impl Rollout {
@@ -56,6 +57,10 @@ impl Rollout {
         } else {
             find_version(&candidate_at, versions, name)
         };
+        if raw.workload.is_some() && !at.place.file.starts_with("kubernetes:") {
+            at.key("workload")
+                .error("is written by ombre for a Kubernetes Release: remove it");
+        }
         if let Some(group) = &raw.group {
             check_name(&at.key("group"), group);
         }
@@ -94,7 +99,8 @@ impl Rollout {
             quorum: quorum(at, raw),
             retry: raw.retry.unwrap_or_default(),
             group: raw.group.clone(),
-            serial: None,
+            serial: raw.workload,
+            is_scaled: raw.workload.is_some(),
         })
     }
 }

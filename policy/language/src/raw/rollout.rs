@@ -2,6 +2,7 @@
 
 use ombre_release::duration::Millis;
 use ombre_release::machine::Retry;
+use ombre_release::machine::Serial;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 
@@ -48,6 +49,9 @@ pub struct RawRollout {
     /// Addresses that have a word on steps.
     #[serde(default)]
     pub gates: Vec<RawGate>,
+    /// Identifies the release of a pod template. ombre writes it for a Release with a `workload`.
+    #[schemars(skip)]
+    pub workload: Option<Serial>,
 }
 
 /// A step of the ramp: a share in percent, or a map.

@@ -36,6 +36,9 @@ pub struct Samples {
     /// By service, what is known of the hosts of its candidate.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hosts: BTreeMap<String, HostStatus>,
+    /// By service, the largest share for which a candidate that ombre scales has ready pods.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub capacities: BTreeMap<String, Share>,
     /// By cluster, for each cluster that has a breaker.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clusters: BTreeMap<String, Sample>,

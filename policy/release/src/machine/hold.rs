@@ -83,6 +83,8 @@ pub enum Hold {
     Propagation,
     /// The evidence is not sufficient yet.
     Evidence,
+    /// The pods for the next step are not ready yet.
+    Capacity,
 }
 
 /// What holds depend on beside the release.
@@ -112,17 +114,17 @@ impl Move {
         use Hold::*;
         match self {
             Self::Shadow => &[Failed, Locked, Paused, NoHost],
-            Self::Begin => &[Failed, Locked, Paused, NoHost, UnseenEnvoys, Closed, Guardrail, Approval, Gate, Group],
+            Self::Begin => &[Failed, Locked, Paused, NoHost, Capacity, UnseenEnvoys, Closed, Guardrail, Approval, Gate, Group],
             Self::Step => &[
                 Manual, Locked, Paused, Observing, NoHost, SharedFault, UnknownEvidence, CandidateBreaker, Propagation,
-                TooFewEnvoys, UnseenEnvoys, Test, Failed, Time, Evidence, Closed, Guardrail, Approval, Gate, Group,
+                TooFewEnvoys, UnseenEnvoys, Test, Failed, Capacity, Time, Evidence, Closed, Guardrail, Approval, Gate, Group,
             ],
             Self::Verify => &[Failed, Locked, Paused, Observing, NoHost],
             Self::Return => &[
-                Failed, Locked, Paused, Observing, NoHost, UnknownEvidence, CandidateBreaker, UnseenEnvoys, Closed,
+                Failed, Locked, Paused, Observing, NoHost, Capacity, UnknownEvidence, CandidateBreaker, UnseenEnvoys, Closed,
                 Guardrail, Approval, Gate, Group,
             ],
-            Self::Weight => &[Closed, NoHost],
+            Self::Weight => &[Closed, NoHost, Capacity],
             Self::Promote => &[Closed, NoHost, CandidateBreaker],
         }
     }
@@ -131,11 +133,12 @@ impl Move {
 impl Hold {
     /// All holds, in the order of the status.
     #[rustfmt::skip]
-    const LISTED: [Self; 26] = [
+    const LISTED: [Self; 27] = [
         Self::Manual, Self::Locked, Self::Paused, Self::Observing, Self::NoHost, Self::SharedFault, Self::UnknownEvidence,
         Self::CandidateBreaker, Self::StableBreaker, Self::Propagation, Self::TooFewEnvoys, Self::PendingEdit,
         Self::NoGuard, Self::StableFailed, Self::UnseenEnvoys, Self::OtherFailBacks, Self::ManyFaults, Self::Test,
         Self::Failed, Self::Time, Self::Evidence, Self::Closed, Self::Guardrail, Self::Approval, Self::Gate, Self::Group,
+        Self::Capacity,
     ];
 
     /// Whether it stops the next step. The others concern fail-backs or edits.
@@ -156,7 +159,7 @@ impl Hold {
     pub const fn is_routine(self) -> bool {
         matches!(
             self,
-            Self::Manual | Self::Time | Self::Propagation | Self::Evidence
+            Self::Manual | Self::Time | Self::Propagation | Self::Evidence | Self::Capacity
         )
     }
 }
@@ -219,6 +222,15 @@ impl Release {
                 self.stable_failed.is_some() && self.phase.name() != PhaseName::FailedBack
             }
             Hold::UnseenEnvoys => context.unseen > 0 && policy.ramp != Ramp::Unguarded,
+            Hold::Capacity => {
+                let share = if wanted == Move::Weight {
+                    policy.weight
+                } else {
+                    self.upcoming_share(policy)
+                };
+                share > self.phase.share()
+                    && outside.capacity.is_some_and(|capacity| capacity < share)
+            }
             Hold::Test => self.test().is_some(),
             Hold::Failed => self.failed.is_some(),
             Hold::Group => policy.group.is_some(),
@@ -288,7 +300,7 @@ impl Step<'_> {
     pub(super) fn unless_held(&self, wanted: Move) -> Result<(), CommandRefusal> {
         match self.hold_on(wanted) {
             None => Ok(()),
-            Some(Hold::NoHost) => Err(CommandRefusal::NoHost),
+            Some(Hold::NoHost | Hold::Capacity) => Err(CommandRefusal::NoHost),
             Some(Hold::CandidateBreaker) => Err(CommandRefusal::Breaker),
             Some(_) => Err(CommandRefusal::Closed),
         }

@@ -31,7 +31,7 @@ impl Release {
     }
 
     /// Whether the candidate has all users, and nothing speaks against it.
-    pub(crate) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.phase == Phase::Stable { share: Share::FULL } && self.promoted
     }
 

@@ -55,6 +55,8 @@ pub struct MovePolicy {
     pub has_local_breaker: bool,
     /// Identifies the release if the candidate is a build in a slot.
     pub serial: Option<Serial>,
+    /// Whether ombre runs the candidate's pods, whose number then limits its share.
+    pub is_scaled: bool,
 }
 
 /// Who gives a failed candidate its next try.
@@ -127,6 +129,7 @@ impl MovePolicy {
             group: None,
             has_local_breaker: false,
             serial: None,
+            is_scaled: false,
         }
     }
 

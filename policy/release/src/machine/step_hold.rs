@@ -1,6 +1,7 @@
 //! What holds the next step of a ramp although the evidence allows it: the time, a value of another system, a person or a
 //! gate. Nothing here keeps a candidate from being failed back.
 
+use ombre_plan::share::Share;
 use serde::{Deserialize, Serialize};
 
 use super::Step;
@@ -35,6 +36,9 @@ pub struct Outside {
     /// What the newest tick showed of how Envoy routes to it.
     #[serde(skip)]
     pub routing: Option<Routing>,
+    /// The largest share for which the candidate has ready pods, if ombre scales it.
+    #[serde(skip)]
+    pub capacity: Option<Share>,
 }
 
 /// What holds the next step.
@@ -62,6 +66,21 @@ impl MovePolicy {
 }
 
 impl Release {
+    /// The largest share that the candidate has or gets next.
+    #[must_use]
+    pub fn upcoming_share(&self, policy: &MovePolicy) -> Share {
+        let share = self.phase.share();
+        let next = if self.waits {
+            Some(policy.weight)
+        } else {
+            policy.step_after(share, Share::FULL)
+        };
+        share.max(
+            next.max(self.pending_edit.map(|edit| edit.weight))
+                .unwrap_or(share),
+        )
+    }
+
     /// What holds the next step beside the evidence. `None` when nothing does.
     #[must_use]
     pub fn step_hold<'a>(

@@ -1,0 +1,76 @@
+//! Whether the release of one pod template has ended, as a pipeline reads it from the API server. A new template does not
+//! raise the Release's generation, so its conditions may still be those of the template before.
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::deployment::{Deployment, revision};
+use crate::json::{at, text};
+use crate::mesh::Kind;
+use crate::names::GROUP;
+use crate::status::{Revision, Status};
+pub use crate::workload::resources::DEPLOYMENT;
+
+/// The kind `Release`.
+pub const RELEASE: Kind = Kind::new(GROUP, "v1", "Release");
+
+/// How the release of a template stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// It has not ended.
+    Pending,
+    /// All users have the template.
+    Released,
+    /// It has failed, or cannot go on.
+    Failed,
+}
+
+/// The Deployment whose templates a Release ships.
+pub fn deployment(release: &Value) -> Option<&str> {
+    let names = ["/spec/workload/deployment", "/spec/deployments/candidate"]
+        .map(|pointer| text(release, pointer));
+    names.into_iter().find(|name| !name.is_empty())
+}
+
+/// The revision of that Deployment's template.
+pub fn template(release: &Value, deployment: &Value) -> String {
+    if at(release, "/spec/workload").is_null() {
+        Deployment::new(0, at(deployment, "/spec"), &Value::Null).revision
+    } else {
+        revision(at(deployment, "/spec/template"))
+    }
+}
+
+/// The outcome for a revision, and the Release's message.
+pub fn outcome(release: &Value, revision: &str) -> (Outcome, String) {
+    let status = Status::deserialize(at(release, "/status")).unwrap_or_default();
+    let has = |version: &Option<Revision>| {
+        version
+            .as_ref()
+            .is_some_and(|version| version.revision.as_deref() == Some(revision))
+    };
+    let holds = |name| {
+        status
+            .condition(name)
+            .is_some_and(|condition| condition.status == "True")
+    };
+    let is_current = *at(release, "/metadata/generation") == status.observed_generation;
+    let is_own = has(&status.candidate) || status.candidate.is_none() && has(&status.stable);
+    match status
+        .condition("Ready")
+        .filter(|_| is_current && (is_own || !holds("Accepted")))
+    {
+        None => (
+            Outcome::Pending,
+            "the controller has not seen this template yet".to_owned(),
+        ),
+        Some(ready) if holds("Stalled") => (
+            Outcome::Failed,
+            format!("{}: {}", ready.reason, ready.message),
+        ),
+        Some(ready) if holds("Ready") && has(&status.promoted) => {
+            (Outcome::Released, ready.message.clone())
+        }
+        Some(ready) => (Outcome::Pending, ready.message.clone()),
+    }
+}

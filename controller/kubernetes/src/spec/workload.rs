@@ -1,0 +1,96 @@
+//! `spec.workload`, which stands for two versions and the rollout between them.
+
+use ombre_plan::share::Share;
+use ombre_release::duration::Millis;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use crate::names::{CANDIDATE_SUFFIX, ServiceRef, candidate_name, is_label};
+
+/// Releases each new pod template of one Deployment. ombre runs the candidate. The versions are `stable` and `candidate`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Workload {
+    /// The name of the Deployment.
+    pub(crate) deployment: String,
+    /// The Service that selects its pods.
+    pub(crate) service: ServiceRef,
+    /// How long pods stay after every proxy has stopped using them. Default: 30s.
+    pub(crate) drain: Option<Millis>,
+    /// The share for which the first pods are started.
+    #[serde(default)]
+    #[schemars(skip)]
+    pub(crate) first_share: Share,
+}
+
+impl Workload {
+    /// Writes the fields that it stands for, or returns a mistake and its path below `spec`.
+    pub(super) fn expand(
+        &self,
+        spec: &mut Map<String, Value>,
+    ) -> Result<(), (&'static str, &'static str)> {
+        self.check(spec)?;
+        let Some(Value::Object(rollout)) = spec.get_mut("rollout") else {
+            return Err((
+                ".rollout",
+                "is missing: say how each new template ramps, like `{ weight: 5 }`",
+            ));
+        };
+        if rollout
+            .insert("candidate".to_owned(), json!("candidate"))
+            .is_some_and(|name| name != "candidate")
+        {
+            return Err((".rollout.candidate", "follows from `workload`: remove it"));
+        }
+        if rollout
+            .insert("retry".to_owned(), json!("manual"))
+            .is_some_and(|retry| retry != "manual")
+        {
+            return Err((
+                ".rollout.retry",
+                "must be `manual`, because a failed template stays out: remove it",
+            ));
+        }
+        let candidate = ServiceRef {
+            name: candidate_name(&self.deployment),
+            ..self.service.clone()
+        };
+        spec.insert("versions".to_owned(), json!([{ "name": "stable", "service": self.service }, { "name": "candidate", "service": candidate }]));
+        spec.insert("default".to_owned(), json!("stable"));
+        Ok(())
+    }
+
+    fn check(&self, spec: &Map<String, Value>) -> Result<(), (&'static str, &'static str)> {
+        let name = &self.deployment;
+        if let Some(path) = [".deployments", ".versions", ".default"]
+            .into_iter()
+            .find(|path| spec.contains_key(path.trim_start_matches('.')))
+        {
+            Err((path, "cannot be combined with `workload`: remove it"))
+        } else if !is_label(&candidate_name(name))
+            || !name.starts_with(char::is_lowercase)
+            || name.ends_with(CANDIDATE_SUFFIX)
+        {
+            Err((
+                ".workload.deployment",
+                "must be a DNS label of at most 57 characters that begins with a letter and does not end in `-ombre`, because it also names the candidate's Service",
+            ))
+        } else if self.service.subset.is_some() {
+            Err((
+                ".workload.service",
+                "has a `subset`, but the candidate gets a Service of its own: remove it",
+            ))
+        } else if spec
+            .get("degrade")
+            .is_some_and(|degrade| degrade.get("sync_log").is_some())
+        {
+            Err((
+                ".degrade.sync_log",
+                "cannot be combined with `workload`, which returns users to the stable version without applying it",
+            ))
+        } else {
+            Ok(())
+        }
+    }
+}

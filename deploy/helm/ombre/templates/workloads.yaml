@@ -1,0 +1,54 @@
+{{- if include "ombre.managed" . }}
+{{- $name := include "ombre.name" . }}
+{{- $stable := "admissionregistration.k8s.io/v1" }}
+{{- $mutating := include "ombre.mutatingApi" . }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}-workloads
+  labels: {{- include "ombre.labels" (list . "controller") | nindent 4 }}
+rules:
+  - { apiGroups: [apps], resources: [deployments], verbs: [create, update, patch, delete] }
+  - { apiGroups: [""], resources: [services], verbs: [create, patch, delete] }
+{{- range include "ombre.managed" . | fromYamlArray }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-workloads
+  namespace: {{ quote . }}
+  labels: {{- include "ombre.labels" (list $ "controller") | nindent 4 }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}-workloads }
+subjects:
+  - { kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.Release.Namespace | quote }} }
+{{- end }}
+---
+{{ include "ombre.admission" (list . ($mutating | default $stable) (ternary "Validating" "Mutating" (empty $mutating)) "-hold" "deployments") }}
+    - name: unpaused
+      expression: "!object.spec.?paused.orValue(false)"
+    # Only ombre and `kubectl rollout resume` end a pause. A replace or a sync would roll a failed template.
+    - name: unjudged
+      expression: >-
+        object.spec.template != oldObject.spec.template ||
+        oldObject.spec.?paused.orValue(false) && !(request.options.?fieldManager.orValue('') in ['ombre', 'kubectl-rollout'])
+  {{- if $mutating }}
+  reinvocationPolicy: IfNeeded
+  mutations:
+    - patchType: JSONPatch
+      jsonPatch:
+        expression: "[JSONPatch{op: 'add', path: '/spec/paused', value: true}]"
+  {{- else }}
+  validations:
+    - expression: "false"
+      message: "this edit would roll out a template without a canary: keep spec.paused as it is, and retry when ombre has finished the current rollout"
+  {{- end }}
+---
+{{ include "ombre.admission" (list . $stable "Validating" "-replicas" "deployments/scale") }}
+    - name: hidden-load
+      expression: params.metadata.?annotations[?'ombre.dev/keep-replicas'].orValue('') == 'true'
+    - name: autoscaler
+      expression: request.userInfo.username in ['system:serviceaccount:kube-system:horizontal-pod-autoscaler', 'system:kube-controller-manager']
+  validations:
+    - expression: object.spec.?replicas.orValue(0) >= oldObject.spec.?replicas.orValue(0)
+      message: "ombre keeps this Deployment at its size until the release ends, because the HPA cannot see the candidate's load"
+{{- end }}
