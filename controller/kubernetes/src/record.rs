@@ -19,6 +19,9 @@ pub(crate) struct Record {
     /// What the user's Deployment may run. `None` if it was already paused with another template.
     pub(crate) stable: Option<Template>,
     pub(crate) stage: Stage,
+    /// How often this template has started over after it lost its pods.
+    #[serde(default)]
+    pub(crate) restarts: u8,
 }
 
 /// What is kept of a pod template.

@@ -79,7 +79,7 @@ impl Workload {
         } else if self.service.subset.is_some() {
             Err((
                 ".workload.service",
-                "has a `subset`, but the candidate gets a Service of its own: remove it",
+                "has a `subset`, but the candidate gets a Service of its own: remove it here, and list the subset in `bind`",
             ))
         } else if spec
             .get("degrade")

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::resources::{
-    CANDIDATE_OF, ISTIO_POLICIES, NETWORK_POLICY, Resources, SERVICE, candidate_of,
+    CANDIDATE_OF, ISTIO_POLICIES, NETWORK_POLICY, Resources, SERVICE, TLS_POLICIES, candidate_of,
 };
 use crate::json::{Labels, at, list, text};
 use crate::names::{Key, candidate_name};
@@ -48,7 +48,9 @@ pub(super) enum Conflict {
         "{0} covers the stable pods, and not the new template: restore the label, or change that selector"
     )]
     Relabeled(String),
-    #[error("{0} covers the stable Service only: add the Service `{1}` to its `targetRefs`")]
+    #[error(
+        "{0} covers the stable Service only: add the Service `{1}` to its `targetRefs`, or copy a DestinationRule for it"
+    )]
     Attached(String, String),
 }
 
@@ -104,6 +106,11 @@ impl<'a> Isolation<'a> {
                 .then(name));
             }
         }
+        let mut own = services.iter().filter(|(_, selector)| covers(selector));
+        let tls = own.find_map(|(service, _)| tls_policy(resources, namespace, service));
+        let attached = attached.or(tls.filter(|_| {
+            tls_policy(resources, namespace, &candidate_name(&deployment.name)).is_none()
+        }));
         Self {
             deployment,
             own: Selector::new(at(object, "/spec/selector")),
@@ -249,6 +256,26 @@ fn network_selectors<'a>(
             .map_or(is_local, |selector| Selector::new(selector).matches(&known))
     });
     applying.map(|peer| Selector::new(at(peer, "/podSelector")))
+}
+
+fn tls_policy<'a>(resources: Resources<'a>, namespace: &'a str, service: &str) -> Option<String> {
+    let applies = |policy: &Value| {
+        let mut host = text(policy, "/spec/host").split('.');
+        let is_host =
+            host.next() == Some(service) && host.next().is_none_or(|own| own == namespace);
+        targets(policy, service)
+            || is_host
+                && matches!(
+                    text(policy, "/spec/trafficPolicy/tls/mode"),
+                    "SIMPLE" | "MUTUAL"
+                )
+    };
+    TLS_POLICIES.into_iter().find_map(|kind| {
+        let (key, _) = resources
+            .all(kind, Some(namespace))
+            .find(|(_, policy)| applies(policy))?;
+        Some(format!("the {} `{key}`", kind.name))
+    })
 }
 
 fn targets(policy: &Value, service: &str) -> bool {

@@ -1,6 +1,8 @@
 //! What the status of a Release says about its workload.
 
+use super::isolation::Selector;
 use super::view::View;
+use crate::json::count;
 use crate::names::candidate_name;
 use crate::record::{Failure, Stage, Template};
 use crate::status::Outlook::{self, Ready, Reconciling, Stalled};
@@ -65,6 +67,7 @@ fn state<'v>(view: &'v View<'_>) -> Option<(Phase, Outlook, &'v str, String)> {
         }
     };
     Some(match &view.record.stage {
+_ if !view.is_approved() && misses_stable(view) => (Phase::Waiting, Stalled, "ServiceMismatch", "the Service no longer selects the stable pods: revert its selector, or run `kubectl rollout resume`".to_owned()),
         Stage::Failed(build, Failure { reason, message }) if is_own(&build.revision) => {
             let advice = format!(
                 "`{name}` stays paused: commit a fix or a revert, or delete the Deployment `{}` to retry",
@@ -105,7 +108,7 @@ fn state<'v>(view: &'v View<'_>) -> Option<(Phase, Outlook, &'v str, String)> {
                 "the Deployment `{name}` has no available pod, so the last candidate keeps its users: repair its pods, or run `kubectl rollout resume`"
             ),
         ),
-        _ if view.is_approved() && view.stable.has_old_pods() => {
+        _ if view.is_approved() && (view.stable.has_old_pods() || view.stable.available() < view.stable.replicas().min(1)) => {
             rolling(format!("the Deployment `{name}` is rolling out"))
         }
         _ if view.is_approved() && view.is_routed => (
@@ -136,13 +139,21 @@ fn state<'v>(view: &'v View<'_>) -> Option<(Phase, Outlook, &'v str, String)> {
     })
 }
 
+fn misses_stable(view: &View<'_>) -> bool {
+    let both = view
+        .service
+        .and_then(Selector::of_service)
+        .zip(view.record.stable.as_ref());
+    both.is_some_and(|(selector, stable)| !selector.matches(&stable.labels))
+}
+
 pub(super) fn mismatch(deployment: &str) -> String {
     format!(
         "`spec.workload.service` names no Service that selects the pods of the Deployment `{deployment}`: correct it"
     )
 }
 
-fn notes(view: &View<'_>, report: &Report) -> [Option<String>; 4] {
+fn notes(view: &View<'_>, report: &Report) -> [Option<String>; 5] {
     let is_live = matches!(view.record.stage, Stage::Starting(_) | Stage::Releasing(_));
     let conflict = view
         .is_approved()
@@ -150,7 +161,8 @@ fn notes(view: &View<'_>, report: &Report) -> [Option<String>; 4] {
         .flatten();
     [
         view.trouble.as_ref().filter(|_| is_live).map(|trouble| format!("a pod waits with {}", trouble.reason)),
-        conflict.map(|conflict| format!("the next release cannot start, because {conflict}")),
+        (matches!(view.record.stage, Stage::Failed(..)) && count(view.stable.0, "/status/updatedReplicas") > 0).then(|| "stable pods already run the failed template, so revert it now".to_owned()),
+conflict.map(|conflict| format!("the next release cannot start, because {conflict}")),
         (!report.shared.is_empty()).then(|| format!("edits of {} get no canary", report.shared.join(", "))),
         (is_live && view.hides_load()).then(|| "an HPA cannot see the candidate's pods, so it may not scale down until the release ends".to_owned()),
     ]

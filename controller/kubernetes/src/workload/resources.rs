@@ -25,6 +25,11 @@ pub(super) const ISTIO_POLICIES: [Kind; 6] = [
     Kind::new("networking.istio.io", "v1alpha3", "EnvoyFilter"),
     Kind::new("extensions.istio.io", "v1alpha1", "WasmPlugin"),
 ];
+/// What makes proxies speak TLS to a Service.
+pub(super) const TLS_POLICIES: [Kind; 2] = [
+    Kind::new("networking.istio.io", "v1alpha3", "DestinationRule"),
+    Kind::new("gateway.networking.k8s.io", "v1", "BackendTLSPolicy"),
+];
 /// The label of a candidate's objects and pods. Its value names the user's Deployment.
 pub(super) const CANDIDATE_OF: &str = "ombre.dev/candidate-of";
 /// Reasons of a container that waiting seldom ends.
@@ -50,6 +55,7 @@ pub(crate) fn kinds() -> Vec<Kind> {
     [
         &[DEPLOYMENT, SERVICE, POD, SLICE, NETWORK_POLICY][..],
         &ISTIO_POLICIES,
+        &TLS_POLICIES,
     ]
     .concat()
 }

@@ -7,6 +7,8 @@
 
 use std::time::Duration;
 
+use ombre_plan::share::Share;
+
 use super::request::{PAUSED, Request, Verb};
 use super::resources::{DEPLOYMENT, SERVICE, annotation, is_hopeless};
 use super::view::{Verdict, View};
@@ -21,6 +23,8 @@ use crate::track::Build;
 const SETTLE: Duration = Duration::from_secs(1);
 /// How long pods get to overcome a reason such as `ImagePullBackOff`.
 const GRACE: Duration = Duration::from_secs(30);
+/// An eviction can take the only pod of a good candidate.
+const MAX_RESTARTS: u8 = 2;
 const RESUME: &str = "`kubectl rollout resume` ships the present template without a canary";
 
 /// A write, and what it waits for.
@@ -101,6 +105,10 @@ fn advance(view: &View<'_>) -> Option<Step> {
         Stage::Releasing(canary) | Stage::Promoting(canary) if is_outdated(&canary.build) => {
             view.may_withdraw().then_some((Stage::Idle, None))?
         }
+        Stage::Releasing(_) if may_restart(view) => {
+            record.restarts += 1;
+            (Stage::Starting(attempt(view)), None)
+        }
         Stage::Releasing(canary) => releasing(view, canary)?,
         Stage::Promoting(_) if has_arrived(view) => {
             record.stable = Some(view.template.clone());
@@ -125,11 +133,23 @@ fn start(view: &View<'_>) -> Option<Request> {
     {
         return None;
     }
-    let (labels, candidate) = (
+    let (labels, build) = (
         view.isolation.choose(&view.template.labels).ok()?,
-        view.candidate.0,
+        attempt(view),
     );
-    let build = Build {
+    Some(view.targets.deploy(
+        &Record {
+            stage: Stage::Starting(build),
+            restarts: 0,
+            ..view.record.clone()
+        },
+        Some(&labels),
+    ))
+}
+
+fn attempt(view: &View<'_>) -> Build {
+    let candidate = view.candidate.0;
+    Build {
         revision: view.template.revision.clone(),
         image: view.template.image.clone(),
         attempt: format!(
@@ -137,14 +157,23 @@ fn start(view: &View<'_>) -> Option<Request> {
             text(candidate, "/metadata/uid"),
             count(candidate, "/metadata/generation")
         ),
-    };
-    Some(view.targets.deploy(
-        &Record {
-            stage: Stage::Starting(build),
-            ..view.record.clone()
-        },
-        Some(&labels),
-    ))
+    }
+}
+
+/// Whether the candidate has lost its pods, and nothing else speaks against it.
+fn may_restart(view: &View<'_>) -> bool {
+    let is_intact = view
+        .record
+        .stage
+        .canary()
+        .is_some_and(|canary| canary.pods == view.candidate.template().revision);
+    view.ready() == 0
+        && is_intact
+        && view.record.restarts < MAX_RESTARTS
+        && view
+            .traffic
+            .is_some_and(|traffic| traffic.share > Share::ZERO)
+        && !view.trouble.as_ref().is_some_and(is_hopeless)
 }
 
 fn starting(view: &View<'_>, build: &Build) -> Transition {
@@ -162,6 +191,11 @@ fn starting(view: &View<'_>, build: &Build) -> Transition {
             Some((Wait::Ready, SETTLE)),
         );
     }
+    overdue(view, build)
+}
+
+/// Fails a build whose pods stay unready.
+fn overdue(view: &View<'_>, build: &Build) -> Transition {
     let deadline = Duration::from_secs(
         at(view.stable.0, "/spec/progressDeadlineSeconds")
             .as_u64()
@@ -211,23 +245,26 @@ fn releasing(view: &View<'_>, canary: &Canary) -> Option<Transition> {
         && view.may_withdraw()
     {
         Some((Stage::Idle, None))
+    } else if size > canary.size {
+        Some((
+            Stage::Releasing(Canary {
+                size,
+                ..canary.clone()
+            }),
+            None,
+        ))
     } else {
-        (size > canary.size).then(|| {
-            (
-                Stage::Releasing(Canary {
-                    size,
-                    ..canary.clone()
-                }),
-                None,
-            )
-        })
+        (view.ready() < view.size(size) && view.may_withdraw())
+            .then(|| overdue(view, &canary.build))
     }
 }
 
 /// Whether the user's Deployment runs the promoted template at full size.
 fn has_arrived(view: &View<'_>) -> bool {
     let stable = view.stable;
-    stable.is_rolled()
+    view.traffic.map_or(!view.is_routed, |traffic| {
+        traffic.verdict == Verdict::Promoted
+    }) && stable.is_rolled()
         && stable.available() >= stable.replicas()
         && (stable.existing() > 0 || !stable.is_paused())
 }
@@ -292,7 +329,7 @@ fn pause(view: &View<'_>) -> Option<Step> {
 fn scale(view: &View<'_>) -> Option<Step> {
     let now = view.candidate.replicas();
     let (replicas, wait) = match &view.record.stage {
-        Stage::Starting(_) => (view.size(view.first_share()), None),
+        Stage::Starting(_) => (view.size(view.first_share()).max(now), None),
         // An autoscaler that cannot see the candidate's load would shrink both.
         Stage::Releasing(canary) | Stage::Promoting(canary) if view.hides_load() => {
             (view.size(canary.size).max(now), None)

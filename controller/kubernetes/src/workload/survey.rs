@@ -213,6 +213,7 @@ impl<'a> Survey<'a> {
                 &Record {
                     release,
                     stable: None,
+                    restarts: 0,
                     stage: Stage::Idle,
                 },
                 None,

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
 
-use super::resources::{DEPLOYMENT, ISTIO_POLICIES, NETWORK_POLICY, SERVICE};
+use super::resources::{DEPLOYMENT, ISTIO_POLICIES, NETWORK_POLICY, SERVICE, TLS_POLICIES};
 use crate::settings::Hold;
 use crate::testing::{World, key};
 use cluster::{CANDIDATE, STABLE};
@@ -57,6 +57,51 @@ fn failed_template_stays_out_until_it_is_reverted() {
 }
 
 #[test]
+fn template_that_fails_with_all_pods_is_not_stable() {
+    let mut run = committed(Hold::Admission, "v1", "Finishing");
+    run.cluster
+        .pods
+        .insert(STABLE, vec![("v1".to_owned(), true); 4]);
+    run.apply(Event::RollBack);
+    run.until("FailedBack FailedBack");
+    run.apply(Event::Commit("v0"));
+    run.until("Finishing Finishing: the Deployment");
+    rests_on(&mut run, "v0", false);
+}
+
+#[test]
+fn candidate_starts_over_twice_after_losing_its_pods() {
+    let mut run = committed(Hold::Admission, "v1", "Waiting");
+    for state in ["Waiting", "Waiting", "FailedBack NoReadyPods"] {
+        run.until("Progressing");
+        run.apply(Event::KillPods(CANDIDATE));
+        run.rounds_without(Event::Kubernetes, 3);
+        assert!(
+            run.state().starts_with(state) && run.traffic.is_none(),
+            "{}",
+            run.state()
+        );
+    }
+}
+
+#[test]
+fn missing_pods_are_no_success() {
+    let mut run = committed(Hold::Admission, "v1", "Progressing");
+    run.rounds_without(Event::Kubernetes, 210);
+    assert!(
+        run.state()
+            .starts_with("FailedBack ProgressDeadlineExceeded"),
+        "{}",
+        run.state()
+    );
+    run.apply(Event::Revert);
+    run.until("Stable Stable");
+    run.apply(Event::KillPods(STABLE));
+    run.rounds_without(Event::Kubernetes, 1);
+    assert!(run.state().starts_with("Finishing"), "{}", run.state());
+}
+
+#[test]
 fn crash_after_every_write_loses_nothing() {
     for hold in HOLDS {
         let mut run = committed(hold, "v1", "Waiting");
@@ -79,15 +124,9 @@ fn crash_after_every_write_loses_nothing() {
 fn no_pod_is_removed_while_a_proxy_is_behind() {
     for image in ["v1", "broken"] {
         let mut run = committed(Hold::Admission, image, "Waiting");
-        let without = |left_out| {
-            ROUND
-                .repeat(30)
-                .into_iter()
-                .filter(move |event| *event != left_out)
-        };
-        without(Event::Judge).for_each(|event| run.apply(event));
+        run.rounds_without(Event::Judge, 30);
         assert_eq!(run.served.as_percent(), 25.0);
-        without(Event::Deliver).for_each(|event| run.apply(event));
+        run.rounds_without(Event::Deliver, 30);
         assert!(
             run.cluster.is_paused() && run.cluster.ready(CANDIDATE) >= 2,
             "{image}"
@@ -127,7 +166,7 @@ fn stuck_hotfix_is_paused_for_its_fix() {
     run.cluster.patch(DEPLOYMENT, STABLE, &stuck);
     for round in 0..12 {
         run.cluster.report();
-        ROUND[1..].iter().for_each(|event| run.apply(*event));
+        run.rounds_without(Event::Kubernetes, 1);
         assert!(round < 8 || run.cluster.is_paused());
     }
 }
@@ -150,6 +189,13 @@ fn candidate_is_isolated_or_does_not_start() {
         ),
         (vec![(NETWORK_POLICY, pods(&track))], Ok("app")),
         (vec![metrics()], Ok("app")),
+        (
+            vec![(
+                TLS_POLICIES[0],
+                json!({ "host": "checkout.shop.svc.cluster.local", "trafficPolicy": { "tls": { "mode": "SIMPLE" } } }),
+            )],
+            Err("the DestinationRule"),
+        ),
         (
             vec![(NETWORK_POLICY, on_both)],
             Err("the NetworkPolicy `shop/other` covers"),
@@ -249,6 +295,26 @@ fn spec_has_no_say_in_the_pods() {
         let problems = world.desired().rejected[&key().document()].to_string();
         assert!(problems.contains(expected), "{problems}");
     }
+}
+
+#[test]
+fn example_of_the_manual_is_accepted() {
+    let example = include_str!("../../../../docs/kubernetes.md")
+        .split("```yaml")
+        .nth(1)
+        .unwrap()
+        .split("```")
+        .next()
+        .unwrap();
+    let mut world = World::new("istio");
+    world.apply_json(serde_saphyr::from_str::<Value>(example).unwrap()["spec"].to_string());
+    assert!(
+        world.settle().standings[&key()]
+            .verdict
+            .as_ref()
+            .unwrap()
+            .is_empty()
+    );
 }
 
 fn events() -> impl Strategy<Value = Vec<Event>> {

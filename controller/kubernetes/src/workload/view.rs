@@ -69,7 +69,10 @@ impl View<'_> {
             .stable
             .as_ref()
             .is_some_and(|stable| stable.revision == self.template.revision);
-        let is_running = self.stable.is_rolled() && self.stable.existing() > 0;
+        // A template that fails back during its rollout may already have all pods.
+        let is_running = self.record.stage == Stage::Idle
+            && self.stable.is_rolled()
+            && self.stable.existing() > 0;
         self.promoting().is_none() && (is_known || is_running || !self.stable.is_paused())
     }
 

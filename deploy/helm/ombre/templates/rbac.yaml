@@ -32,7 +32,8 @@ rules:
   # The policies that must cover a candidate.
   - { apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch] }
   - { apiGroups: [security.istio.io], resources: [authorizationpolicies, peerauthentications, requestauthentications], verbs: [list, watch] }
-  - { apiGroups: [networking.istio.io], resources: [sidecars, envoyfilters], verbs: [list, watch] }
+  - { apiGroups: [networking.istio.io], resources: [sidecars, envoyfilters, destinationrules], verbs: [list, watch] }
+  - { apiGroups: [gateway.networking.k8s.io], resources: [backendtlspolicies], verbs: [list, watch] }
   - { apiGroups: [extensions.istio.io], resources: [wasmplugins], verbs: [list, watch] }
   {{- end }}
   - { apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch] }

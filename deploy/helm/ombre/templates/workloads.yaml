@@ -40,7 +40,7 @@ subjects:
   {{- else }}
   validations:
     - expression: "false"
-      message: "this edit would roll out a template without a canary: keep spec.paused as it is, and retry when ombre has finished the current rollout"
+      message: "this edit would roll out a template without a canary: set spec.paused to true in the same edit, or retry when ombre has paused the Deployment again"
   {{- end }}
 ---
 {{ include "ombre.admission" (list . $stable "Validating" "-replicas" "deployments/scale") }}

@@ -63,6 +63,31 @@ fn inspect(mesh: Mesh, all: &[Value], edit: impl FnOnce(&mut MeshObjects)) -> Op
 }
 
 #[test]
+fn workload_is_routed_to_the_service_that_ombre_creates() {
+    let release = "
+---
+apiVersion: ombre.dev/v1
+kind: Release
+metadata: { name: checkout, namespace: shop }
+spec: { workload: { deployment: checkout, service: { name: checkout, port: 80 } }, rollout: { weight: 5 } }
+";
+    for (mesh, route) in [(Mesh::Istio, ISTIO), (Mesh::EnvoyGateway, HTTP)] {
+        let mut all = applied(
+            &format!("{route}{}{release}", service("checkout", "{ port: 80 }")),
+            mesh.name(),
+        );
+        assert!(json!(all).to_string().contains("checkout-ombre"));
+        all.push(json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": "checkout-ombre", "namespace": "shop" }, "spec": { "ports": [{ "port": 80 }] } }));
+        let fault = inspect(mesh, &all, |_| ())
+            .unwrap()
+            .with_proxies(&[])
+            .fault
+            .unwrap();
+        assert_eq!(<&str>::from(fault.kind), "NoProxy", "{}", fault.message);
+    }
+}
+
+#[test]
 fn drift_is_what_init_would_change() {
     let (istio, gateway) = (Mesh::Istio, Mesh::EnvoyGateway);
     let edited = "edited, added or removed";

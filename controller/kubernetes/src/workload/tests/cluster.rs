@@ -79,8 +79,13 @@ impl Cluster {
         let mut new = old.clone();
         merge(&mut new, patch);
         if new != *old {
-            new["metadata"]["generation"] =
-                json!(count(old, "/metadata/generation") + u64::from(new["spec"] != old["spec"]));
+            new["metadata"]["generation"] = json!(
+                count(old, "/metadata/generation")
+                    + u64::from(
+                        new["spec"] != old["spec"]
+                            || new["metadata"]["annotations"] != old["metadata"]["annotations"]
+                    )
+            );
             self.version += 1;
             new["metadata"]["resourceVersion"] = json!(self.version.to_string());
             self.objects

@@ -113,6 +113,14 @@ impl Simulation {
             .for_each(|event| self.apply(event));
     }
 
+    pub(super) fn rounds_without(&mut self, left_out: Event, count: usize) {
+        ROUND
+            .repeat(count)
+            .into_iter()
+            .filter(|event| *event != left_out)
+            .for_each(|event| self.apply(event));
+    }
+
     pub(super) fn until(&mut self, state: &str) {
         let is_reached = (0..100).any(|_| {
             self.rounds(1);
