@@ -92,7 +92,7 @@ pub struct ExperimentVerdict {
     /// What qualifies the result: goals that got worse, a doubtful split, changes during the run. `text` includes them.
     #[serde(default)]
     pub caveats: Vec<String>,
-    /// Whether `ship` needs the winner named, because it is worse in another goal or the experiment was changed.
+    /// Whether `ship` needs the winner named, because another goal is worse or unchecked, or the experiment was changed.
     #[serde(default)]
     pub needs_review: bool,
 }

@@ -79,6 +79,28 @@ test("an experiment shows its winner, and an operator ships it", async ({ demo, 
   await expect(page.getByRole("listitem")).toHaveText([/shop experiment button is shipped.*bob: <img/]);
   await open(page, "shop");
 
+  await test.step("events, changes and rare goals are shown", async () => {
+    const json: Schema["ExperimentResults"] = await demo.api(RESULTS);
+    const goal = json.goals[0]!;
+    goal.events = {
+      counted: 1200,
+      capped: 0,
+      before_exposure: 3,
+      unmatched: 576,
+      outside_window: 0,
+      excluded: 0,
+      dropped: 0,
+    };
+    goal.groups[1]!.lift = null;
+    json.changes = [{ at: Date.now(), text: "goal refund was added" }];
+    await page.route(`**/${RESULTS}`, (route) => route.fulfill({ json }));
+    await page.reload();
+    await expect(region(page, "Goal purchase")).toContainText(
+      /points.*1,200 counted, 3 before exposure, 576 unmatched/,
+    );
+    await expect(region(page, "Verdict")).toContainText("goal refund was added");
+  });
+
   await test.step("a stop needs no results", async () => {
     await page.route(`**/${RESULTS}`, (route) => route.fulfill({ status: 503, json: { detail: "the store is away" } }));
     await page.reload();

@@ -89,7 +89,7 @@ fn outlier(study: &Study<'_>, goal: &GoalResults, unit: Outlier) -> String {
         "give the goal a `cap`"
     };
     format!(
-        "one unit of {}, first exposed at {}, has a total of {:.2} and causes most of the variance; {fix}",
+        "one unit of {}, first exposed at {}, has a total of {:.2} and dominates the variance; {fix}",
         name(study.spec, unit.group),
         time(unit.exposed_ms),
         unit.total

@@ -82,6 +82,12 @@ impl Study<'_> {
         due.map_or(Stage::Open(Horizon::Sequential), Stage::TooYoung)
     }
 
+    /// The share of the service's users that it exposes, if that is known.
+    pub(super) fn coverage(&self) -> Option<f64> {
+        (self.spec.audience.is_none() && self.spec.protocol.exposure.is_empty())
+            .then(|| self.spec.share.fraction())
+    }
+
     pub(super) fn scheme(&self) -> Scheme {
         let spec = self.spec;
         let position =
@@ -103,7 +109,6 @@ impl Study<'_> {
                     window_ms: limits.window.map(Millis::get),
                     since_ms: self.history.start_of(goal).map_or(0, Moment::unix_millis),
                 });
-        let is_for_all = spec.audience.is_none() && spec.protocol.exposure.is_empty();
         Scheme {
             design: design(spec, &self.run),
             strata: strata.collect(),
@@ -111,7 +116,7 @@ impl Study<'_> {
             since_ms: self.since().map_or(0, Moment::unix_millis),
             end_ms: self.planned_end().map(Moment::unix_millis),
             last_sampled: self.run.last_sampled(),
-            coverage: is_for_all.then(|| spec.share.as_percent() / 100.0),
+            coverage: self.coverage(),
         }
     }
 }

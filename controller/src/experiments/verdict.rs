@@ -3,7 +3,7 @@
 use ombre_analysis::{
     Doubt, Gap, Horizon, Judgement, MAX_LOST_SHARE, MAX_SEVERAL_SHARE, Shortfall, Verdict, Withheld,
 };
-use ombre_api::experiments::{ExperimentVerdict, GoalResults, Lift, VerdictKind};
+use ombre_api::experiments::{EventAccount, ExperimentVerdict, GoalResults, Lift, VerdictKind};
 use ombre_release::duration::{Millis, Moment};
 
 use super::sentences::name;
@@ -121,6 +121,7 @@ impl Writer<'_> {
                 ));
             }
         }
+        self.doubt_events(verdict);
         let shortfall = self
             .judgement
             .shortfall
@@ -141,6 +142,33 @@ impl Writer<'_> {
                 change.text,
                 short(change.at)
             ));
+        }
+    }
+
+    /// Names the goals whose unmatched events exceed the effect that matters, and so could hide one. Those of a winner's own
+    /// goal have been weighed already.
+    fn doubt_events(&self, verdict: &mut ExperimentVerdict) {
+        let weighed = match verdict.kind {
+            _ if self.study.coverage() != Some(1.0) => return,
+            VerdictKind::Winner => 1,
+            VerdictKind::NoDifference => 0,
+            VerdictKind::KeepRunning | VerdictKind::NotTrustworthy => return,
+        };
+        for goal in self.goals.iter().skip(weighed) {
+            let EventAccount {
+                counted,
+                capped,
+                unmatched,
+                ..
+            } = goal.events.unwrap_or_default();
+            if unmatched as f64 > (counted + capped) as f64 * self.study.spec.evaluation.min_effect
+            {
+                verdict.needs_review |= verdict.winner.is_some() && unmatched > counted + capped;
+                verdict.caveats.push(format!(
+                    "{unmatched} unmatched events could hide a difference in {}",
+                    goal.name
+                ));
+            }
         }
     }
 

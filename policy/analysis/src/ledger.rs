@@ -10,6 +10,7 @@ use crate::interval::Horizon;
 use crate::judgement::{Judgement, Missing};
 use crate::moments::Sign;
 use crate::people::Person;
+use crate::sums::Sums;
 use crate::tally::{Action, Tally, Unit};
 pub use accounts::{Census, GoalAccount, Outlier};
 use scheme::Standing;
@@ -120,10 +121,9 @@ impl Ledger {
                     let per_event = matched
                         / (account.count(Fate::Counted) + account.count(Fate::Capped)).max(1)
                             as f64;
-                    // Users outside the share have events too, as many as those inside.
-                    ((matched + account.unmatched + deleted as f64 * per_event) * coverage
-                        - matched)
+                    (account.unmatched + deleted as f64 * per_event - of_outsiders(&sums, coverage))
                         .max(0.0)
+                        * coverage
                 });
         self.tally.judge(
             horizon,
@@ -134,13 +134,14 @@ impl Ledger {
         )
     }
 
-    /// The unit that causes more of a goal's variance than all others together.
+    /// The unit that causes half of a goal's variance, or a tenth and as much as a hundred average converters.
     pub fn outlier(&self, goal: usize) -> Option<Outlier> {
         let (largest, sums) = (self.accounts.get(goal)?.largest?, self.tally.sums());
         let all = (0..self.scheme.design.groups.len())
             .map(|group| sums.pooled(group, goal))
             .reduce(|a, b| a + b)?;
-        (all.converted >= MIN_CONVERTED && largest.total.powi(2) > all.squares / 2.0)
+        let part = (100.0 / all.converted as f64).clamp(0.1, 0.5);
+        (all.converted >= MIN_CONVERTED && largest.total.powi(2) > all.squares * part)
             .then_some(largest)
     }
 
@@ -184,4 +185,14 @@ impl Ledger {
             );
         }
     }
+}
+
+/// The most that users outside the share plausibly add to the first goal. They behave like the control.
+fn of_outsiders(sums: &Sums, coverage: f64) -> f64 {
+    let (control, outsiders) = (
+        sums.pooled(0, 0),
+        sums.all_units() as f64 * (1.0 / coverage - 1.0),
+    );
+    let scale = outsiders / control.units.max(1) as f64;
+    scale * control.sum.abs() + 3.0 * (control.squares * scale * (scale + 1.0)).sqrt()
 }

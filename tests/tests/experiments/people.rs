@@ -24,7 +24,9 @@ struct Visitor {
 
 impl Visitor {
     fn checkout_as(&self, user: usize) -> Ask {
-        as_user(Ask::new("POST", "/checkout"), user).header("cookie", &self.cookie)
+        as_user(Ask::new("POST", "/checkout"), user)
+            .header("cookie", &self.cookie)
+            .header("user-agent", "iRobot Home/7")
     }
 }
 
@@ -132,6 +134,7 @@ async fn visitor_keeps_the_group_and_the_orders_of_its_user() -> Result<()> {
         (USER_FIRST, "on_login: keep_group"),
         ("[{ cookie: ombre_uid }, { header: x-user-id }, mint]", ""),
         (USER_FIRST, "unit: [mint]"),
+        ("[mint]", "user_id: { header: X-User-Id }"),
     ] {
         Stack::with(&shop(unit, line), async |stack| {
             ensure!(sell(stack).await? == 0, "{unit} {line}");

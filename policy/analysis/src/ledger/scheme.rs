@@ -120,8 +120,17 @@ impl Scheme {
     pub(super) fn fate(&self, metric: &Metric, standing: Standing, at_ms: u64) -> Fate {
         let is_after = |end: Option<u64>| end.is_some_and(|end| at_ms > end);
         match standing {
-            Standing::Unexposed if at_ms < self.since_ms => Fate::BeforeExposure,
-            Standing::Unexposed if is_after(self.end_ms) => Fate::OutsideWindow,
+            Standing::Unexposed if at_ms < self.since_ms.max(metric.since_ms) => {
+                Fate::BeforeExposure
+            }
+            Standing::Unexposed
+                if is_after(
+                    self.end_ms
+                        .map(|end| end.saturating_add(metric.window_ms.unwrap_or(0))),
+                ) =>
+            {
+                Fate::OutsideWindow
+            }
             Standing::Unexposed => Fate::Unmatched,
             Standing::Excluded => Fate::Excluded,
             Standing::Exposed { at_ms: exposed, .. } => {

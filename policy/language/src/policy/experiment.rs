@@ -38,7 +38,7 @@ pub(crate) struct Layer {
     pub(crate) unit: Vec<UnitSource>,
     pub(crate) experiments: Vec<Experiment>,
     /// The sources of the user id and of the visitor id.
-    pub(crate) login: Option<(UnitSource, Vec<UnitSource>)>,
+    pub(crate) login: Option<login::Login>,
 }
 
 /// A validated experiment. Its first group is the default group.
@@ -115,7 +115,7 @@ pub(crate) fn layers(
             layers.push(Layer { experiments, ..own });
             continue;
         };
-        if layer.unit != own.unit {
+        if layer.unit != own.unit || layer.login != own.login {
             unit_at.error(format!("differs from the unit of the other experiments in layer `{layer_name}`: give them the same unit"));
         }
         layer.experiments.push(experiment);
@@ -147,11 +147,20 @@ fn empty_layer(
         }
     }
     let cookie = service.mint.cookie.as_deref().unwrap_or(mint::COOKIE);
+    if !matches!(
+        raw.user_id,
+        None | Some(UnitSource::Header(_) | UnitSource::Cookie(_))
+    ) {
+        at.key("user_id").error("must be a `header` or a `cookie`");
+    }
+    let named = units(&at.key("user_id"), raw.user_id.as_slice());
+    let login = login::sources(unit, [&named, unit, service_unit], cookie);
     let reordered = raw.on_login.and_then(|OnLogin::KeepGroup| {
         let problem =
             "needs a `unit` with a user id and a visitor id, like `[{ header: x-user-id }, mint]`";
         at.key("on_login")
-            .take(login::visitor_first(unit, cookie).ok_or(problem))
+            .take(login.as_ref().ok_or(problem))
+            .map(|login| login::visitor_first(unit, login, cookie))
     });
     Layer {
         salt: format!(
@@ -159,7 +168,7 @@ fn empty_layer(
             service.name,
             raw.layer.as_ref().unwrap_or(&raw.experiment)
         ),
-        login: login::sources(unit, service_unit, cookie),
+        login,
         unit: reordered.unwrap_or(own),
         experiments: Vec::new(),
     }

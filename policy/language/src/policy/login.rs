@@ -2,14 +2,18 @@
 
 use ombre_plan::vocabulary::UnitSource;
 
-/// The sources of the user id and of the visitor id, if there are both. A unit that is only minted is linked to the user
-/// id of its service.
-pub(crate) fn sources(
+/// The source of the user id, and those of the visitor id.
+pub(crate) type Login = (UnitSource, Vec<UnitSource>);
+
+/// The user id is looked for in each of `places` in turn. The other sources of `unit` are the visitor id.
+pub(super) fn sources(
     unit: &[UnitSource],
-    service: &[UnitSource],
+    places: [&[UnitSource]; 3],
     mint_cookie: &str,
-) -> Option<(UnitSource, Vec<UnitSource>)> {
-    let user = user(unit, mint_cookie).or_else(|| user(service, mint_cookie))?;
+) -> Option<Login> {
+    let user = places
+        .into_iter()
+        .find_map(|place| user(place, mint_cookie))?;
     let visitors = unit
         .iter()
         .filter(|source| *source != user && **source != UnitSource::Host);
@@ -18,8 +22,12 @@ pub(crate) fn sources(
 }
 
 /// The unit with the visitor id first. `mint` stays behind the user id, so that a client without cookies keeps one group.
-pub(super) fn visitor_first(unit: &[UnitSource], mint_cookie: &str) -> Option<Vec<UnitSource>> {
-    let (_, mut ordered) = sources(unit, &[], mint_cookie)?;
+pub(super) fn visitor_first(
+    unit: &[UnitSource],
+    (_, visitors): &Login,
+    mint_cookie: &str,
+) -> Vec<UnitSource> {
+    let mut ordered = visitors.clone();
     for source in ordered
         .iter_mut()
         .filter(|source| **source == UnitSource::Mint)
@@ -31,7 +39,7 @@ pub(super) fn visitor_first(unit: &[UnitSource], mint_cookie: &str) -> Option<Ve
         .filter(|source| !ordered.contains(source))
         .cloned()
         .collect();
-    Some([ordered, rest].concat())
+    [ordered, rest].concat()
 }
 
 /// Authentication sets a header, so the first header is the user id. Without one, it is the first cookie or parameter.

@@ -56,6 +56,9 @@ pub struct RawExperiment {
     pub on_harm: OnHarm,
     /// Which group a visitor gets after signing in. Default: that of the first id in `unit`.
     pub on_login: Option<OnLogin>,
+    /// Where requests carry the id of a signed-in user. Default: the first header in `unit`.
+    #[schemars(with = "Option<UnitSourceWord>")]
+    pub user_id: Option<UnitSource>,
     /// The routes whose requests expose a unit. Default: all.
     pub exposure: Option<Vec<String>>,
     /// How long after its first exposure a unit can reach a goal. Default: no limit.

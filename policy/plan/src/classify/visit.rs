@@ -57,7 +57,9 @@ impl<'a, 's> Sender<'a, 's> {
                 .cohort(layer, Some(visitor))
                 .filter(|(cohort, _)| is_own(cohort))?;
         }
-        if tracking.is_some() && self.is_robot() {
+        // An app with an id of its own is no crawler, whatever it is called.
+        let is_anonymous = user.bytes().is_none() && !matches!(unit, ResolvedUnit::Header(..));
+        if tracking.is_some() && is_anonymous && self.is_robot() {
             return None;
         }
         let routes = tracking.map_or(&[][..], |tracking| &tracking.exposing_routes);

@@ -125,6 +125,41 @@ async fn events_of_users_outside_withhold_nothing() {
 }
 
 #[tokio::test]
+async fn users_outside_the_share_buy_like_the_control() {
+    let fixture = running(&[BUY, "share: 10"], 2000, ago(DAY)).await;
+    post(&fixture, "", &rows("order", [200, 100], ago(0))).await;
+    post(
+        &fixture,
+        "",
+        &rows("order", [1800, 1800], ago(60_000)).replace("order,", "order,other"),
+    )
+    .await;
+    assert_eq!(verdict(&fixture).await["winner"], "control");
+}
+
+#[tokio::test]
+async fn guardrail_whose_events_match_nobody_is_unchecked() {
+    let fixture = running(
+        &["goals: [{ name: buy, event: order }, { name: refund, event: refund, better: lower }]"],
+        1200,
+        ago(DAY),
+    )
+    .await;
+    let refunds = rows("refund", [6, 150], ago(0)).replace("refund,", "refund,cus_");
+    post(
+        &fixture,
+        "",
+        &(rows("order", [100, 300], ago(0)) + &refunds),
+    )
+    .await;
+    says(
+        &verdict(&fixture).await,
+        "but 156 unmatched events could hide a difference in refund",
+    );
+    assert_eq!(ship(&fixture, None).await, 409);
+}
+
+#[tokio::test]
 async fn every_event_has_one_fate() {
     let second = ago(61 * DAY) / 1000;
     let goals = "goals: [{ name: sales, event: Order Completed, value: sum, cap: 100 }]";
