@@ -16,7 +16,7 @@ const EXPERIMENT: &str =
     "    experiment: { experiment: look, groups: [{ name: dark, weight: 100 }] }\n";
 
 /// Each command in an order in which it has something to answer, and its exit code.
-const COMMANDS: [(&str, &[&str], i32); 53] = [
+const COMMANDS: [(&str, &[&str], i32); 54] = [
     ("validate", &["policy.yaml"], 0),
     ("plan", &["policy.yaml"], 0),
     ("plan", &["next.yaml"], 2),
@@ -67,6 +67,7 @@ const COMMANDS: [(&str, &[&str], i32); 53] = [
     ("unlock", &["shop"], 1),
     ("release", &["shop", "--idle"], 1),
     ("experiment list", &[], 0),
+    ("experiment import", &["missing.csv"], 1),
     ("experiment results", &["shop", "look"], 0),
     ("experiment ship", &["shop", "look"], 1),
     ("experiment ship", &["shop", "look", "dark"], 0),
