@@ -64,8 +64,7 @@ impl Ledger {
     /// Counts a person for the group of the first exposure, or takes the person back.
     pub fn apply(&mut self, sign: Sign, person: &Person<'_>) {
         let is_sampled = person.is_sampled(self.scheme.last_sampled);
-        self.census
-            .measure(sign, person, is_sampled && person.was_assigned());
+        self.census.measure(sign, person, is_sampled);
         if !is_sampled {
             return;
         }

@@ -36,9 +36,9 @@ pub struct Census {
     pub shared: u64,
     /// By group, the minted ids that never came back.
     pub one_time: Vec<u64>,
-    /// The people who have entered the experiment.
+    /// The sampled people who have entered the experiment.
     pub people: u64,
-    /// Their facts.
+    /// The facts of all who have entered it, sampled or not.
     pub facts: u64,
     /// The facts of all others.
     pub strays: u64,
@@ -92,8 +92,9 @@ impl GoalAccount {
 }
 
 impl Census {
-    pub(super) fn measure(&mut self, sign: Sign, person: &Person<'_>, has_entered: bool) {
-        sign.count(&mut self.people, has_entered.into());
+    pub(super) fn measure(&mut self, sign: Sign, person: &Person<'_>, is_sampled: bool) {
+        let has_entered = person.was_assigned();
+        sign.count(&mut self.people, (has_entered && is_sampled).into());
         for id in person.ids() {
             let total = if has_entered {
                 &mut self.facts
