@@ -153,3 +153,15 @@ fn edited_weight_waits_for_the_end_of_a_blackout() {
     assert_eq!((walk.share(), walk.release.pending_edit), (40, None));
     assert_eq!(walk.release.moved_by, MovedBy::Policy);
 }
+
+#[test]
+fn ramp_stops_at_the_last_step_that_has_ready_pods() {
+    for (capacity, share) in [(0, 1), (4, 1), (5, 5), (49, 25), (100, 100)] {
+        let mut walk = Walk::new(false, 1);
+        walk.outside.capacity = Some(percent(capacity));
+        for now in (5..=1800).step_by(5) {
+            walk.judged(now, CLEAR);
+        }
+        assert_eq!(walk.share(), share, "capacity {capacity}");
+    }
+}
