@@ -81,7 +81,11 @@ pub(crate) enum Part {
     /// What Envoys that report outcomes or push statistics cost the controller.
     Evidence,
     /// Time until an event counts, time and memory of results, and fail-backs beside events.
-    Experiments,
+    Experiments {
+        /// Import this many events, and ten times as many. A million takes over half an hour.
+        #[arg(long)]
+        import: Option<u64>,
+    },
     /// Time from an applied Release to Envoy among a thousand, and the statuses that an idle fleet writes.
     Kubernetes,
     /// Writes and memory of the controller with 20 and 200 managed Deployments at rest.

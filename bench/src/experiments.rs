@@ -31,7 +31,7 @@ const EXPERIMENT: &str = "    experiment:
 const SIZES: [u64; 2] = [100_000, 1_000_000];
 
 /// Runs all measurements.
-pub(crate) async fn measure(effort: Effort) -> Result<()> {
+pub(crate) async fn measure(effort: Effort, import: Option<u64>) -> Result<()> {
     let (mut table, mut peaks, mut times) = (Table::default(), Vec::new(), Vec::new());
     let setup = Setup::new(&format!("{}{EXPERIMENT}", failback::POLICY)).admin(String::new());
     for size in SIZES {
@@ -66,7 +66,8 @@ pub(crate) async fn measure(effort: Effort) -> Result<()> {
     table.add("fail-back, no events".to_owned(), idle);
     table.add("fail-back, 5,000 events/s".to_owned(), loaded);
     let mut memory = format!("- peak memory of the controller with results, MB: {peaks:.0?}\n");
-    let (users, mut imports) = (effort.of(1_000_000, 50_000) as u64, Vec::new());
+    let users = import.unwrap_or(effort.of(100_000, 20_000) as u64);
+    let mut imports = Vec::new();
     for events in [users, 10 * users] {
         let (took, peaks) = setup
             .clone()

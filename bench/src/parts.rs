@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use ombre_tests::feed::Feed;
 use serde_json::Value;
 
@@ -20,12 +20,15 @@ use crate::{
 /// Numbers of clients, and of routes in their policy.
 const CLIENTS_AND_ROUTES: [(usize, usize); 3] = [(1000, 3), (1000, 1000), (100, 10_000)];
 
-/// Runs all benchmarks, and prints how long each took.
+/// Runs all benchmarks, and prints how long each took. A failed one does not stop the others.
 pub(crate) async fn all(effort: Effort) -> Result<()> {
-    let mut spent = Vec::new();
+    let (mut spent, mut failed) = (Vec::new(), Vec::new());
     for (name, part) in Part::all() {
         let start = Instant::now();
-        part.measure(effort).await?;
+        if let Err(error) = part.measure(effort).await {
+            eprintln!("{name}: {error:?}");
+            failed.push(name);
+        }
         spent.push((name, start.elapsed()));
     }
     println!();
@@ -33,6 +36,7 @@ pub(crate) async fn all(effort: Effort) -> Result<()> {
     for (name, time) in spent.into_iter().chain([("all", all)]) {
         println!("{name:<10} {:>6.1} s", time.as_secs_f64());
     }
+    ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
     Ok(())
 }
 
@@ -54,7 +58,7 @@ impl Part {
             ("failback", Self::Failback),
             ("harm", Self::Harm),
             ("evidence", Self::Evidence),
-            ("experiments", Self::Experiments),
+            ("experiments", Self::Experiments { import: None }),
             ("kubernetes", Self::Kubernetes),
             ("workloads", Self::Workloads),
             ("plans", Self::Plans),
@@ -87,7 +91,7 @@ impl Part {
             Self::Evidence => {
                 evidence::measure(Duration::from_secs(effort.of(30, 10) as u64)).await
             }
-            Self::Experiments => experiments::measure(effort).await,
+            Self::Experiments { import } => experiments::measure(effort, import).await,
             Self::Workloads => workloads::measure().await,
             Self::Kubernetes => kubernetes::measure(effort.of(60, 15)).await,
             Self::Plans => plans(effort),
