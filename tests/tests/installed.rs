@@ -24,6 +24,7 @@ prints() {
         [ $SECONDS -lt $until ] || { echo "$1 does not print $2:"; cat printed; tail ./*.log; exit 1; }
         sleep 0.2
     done
+    cat printed
 }
 "#;
 
@@ -43,18 +44,85 @@ fn pid(process: &Process) -> Result<Pid> {
     Pid::from_raw(process.id().try_into()?).context("no pid")
 }
 
+/// A page of the manual, or with `page#Heading` one of its sections.
+fn manual(place: &str) -> Result<String> {
+    let (name, heading) = place.split_once('#').unwrap_or((place, ""));
+    let page = fs::read_to_string(binaries::workspace().join("docs").join(name))?;
+    if heading.is_empty() {
+        return Ok(page);
+    }
+    let mut sections = page.split("\n## ");
+    let section = sections.find(|text| text.lines().next() == Some(heading));
+    Ok(section.context(format!("no {place}"))?.to_owned())
+}
+
+/// The code blocks of one language at these places of the manual.
+fn code(language: &str, places: &[&str]) -> Result<String> {
+    let (fence, mut code) = (format!("{language}\n"), String::new());
+    for place in places {
+        let text = manual(place)?;
+        code.extend(
+            text.split("```")
+                .filter_map(|block| block.strip_prefix(&fence)),
+        );
+    }
+    Ok(code)
+}
+
 #[tokio::test]
 async fn tutorial_ships_a_good_a_broken_and_a_fixed_build() -> Result<()> {
-    follow("first-canary.md", 3).await
+    let places = [
+        "first-canary.md",
+        "audiences.md#Target an audience",
+        "envoy.md#Add a second service",
+        "envoy.md#Remove ombre",
+    ];
+    follow(code("sh", &places)?, 8).await
 }
 
 #[tokio::test]
 async fn tutorial_finds_and_ships_a_winner() -> Result<()> {
-    follow("first-experiment.md", 1).await
+    follow(code("sh", &["first-experiment.md"])?, 1).await
 }
 
-/// Runs the commands of a page, which checks the answers to so many requests.
-async fn follow(name: &str, requests: usize) -> Result<()> {
+/// One build fails in the shadow, and the next on the critical route alone.
+const RECIPES: &str = r#"
+sed -i 's/^class App.*/&\n    def do_POST(self): self.send_response(500 if sys.argv[2] == "unpaid" else 200); self.end_headers()/' app.py
+deploy v1 first
+echo "$mirror" | sed 's/^/                          /' | sed -i -e '/route: {/{r /dev/stdin' -e 'd}' envoy.yaml
+ombre init --envoy-config envoy.yaml
+echo '    rollout: { slots: [v1, v2], weight: 50, steps: [{ shadow: 50, for: 1m }, 50, 100] }
+    degrade: { disable: [test], sustained: { errors: 0.3 } }' >> policy.yaml
+envoy -c ombre-envoy.yaml > envoy.log 2>&1 &
+curl -s 127.0.0.1:8080 # prints: build first
+ombre serve --policy policy.yaml --envoy-admin http://127.0.0.1:9901 > controller.log 2>&1 &
+ombre doctor --envoy-admin http://127.0.0.1:9901 && echo passed # prints: passed
+curl -sN --rate 100/s '127.0.0.1:8080/?[1-100000]' > traffic.txt &
+deploy $(ombre release checkout --idle --wait) broken
+ombre release checkout --build broken --wait --timeout 30s || echo "exit $?" # prints: exit 2
+[ $(grep -c broken traffic.txt) = 0 ]
+sed -i -e 's/{ shadow[^}]*}, //' -e "\$a\\    $critical" policy.yaml
+ombre explain -X POST /shop/purchases # prints: route=purchases
+deploy $(ombre release checkout --idle --wait) unpaid
+curl -s -X POST --rate 10/s '127.0.0.1:8080/shop/purchases?[1-100000]' &
+ombre release checkout --build unpaid --wait --timeout 30s || echo "exit $?" # prints: exit 2
+ombre history checkout -o yaml # prints: route: purchases
+"#;
+
+#[tokio::test]
+async fn shadow_and_critical_recipes_work_after_init() -> Result<()> {
+    let start = code("sh", &["first-canary.md#Start a service"])?;
+    let mirror = quoted(&code("yaml", &["analysis.md#The shadow"])?);
+    let critical = quoted(&code("yaml service", &["analysis.md#Critical routes"])?);
+    follow(
+        format!("{start}mirror={mirror} critical={critical}{RECIPES}"),
+        1,
+    )
+    .await
+}
+
+/// Runs commands of the manual, which check the answers to so many requests. ombre must print no warning.
+async fn follow(mut page: String, requests: usize) -> Result<()> {
     let (dir, bin) = (tempfile::tempdir()?, tempfile::tempdir()?);
     symlink(binaries::ombre()?, bin.path().join("ombre"))?;
     let envoy = format!(
@@ -62,9 +130,8 @@ async fn follow(name: &str, requests: usize) -> Result<()> {
         binaries::envoy()?.display()
     );
     program(&bin.path().join("envoy"), &envoy)?;
-    let mut page = fs::read_to_string(binaries::workspace().join("docs").join(name))?;
     let (mut ports, mut sed) = (Vec::new(), String::new());
-    for example in ["8080", "9901", "9001", "9002", "9003"] {
+    for example in ["8080", "9901", "9001", "9002", "9003", "9004", "9005"] {
         let port = Port::free()?;
         let number = port.number();
         page = page.replace(&format!(":{example}"), &format!(":{number}"));
@@ -73,16 +140,11 @@ async fn follow(name: &str, requests: usize) -> Result<()> {
         ports.push(port);
     }
     let page = page.replace("example plain >", &format!("example plain | sed '{sed}' >"));
-    let blocks = page
-        .split("```sh\n")
-        .skip(1)
-        .filter_map(|it| it.split("```").next());
-    let lines = blocks
-        .flat_map(str::lines)
-        .map(|line| match line.split_once("# prints:") {
-            Some((command, text)) => format!("prints {} {}\n", quoted(command), quoted(text)),
-            None => format!("{line}\n"),
-        });
+    let page = page.replace("> ombre.log", ">> ombre.log");
+    let lines = page.lines().map(|line| match line.split_once("# prints:") {
+        Some((command, text)) => format!("prints {} {}\n", quoted(command), quoted(text)),
+        None => format!("{line}\n"),
+    });
     let script: String = lines.collect();
     ensure!(
         script.matches("prints 'curl").count() == requests,
@@ -112,6 +174,10 @@ async fn follow(name: &str, requests: usize) -> Result<()> {
         "{}",
         shell.log()
     );
+    let log = shell.log() + &fs::read_to_string(dir.path().join("ombre.log")).unwrap_or_default();
+    let is_warning = |line: &&str| line.starts_with("warning") || line.contains(" WARN ");
+    let warnings = Vec::from_iter(log.lines().filter(is_warning));
+    ensure!(warnings.is_empty(), "{warnings:#?}");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! The manual as a whole: its links lead somewhere, it stays short, and what it copies from examples is current.
+//! The manual as a whole: its links lead somewhere, and it stays short.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,12 +15,27 @@ const OTHERS: [&str; 5] = [
     "policy/fuzz/README.md",
 ];
 
-/// The hand-written pages, and those in these further directories.
-fn pages(more: &[&str]) -> Result<Vec<PathBuf>> {
+/// The pages that tests generate.
+const GENERATED: [&str; 3] = [
+    "reference/cli.md",
+    "reference/api.md",
+    "reference/metrics.md",
+];
+
+/// The most words in all hand-written pages.
+const MOST_WORDS: usize = 45_000;
+
+fn pages() -> Result<Vec<PathBuf>> {
     let mut pages = Vec::from(OTHERS.map(|name| workspace().join(name)));
-    for dir in ["docs", "docs/decisions"].iter().chain(more) {
-        for entry in fs::read_dir(workspace().join(dir))? {
-            pages.push(entry?.path());
+    let mut dirs = vec![workspace().join("docs")];
+    while let Some(dir) = dirs.pop() {
+        for entry in fs::read_dir(dir)? {
+            let path = entry?.path();
+            if path.is_dir() {
+                dirs.push(path);
+            } else {
+                pages.push(path);
+            }
         }
     }
     pages.retain(|path| path.extension().is_some_and(|it| it == "md"));
@@ -45,7 +60,7 @@ fn anchor(heading: &str) -> String {
 #[test]
 fn links_lead_somewhere() -> Result<()> {
     let (mut count, mut dead) = (0, Vec::new());
-    for page in pages(&["docs/reference"])? {
+    for page in pages()? {
         let text = prose(&page)?;
         let links = text
             .split("](")
@@ -77,7 +92,7 @@ fn links_lead_somewhere() -> Result<()> {
 #[test]
 fn readme_links_every_page() -> Result<()> {
     let readme = prose(&workspace().join("README.md"))?;
-    for page in pages(&["docs/reference"])? {
+    for page in pages()? {
         let name = page.strip_prefix(workspace())?.display().to_string();
         let is_listed = name.starts_with("docs/") && !name.starts_with("docs/decisions/");
         ensure!(
@@ -98,31 +113,13 @@ fn manual_stays_short() -> Result<()> {
             "{name} has {count} words, and may have {most}"
         );
     }
-    let all = pages(&[])?.iter().map(words).sum::<Result<usize>>()?;
+    let mut written = pages()?;
+    written.retain(|page| !GENERATED.iter().any(|name| page.ends_with(name)));
+    let all = written.iter().map(words).sum::<Result<usize>>()?;
     ensure!(
-        all <= 36_000,
-        "the hand-written pages have {all} words, and may have 36,000"
+        all <= MOST_WORDS,
+        "the hand-written pages have {all} words, and may have {MOST_WORDS}"
     );
-    Ok(())
-}
-
-/// Other tests run these files with a real Envoy.
-#[test]
-fn excerpts_are_those_of_tested_files() -> Result<()> {
-    let read = |name: &str| fs::read_to_string(workspace().join(name));
-    let words = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
-    for (page, source) in [
-        ("README.md", "envoy/minimal.yaml"),
-        ("docs/analysis.md", "tests/tests/shadow.rs"),
-    ] {
-        let text = read(page)?;
-        let block = text.split("```").find_map(|it| it.strip_prefix("yaml\n"));
-        let block = words(block.context("no example")?);
-        ensure!(
-            words(&read(source)?).contains(&block),
-            "{source} lacks the example of {page}"
-        );
-    }
     Ok(())
 }
 

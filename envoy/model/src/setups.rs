@@ -1,4 +1,4 @@
-//! What each way of connecting Envoy to ombre supports. `docs/reference/setups.md` shows this table.
+//! What each way of connecting Envoy to ombre supports. `docs/limits.md` shows this table.
 
 /// One row of the table.
 #[derive(Clone, Copy, Debug)]
@@ -89,7 +89,7 @@ mod tests {
     fn reference_page_has_the_table() {
         let path = concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/../../docs/reference/setups.md"
+            "/../../docs/limits.md"
         );
         let written = fs::read_to_string(path).unwrap();
         let (before, rest) = written.split_once(START).unwrap();
@@ -100,7 +100,7 @@ mod tests {
         }
         assert!(
             written == page,
-            "docs/reference/setups.md is outdated: run this test with OMBRE_BLESS=1"
+            "docs/limits.md is outdated: run this test with OMBRE_BLESS=1"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Every example in `docs/policy.md`, `docs/audiences.md` and `docs/experiments.md` loads, and every field of the language has an example.
+//! Every example of a policy in the manual loads, and every field of the language has an example.
 #![expect(clippy::panic, reason = "a test that cannot go on must stop")]
 
 use std::collections::BTreeSet;
@@ -16,9 +16,13 @@ const PAGE: &str = concat!(
     include_str!("../../../docs/policy.md"),
     include_str!("../../../docs/audiences.md"),
     include_str!("../../../docs/experiments.md"),
-    include_str!("../../../docs/reference/outcomes.md"),
-    include_str!("../../../docs/reference/rescue.md"),
-    include_str!("../../../docs/reference/slots.md")
+    include_str!("../../../docs/outcomes.md"),
+    include_str!("../../../docs/rescue.md"),
+    include_str!("../../../docs/pipelines.md"),
+    include_str!("../../../docs/analysis.md"),
+    include_str!("../../../docs/rollouts.md"),
+    include_str!("../../../docs/xds.md"),
+    include_str!("../../../docs/older-setups.md")
 );
 
 /// A fenced block: the words after the fence, and its text.
@@ -60,7 +64,7 @@ fn migrated_policies_load() {
     let page = include_str!("../../../docs/migrating.md");
     let fragments = page.split("```yaml service\n").skip(1);
     let fragments = fragments.filter_map(|rest| rest.split("```").next());
-    let releases = fragments.map(|fragment| loaded(&service(fragment)).releases().len());
+    let releases = fragments.map(|fragment| loaded(&service(fragment)).planned_releases().len());
     assert_eq!(releases.collect::<Vec<_>>(), [1, 1]);
 }
 
@@ -218,7 +222,9 @@ fn service(fragment: &str) -> String {
 
 fn blocks(kind: &str) -> Vec<String> {
     let found = all_blocks().into_iter().filter(|(known, _)| *known == kind);
-    found.map(|(_, text)| text).collect()
+    // Envoy's configuration and Kubernetes objects are plain YAML too.
+    let is_ours = |text: &String| kind != "yaml" || text.starts_with("apiVersion: ombre/v1");
+    found.map(|(_, text)| text).filter(is_ours).collect()
 }
 
 fn one(blocks: &[String]) -> &str {
