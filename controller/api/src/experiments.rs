@@ -147,6 +147,33 @@ pub struct ExperimentResults {
     /// Whether the intervals are those of the fixed-horizon test at the planned end.
     #[serde(default)]
     pub fixed_horizon: bool,
+    /// What is compared. Older controllers omit it.
+    pub setup: Option<ExperimentSetup>,
+}
+
+/// Which units take part in an experiment, and what each group gets.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ExperimentSetup {
+    /// The percentage of the audience that takes part.
+    pub share: f64,
+    /// The audience in words. `null` for all users.
+    pub audience: Option<String>,
+    /// By group, its version and features: `version v2`, `color = "green"`.
+    pub treatments: BTreeMap<String, Vec<String>>,
+    /// `null` until units have been counted.
+    pub split: Option<SplitCheck>,
+}
+
+/// The result of comparing the sizes of the groups with their weights.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SplitCheck {
+    /// Chance explains the differences.
+    Passed,
+    /// A group is unusually small, but no mismatch is proven.
+    Doubtful,
+    /// A sample ratio mismatch.
+    Failed,
 }
 
 /// The units of an experiment by their ids.

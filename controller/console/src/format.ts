@@ -19,7 +19,18 @@ export const precise = (value: number) => (Math.abs(value) < 10_000 ? manyDigits
 export const measured = (value?: number | null) =>
   typeof value === "number" ? precise(Math.abs(value) >= 1e308 ? value * Infinity : value) : undefined;
 export const plural = (value: number, one: string, many = `${one}s`) => `${count(value)} ${value === 1 ? one : many}`;
-export const words = (name: string) => name.replaceAll("_", " ");
+
+const TERMS = new Map([
+  ["failed_back", "rolled back"],
+  ["lowering", "rolling back"],
+  ["begun", "started"],
+  ["cohort", "group"],
+]);
+/** A value of the API in the terms of the manual. */
+export const words = (name: string) => TERMS.get(name) ?? name.replaceAll("_", " ").replace(/fail.back/, "rollback");
+/** The span of a judgement, which the API may give in milliseconds. */
+export const lastSpan = (span: string) =>
+  `Last ${span.replace(/^\d{4,}ms$/, (millis) => `${Math.round(parseInt(millis) / 1000)}s`)}`;
 
 export function age(millis: number) {
   const seconds = Math.max(0, Math.floor(millis / 1000));

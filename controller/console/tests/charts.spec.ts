@@ -41,7 +41,7 @@ test("each release has its own line in the share chart", () => {
     [25, null],
     [0, null],
   ]);
-  expect(marks).toEqual(["fail-back", "fail-back", "pause", "v3", "v2"]);
+  expect(marks).toEqual(["rollback", "rollback", "pause", "v3", "v2"]);
 
   const removed = edited(200, ["rollout.candidate", "v2", null]);
   const builds = chart(history(begun(100, "v2", 100, "a"), removed, begun(400, "v2", 5, "b")), "v2", 5);
@@ -49,7 +49,7 @@ test("each release has its own line in the share chart", () => {
   expect(builds.at(300)).toEqual([null, null]);
 });
 
-test("the label of a fail-back wins over newer ones", () => {
+test("the label of a rollback wins over newer ones", () => {
   const kinds: Mark["kind"][] = ["failure", "start", "command", "command"];
   const marks = kinds.map((kind, at) => ({ kind, at, label: kind, x: 95 + at, width: 40 }));
   expect(placeLabels(marks, 100, 5)).toMatchObject([
@@ -78,10 +78,18 @@ test("the ladder has done, current and coming steps", () => {
     "10% done, 25% done, 50% skipped, 60% paused, 100% upcoming",
   );
   const failBack = history(...start, moved(3, 25, 12, "probing"), moved(4, 12, 0, "failed_back"));
-  expect(ladder({ phase: "failed_back" }, failBack)).toMatch(/^0% failed back, 10% hold 10 s, 25% failed here, 50%/);
+  expect(ladder({ phase: "failed_back" }, failBack)).toMatch(/^0% rolled back, 10% passed, 25% failed here, 50%/);
+  expect(ladder({ phase: "lowering", share: 12 }, failBack.slice(1))).toContain("12% rolling back, 25% failed here");
+  expect(ladder({ phase: "failed_back", state: { phase: { cause: "command" } } }, failBack)).toContain(
+    "25% stopped here",
+  );
+  const unverified = [...history(moved(5, 0, 0, "verifying"), moved(6, 0, 0, "failed_back")), ...failBack];
+  expect(ladder({ phase: "failed_back" }, unverified)).toContain("25% hold 10 s");
   expect(ladder({ share: 100, state: { promoted: true } }, [])).toBe("10% done, 25% done, 50% done, 100% promoted");
   const shadow = { steps: [{ weight: 100, needs_approval: false }], shadow: 5 };
   expect(ladder({ phase: "verifying", ramp: shadow }, [])).toBe("Shadow mirroring 5%, 100% upcoming");
+  expect(ladder({ phase: "failed_back", ramp: shadow }, unverified)).toContain("Shadow failed here");
   const many = Array.from({ length: 40 }, (_, step) => step + 1);
+  expect(ladder({ phase: "failed_back" }, failBack, many)).toContain("25% failed here");
   expect(ladder({ share: 20 }, [], many)).toMatch(/^17 steps up to 17%, 18% .* 20% current.* 16 steps up to 39%, 40%/);
 });

@@ -2,7 +2,7 @@ import { type Page, expect } from "@playwright/test";
 import { readFileSync } from "node:fs";
 import type { Schema } from "../src/api/types";
 import { type Demo, test, tokenOf } from "./demo";
-import { act, button, confirm, expectAccessible, open, region, signIn, status } from "./person";
+import { act, button, commands, confirm, expectAccessible, open, region, signIn, status } from "./person";
 
 const RESULTS = "services/shop/experiments/button";
 const REASON = "<img src=x onerror=alert(1)><b>sells</b> more";
@@ -50,6 +50,11 @@ test("an experiment shows its winner, and an operator ships it", async ({ demo, 
   await open(page, "button");
   await expect(region(page, "Verdict")).toContainText("green wins: purchase +");
 
+  const setup = region(page, "Setup");
+  await expect(setup.locator("tbody tr")).toHaveText([/control baseline50%color = "gray"/, /green 50%color = "green"/]);
+  // The slots are random, so one split in twenty is doubtful.
+  await expect(setup).toContainText(/Started.* ago.*100% of users.*Split check(passed|doubtful)/);
+
   const green = region(page, "Goal purchase").getByRole("row", { name: "green" });
   await expect(green).toContainText("better");
   const left = async (part: string) => (await green.getByRole("img").locator(part).boundingBox())!.x;
@@ -63,6 +68,8 @@ test("an experiment shows its winner, and an operator ships it", async ({ demo, 
   await expect(page.getByRole("dialog").getByLabel("Group")).toHaveValue("green");
   await confirm(page, REASON);
   await expect(status(page, "State")).toHaveText("shipped");
+  await expect(setup).toContainText(/now 0%.*now 100%/);
+  await expect(commands(page)).toHaveText(["Download CSV", "Ship another", "Resume", "Stop"]);
   for (const name of ["Verdict", "History"]) await expect(region(page, name)).toContainText(REASON);
   await expect(page.locator("main img")).toHaveCount(0);
   await expect(async () => {
@@ -79,7 +86,7 @@ test("an experiment shows its winner, and an operator ships it", async ({ demo, 
   await expect(page.getByRole("listitem")).toHaveText([/shop experiment button is shipped.*bob: <img/]);
   await open(page, "shop");
 
-  await test.step("events, changes and rare goals are shown", async () => {
+  await test.step("events, changes, rare goals and a mismatch are shown", async () => {
     const json: Schema["ExperimentResults"] = await demo.api(RESULTS);
     const goal = json.goals[0]!;
     goal.events = {
@@ -92,6 +99,8 @@ test("an experiment shows its winner, and an operator ships it", async ({ demo, 
       dropped: 0,
     };
     goal.groups[1]!.lift = null;
+    json.setup!.split = "failed";
+    json.experiment.verdict!.kind = "not_trustworthy";
     json.changes = [{ at: Date.now(), text: "goal refund was added" }];
     await page.route(`**/${RESULTS}`, (route) => route.fulfill({ json }));
     await page.reload();
@@ -99,13 +108,15 @@ test("an experiment shows its winner, and an operator ships it", async ({ demo, 
       /points.*1,200 counted, 3 before exposure, 576 unmatched/,
     );
     await expect(region(page, "Verdict")).toContainText("goal refund was added");
+    await expect(setup).toContainText("Sample ratio mismatch");
+    await expect(green).toContainText("unreliable");
   });
 
   await test.step("a stop needs no results", async () => {
     await page.route(`**/${RESULTS}`, (route) => route.fulfill({ status: 503, json: { detail: "the store is away" } }));
     await page.reload();
     await expect(page.getByText("the store is away")).toBeVisible();
-    await act(page, "Stop", "all its units get control");
+    await act(page, "Stop", "all participants get control");
     await expect(status(page, "State")).toHaveText("stopped");
     await page.unroute(`**/${RESULTS}`);
   });

@@ -15,6 +15,7 @@ const rows = (...drafts: Parameters<typeof history>) => actionsOf(history(...dra
 test("a command and its transition are one row", () => {
   expect(rows(command(1), moved(1, 20, 35, "stable", BOB))).toEqual([["bob gave v2 35%", "from 20% to 35%"]]);
   expect(rows(command(1), moved(2, 35, 50))).toHaveLength(2);
+  expect(rows(moved(2, 35, 50), command(1))[1]).toEqual(["bob gave v2 35%"]);
   expect(rows(command(1), command(1))).toHaveLength(2);
   expect(rows(command(1), moved(1, 20, 35, "stable", { ...BOB, service: "other" }))).toHaveLength(2);
 });

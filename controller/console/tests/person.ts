@@ -12,6 +12,7 @@ export const button = (page: Page, name: string) => page.getByRole("button", { n
 export const region = (page: Page, name: string) => page.getByRole("region", { name, exact: true });
 export const status = (page: Page, name: "Phase" | "State" | "Connection" | "Outcome") =>
   page.getByRole("status", { name });
+export const commands = (page: Page) => page.locator(".commands button");
 export const open = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).first().click();
 
 export async function signIn(page: Page, url: string, name: Person) {

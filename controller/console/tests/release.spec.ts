@@ -1,6 +1,17 @@
 import { expect } from "@playwright/test";
 import { test } from "./demo";
-import { button, confirm, expectAccessible, expectLegible, open, region, signIn, status } from "./person";
+import {
+  act,
+  button,
+  commands,
+  confirm,
+  expectAccessible,
+  expectLegible,
+  open,
+  region,
+  signIn,
+  status,
+} from "./person";
 
 test("the fleet is live, and five keys roll a release back", async ({ demo, page }) => {
   await demo.start();
@@ -13,13 +24,48 @@ test("the fleet is live, and five keys roll a release back", async ({ demo, page
   await expect.poll(() => demo.versionOfCarol()).toBe("v2");
 
   for (const key of ["j", "r"]) await page.keyboard.press(key);
-  await expect(page.getByRole("dialog")).toContainText("After failed back v2 has 0%");
+  await expect(page.getByRole("dialog")).toContainText("After rolled back v2 at 0%");
   await expectAccessible(page);
   for (const key of ["Tab", "Enter", "Enter"]) await page.keyboard.press(key);
-  await expect(status(page, "Outcome")).toContainText("alice asked for it (Users see errors)");
-  await expect(releases).toContainText("failed back");
+  await expect(status(page, "Outcome")).toContainText("requested by alice (Users see errors)");
+  await expect(releases).toContainText("rolled back");
   await expect(page.getByRole("link", { name: "shop" })).toBeFocused();
   await expect.poll(() => demo.versionOfCarol()).toBe("v1");
+});
+
+test("after a stepwise rollback, every part of a screen agrees", async ({ demo, page }) => {
+  await demo.start();
+  await demo.command("shop", { set_weight: 50 });
+  const degrade = {
+    sustained: { for: "3s", errors: 0.05, slow: 0.3 },
+    evidence: { judge: "1s", short: "3s", window: "4s", enough: 20 },
+    guards: { min_requests: 20 },
+  };
+  demo.editPolicy((text) => `${text}    degrade: ${JSON.stringify(degrade)}\n`);
+  await signIn(page, demo.address(), "bob");
+  await expect(page.getByText("nothing needs attention")).toBeVisible();
+  await open(page, "shop");
+  await expect(region(page, "Details")).toContainText(/Last \d+s/);
+  await demo.press("failing");
+  await expect(status(page, "Phase")).toHaveText("rolled back");
+  await expect(region(page, "History")).toContainText("rolling back");
+  await expect(region(page, "Now")).toContainText(/rolled back from 50%/i);
+  await expect(region(page, "Steps")).toContainText("50% failed here");
+  const [, requests] = /% of (\d+) requests/.exec(await region(page, "Now").innerText())!;
+  const entry = region(page, "History").getByRole("listitem").filter({ hasText: "rolled back from" });
+  await expect(entry.locator("td").first()).toHaveText(requests!);
+  for (const live of ["Triggers", "Details"]) await expect(region(page, live)).toHaveCount(0);
+  await expect(commands(page)).toHaveText(["Retry now", "Pause", "Set weight"]);
+  await expect(page.getByRole("main")).not.toContainText(/fail(s|ed)?.back/i);
+
+  await open(page, "Fleet");
+  await expect(page.getByText("1 failed release")).toBeVisible();
+  await expect(page.getByText("nothing needs attention")).toHaveCount(0);
+  // The key opens no dialog, which would block the link.
+  for (const key of ["j", "r"]) await page.keyboard.press(key);
+  await open(page, "shop");
+  await act(page, "Retry now", "After ramping");
+  await act(page, "Pause", "After paused");
 });
 
 test("a release shows its evidence, and who changed it first", async ({ demo, page }) => {
@@ -66,64 +112,4 @@ test("a release shows its evidence, and who changed it first", async ({ demo, pa
     await expect(page.locator("html.dark")).toHaveCount(1);
     await expectLegible(page);
   });
-});
-
-test("audiences are listed, and Explain names the deciding condition", async ({ demo, page }) => {
-  await demo.start();
-  demo.editPolicy(
-    (text) => `${text}    audiences:
-      staff: { all: [{ address: 203.0.113.0/24 }, { claim: groups, has: <b>staff }] }
-    rules: [{ audience: staff, version: v2 }]
-`,
-  );
-  const rule = "rule 1 puts staff on v2";
-  await signIn(page, demo.address(), "alice");
-  await open(page, "shop");
-  await expect(region(page, "Now")).toContainText(`${rule}: the address is in 203.0.113.0/24 and claim groups`);
-  await open(page, "Policy");
-  await expect(region(page, "Audiences")).toContainText(`shop: ${rule}`);
-
-  await open(page, "Explain");
-  await page.getByLabel("A request").fill("/shop/cart\nx-user-id: bob");
-  await page.getByText("Client address and JWT claims").click();
-  await page.getByLabel("Client address").fill("203.0.113.7");
-  await button(page, "Explain").click();
-  await expect(region(page, "Decision")).toContainText("outside (not: claim groups has the member <b>staff)");
-  await page.getByLabel("Verified claims").fill('{ "groups": ["<b>staff"] }');
-  await button(page, "Explain").click();
-  await expect(region(page, "Decision")).toContainText(`goes to v2 (cluster demo_v2): ${rule} (the address is in`);
-  await page.getByLabel("A request").fill("/shop/cart\nx-user-id: a `b` c");
-  await button(page, "Explain").click();
-  await expect(region(page, "Decision")).toContainText("a `b` c (header");
-  await expectAccessible(page);
-});
-
-test("a difference offers Accept, and failed requests stay text", async ({ demo, page }) => {
-  await demo.start();
-  await signIn(page, demo.address(), "alice");
-  const path = "/pay/<b>7</b>";
-  const failed = {
-    method: "GET",
-    path,
-    status: 500,
-    ending: "server_error",
-    flags: "",
-    request_id: "1f",
-    trace_id: "",
-  };
-  await page.route("**/history?service=shop", async (route) => {
-    const { entries } = await demo.api("history?service=shop");
-    entries[0].detail.exemplars = [failed];
-    await route.fulfill({ json: { entries } });
-  });
-  await open(page, "shop");
-  await expect(region(page, "Failed requests of the last fail-back")).toContainText(`GET ${path}500server error`);
-  await expect(button(page, "Accept")).toHaveCount(0);
-  await page.route("**/services/shop", async (route) => {
-    const release = await demo.api("services/shop");
-    release.judgement = { findings: [{ check: "shape", level: "hold" }] };
-    await route.fulfill({ json: release });
-  });
-  await expect(button(page, "Accept")).toBeVisible();
-  await expectAccessible(page);
 });

@@ -71,7 +71,7 @@ fn experiments(app: &App, principal: &Principal) -> Vec<Attention> {
 fn refusal(file: &RejectedFile, principal: &Principal) -> Vec<Attention> {
     let since = timestamp::short_time(file.since);
     let active = match file.has_last_good {
-        _ if file.path == DOCUMENTS => "changes to Releases are not seen",
+        _ if file.path == DOCUMENTS => "cannot watch Releases",
         true => "its last good version is active",
         false => "it has no good version yet, so its requests go to Envoy's default cluster",
     };

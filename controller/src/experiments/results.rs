@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use ombre_analysis::{self as analysis, Fate, GoalAccount, Horizon, Judgement, Ledger};
 use ombre_api::experiments::{
-    EventAccount, ExperimentChange, ExperimentResults, GoalResults, GroupResult, Lift, People,
-    TimedLift,
+    EventAccount, ExperimentChange, ExperimentResults, ExperimentSetup, GoalResults, GroupResult,
+    Lift, People, SplitCheck, TimedLift,
 };
+use ombre_language::experiments::ExperimentSpec;
 use ombre_language::policy::Goal;
 use ombre_release::duration::Moment;
 
+use super::evaluation::feature_value;
 use super::study::{Stage, Study};
 use super::summary::{self, Findings};
 use super::{health, notes, verdict};
@@ -142,6 +144,7 @@ pub(super) fn of(
             .collect(),
         planned_end: study.planned_end().map(Moment::unix_millis),
         fixed_horizon: horizon == Horizon::Fixed,
+        setup: Some(setup(spec, &judgement)),
     };
     let dropped = spec
         .evaluation
@@ -150,6 +153,30 @@ pub(super) fn of(
         .map(|goal| unstored.get(Counter::Dropped, Some(goal)));
     results.notes = notes::of(study, ledger, &results, dropped);
     (findings, results)
+}
+
+fn setup(spec: &ExperimentSpec, judgement: &Judgement) -> ExperimentSetup {
+    let groups = spec.groups.iter().zip(&spec.versions);
+    let treatments = groups.map(|(group, version)| {
+        let version = version.iter().map(|name| format!("version {name}"));
+        let features = group.features.iter();
+        let features = features.map(|(name, value)| format!("{name} = {}", feature_value(value)));
+        (group.name.clone(), version.chain(features).collect())
+    });
+    let split = if judgement.analysis.ratio_p_value < analysis::RATIO_ALPHA {
+        SplitCheck::Failed
+    } else if judgement.shortfall.is_some() {
+        SplitCheck::Doubtful
+    } else {
+        SplitCheck::Passed
+    };
+    let has_units = judgement.analysis.units.iter().any(|units| *units > 0);
+    ExperimentSetup {
+        share: spec.share.as_percent(),
+        audience: spec.audience.clone(),
+        treatments: treatments.collect(),
+        split: has_units.then_some(split),
+    }
 }
 
 fn group_result(

@@ -82,7 +82,7 @@ impl SeriesRecorder {
             };
             let written = store.run(move |store| store.write(|it| it.save_series(&rows, now)));
             if let Err(error) = written.await {
-                warn!(%error, "a minute of the charts is not stored");
+                warn!(%error, "cannot store a minute of chart data");
             }
         }
     }

@@ -9,8 +9,8 @@ export type BuildAction = Schema["BuildAction"] | "retry";
 
 export const BUILD_ACTIONS: Record<BuildAction, { verb: string; reasons: string[] }> = {
   reserve: { verb: "Reserve slot", reasons: ["Manual deployment"] },
-  release: { verb: "Release build", reasons: ["It is deployed"] },
-  retry: { verb: "Retry build", reasons: ["The fault was elsewhere"] },
+  release: { verb: "Release build", reasons: ["Deployment finished"] },
+  retry: { verb: "Retry build", reasons: ["Unrelated failure"] },
   undo: { verb: "Undo release", reasons: ["Users see errors"] },
 };
 
@@ -33,10 +33,10 @@ export function BuildDialog(props: { action: BuildAction; slots: Schema["SlotsVi
     const target = command === "release" && { build: build.trim(), slot: spare.name, retry: action === "retry" };
     const after = await send<"build_command">("POST", `services/${service}/builds`, { command, ...target, reason });
     const isKnown = target && after.usage !== "candidate";
-    return `${service}: ${isKnown ? "this build was released before; " : ""}${after.text}.`;
+    return `${service}: ${isKnown ? "this build was already released; " : ""}${after.text}.`;
   };
   const effects: Record<BuildAction, string> = {
-    reserve: `No pipeline can deploy to ${spare.name} for 30 minutes, and its present build is given up.`,
+    reserve: `No pipeline can deploy to ${spare.name} for 30 minutes, and you can no longer return to its current build.`,
     release: `The build that you have deployed to ${spare.name} becomes the candidate.`,
     retry: `Build ${build} on ${spare.name} starts its ramp again.`,
     undo: `All users return from ${stable.name} to ${spare.name} at once.`,

@@ -21,12 +21,7 @@ export function CommandDialog({ name, release, close }: Intent & { close: () => 
   const [weight, setWeight] = useState(String(release.share));
   const { verb, effect, reasons } = COMMANDS[name];
   const path = `services/${seen.service}`;
-  const command =
-    name === "rollback"
-      ? { rollback: { force: false } }
-      : name === "set_weight"
-        ? { set_weight: Number(weight) }
-        : name;
+  const command = commandFor(name, Number(weight));
   const after = usePreview(seen, command);
 
   const refuseIfChanged = async () => {
@@ -87,16 +82,22 @@ export function CommandDialog({ name, release, close }: Intent & { close: () => 
   );
 }
 
+function commandFor(name: CommandName, weight: number): Schema["Command"] {
+  if (name === "rollback") return { rollback: { force: false } };
+  if (name === "set_weight") return { set_weight: weight };
+  return name === "retry" ? "promote" : name;
+}
+
 function Standing({ label, release }: { label: string; release: Release }) {
   return (
     <p class="standing">
       <b>{label}</b>{" "}
       <span>
-        <Phase phase={release.phase} />
+        <Phase phase={release.phase} holds={release.holds} />
       </span>{" "}
       <Bar percent={release.share} />{" "}
       <span>
-        {release.candidate} has {share(release.share)}
+        {release.candidate} at {share(release.share)}
       </span>
     </p>
   );

@@ -3,21 +3,22 @@
 import { useState } from "preact/hooks";
 import { send } from "../api/client";
 import type { Experiment, Schema } from "../api/types";
+import { verdictText } from "../parts/Experiments";
 import { Sentence } from "../parts/Text";
 import { ReasonDialog } from "./ReasonDialog";
 
 export type Action = Schema["ExperimentAction"];
 
 export const ACTIONS: Record<Action, { verb: string; reasons: string[] }> = {
-  ship: { verb: "Ship", reasons: ["It won", "No difference, and it is simpler"] },
+  ship: { verb: "Ship", reasons: ["Clear winner", "Same result, simpler code"] },
   resume: { verb: "Resume", reasons: ["The fault is fixed", "More data is needed"] },
-  stop: { verb: "Stop", reasons: ["It harms users", "It shows no gain"] },
+  stop: { verb: "Stop", reasons: ["Harmful to users", "No improvement"] },
 };
 
 /** A person confirms an automatic stop by repeating it, so that stays on offer while it needs a person. */
-export function offered({ state, groups, needs_person }: Experiment): Action[] {
+export function offered({ state, serves, groups, needs_person }: Experiment): Action[] {
   const mayResume = state !== "running" || groups.some((it) => it.stopped);
-  const mayStop = state !== "stopped" || needs_person.length > 0;
+  const mayStop = serves !== groups[0]?.name || needs_person.length > 0;
   return (["ship", "resume", "stop"] as const).filter((it) => ({ ship: true, resume: mayResume, stop: mayStop })[it]);
 }
 
@@ -39,7 +40,7 @@ export function ExperimentDialog(props: { command: Action; experiment: Experimen
   const act = async (reason: string) => {
     const path = `services/${service}/experiments/${name}/commands`;
     const after = await send<"experiment_command">("POST", path, { command, group: group || null, reason });
-    if (after.serves) return `${name} is ${after.state}, and all its units get ${after.serves}.`;
+    if (after.serves) return `${name} is ${after.state}, and all participants get ${after.serves}.`;
     return group ? `Group ${group} of ${name} is stopped.` : `${name} is running again.`;
   };
   return (
@@ -63,7 +64,7 @@ export function ExperimentDialog(props: { command: Action; experiment: Experimen
         <p>{effect(command, group, seen)}</p>
         {verdict && (
           <p class="muted">
-            Verdict: <Sentence text={verdict.text} />
+            Verdict: <Sentence text={verdictText(seen)} />
           </p>
         )}
       </div>
@@ -71,12 +72,11 @@ export function ExperimentDialog(props: { command: Action; experiment: Experimen
   );
 }
 
-function effect(command: Action, group: string, { groups }: Experiment) {
+function effect(command: Action, group: string, { groups, state }: Experiment) {
+  const all = state === "running" ? "The experiment ends, and all participants" : "From now on, all participants";
   const first = groups[0]?.name;
-  if (command === "resume") return "All units return to their groups, and measurement continues.";
-  if (command === "ship") return `The experiment ends, and all its units get ${group || "the group that you choose"}.`;
+  if (command === "resume") return "All participants return to their groups, and measurement continues.";
+  if (command === "ship") return `${all} get ${group || "the group that you choose"}.`;
   const goesOn = group && groups.slice(1).some((it) => it.name !== group && !it.stopped);
-  return goesOn
-    ? `The units of ${group} get ${first}. The other groups continue.`
-    : `The experiment ends, and all its units get ${first}.`;
+  return goesOn ? `Participants in ${group} get ${first}. The other groups continue.` : `${all} get ${first}.`;
 }

@@ -14,6 +14,14 @@ export type Experiment = Schema["Experiment"];
 export type HistoryEntry = Schema["HistoryEntry"];
 export type Session = Schema["SessionView"];
 
+/** The fields of a release's `state.phase`, which the document leaves open. */
+export interface PhaseState {
+  quiet?: number | null;
+  shadow?: number;
+  cause?: unknown;
+  origin?: { first?: number | null } | null;
+}
+
 /** The fields of a history entry's `detail`, which the document leaves open. */
 export interface Detail {
   text?: string;

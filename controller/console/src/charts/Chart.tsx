@@ -41,7 +41,7 @@ export function Chart({ title, aside, ...plot }: Plot & { title: string; aside?:
     const known = values.filter((value) => value !== null);
     return `${label}: ${known.length ? `${format(Math.min(...known))} to ${format(Math.max(...known))}` : "no data"}`;
   });
-  const at = pointed === undefined ? undefined : times[pointed];
+  const at = times.at(pointed ?? -1);
   const [bottom, top] = valueRange(plot);
   const offScale = (value?: number | null) =>
     value == null ? "" : value > top ? " (above the chart)" : value < bottom ? " (below the chart)" : "";
@@ -69,7 +69,11 @@ export function Chart({ title, aside, ...plot }: Plot & { title: string; aside?:
             {offScale(value)}
           </span>
         ))}
-        {at && <Time at={at} />}
+        {at && (
+          <small>
+            at <Time at={at} />
+          </small>
+        )}
       </p>
       <div
         ref={box}

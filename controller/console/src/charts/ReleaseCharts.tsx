@@ -87,7 +87,7 @@ function Charts({
           {...axis}
           format={fraction}
           lines={both((it) => it.errors / it.requests)}
-          limits={limit("limit", limits.errors)}
+          limits={limit("threshold", limits.errors)}
         />
         <Chart
           title="Latency"
@@ -109,7 +109,7 @@ function Charts({
             {...axis}
             format={fraction}
             lines={[own("candidate", "differing responses", (it) => it.drift)]}
-            limits={limit("limit", limits.drift)}
+            limits={limit("threshold", limits.drift)}
           />
         )}
         {release.guardrails.map(({ name, min, max, times_stable: times }) => {

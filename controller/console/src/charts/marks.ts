@@ -17,7 +17,7 @@ export const LABEL_ROWS = 2;
 export function markOf(entry: HistoryEntry): Mark | undefined {
   const { at, kind, actor } = entry;
   const { transition } = detailOf(entry);
-  if (transition?.to === "failed_back" && !actor) return { at, kind: "failure", label: "fail-back" };
+  if (transition?.to === "failed_back" && !actor) return { at, kind: "failure", label: "rollback" };
   if (kind !== "command") return undefined;
   const label = words(commandOf(entry));
   return { at, label, kind: label === "rollback" ? "failure" : "command" };

@@ -10,7 +10,6 @@ import { type Action, entriesOf, textsOf } from "./actions";
 import { Evidence, Exemplars, Fields } from "./EntryDetails";
 
 const TONES: Record<string, Tone> = { alert: "warn", refused: "warn", promoted: "good" };
-const LABELS: Record<string, string> = { begun: "started" };
 
 /** `named` adds the service to each row. */
 export function Entries({ actions, named }: { actions: Action[]; named?: boolean }) {
@@ -39,7 +38,7 @@ function Row({ action, named }: { action: Action; named?: boolean }) {
         {transition && (move === cause || transition.to !== transition.from) ? (
           <Phase phase={transition.to} />
         ) : (
-          <Badge tone={TONES[cause.kind] ?? "plain"}>{LABELS[cause.kind] ?? words(cause.kind)}</Badge>
+          <Badge tone={TONES[cause.kind] ?? "plain"}>{words(cause.kind)}</Badge>
         )}
       </span>
       <div>

@@ -1,14 +1,13 @@
 // What a history entry stores beside its sentence: the evidence of a transition, and the fields of an edit.
 
 import type { Detail, Schema } from "../api/types";
-import { fraction, measured, number, words } from "../format";
+import { fraction, lastSpan, measured, number, words } from "../format";
 import { Table } from "../parts/Layout";
 import { Verbatim } from "../parts/Text";
 
 export function Evidence({ judgement, guardrails }: { judgement: Schema["Judgement"] } & Pick<Detail, "guardrails">) {
   const { candidate, stable, breach, drift, score, span, route } = judgement;
   const part = (count: number, of: number) => (of > 0 ? `${count} (${fraction(count / of)})` : undefined);
-  const seconds = span.replace(/^\d{4,}ms$/, (millis) => `${Math.round(parseInt(millis) / 1000)}s`);
   const rows = [
     ["Requests", candidate.requests, stable.requests],
     [
@@ -32,7 +31,7 @@ export function Evidence({ judgement, guardrails }: { judgement: Schema["Judgeme
       <summary>Evidence</summary>
       <Table
         label="Evidence"
-        columns={[`Last ${seconds}${route ? ` on ${route}` : ""}`, "Candidate", "Stable", "Limit"]}
+        columns={[`${lastSpan(span)}${route ? ` on ${route}` : ""}`, "Candidate", "Stable", "Threshold"]}
       >
         {rows.map(
           (row) =>
@@ -53,20 +52,26 @@ export function Evidence({ judgement, guardrails }: { judgement: Schema["Judgeme
 /** Clients choose the path and the ids. */
 export function Exemplars({ exemplars }: { exemplars: Schema["Exemplar"][] }) {
   return (
-    <Table label="Failed requests" columns={["Request", "Status", "Ending", "Request id", "Trace"]}>
-      {exemplars.map(({ method, path, status, ending, flags, request_id, trace_id }) => (
-        <tr>
-          <th scope="row">
-            <Verbatim text={`${method} ${path}`} />
-          </th>
-          {[status ? `${status}` : "", `${words(ending)} ${flags}`, request_id, trace_id].map((text) => (
+    <div class="records">
+      <Table label="Failed requests" columns={["Request", "Status", "Failure", "Request ID", "Trace ID"]}>
+        {exemplars.map(({ method, path, status, ending, flags, request_id, trace_id }) => (
+          <tr>
+            <th scope="row">
+              <Verbatim text={`${method} ${path}`} />
+            </th>
+            <td>{status || "–"}</td>
             <td>
-              <Verbatim text={text || "–"} />
+              <Verbatim text={`${words(ending)} ${flags}`} />
             </td>
-          ))}
-        </tr>
-      ))}
-    </Table>
+            {Object.entries({ "Request ID": request_id, "Trace ID": trace_id }).map(([label, id]) => (
+              <td data-label={label}>
+                <Verbatim text={id || "–"} />
+              </td>
+            ))}
+          </tr>
+        ))}
+      </Table>
+    </div>
   );
 }
 

@@ -1,6 +1,7 @@
 // Groups history entries into actions. The controller stores a command or an edit and each of its effects separately.
 
 import { type HistoryEntry, detailOf } from "../api/types";
+import { words } from "../format";
 import { summarize } from "./edits";
 
 export interface Action {
@@ -29,7 +30,8 @@ export function actionsOf(entries: HistoryEntry[]): Action[] {
     else if (last && follows(last.cause, entry)) Object.assign(last, { cause: entry, effects: entriesOf(last) });
     else newest.set(entry.service, actions[actions.push({ cause: entry, effects: [] }) - 1]!);
   }
-  return actions.reverse();
+  // Ids follow the order of storing, which can differ from that of the times.
+  return actions.reverse().sort((a, b) => b.cause.at - a.cause.at);
 }
 
 export const entriesOf = ({ cause, effects }: Action) => [cause, ...effects];
@@ -84,7 +86,17 @@ export function searchTextOf(action: Action) {
   const parts = entriesOf(action).flatMap((entry) => {
     const { text, transition, change, commit } = detailOf(entry);
     const fields = change?.fields.flatMap(Object.values) ?? [];
-    return [entry.service, entry.kind, entry.actor, commandOf(entry), text, transition?.to, commit, ...fields];
+    return [
+      entry.service,
+      entry.kind,
+      entry.actor,
+      commandOf(entry),
+      text,
+      transition?.to,
+      words(transition?.to ?? entry.kind),
+      commit,
+      ...fields,
+    ];
   });
   return [...textsOf(action), ...parts].join(" ");
 }

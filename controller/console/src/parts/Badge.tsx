@@ -26,14 +26,15 @@ export function Badge({ tone, children }: { tone: Tone; children: ComponentChild
   return <span class={`badge ${tone}`}>{children}</span>;
 }
 
-export function Phase({ phase }: Pick<Release, "phase">) {
+export function Phase({ phase, holds }: Pick<Release, "phase"> & Partial<Pick<Release, "holds">>) {
+  if (phase === "ramping" && holds?.some(({ by }) => by === "paused")) return <Badge tone="plain">paused</Badge>;
   return <Badge tone={PHASE_TONES[phase]}>{words(phase)}</Badge>;
 }
 
 export function Hold({ hold }: { hold: Schema["HoldView"] }) {
   return (
     <Badge tone={hold.needs_person ? "warn" : "plain"}>
-      {hold.by}
+      {words(hold.by)}
       {hold.since && (
         <>
           {" "}

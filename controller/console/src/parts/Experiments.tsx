@@ -6,12 +6,16 @@ import { Badge, type Tone } from "./Badge";
 
 const STATE_TONES: Record<Experiment["state"], Tone> = { running: "moving", stopped: "plain", shipped: "good" };
 
-export const VERDICT_TONES: Record<Schema["VerdictKind"], Tone> = {
+const VERDICT_TONES: Record<Schema["VerdictKind"], Tone> = {
   winner: "good",
   no_difference: "plain",
   keep_running: "plain",
   not_trustworthy: "bad",
 };
+
+/** A winner with a caveat is not green. */
+export const toneOf = ({ kind, caveats }: Schema["ExperimentVerdict"]) =>
+  kind === "winner" && caveats?.length ? "warn" : VERDICT_TONES[kind];
 
 export const addressOf = ({ service, name }: Pick<Experiment, "service" | "name">) => `#/experiment/${service}/${name}`;
 
@@ -19,10 +23,13 @@ export function State({ state }: Pick<Experiment, "state">) {
   return <Badge tone={STATE_TONES[state]}>{state}</Badge>;
 }
 
-export function Verdict({
-  verdict: { kind },
-  state,
-}: { verdict: Schema["ExperimentVerdict"] } & Pick<Experiment, "state">) {
-  const hasEndedEarly = kind === "keep_running" && state !== "running";
-  return <Badge tone={VERDICT_TONES[kind]}>{hasEndedEarly ? "undecided" : words(kind)}</Badge>;
+export function Verdict({ verdict, state }: { verdict: Schema["ExperimentVerdict"] } & Pick<Experiment, "state">) {
+  const hasEndedEarly = verdict.kind === "keep_running" && state !== "running";
+  return <Badge tone={toneOf(verdict)}>{hasEndedEarly ? "undecided" : words(verdict.kind)}</Badge>;
+}
+
+/** The last analysis can be older than a stop, and must not advise to keep a stopped experiment running. */
+export function verdictText({ verdict, state }: Experiment) {
+  const text = verdict?.text ?? "no verdict";
+  return state !== "running" && text.startsWith("keep running") ? "undecided" : text;
 }

@@ -50,14 +50,14 @@ function Row({ service, attempt, next }: { service: string; attempt: Attempt; ne
         {!data ? (
           "…"
         ) : PHASE_TONES[phase] === "bad" && phase !== "aborted" ? (
-          <Badge tone="bad">{last?.actor ? "rolled back" : "failed back"}</Badge>
+          <Badge tone="bad">rolled back</Badge>
         ) : percent === 100 ? (
           <Badge tone="good">completed</Badge>
         ) : (
           <Badge tone="plain">ended at {share(percent)}</Badge>
         )}
       </td>
-      <td class="muted wide">{data && <Text text={text ?? "Its share never changed."} />}</td>
+      <td class="muted wide">{data && <Text text={text ?? "No changes."} />}</td>
     </tr>
   );
 }

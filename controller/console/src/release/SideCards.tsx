@@ -1,8 +1,9 @@
 // The cards beside the charts of a release. A card without content is left out.
 
+import { ROLLBACK } from "../api/phases";
 import { useResource } from "../api/resource";
 import type { Schema } from "../api/types";
-import { words } from "../format";
+import { lastSpan, words } from "../format";
 import { Badge, Bar } from "../parts/Badge";
 import { addressOf, State, Verdict } from "../parts/Experiments";
 import { Card } from "../parts/Layout";
@@ -11,22 +12,27 @@ import { Age } from "../parts/Text";
 type Props = { release: Schema["ServiceDetail"] };
 
 const GUARDRAIL_TONES = { within: "good", beyond: "bad", missing: "warn" } as const;
+const GUARDRAIL_STATES = { within: "OK", beyond: "breached", missing: "no data" };
+
+/** From a rollback on, the live window drains, and would contradict the figures that caused the rollback. */
+const isLive = ({ phase }: Props["release"]) => !ROLLBACK.includes(phase);
 
 export function Triggers({ release }: Props) {
-  if (release.triggers.length + release.guardrails.length === 0) return null;
+  const triggers = isLive(release) ? release.triggers : [];
+  if (triggers.length + release.guardrails.length === 0) return null;
   return (
     <Card title="Triggers">
       <ul class="stack">
-        {release.triggers.map(({ trigger, text, level }) => {
+        {triggers.map(({ trigger, text, level }) => {
           const percent = Math.floor((level ?? 0) * 100);
           return (
             <li>
               <p class="buttons between">
                 <b>{trigger}</b>
                 {percent >= 100 ? (
-                  <Badge tone="bad">over its limit</Badge>
+                  <Badge tone="bad">over threshold</Badge>
                 ) : (
-                  level != null && `${percent}% of its limit`
+                  level != null && `${percent}% of threshold`
                 )}
               </p>
               <Bar percent={percent} tone={percent >= 100 ? "bad" : percent >= 70 ? "warn" : "good"} />
@@ -38,7 +44,7 @@ export function Triggers({ release }: Props) {
           <li>
             <p class="buttons between">
               <b>{name}</b>
-              <Badge tone={GUARDRAIL_TONES[state]}>{state}</Badge>
+              <Badge tone={GUARDRAIL_TONES[state]}>{GUARDRAIL_STATES[state]}</Badge>
             </p>
             <small>{text}</small>
           </li>
@@ -68,22 +74,39 @@ export function Experiments({ service }: { service: string }) {
 }
 
 /** Latencies, failures by kind and by route, and the users who are set aside. */
-export function Details({ release: { details } }: Props) {
-  if (details.length === 0) return null;
+export function Details({ release }: Props) {
+  const { details, judgement } = release;
+  if (details.length === 0 || !isLive(release)) return null;
+  // Routes and users have too few requests for the judgement's window, so each has a longer one.
+  const longer = details.filter(({ topic }) => topic === "route" || topic === "user");
   return (
-    <Card title="Details">
-      <ul class="stack">
-        {details.map(({ topic, text, holds }) => (
-          <li>
-            <p class="buttons between">
-              <b>{topic}</b>
-              {holds && <Badge tone="warn">holds the ramp</Badge>}
-            </p>
-            <small>{text}</small>
-          </li>
-        ))}
-      </ul>
+    <Card title="Details" aside={judgement && <small>{lastSpan(judgement.span as string)}</small>}>
+      <div class="stack">
+        <DetailList details={details.filter((detail) => !longer.includes(detail))} />
+        {longer.length > 0 && (
+          <details open={longer.some(({ holds }) => holds)}>
+            <summary>By route and user (separate window)</summary>
+            <DetailList details={longer} />
+          </details>
+        )}
+      </div>
     </Card>
+  );
+}
+
+function DetailList({ details }: Pick<Props["release"], "details">) {
+  return (
+    <ul class="stack">
+      {details.map(({ topic, text, holds }) => (
+        <li>
+          <p class="buttons between">
+            <b>{topic}</b>
+            {holds && <Badge tone="warn">blocks the next step</Badge>}
+          </p>
+          <small>{text}</small>
+        </li>
+      ))}
+    </ul>
   );
 }
 
@@ -109,7 +132,7 @@ export function SyncLog({ release: { sync_log: log, has_sync_log, writes, candid
             {log.applied} of {log.top}
           </dd>
           <dt>Writes go to</dt>
-          <dd>{words(writes)}</dd>
+          <dd>{writes === "none" ? "neither version (frozen)" : words(writes)}</dd>
         </dl>
       )}
     </Card>

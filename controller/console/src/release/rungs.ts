@@ -1,6 +1,7 @@
 // The steps of a ramp as the rungs of a ladder: which are done, which is current, and which are coming.
 
-import type { HistoryEntry, Schema } from "../api/types";
+import { ROLLBACK } from "../api/phases";
+import type { HistoryEntry, PhaseState, Schema } from "../api/types";
 import { duration, share as percent, words } from "../format";
 import { movesOf } from "./attempts";
 
@@ -22,8 +23,11 @@ export function rungsOf(release: Release, history: HistoryEntry[]): Rung[] {
   const { phase, share, ramp, since } = release;
   const { moves, isComplete } = movesOf(history);
   const steps = ramp?.steps ?? [];
-  const isShadowing = phase === "verifying" && ramp?.shadow != null;
-  const failedAt = phase === "failed_back" ? lastHealthy(moves)?.share : undefined;
+  const { origin, cause, shadow = ramp?.shadow } = (release.state.phase ?? {}) as PhaseState;
+  const isShadowing = phase === "verifying" && !!shadow;
+  const left = ROLLBACK.includes(phase) ? lastHealthy(moves) : undefined;
+  const failedAt = left?.phase === "verifying" ? undefined : (origin?.first ?? left?.share);
+  const failure = cause === "command" ? "stopped here" : "failed here";
   const failed = failedAt && failedAt > share ? [failedAt] : [];
   // A command or the policy's weight can put the release between two steps.
   const shares = new Set([...steps.map((it) => it.weight), ...(isShadowing ? [] : [share]), ...failed]);
@@ -33,7 +37,8 @@ export function rungsOf(release: Release, history: HistoryEntry[]): Rung[] {
     const at = moves.findLast((it, index) => it.share === step && moves[index - 1]?.share !== step)?.at;
     if (step === share && release.state.promoted) return { label, state: "done", note: "promoted", at };
     if (step === share) return { label, state: "current", note: currentNote(release), at: at ?? since };
-    if (step === failedAt && step > share) return { label, state: "failed", note: "failed here", at };
+    if (step === failedAt && step > share) return { label, state: "failed", note: failure, at };
+    if (failedAt && step < failedAt) return { label, state: "skipped", note: isComplete && !at ? "skipped" : "passed" };
     if (step < share) {
       const state = isComplete && !at ? "skipped" : "done";
       return { label, state, note: state, at };
@@ -45,14 +50,22 @@ export function rungsOf(release: Release, history: HistoryEntry[]): Rung[] {
   const rungs = [...shares].sort((a, b) => a - b).map(rung);
   if (ramp?.shadow == null) return rungs;
 
-  const state = isShadowing ? "current" : share > 0 ? "done" : "coming";
-  const note = { current: `mirroring ${percent(ramp.shadow)}`, done: "done", coming: "upcoming" }[state];
+  const state = isShadowing
+    ? "current"
+    : left?.phase === "verifying"
+      ? "failed"
+      : share > 0 || failedAt
+        ? "done"
+        : "coming";
+  const note = { current: `mirroring ${percent(ramp.shadow)}`, done: "done", coming: "upcoming", failed: failure }[
+    state
+  ];
   return rungs.toSpliced(rungs[0]?.label === "0%" ? 1 : 0, 0, { label: "Shadow", state, note });
 }
 
-/** The last move before a fail-back, which may lower the share in several moves. */
+/** The last move before a rollback, which may lower the share in several moves. */
 function lastHealthy(moves: ReturnType<typeof movesOf>["moves"]) {
-  return moves.findLast((it) => ["stable", "ramping", "suspect"].includes(it.phase));
+  return moves.findLast((it) => ["stable", "ramping", "suspect", "verifying"].includes(it.phase));
 }
 
 function currentNote({ phase, held_by }: Release) {
@@ -60,10 +73,10 @@ function currentNote({ phase, held_by }: Release) {
   return Object.entries(HOLDS).find(([hold]) => held_by.includes(hold))?.[1] ?? "current";
 }
 
-/** Replaces the rungs that are far from the current one by their number. The last rung stays. */
+/** Replaces the rungs that are far from the failed or current one by their number. The last rung stays. */
 export function fold(rungs: Rung[]): Rung[] {
   if (rungs.length <= MOST_RUNGS) return rungs;
-  const current = rungs.findIndex((it) => it.state === "current");
+  const current = rungs.findLastIndex(({ state }) => state === "current" || state === "failed");
   const from = Math.max(0, Math.min((current < 0 ? Infinity : current) - 2, rungs.length - 7));
   const summary = (some: Rung[], state: Rung["state"]): Rung[] =>
     some.length < 2 ? some : [{ label: `${some.length} steps`, state, note: `up to ${some.at(-1)!.label}` }];

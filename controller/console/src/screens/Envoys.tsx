@@ -123,7 +123,9 @@ function Row({ envoy, found }: { envoy: Envoy; found: Finding[] }) {
         ))}
       </td>
       <td class="wide">
-        {envoy.runs === UP_TO_DATE ? "up to date" : `runs ${envoy.runs}`}
+        {envoy.runs === UP_TO_DATE
+          ? found.every(([, name]) => name === "no statistics") && "up to date"
+          : `runs ${envoy.runs}`}
         {found.map(([, , text]) => (
           <small>
             <Sentence text={text} />
@@ -143,24 +145,19 @@ function findings(envoy: Envoy): Finding[] {
   const types = envoy.xds?.streams.flatMap((stream) => Object.values(stream.types));
   const refusal = types?.find((type) => type.refused)?.refused?.text;
   const all: [unknown, ...Finding][] = [
-    [refusal, "bad", "rejecting", `It rejects its xDS configuration: ${refusal}`],
-    [envoy.ahead, "bad", "ahead", "It ignores this controller until you run `ombre recover`."],
-    [envoy.presence === "silent", "bad", "silent", "It disappeared without closing its connections."],
-    [envoy.presence === "unconfirmed", "warn", "unconfirmed", "It has not acknowledged any configuration yet."],
-    [envoy.behind_since, "warn", "behind", `It has been missing the latest decisions since ${envoy.behind_since}.`],
-    [envoy.rejected, "warn", "rejected updates", `Its filter has rejected ${plural(envoy.rejected ?? 0, "update")}.`],
+    [refusal, "bad", "rejecting", `xDS configuration rejected: ${refusal}`],
+    [envoy.ahead, "bad", "ahead", "Has a newer revision than this controller. Fix: run `ombre recover`."],
+    [envoy.presence === "silent", "bad", "silent", "Stopped responding without closing its connections."],
+    [envoy.presence === "unconfirmed", "warn", "unconfirmed", "No configuration acknowledged yet."],
+    [envoy.behind_since, "warn", "behind", `Out of date since ${envoy.behind_since}.`],
+    [envoy.rejected, "warn", "rejected updates", `The filter rejected ${plural(envoy.rejected ?? 0, "update")}.`],
     [
       envoy.reads !== "all",
       "warn",
       "version mismatch",
-      "It receives no policy until its filter matches this ombre version.",
+      "No policy is sent until the filter matches this ombre version.",
     ],
-    [
-      !envoy.has_statistics,
-      "warn",
-      "no statistics",
-      "The controller receives no statistics from it, so no ramp advances.",
-    ],
+    [!envoy.has_statistics, "warn", "no statistics", "No statistics received. Releases cannot advance."],
   ];
   return all.filter(([holds]) => holds).map(([, ...finding]) => finding);
 }

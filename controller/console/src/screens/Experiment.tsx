@@ -8,11 +8,12 @@ import { useResource } from "../api/resource";
 import { type Schema, type Session, detailOf } from "../api/types";
 import { actionsOf } from "../logs/actions";
 import { Entries } from "../logs/Entries";
-import { State, VERDICT_TONES } from "../parts/Experiments";
+import { State, toneOf, verdictText } from "../parts/Experiments";
 import { Card, Heading, Pending } from "../parts/Layout";
 import { Sentence, Time } from "../parts/Text";
 import { ExperimentGoal } from "./ExperimentGoal";
 import { ExperimentHealth } from "./ExperimentHealth";
+import { ExperimentSetup } from "./ExperimentSetup";
 
 /** A read of the results can take a pass over all units. */
 const ANALYSIS = { every: 5000, retry: 5000, events: false } as const;
@@ -44,20 +45,13 @@ export function Experiment({ session, service, name }: { session: Session; servi
         <span role="status" aria-label="State">
           <State state={experiment.state} />
         </span>
-        <span class="muted">
-          experiment on {service}
-          {results.data?.since && (
-            <>
-              , since <Time at={results.data.since} />
-            </>
-          )}
-        </span>
+        <span class="muted">experiment on {service}</span>
         <div class="buttons end commands">
           {!!results.data?.goals.length && <button onClick={save}>Download CSV</button>}
           {session.may_operate ? (
             offered(experiment).map((it) => (
               <button key={it} class={it === "stop" ? "drastic" : undefined} onClick={() => setCommand(it)}>
-                {ACTIONS[it].verb}
+                {it === "ship" && experiment.state === "shipped" ? "Ship another" : ACTIONS[it].verb}
               </button>
             ))
           ) : (
@@ -72,6 +66,7 @@ export function Experiment({ session, service, name }: { session: Session; servi
       ))}
       <Verdict experiment={experiment} results={results.data} />
       <Pending of={results} />
+      {results.data && <ExperimentSetup results={{ ...results.data, experiment }} />}
       {results.data?.goals.map((goal) => (
         <ExperimentGoal key={goal.name} goal={goal} results={results.data!} />
       ))}
@@ -84,11 +79,11 @@ export function Experiment({ session, service, name }: { session: Session; servi
 
 function Verdict({ experiment, results }: { experiment: Schema["Experiment"]; results?: Schema["ExperimentResults"] }) {
   const { verdict, text } = experiment;
-  const tone = verdict?.needs_review ? "warn" : verdict ? VERDICT_TONES[verdict.kind] : "plain";
+  const tone = verdict ? toneOf(verdict) : "plain";
   return (
     <section class={`card verdict ${tone}`} aria-label="Verdict">
       <strong>
-        <Sentence text={verdict?.text ?? "no verdict"} />
+        <Sentence text={verdictText(experiment)} />
       </strong>
       <dl>
         <dt>State</dt>

@@ -7,12 +7,16 @@ import { count, fraction, number, signed, words } from "../format";
 import { Badge } from "../parts/Badge";
 import { Card, Table } from "../parts/Layout";
 
+type Rating = ReturnType<typeof side>;
 type Goal = Schema["GoalResults"];
 
 export function ExperimentGoal({ goal, results }: { goal: Goal; results: Schema["ExperimentResults"] }) {
   const lifts = goal.groups.flatMap((it) => it.lift ?? []);
   const axis = axisOf(lifts, results.min_effect);
   const isRate = goal.value === "conversion";
+  const isTrusted = results.experiment.verdict?.kind !== "not_trustworthy";
+  const rate = (lift: Schema["Lift"], minEffect: number): Rating =>
+    isTrusted ? side(lift, goal.better, minEffect) : ["plain", "unreliable"];
   const cap = goal.cap ? ` capped at ${count(goal.cap)}` : "";
   const about = `${goal.value}${cap}, ${goal.better} is better${goal === results.goals[0] ? "; decides the verdict" : ""}`;
   return (
@@ -29,9 +33,9 @@ export function ExperimentGoal({ goal, results }: { goal: Goal; results: Schema[
               <td>{count(converted)}</td>
               <td>{mean == null ? "–" : (isRate ? fraction : number)(mean)}</td>
               {lift ? (
-                <Lift lift={lift} axis={axis} better={goal.better} />
+                <Lift lift={lift} axis={axis} rating={rate(lift, axis.minEffect)} />
               ) : difference ? (
-                <Difference {...{ difference, isRate }} better={goal.better} />
+                <Difference {...{ difference, isRate }} rating={rate(difference, 0)} />
               ) : (
                 <td class="muted" colSpan={2}>
                   {index === 0 ? "baseline" : "not enough data"}
@@ -50,8 +54,8 @@ export function ExperimentGoal({ goal, results }: { goal: Goal; results: Schema[
   );
 }
 
-function Lift({ lift, axis, better }: { lift: Schema["Lift"]; axis: Axis; better: string }) {
-  const [tone, word] = side(lift, better, axis.minEffect);
+function Lift({ lift, axis, rating }: { lift: Schema["Lift"]; axis: Axis; rating: Rating }) {
+  const [tone, word] = rating;
   return (
     <>
       <td class="lift">
@@ -68,8 +72,8 @@ function Lift({ lift, axis, better }: { lift: Schema["Lift"]; axis: Axis; better
 }
 
 /** Where the control is too rare for a lift. */
-function Difference({ difference, isRate, better }: { difference: Schema["Lift"]; isRate: boolean; better: string }) {
-  const [tone, word] = side(difference, better, 0);
+function Difference({ difference, isRate, rating }: { difference: Schema["Lift"]; isRate: boolean; rating: Rating }) {
+  const [tone, word] = rating;
   const text = (value: number) => `${value > 0 ? "+" : ""}${number(isRate ? value * 100 : value)}`;
   return (
     <td class="lift" colSpan={2}>

@@ -1,7 +1,7 @@
 // How the requests of each group of an experiment fare.
 
 import type { Schema } from "../api/types";
-import { count, fraction, latency, share } from "../format";
+import { count, fraction, latency } from "../format";
 import { Badge } from "../parts/Badge";
 import { Card, Table } from "../parts/Layout";
 
@@ -9,16 +9,14 @@ const part = (some: number, all: number) => (all > 0 ? `${count(some)} (${fracti
 
 export function ExperimentHealth({ groups }: { groups: Schema["ExperimentGroup"][] }) {
   return (
-    <Card title="Health">
+    <Card title="Health" aside={<small>Since the start</small>}>
       <div class="health records">
-        <Table
-          label="Health of the groups"
-          columns={["Group", "Weight", "Requests", "Errors", "Slow", "p50", "p95", "Harm"]}
-        >
-          {groups.map(({ name, weight, stopped, requests, failed, slow, p50_ms, p95_ms, harm }) => (
+        <Table label="Health of the groups" columns={["Group", "Requests", "Errors", "Slow", "p50", "p95", "Harm"]}>
+          {groups.map(({ name, stopped, requests, failed, slow, p50_ms, p95_ms, harm }) => (
             <tr key={name}>
-              <th scope="row">{name}</th>
-              <td>{stopped ? <Badge tone="warn">stopped</Badge> : share(weight)}</td>
+              <th scope="row">
+                {name} {stopped && <Badge tone="warn">stopped</Badge>}
+              </th>
               <td data-label="Requests">{count(requests)}</td>
               <td data-label="Errors">{part(failed, requests)}</td>
               <td data-label="Slow">{part(slow, requests)}</td>

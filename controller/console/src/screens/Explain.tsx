@@ -3,6 +3,7 @@
 import { useState } from "preact/hooks";
 import { send } from "../api/client";
 import type { Schema } from "../api/types";
+import { words } from "../format";
 import { Card, Heading, Table } from "../parts/Layout";
 import { Diagnostic, Problem, Verbatim } from "../parts/Text";
 import { parseClient, parseQuestion } from "./question";
@@ -56,7 +57,7 @@ export function Explain() {
           />
         </label>
         <label>
-          Cluster of Envoy's route, if several services have bind
+          Route's cluster (required if several services use bind)
           <input placeholder="shop_v1" onInput={(event) => setCluster(event.currentTarget.value)} />
         </label>
         <details>
@@ -106,7 +107,7 @@ function Decision({ asked, mayHaveBackticks, explanation: { summary, steps, head
         <ol class="steps">
           {steps.map(({ name, found }) => (
             <li>
-              <b>{name}</b>{" "}
+              <b>{words(name)}</b>{" "}
               <span>
                 <Text text={found} />
               </span>
@@ -116,7 +117,7 @@ function Decision({ asked, mayHaveBackticks, explanation: { summary, steps, head
       </Card>
       {headers.length > 0 && (
         <Card title="Headers set by ombre">
-          <div class="records">
+          <div class="records headers">
             <Table label="Headers" columns={["Name", "Value"]}>
               {headers.map(([name, value]) => (
                 <tr>

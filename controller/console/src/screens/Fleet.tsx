@@ -3,6 +3,7 @@
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { BlackoutDialog } from "../actions/BlackoutDialog";
 import { CommandDialog, type Intent } from "../actions/CommandDialog";
+import { COMMANDS } from "../actions/commands";
 import { useResource } from "../api/resource";
 import type { Experiment, Release, Schema, Session } from "../api/types";
 import { plural, words } from "../format";
@@ -17,7 +18,7 @@ import { FleetExperiments } from "./FleetExperiments";
 import { FleetRow } from "./FleetRow";
 
 const GROUPS: [Tone, string][] = [
-  ["bad", "Unhealthy"],
+  ["bad", "Failed"],
   ["warn", "Suspect"],
   ["moving", "In progress"],
   ["good", "Stable"],
@@ -28,7 +29,7 @@ const MOST_NEEDS = 5;
 const rank = (release: Release) =>
   PHASES.indexOf(release.phase) - (release.needs_person.length > 0 ? PHASES.length : 0);
 const searchable = ({ service, phase, holds }: Release) =>
-  [service, words(phase), ...holds.map((hold) => hold.by)].join(" ");
+  [service, words(phase), ...holds.map((hold) => words(hold.by))].join(" ");
 
 export function Fleet({ session }: { session: Session }) {
   const fleet = useResource<"fleet">("fleet", { every: 3000 });
@@ -50,8 +51,8 @@ export function Fleet({ session }: { session: Session }) {
   return (
     <>
       <Heading title="Fleet" tab={needs.length > 0 ? `(${needs.length}) Fleet` : "Fleet"}>
-        {fleet.data?.has_begun && !fleet.error && needs.length === 0 && (
-          <Badge tone="good">nothing needs attention</Badge>
+        {fleet.data?.has_begun && !fleet.error && (
+          <Summary {...{ releases, experiments }} hasNeeds={needs.length > 0} />
         )}
         {attention.length > needs.length && (
           <a href="#/policy">{plural(attention.length - needs.length, "policy warning")}</a>
@@ -95,6 +96,31 @@ export function Fleet({ session }: { session: Session }) {
       )}
     </>
   );
+}
+
+/** Green only if nothing below it is red or yellow, even where ombre needs no operator to deal with that. */
+function Summary({
+  releases,
+  experiments,
+  hasNeeds,
+}: {
+  releases: Release[];
+  experiments: Experiment[];
+  hasNeeds: boolean;
+}) {
+  const withTone = (tone: Tone) => releases.filter(({ phase }) => PHASE_TONES[phase] === tone).length;
+  const troubled = experiments.filter(
+    ({ verdict, groups }) => verdict?.kind === "not_trustworthy" || groups.some(({ harm }) => harm),
+  );
+  const counts: [Tone, number, string][] = [
+    ["bad", withTone("bad"), "failed release"],
+    ["warn", withTone("warn"), "suspect release"],
+    ["bad", troubled.length, "unhealthy experiment"],
+  ];
+  const badges = counts.flatMap(([tone, count, noun]) =>
+    count > 0 ? <Badge tone={tone}>{plural(count, noun)}</Badge> : [],
+  );
+  return badges.length > 0 || hasNeeds ? <>{badges}</> : <Badge tone="good">nothing needs attention</Badge>;
 }
 
 function Needs({
@@ -144,7 +170,7 @@ function Releases({ releases, mayOperate }: { releases: Release[]; mayOperate: b
     k: () => links()[Math.max(focused() - 1, 0)]?.focus(),
     r: () => {
       const release = releases[focused()];
-      if (release && mayOperate) setIntent({ name: "rollback", release });
+      if (release && mayOperate && COMMANDS.rollback.fits(release)) setIntent({ name: "rollback", release });
     },
   });
   // A row that moves to another place would lose the focus.

@@ -5,7 +5,7 @@ import type { Experiment } from "../api/types";
 import { share } from "../format";
 import { matcher } from "../logs/search";
 import { Badge } from "../parts/Badge";
-import { addressOf, State, Verdict } from "../parts/Experiments";
+import { addressOf, State, Verdict, verdictText } from "../parts/Experiments";
 import { Card, Empty, PAGE } from "../parts/Layout";
 import { Sentence } from "../parts/Text";
 
@@ -53,7 +53,7 @@ function Row({ experiment }: { experiment: Experiment }) {
             <Verdict verdict={verdict} state={state} />{" "}
           </>
         ) : null}
-        <Sentence text={verdict?.text ?? "no verdict"} />
+        <Sentence text={verdictText(experiment)} />
         {groups
           .filter((it) => it.harm)
           .map(({ name, harm }) => (

@@ -2,6 +2,7 @@
 
 import { Component } from "preact";
 import type { Intent } from "../actions/CommandDialog";
+import { COMMANDS } from "../actions/commands";
 import type { Release } from "../api/types";
 import { share } from "../format";
 import { Bar, Hold, PHASE_TONES, Phase } from "../parts/Badge";
@@ -33,7 +34,7 @@ export class FleetRow extends Component<Props> {
           </small>
         </div>
         <div>
-          <Phase phase={release.phase} />
+          <Phase phase={release.phase} holds={release.holds} />
           <small>
             for <Age since={release.since} />
           </small>
@@ -48,14 +49,14 @@ export class FleetRow extends Component<Props> {
               <Hold hold={hold} />{" "}
             </span>
           ))}
-          <Sentence text={release.next} />
+          Next: <Sentence text={release.next} />
           {["bad", "warn"].includes(PHASE_TONES[release.phase]) && (
             <small>
               <Sentence text={release.why} />
             </small>
           )}
         </div>
-        {intend && release.share > 0 && (
+        {intend && COMMANDS.rollback.fits(release) && (
           <button
             class="small"
             aria-label={`Roll back ${service}`}

@@ -35,11 +35,17 @@ export function Release({ session, service }: { session: Session; service: strin
   const builds = useResource<"builds">(`services/${service}/builds`, { every: 10_000, events: service }).data;
   const [intent, setIntent] = useState<Intent>();
   const [release, entries] = [detail.data, history.data?.entries ?? []];
-  useKeys({ r: () => release && session.may_operate && setIntent({ name: "rollback", release }) });
+  useKeys({
+    r: () =>
+      release && session.may_operate && COMMANDS.rollback.fits(release) && setIntent({ name: "rollback", release }),
+  });
   const attempts = attemptsOf(begun.data?.entries ?? []);
+  const slots = builds && <Builds view={builds} mayOperate={session.may_operate} />;
+  // The commands for a failed build are in that card.
+  const slotsFirst = release && builds?.usage === "failed";
   const past = (
     <>
-      {builds && <Builds view={builds} mayOperate={session.may_operate} />}
+      {!slotsFirst && slots}
       <LastFailures history={entries} />
       <EarlierReleases {...{ service, attempts }} hasCurrent={!!release} />
       <Card title="History" aside={<a href={`#/history/${service}`}>All entries</a>}>
@@ -61,7 +67,7 @@ export function Release({ session, service }: { session: Session; service: strin
     <>
       <Heading title={service} tab={`${service} ${words(release.phase)} ${share(release.share)}`}>
         <span role="status" aria-label="Phase">
-          <Phase phase={release.phase} />
+          <Phase phase={release.phase} holds={release.holds} />
         </span>
         <span class="muted">
           since <Time at={release.since} />
@@ -86,6 +92,7 @@ export function Release({ session, service }: { session: Session; service: strin
       ))}
       <Overrides service={service} />
       <Standing release={release} />
+      {slotsFirst && slots}
       <Ladder release={release} history={entries} />
       <div class="columns">
         <ReleaseCharts release={release} attempts={attempts} history={entries} />
@@ -102,12 +109,12 @@ export function Release({ session, service }: { session: Session; service: strin
   );
 }
 
-/** The requests that led to the last fail-back, which may be that of an earlier build. */
+/** The requests that led to the last rollback, which may be that of an earlier build. */
 function LastFailures({ history }: { history: HistoryEntry[] }) {
   const entry = history.find((entry) => detailOf(entry).exemplars);
   const exemplars = entry && detailOf(entry).exemplars;
   return exemplars ? (
-    <Card title="Failed requests of the last fail-back" aside={<Time at={entry.at} />}>
+    <Card title="Sample failures before the last rollback" aside={<Time at={entry.at} />}>
       <Exemplars exemplars={exemplars} />
     </Card>
   ) : null;

@@ -54,13 +54,12 @@ function parseCurl(text: string): Request {
     else if (option === "-H" || option === "--header") headers.push(header(value()));
     else if (HEADER_OPTIONS.has(option)) headers.push([HEADER_OPTIONS.get(option)!, value()]);
     else if (HAS_BODY.test(option) || IGNORED_VALUE.test(option)) value();
-    else if (/^(-[a-zA-Z]*G|--get$)/.test(option))
-      throw new Error("`-G` is not supported: write the query into the URL");
+    else if (/^(-[a-zA-Z]*G|--get$)/.test(option)) throw new Error("`-G` is not supported: put the query in the URL");
     else if (!option.startsWith("-")) url ||= word;
     if (HAS_BODY.test(option)) implied = "POST";
     if (/^(-[a-zA-Z]*I|--head$)/.test(option)) implied = "HEAD";
   }
-  if (!url) throw new Error("this curl line has no URL");
+  if (!url) throw new Error("this curl command has no URL");
   return { method: method || implied, url: withScheme(url), headers };
 }
 

@@ -15,6 +15,7 @@ test("an Envoy is shown as behind, without statistics, and rejecting", async ({ 
   const taken = new URL(demo.address("demo page")).host;
   demo.editPolicy((text) => `${text}  - { name: taken, address: "${taken}", default_cluster: demo_v1 }\n`, "xds.yaml");
   await expect(table).toContainText(/rejecting.*in use/);
+  await expect(table).not.toContainText("up to date");
   await expectAccessible(page);
 });
 

@@ -113,6 +113,6 @@ test("500 services and 50 events a second stay smooth", async ({ demo, page, con
   }
   expect(kilobytes.at(-1)! - kilobytes[0]!).toBeLessThan(1024);
   await demo.command("service-498", { rollback: { force: false } });
-  await expect(region(page, "Releases")).toContainText("bob asked for it");
+  await expect(region(page, "Releases")).toContainText("requested by bob");
   await expect(status(page, "Connection")).toHaveText("live");
 });

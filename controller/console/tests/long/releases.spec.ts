@@ -22,15 +22,13 @@ test("a release is shown apart from the earlier ones", async ({ demo, page }) =>
   await expect(region(page, "Latency")).toContainText(/v1 [\d.]+ ms.*slow 400 ms \(above the chart\)/);
   await expect(page.getByRole("img", { name: "Latency" })).toHaveAccessibleName(/axis 0 ms to \d\d?(\.\d+)? ms/);
   await demo.press("dead");
-  await expect(region(page, "Steps")).toContainText(/0% failed back.*% failed here/);
+  await expect(region(page, "Steps")).toContainText(/0% rolled back.*% failed here/);
   demo.editPolicy((text) => text.replace(/(name|candidate|canary-v2): v2/g, "$1: v3"));
 
   const earlier = region(page, "Earlier releases").locator("tbody tr");
-  await expect(earlier).toHaveText([/v1 → v2 bld-.*failed back/, /v1 → v2 bld-b71c004.*ended at 60%/]);
+  await expect(earlier).toHaveText([/v1 → v2 bld-.*rolled back/, /v1 → v2 bld-b71c004.*ended at 60%/]);
   await expect(region(page, "Share")).toContainText(/v3 \d+%v2 bld-\w+ \(earlier\)v2 bld-b71c004 \(earlier\)/);
-  await expect(page.getByRole("img", { name: "Share" })).toHaveAccessibleName(
-    /v2 bld-b71c004: 20% to 60%; .*fail-back/,
-  );
+  await expect(page.getByRole("img", { name: "Share" })).toHaveAccessibleName(/v2 bld-b71c004: 20% to 60%; .*rollback/);
   await expect(region(page, "History")).toContainText(
     "rollout.candidate v2 → v3, removed version v2, added version v3",
   );

@@ -36,7 +36,7 @@ test("one session works at every controller, and outlives the leader", async ({ 
   await startProvider(demo, url);
   await expect(() => page.goto(`${url}#/release/shop`)).toPass();
   await signInAtProvider(page, "olga");
-  await act(page, "Promote", "v2 has 25%");
+  await act(page, "Promote", "v2 at 25%");
   await expect(region(page, "Now")).toContainText("25% on v2");
 
   const [cookie] = await context.cookies(`${url}v1/`);
@@ -67,7 +67,7 @@ test("one session works at every controller, and outlives the leader", async ({ 
   expect(await firstMinute()).toEqual(before);
   await expect(status(page, "Connection")).toHaveText("live");
   await act(page, "Roll back", "After");
-  await expect(status(page, "Phase")).toHaveText("failed back");
+  await expect(status(page, "Phase")).toHaveText("rolled back");
 
   await button(page, "Sign out").click();
   await expect.poll(statuses).toEqual([401, 401, 401]);

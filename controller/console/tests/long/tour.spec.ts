@@ -6,7 +6,7 @@ import { act, button, confirm, expectAccessible, inspect, open, region, signIn, 
 
 const RAMP = { timeout: 180_000 };
 
-test("a ramp, a fault, the fail-back, the recovery, and every screen", async ({ demo, page, context }) => {
+test("a ramp, a fault, the rollback, the recovery, and every screen", async ({ demo, page, context }) => {
   await demo.start();
   const tour = await context.newPage();
   await tour.goto(demo.address("demo page"));
@@ -22,18 +22,20 @@ test("a ramp, a fault, the fail-back, the recovery, and every screen", async ({ 
     await button(tour, "Release a new build of v2").click();
     for (const share of [10, 25, 50]) await expect(region(page, "Now")).toContainText(`${share}% on v2`, RAMP);
     await button(tour, "Make v2 fail 30%").click();
-    await expect(region(page, "Triggers")).toContainText("over its limit");
+    await expect(region(page, "Triggers")).toContainText("over threshold");
     const seen = await page.waitForFunction(
-      () => document.querySelector("[aria-label=Phase]")?.textContent === "failed back" && Date.now(),
+      () => document.querySelector("[aria-label=Phase]")?.textContent === "rolled back" && Date.now(),
       null,
       { ...RAMP, polling: 20 },
     );
     const delay = Number(await seen.jsonValue()) - (await demo.api("services/shop")).since;
     if (process.env.OMBRE_BENCH_CONSOLE) expect(delay).toBeLessThan(2000);
     await button(tour, "Repair v2").click();
+    await expect(region(page, "Now")).toContainText(/rolled back from 50%/i);
+    await expect(region(page, "Steps")).toContainText("50% failed here");
     await expect(region(page, "Now")).toContainText("50% on v2", RAMP);
     await expect(page.getByText("Needs attention")).toBeVisible();
-    console.log(`fail-back on the screen after ${delay} ms; the tour took ${Date.now() - begun} ms`);
+    console.log(`rollback on the screen after ${delay} ms; the tour took ${Date.now() - begun} ms`);
     await inspect(page, "release");
   });
 
@@ -66,7 +68,7 @@ test("a ramp, a fault, the fail-back, the recovery, and every screen", async ({ 
     await expect(region(page, "Now")).toContainText("100% on v2");
     await button(page, "Set weight").click();
     await page.getByLabel("Share of v2").fill("12.5");
-    await expect(page.getByRole("dialog")).toContainText("v2 has 12.5%");
+    await expect(page.getByRole("dialog")).toContainText("v2 at 12.5%");
     await confirm(page);
     await expect(region(page, "Now")).toContainText("12.5% on v2");
     await expect(status(page, "Outcome")).toBeEmpty();
@@ -76,7 +78,7 @@ test("a ramp, a fault, the fail-back, the recovery, and every screen", async ({ 
     await open(page, "All entries");
     await button(page, "Transitions").click();
     await expect(page.getByRole("listitem").filter({ hasText: /^[\d: -]+command/ })).toHaveCount(0);
-    const failBack = page.getByRole("listitem").filter({ hasText: "v2 failed back" });
+    const failBack = page.getByRole("listitem").filter({ hasText: "v2 rolled back" });
     await failBack.getByText("Evidence", { exact: true }).click();
     await expect(failBack.getByRole("row", { name: "Errors" })).toContainText(/\([23]\d.*%\)0 \(0%\)5%/);
     await inspect(page, "history");
@@ -90,13 +92,13 @@ test("a ramp, a fault, the fail-back, the recovery, and every screen", async ({ 
   await test.step("policy", async () => {
     await open(page, "Policy");
     demo.editPolicy((text) => text.replace("weight: 10,", "weight: 40,"));
-    await expect(region(page, "Pending edits")).toContainText("the policy gives v2 40%");
+    await expect(region(page, "Pending edits")).toContainText("the policy sets v2 to 40%");
     await expect(region(page, "Active files")).toContainText("weight: 40");
     const edit = page.getByRole("listitem").filter({ hasText: "10 → 40" });
     await edit.getByText("Changed fields").click();
     await expect(edit.getByRole("insertion")).toHaveText("40");
     demo.editPolicy((text) => text.replace("default: v1", "default: v7"));
-    await expect(page.getByRole("region", { name: "Refused" })).toContainText(/policy.yaml:17:\d+.*v7.*v1/);
+    await expect(page.getByRole("region", { name: "Refused" })).toContainText(/policy.yaml:19:\d+.*v7.*v1/);
     await inspect(page, "policy");
     demo.editPolicy((text) => `${text.replace("default: v7", "default: v1")}debug: { token: sesame-sesame }\n`);
     await expect(region(page, "Active files")).toContainText("contains a secret");
@@ -105,7 +107,7 @@ test("a ramp, a fault, the fail-back, the recovery, and every screen", async ({ 
   await test.step("explain", async () => {
     await open(page, "Explain");
     const explain = async (text: string) => {
-      await page.getByRole("textbox").fill(text);
+      await page.getByLabel("A request").fill(text);
       await button(page, "Explain").click();
     };
     await explain("curl -si -H 'x-user-id: carol' localhost:8080/shop/cart");
@@ -145,7 +147,7 @@ test("a ramp, a fault, the fail-back, the recovery, and every screen", async ({ 
     await expect(status(page, "Connection")).toHaveText("live");
     await button(page, "7 days").click();
     await expect(page.getByRole("img", { name: "Errors" })).toHaveAccessibleName(/v2: [\d.]+% to [1-9]/);
-    await act(page, "Follow policy", "v2 has 40%");
+    await act(page, "Follow policy", "v2 at 40%");
     await expect(region(page, "Now")).toContainText("40% on v2");
   });
 });
