@@ -32,6 +32,7 @@ services:
       sustained: { for: 3s, latency: 200ms, slow: 0.05, errors: 0.05 }
       evidence: { interval: 250ms, judge: 500ms, short: 6s, window: 6s, longest: 12s, stale: 3s }
       guards: { ask_after: 5m }
+      disable: [test]   # on a busy machine, a test of the route would decide first
 "#;
 
 /// The routes of `docs/older-setups.md` for users with their own configuration of Envoy.
@@ -109,7 +110,8 @@ async fn step_waits_for_purchases(feed: Feed) -> Result<()> {
                 "{now:#}"
             );
             ensure!(
-                text(&now, "/next").contains("20 more good requests of v2 on the route purchases"),
+                text(&now, "/next")
+                    .contains("20 more successful requests to v2 on the route purchases"),
                 "{now:#}"
             );
             ensure!(now.pointer("/share") == Some(&json!(50)), "{now:#}");

@@ -29,7 +29,7 @@ async fn fails_in_the_shadow(stack: &mut Stack) -> Result<()> {
     let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
     let failed = phase(stack, "failed_back").await?;
     let why = text(&failed, "/why");
-    ensure!(why.contains("failed its verification"), "{why}");
+    ensure!(why.contains("failed verification"), "{why}");
     let report = load.stop().await?;
     let hosts = |upstream: &Upstream| upstream.counts().hosts.into_keys().collect::<Vec<_>>();
     ensure!(

@@ -87,10 +87,7 @@ mod tests {
 
     #[test]
     fn reference_page_has_the_table() {
-        let path = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../../docs/limits.md"
-        );
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/limits.md");
         let written = fs::read_to_string(path).unwrap();
         let (before, rest) = written.split_once(START).unwrap();
         let (_, after) = rest.split_once(END).unwrap();
