@@ -86,7 +86,7 @@ export class Demo {
     this.write(file, edit(readFileSync(join(this.dir, file), "utf8")));
   }
 
-  /** Adds releases that share the clusters of `shop`. */
+  /** Adds releases that share the clusters of `shop`, which therefore cannot stay bound to them. */
   async addServices(names: string[], more = (_number: number) => ({})) {
     const versions = [
       { name: "v1", cluster: "demo_v1" },
@@ -102,7 +102,8 @@ export class Demo {
     });
     this.editPolicy(
       (text) =>
-        text + names.map((name, number) => `  - ${JSON.stringify({ ...service(name), ...more(number) })}\n`).join(""),
+        text.replace(/bind: .*/, "") +
+        names.map((name, number) => `  - ${JSON.stringify({ ...service(name), ...more(number) })}\n`).join(""),
     );
     await expect
       .poll(async () => (await this.api("fleet")).releases.length, { timeout: 120_000 })

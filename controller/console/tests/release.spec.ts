@@ -52,8 +52,11 @@ test("after a stepwise rollback, every part of a screen agrees", async ({ demo, 
   await expect(region(page, "Now")).toContainText(/rolled back from 50%/i);
   await expect(region(page, "Steps")).toContainText("50% failed here");
   const [, requests] = /% of (\d+) requests/.exec(await region(page, "Now").innerText())!;
-  const entry = region(page, "History").getByRole("listitem").filter({ hasText: "rolled back from" });
-  await expect(entry.locator("td").first()).toHaveText(requests!);
+  const moves = region(page, "History")
+    .getByRole("listitem")
+    .filter({ hasText: /roll(ed|ing) back/ });
+  await expect(moves.getByLabel("Evidence").locator("tbody tr:first-child td:first-of-type")).toHaveText([requests!]);
+  await expect(region(page, "Now")).not.toContainText("`");
   for (const live of ["Triggers", "Details"]) await expect(region(page, live)).toHaveCount(0);
   await expect(commands(page)).toHaveText(["Retry now", "Pause", "Set weight"]);
   await expect(page.getByRole("main")).not.toContainText(/fail(s|ed)?.back/i);

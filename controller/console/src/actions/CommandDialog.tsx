@@ -6,7 +6,7 @@ import type { Resource } from "../api/resource";
 import { type Release, type Schema, detailOf } from "../api/types";
 import { share } from "../format";
 import { Bar, Phase } from "../parts/Badge";
-import { Sentence } from "../parts/Text";
+import { Diagnostic, Sentence } from "../parts/Text";
 import { COMMANDS, type CommandName, isHeld } from "./commands";
 import { ReasonDialog } from "./ReasonDialog";
 
@@ -69,7 +69,7 @@ export function CommandDialog({ name, release, close }: Intent & { close: () => 
         </div>
         {after.data && (
           <p class="muted">
-            Next: <Sentence text={after.data.next} />
+            Next: <Diagnostic text={after.data.next} />
           </p>
         )}
         {after.error && (

@@ -1,5 +1,6 @@
 // The history as a list, with one row for each action.
 
+import { ROLLBACK } from "../api/phases";
 import { type HistoryEntry, detailOf } from "../api/types";
 import { words } from "../format";
 import { Badge, Phase, type Tone } from "../parts/Badge";
@@ -28,6 +29,8 @@ function Row({ action, named }: { action: Action; named?: boolean }) {
   const { change, experiment } = detailOf(cause);
   const move = entriesOf(action).findLast((it) => it.kind === "transition");
   const { transition, judgement, guardrails, exemplars } = move ? detailOf(move) : detailOf(cause);
+  // The later moves of a rollback repeat the cause of its first, but store the figures of a later window.
+  const repeatsCause = transition && ROLLBACK.includes(transition.from) && ROLLBACK.includes(transition.to);
   const [text, ...effects] = textsOf(action);
   const Text = quotesUsers(cause) ? Verbatim : Sentence;
   const address = experiment ? addressOf({ service: cause.service, name: experiment }) : `#/release/${cause.service}`;
@@ -53,7 +56,7 @@ function Row({ action, named }: { action: Action; named?: boolean }) {
             <Sentence text={effect} />
           </small>
         ))}
-        {judgement && <Evidence judgement={judgement} guardrails={guardrails} />}
+        {judgement && !repeatsCause && <Evidence judgement={judgement} guardrails={guardrails} />}
         {exemplars && (
           <details>
             <summary>Failed requests</summary>

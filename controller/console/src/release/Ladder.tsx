@@ -3,7 +3,7 @@
 import type { HistoryEntry, Schema } from "../api/types";
 import { PHASE_TONES } from "../parts/Badge";
 import { Card } from "../parts/Layout";
-import { Sentence, Time } from "../parts/Text";
+import { Diagnostic, Time } from "../parts/Text";
 import { fold, rungsOf } from "./rungs";
 
 export function Ladder({ release, history }: { release: Schema["ServiceDetail"]; history: HistoryEntry[] }) {
@@ -24,7 +24,7 @@ export function Ladder({ release, history }: { release: Schema["ServiceDetail"];
         ))}
       </ol>
       <small>
-        Automation: <Sentence text={release.by_itself} />
+        Automation: <Diagnostic text={release.by_itself} />
         {release.local_breaker && ` (local breaker ${release.local_breaker})`}
       </small>
     </Card>

@@ -25,7 +25,7 @@ export function Standing({ release }: { release: Schema["ServiceDetail"] }) {
         <dt>Next</dt>
         <dd>
           <b>
-            <Sentence text={release.next} />
+            <Diagnostic text={release.next} />
           </b>
         </dd>
         <dt>Last change</dt>

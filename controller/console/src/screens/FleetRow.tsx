@@ -6,7 +6,7 @@ import { COMMANDS } from "../actions/commands";
 import type { Release } from "../api/types";
 import { share } from "../format";
 import { Bar, Hold, PHASE_TONES, Phase } from "../parts/Badge";
-import { Age, Sentence } from "../parts/Text";
+import { Age, Diagnostic, Sentence } from "../parts/Text";
 
 interface Props {
   release: Release;
@@ -49,7 +49,7 @@ export class FleetRow extends Component<Props> {
               <Hold hold={hold} />{" "}
             </span>
           ))}
-          Next: <Sentence text={release.next} />
+          Next: <Diagnostic text={release.next} />
           {["bad", "warn"].includes(PHASE_TONES[release.phase]) && (
             <small>
               <Sentence text={release.why} />

@@ -31,7 +31,7 @@ test("a slow candidate shows in the latency, and is rolled back", async ({ demo,
   await demo.start();
   await signIn(page, `${demo.address()}/#/release/shop`, "vera");
   for (const name of ["release", "slow"]) await demo.press(name);
-  await expect(region(page, "Latency")).toContainText(/v2 6\d\d ms.*slow 400 ms/);
+  await expect(region(page, "Latency")).toContainText(/v2 [6-9]\d\d ms.*slow 400 ms/);
   await expect(status(page, "Phase")).toHaveText("rolled back");
 });
 

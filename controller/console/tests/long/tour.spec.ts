@@ -78,7 +78,7 @@ test("a ramp, a fault, the rollback, the recovery, and every screen", async ({ d
     await open(page, "All entries");
     await button(page, "Transitions").click();
     await expect(page.getByRole("listitem").filter({ hasText: /^[\d: -]+command/ })).toHaveCount(0);
-    const failBack = page.getByRole("listitem").filter({ hasText: "v2 rolled back" });
+    const failBack = page.getByRole("listitem").filter({ hasText: "50% -> 25%" });
     await failBack.getByText("Evidence", { exact: true }).click();
     await expect(failBack.getByRole("row", { name: "Errors" })).toContainText(/\([23]\d.*%\)0 \(0%\)5%/);
     await inspect(page, "history");
