@@ -1,7 +1,7 @@
 # An Envoy that routes by `cluster_header`, which allows path rewrites and new versions without a new route: the eight
 # places marked [1] to [8]. The keys around them show where each belongs. `ombre example minimal` is the shorter form.
 
-# [1] A unique name for this Envoy. During a fail-back the controller checks for each name whether that Envoy
+# [1] A unique name for this Envoy. During a rollback the controller checks for each name whether that Envoy
 # refuses writes. `--service-node NAME` also sets it.
 node: { id: envoy-1, cluster: ombre }
 

@@ -14,6 +14,6 @@ services:
     default: v1
     # This header identifies a user. Without it, ombre sets a cookie.
     unit: [{ header: x-user-id }, mint]
-    # v2 starts with 10 % of the users. ombre raises the share while v2 is healthy, and fails back when it is not.
+    # v2 starts with 10 % of the users. ombre raises the share while v2 is healthy, and rolls back when it is not.
     rollout: { candidate: v2, weight: 10 }
     degrade: {}

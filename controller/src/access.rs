@@ -48,16 +48,16 @@ pub struct Access {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AccessError {
     /// No token and no certificate.
-    #[error("this needs a token: send `Authorization: Bearer <token>`")]
+    #[error("authentication required: send `Authorization: Bearer <token>`")]
     NoProof,
     /// The header has something else.
     #[error("`Authorization` must be `Bearer <token>`")]
     NoBearer,
     /// No principal has this token.
-    #[error("this token is not valid, or not any more")]
+    #[error("this token is not valid, or has been revoked")]
     UnknownToken,
     /// No principal has a name of the certificate.
-    #[error("no principal of the access file has a name of this client certificate: {0}")]
+    #[error("this client certificate matches no principal in the access file: {0}")]
     UnknownCertificate(CertificateNames),
     /// A user of the OIDC provider has no role.
     #[error("`{0}` is in no group that has a role in the access file")]
@@ -108,11 +108,11 @@ impl Access {
         let path = state_dir.join(admin_token::FILE);
         match admin_token::open(state_dir) {
             Ok(hash) => {
-                info!(file = %path.display(), "without --access the admin token has access");
+                info!(file = %path.display(), "no --access file: using the admin token");
                 self.replace(AccessRules::of_admin_token(hash));
             }
             Err(error) => {
-                error!(file = %path.display(), %error, "no admin token: only the sockets of this machine have access");
+                error!(file = %path.display(), %error, "no admin token: only local sockets have access");
             }
         }
     }

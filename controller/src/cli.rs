@@ -61,18 +61,18 @@ use output::{OutputFormat, Unread};
 /// What to type when something burns. `--help` ends with it.
 const EMERGENCY: &str = "In an emergency:
   ombre status                                      show what needs attention, and how to fix it
-  ombre rollback SERVICE --reason WHY               take all traffic away from the candidate
+  ombre rollback SERVICE --reason WHY               send all traffic to the stable version
   ombre rollback '*' --reason WHY                   do the same for every service
   ombre release SERVICE --undo                      return to the previous stable build
   ombre override send SERVICE v2 --to v1 --reason WHY
                                                     send any version's requests to another version
-  ombre route off ROUTE --for 1h --reason WHY       answer a route with 404
+  ombre route off ROUTE --for 1h --reason WHY       disable a route (404)
   ombre pause '*' --reason WHY                      pause all rollouts
   ombre blackout --for 8h --reason WHY              pause all rollouts for a limited time";
 
-/// Gray release behind Envoy.
+/// Canary releases, automatic rollbacks and A/B tests for Envoy.
 #[derive(Debug, Parser)]
-#[command(name = "ombre", version, long_version = crate::version::long(), about, propagate_version = true, after_help = EMERGENCY)]
+#[command(name = "ombre", version, long_version = crate::version::long(), propagate_version = true, after_help = EMERGENCY)]
 pub struct Cli {
     /// The format of results (standard output) and errors (standard error).
     #[arg(long, short, value_enum, default_value_t = OutputFormat::Text, global = true)]
@@ -189,21 +189,21 @@ pub enum Subcommand {
     /// Approve a release's next step, or open a gate. Applies to steps that require approval in the policy. The step is
     /// taken once the evidence allows it.
     Approve(commands::ApproveArgs),
-    /// Accept the differences that hold a release's ramp now, such as a new size of responses. This applies to the current
-    /// build only. A failing candidate is still failed back.
+    /// Accept an intended difference that holds a ramp, such as a new response size. This applies to the current
+    /// build only. A failing candidate is still rolled back.
     Accept(commands::CommandArgs),
-    /// Pause a release's automatic steps until `resume`. A failing candidate is still failed back.
+    /// Pause a release's automatic steps until `resume`. A failing candidate is still rolled back.
     Pause(commands::PauseArgs),
-    /// Resume a paused release. After an aborted fail-back, return to the previous phase.
+    /// Resume a paused release. After an aborted rollback, return to the previous phase.
     Resume(commands::CommandArgs),
-    /// Fail a release back to the stable version now. This also pauses the release. `promote` retries the candidate, and
+    /// Roll back a release to the stable version now. This also pauses the release. `promote` retries the candidate, and
     /// `resume` ends the pause.
     Rollback(commands::RollbackArgs),
     /// Set the candidate's traffic share and hold it there.
     SetWeight(commands::SetWeightArgs),
     /// Reset the candidate's share to the policy's weight. Later edits to the weight apply again.
     FollowPolicy(commands::CommandArgs),
-    /// Unlock a release that failed back too often.
+    /// Unlock a release after too many rollbacks.
     Unlock(commands::CommandArgs),
     /// Show experiment results, import events, or stop, ship or resume an experiment.
     Experiment(experiment::ExperimentArgs),
@@ -211,9 +211,9 @@ pub enum Subcommand {
     Override(overrides::OverrideArgs),
     /// Disable or enable a route.
     Route(overrides::RouteArgs),
-    /// Pause all rollouts until the given time. Failing candidates are still failed back.
+    /// Pause all rollouts until the given time. Failing candidates are still rolled back.
     Blackout(overrides::BlackoutArgs),
-    /// Wait until a release is stable or has failed back. Exits with 0 on the requested outcome, 2 on any other
+    /// Wait until a release is stable or rolled back. Exits with 0 on the requested outcome, 2 on any other
     /// outcome, 3 on timeout, and 1 if the controller does not respond.
     Wait(wait::WaitArgs),
     /// Show the history of services, newest first. It lists transitions, commands, overrides and policy edits.

@@ -162,7 +162,7 @@ impl ControllerClient {
                 .await?;
             let controller = origin(answer.url());
             let answer = answer.json().await;
-            answer.with_context(|| format!("{controller} did not answer in JSON"))
+            answer.with_context(|| format!("{controller} did not return JSON"))
         })
     }
 
@@ -223,9 +223,7 @@ impl ControllerClient {
             problems,
         } = response.json().await.unwrap_or_default();
         let mut detail = detail.unwrap_or_else(|| {
-            format!(
-                "{controller} answered {status} without a reason; is this a controller of ombre?"
-            )
+            format!("{controller} returned {status} without details; is this an ombre controller?")
         });
         if status == StatusCode::UNAUTHORIZED {
             detail = format!("{detail}; {}", self.credential.lock().await.hint());
@@ -264,14 +262,14 @@ impl Effect {
 fn unanswered(controller: &Url, error: &reqwest::Error, effect: Effect) -> String {
     let hint = match effect {
         Effect::Changes if !error.is_connect() => {
-            "the command may still be carried out: look at `ombre status` and `ombre history` before you repeat it"
+            "the command may still be applied: check `ombre status` and `ombre history` before retrying"
         }
         Effect::Reads if error.is_timeout() => {
             "the controller is busy or cannot be reached: try again, or check `--controller`"
         }
-        _ => "does `ombre serve` run there? `--controller` names another address",
+        _ => "is `ombre serve` running? Use `--controller` for a different address",
     };
-    format!("no answer from {controller}: {}; {hint}", cause(error))
+    format!("no response from {controller}: {}; {hint}", cause(error))
 }
 
 /// Runs the requests of a command on its own thread.
@@ -282,7 +280,7 @@ pub(crate) fn runtime() -> std::io::Result<Runtime> {
 /// Reads an answer as its type.
 pub(crate) fn typed<T: DeserializeOwned>(answer: anyhow::Result<Value>) -> anyhow::Result<T> {
     let hint =
-        "the controller's answer cannot be read; use the `ombre` of the controller's version";
+        "cannot parse the controller's response; use the same `ombre` version as the controller";
     serde_json::from_value(answer?).context(hint)
 }
 
@@ -299,7 +297,7 @@ pub(crate) fn service_path(service: &str, rest: &str) -> anyhow::Result<String> 
 /// Checks a service's name, so that it needs no escaping in a URL.
 pub(crate) fn service_name(service: &str) -> anyhow::Result<&str> {
     if !is_name(service) {
-        bail!("`{service}` is not the name of a service");
+        bail!("`{service}` is not a valid service name");
     }
     Ok(service)
 }
@@ -328,10 +326,10 @@ mod tests {
             answer.unwrap_err().to_string()
         };
         let (short, command) = (Duration::from_millis(20), "/v1/services/shop/commands");
-        assert!(error(Method::POST, command, short).contains("may still be carried out"));
+        assert!(error(Method::POST, command, short).contains("may still be applied"));
         assert!(error(Method::POST, "/v1/policy/preview", short).contains("is busy"));
         assert!(error(Method::GET, "/v1/status", short).contains("is busy"));
         drop(silent);
-        assert!(error(Method::POST, command, TIME_LIMIT).contains("does `ombre serve` run there"));
+        assert!(error(Method::POST, command, TIME_LIMIT).contains("is `ombre serve` running"));
     }
 }

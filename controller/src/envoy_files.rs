@@ -36,7 +36,8 @@ pub(crate) fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
 /// A new secret for `x-ombre-route`.
 pub(crate) fn secret() -> anyhow::Result<String> {
     let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).map_err(|error| anyhow!("no random numbers: {error}"))?;
+    getrandom::fill(&mut bytes)
+        .map_err(|error| anyhow!("cannot generate random numbers: {error}"))?;
     Ok(hex::encode(bytes))
 }
 

@@ -169,7 +169,7 @@ impl Envoys {
         let Some(id) = EnvoyId::of(headers) else {
             if !self.nameless.swap(true, Ordering::Relaxed) {
                 warn!(
-                    "an Envoy without `node.id` polls: it is not listed, and no release waits for it; set `node.id`"
+                    "an Envoy without `node.id` is polling: it is not listed, and releases do not wait for it; set `node.id`"
                 );
             }
             return poll;

@@ -275,9 +275,9 @@ fn read(path: &Path) -> Result<Vec<u8>, Problem> {
     let problem = |message: &str| Problem::of_file(path.display().to_string(), message);
     let failure = |error: io::Error| match error.kind() {
         io::ErrorKind::NotFound => problem("no such file; check the path, or create it"),
-        io::ErrorKind::PermissionDenied => {
-            problem("no permission to read it; let the user that runs ombre read it (chmod, chown)")
-        }
+        io::ErrorKind::PermissionDenied => problem(
+            "permission denied; make it readable by the user that runs ombre (chmod, chown)",
+        ),
         _ => problem(&format!("cannot be read: {error}")),
     };
     let meta = fs::metadata(path).map_err(failure)?;
@@ -299,7 +299,7 @@ fn decode(path: &Path, bytes: Vec<u8>) -> Result<String, Problem> {
     let problem = |message: &str| Problem::of_file(path.display().to_string(), message);
     if bytes.len() as u64 > LARGEST_FILE {
         return Err(problem(&format!(
-            "has more than the {LARGEST_FILE} bytes that a file may have; split it into several"
+            "exceeds the limit of {LARGEST_FILE} bytes; split it into several files"
         )));
     }
     text::decode(&bytes).map_err(|error| Problem {

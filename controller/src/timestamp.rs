@@ -92,6 +92,11 @@ pub fn serialize_option<S: Serializer>(
     }
 }
 
+/// To the nearest second: a window is a few milliseconds longer than its setting.
+pub(crate) fn rounded_span(window: Millis) -> String {
+    span(Millis::from_secs(((window.get() + 500) / 1000).max(1)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -181,7 +181,7 @@ impl Demo {
             for line in &LINES {
                 line.check(self.envoy.address())?;
             }
-            println!("all {} lines show what they should\n", LINES.len());
+            println!("all {} checks passed\n", LINES.len());
         }
         let _load = (rate > 0).then(|| self.traffic(rate)).transpose()?;
         if rate > 0 {
@@ -241,7 +241,7 @@ impl Demo {
             println!("version {version}  http://{address}");
         }
         println!(
-            "\nEdit and save, and see the traffic move:\n  {}",
+            "\nEdit the policy to shift traffic:\n  {}",
             self.policy.display()
         );
         if let Some(xds) = &self.xds {
@@ -256,9 +256,7 @@ impl Demo {
             );
         }
         println!(
-            "\nThe demo page releases v2 step by step, and makes it fail.\n\nLet the commands of the documentation work with this demo, and see how the release stands:\n  \
-             export PATH={}:$PATH OMBRE_CONTROLLER=http://{} OMBRE_STATE_DIR={}\n  \
-             ombre status shop\n  ombre experiment results shop button\n\nCtrl-C ends the demo.\n",
+            "\nThe demo page releases v2 step by step, and makes it fail.\n\nTo use the CLI with this demo:\n  export PATH={}:$PATH OMBRE_CONTROLLER=http://{} OMBRE_STATE_DIR={}\n  ombre status shop\n  ombre experiment results shop button\n\nPress Ctrl-C to stop the demo.\n",
             binaries::ombre().map_or_else(
                 |_| "target/debug".to_owned(),
                 |ombre| ombre.with_file_name("").display().to_string()
@@ -322,7 +320,7 @@ impl Demo {
             let problems = file.get("problems").and_then(Value::as_array);
             for problem in problems.into_iter().flatten() {
                 println!(
-                    "policy refused, the last good one stays: {}",
+                    "policy rejected, keeping the last good version: {}",
                     place(problem)
                 );
             }

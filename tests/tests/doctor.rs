@@ -54,7 +54,7 @@ async fn doctor_names_every_missing_place() -> Result<()> {
             eventually(LONG, "all is well", async || {
                 let found = doctor(stack, &[])?;
                 // The policy of the harness has a warning.
-                let mut mend = found.lines().filter(|line| line.starts_with("mend:"));
+                let mut mend = found.lines().filter(|line| line.starts_with("Fix:"));
                 ensure!(mend.all(|line| line.contains("warning:")), "{found}");
                 Ok(())
             })
@@ -107,7 +107,7 @@ async fn doctor_names_every_missing_place() -> Result<()> {
             }
             stack.controller.kill()?;
             let found = doctor(stack, &[])?;
-            ensure!(found.contains("mend: the controller:"), "{found}");
+            ensure!(found.contains("Fix: the controller:"), "{found}");
             Ok(())
         })
         .await

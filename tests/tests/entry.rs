@@ -127,7 +127,7 @@ async fn entry_decides_answers_and_reports_without_a_node_id() -> Result<()> {
             prints(
                 stack,
                 &["doctor", "--envoy-admin", &admin],
-                "has all that ombre needs",
+                "is configured correctly",
             )
             .await
             .map(drop)

@@ -218,7 +218,7 @@ async fn status_names_an_envoy_that_does_not_follow() -> Result<()> {
             ensure!(expected.iter().all(|it| status.contains(it)), "{status}");
             let envoys = ombre(stack, &["envoys"])?;
             ensure!(
-                envoys.contains("shop without the newest overrides"),
+                envoys.contains("shop without the latest overrides"),
                 "{envoys}"
             );
             Ok(())

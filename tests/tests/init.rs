@@ -350,7 +350,7 @@ async fn files_come_back_and_mistakes_are_explained() -> Result<()> {
     refuses(
         "ombre-envoy.yaml",
         &["--versions", "shop_v1"],
-        "for the first policy",
+        "only applies to a new policy",
     )?;
     let removed = site.init("ombre-envoy.yaml", &["--remove"])?;
     ensure!(

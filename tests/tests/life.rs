@@ -7,7 +7,7 @@ use ombre_tests::envoy::Example;
 use ombre_tests::release::{SHOP, follows_weight, phase, printed, prints};
 use ombre_tests::stack::{Setup, Stack, marked};
 
-const PARKED: &str = "nothing at 0%, which waits for `ombre promote`";
+const PARKED: &str = "held at 0% until `ombre promote`";
 
 /// What `plan` says of a copy of the policy, which is then saved.
 async fn edit(stack: &mut Stack, policy: &str) -> Result<String> {
@@ -21,7 +21,7 @@ async fn edit(stack: &mut Stack, policy: &str) -> Result<String> {
 /// The number before `% get another version`.
 fn moved(text: &str) -> Result<&str> {
     let (before, _) = text
-        .split_once("% get another version")
+        .split_once("% change version")
         .with_context(|| text.to_owned())?;
     before.rsplit(' ').next().context("no number")
 }
@@ -39,9 +39,9 @@ async fn commands_say_what_happens_from_the_first_edit_to_the_last() -> Result<(
                 planned.contains("degrade") && planned.contains(PARKED),
                 "{planned}"
             );
-            prints(stack, &["history", "shop"], "degrade nothing -> {}").await?;
+            prints(stack, &["history", "shop"], "degrade <unset> -> {}").await?;
             prints(stack, &["status", "shop"], PARKED).await?;
-            prints(stack, &["wait", "shop"], "its release has not begun").await?;
+            prints(stack, &["wait", "shop"], "its release has not started").await?;
             let mut validate = std::process::Command::new(ombre_tests::binaries::ombre()?);
             let validated = validate.arg("validate").arg(stack.policy_path()).output()?;
             ensure!(String::from_utf8(validated.stdout)?.contains(PARKED));
@@ -62,7 +62,7 @@ async fn commands_say_what_happens_from_the_first_edit_to_the_last() -> Result<(
             prints(stack, &["history", "shop"], "rollout.weight 0 -> 25").await?;
             let rebuilt = rebuilt.replace("demo_v2 }", "demo_v2, build_id: second }");
             let planned = edit(stack, &rebuilt).await?;
-            let history = prints(stack, &["history", "shop"], "nothing -> second").await?;
+            let history = prints(stack, &["history", "shop"], "<unset> -> second").await?;
             ensure!(
                 moved(&planned)? == moved(&history)? && moved(&history)? != "0",
                 "{planned}{history}"
@@ -79,7 +79,7 @@ async fn commands_say_what_happens_from_the_first_edit_to_the_last() -> Result<(
             prints(
                 stack,
                 &["history", "shop"],
-                "degrade.sustained.for nothing -> 2m",
+                "degrade.sustained.for <unset> -> 2m",
             )
             .await
             .map(drop)

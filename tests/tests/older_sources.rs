@@ -93,7 +93,7 @@ async fn named(stack: &Stack, cause: &str) -> Result<String> {
 async fn option_is_named(setup: Setup, option: &str) -> Result<()> {
     let check = async |stack: &mut Stack| {
         let found = named(stack, option).await?;
-        ensure!(!found.contains("has all that ombre needs"), "{found}");
+        ensure!(!found.contains("is configured correctly"), "{found}");
         let now = release(stack).await?;
         let errors = now.pointer("/judgement/stable/errors");
         ensure!(errors.is_none_or(|errors| errors == 0), "{now:#}");
@@ -183,7 +183,7 @@ mod long {
             .edit("|upstream_(rq_timeout", "|none_(rq_timeout")
             .edit("(uptime|live)", "uptime");
         let check = async |stack: &mut Stack| {
-            let found = named(stack, "end without a complete answer").await?;
+            let found = named(stack, "end without a complete response").await?;
             ensure!(!found.contains("statistics that Envoys push"), "{found}");
             Ok(())
         };
@@ -226,7 +226,7 @@ mod long {
             });
             named(stack, "add the bucket 120").await?;
             let now = release(stack).await?.to_string();
-            ensure!(now.contains("an unknown share were slow"), "{now}");
+            ensure!(now.contains("unknown slow"), "{now}");
             Ok(())
         };
         setup("50, 100", "120ms").run(check).await

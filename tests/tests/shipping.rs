@@ -130,7 +130,7 @@ async fn job_that_runs_again_gets_the_same_result() -> Result<()> {
                 "build bad on v1 is the candidate",
             )
             .await?;
-            run(stack, "release shop --idle", 1, "v2 is its way back").await?;
+            run(stack, "release shop --idle", 1, "v2 is its rollback target").await?;
             stack.controller.restart()?;
             let _load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
             ends(job, 2, "failed: GET /shop/a -> 500").await?;
@@ -147,7 +147,7 @@ async fn job_that_runs_again_gets_the_same_result() -> Result<()> {
                 stack,
                 "set-weight shop 100 --reason urgent",
                 0,
-                "becomes the stable build",
+                "mark the build as stable",
             )
             .await?;
             run(

@@ -172,7 +172,7 @@ async fn lane_falls_back_and_returns(feed: Feed) -> Result<()> {
             ensure!(stack.ask(&colored("pr-2")).await?.status == 503);
             let status = stack.controller.json("/v1/status").await?.to_string();
             ensure!(
-                status.contains("pr-1 has no host, so main takes its requests"),
+                status.contains("pr-1 has no host, so main serves its requests"),
                 "{status}"
             );
 

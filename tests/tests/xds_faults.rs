@@ -143,7 +143,7 @@ async fn rejected_resource_is_reported_and_traffic_continues(feed: Feed) -> Resu
                 .with_context(|| format!("case {number}: {text}"))?;
                 let text = stack.controller.cli(&["status"])?.output()?;
                 let text = String::from_utf8_lossy(&text.stdout);
-                let line = format!("{ENVOY} refuses {kind}");
+                let line = format!("{ENVOY} has been rejecting {kind}");
                 ensure!(text.contains(&line) && text.contains(piece), "{text}");
                 let log = stack.controller.process().log();
                 ensure!(log.contains("envoy refused an xds push"), "not in the log");

@@ -62,7 +62,7 @@ pub fn outcome(release: &Value, revision: &str) -> (Outcome, String) {
     {
         None => (
             Outcome::Pending,
-            "the controller has not seen this template yet".to_owned(),
+            "waiting for the controller to observe this template".to_owned(),
         ),
         Some(ready) if holds("Stalled") => (
             Outcome::Failed,

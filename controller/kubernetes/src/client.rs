@@ -53,7 +53,7 @@ pub enum Error {
     #[error("the Kubernetes API server: {0}")]
     Request(Box<kube::Error>),
     /// It is too slow.
-    #[error("the Kubernetes API server has not answered in {}s", TIME_LIMIT.as_secs())]
+    #[error("the Kubernetes API server did not respond within {}s", TIME_LIMIT.as_secs())]
     Timeout,
 }
 

@@ -48,7 +48,7 @@ pub fn definition() -> Value {
     status.insert("default".to_owned(), json!({ "observedGeneration": -1 }));
     let schema = json!({
         "type": "object",
-        "description": "A service whose versions ombre routes, judges and ramps.",
+        "description": "A service whose versions ombre routes, analyzes and rolls out.",
         "required": ["spec"],
         "properties": { "spec": spec(), "status": status },
     });

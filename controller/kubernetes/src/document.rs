@@ -32,7 +32,7 @@ struct NoFiles;
 
 impl Files for NoFiles {
     fn read(&self, _: &str, _: &str) -> Result<SourceFile, String> {
-        Err("names a file, which a Release cannot: write its content here".to_owned())
+        Err("references a file, which a Release does not support: inline its content".to_owned())
     }
 }
 

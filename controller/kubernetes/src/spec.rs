@@ -265,7 +265,7 @@ fn backend(
 ) -> Result<ServiceRef, Mistake> {
     let found: Option<ServiceRef> = take(version, at, "service")?;
     let problem = match found {
-        _ if version.contains_key("cluster") => "takes the place of `cluster`: remove that field",
+        _ if version.contains_key("cluster") => "replaces `cluster`: remove that field",
         None => "is missing: write it like `{ name: checkout, port: 80 }`",
         Some(service) => match problem_of(&service, proxy) {
             Some(problem) => problem,

@@ -153,7 +153,7 @@ impl Status {
                 let kept = standing
                     .origin
                     .iter()
-                    .map(|_| "the last good spec stays in force; ");
+                    .map(|_| "the last good spec remains active; ");
                 let message = String::from_iter(kept) + &sentences(problems.iter());
                 situation.say(Outlook::Stalled, "Refused", message.clone());
                 ("Refused", message)

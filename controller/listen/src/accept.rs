@@ -116,7 +116,7 @@ impl Acceptor {
             if let Some(place) = place {
                 return (socket, client, place);
             }
-            debug!(listener = %self.listener.kind, client = client.address.map(display), "connection closed: the limit of connections is reached");
+            debug!(listener = %self.listener.kind, client = client.address.map(display), "connection closed: connection limit reached");
         }
     }
 
@@ -124,7 +124,7 @@ impl Acceptor {
         if self.places.available_permits() == 0 {
             let (listener, limit) = (self.listener.kind, self.limits.connections);
             if OVERLOAD.pass("limit") {
-                warn!(%listener, limit, "the limit of connections is reached: new ones wait until one closes");
+                warn!(%listener, limit, "connection limit reached: new connections wait until one closes");
             }
         }
         // Fails only when the semaphore is closed, which it never is.
@@ -137,12 +137,12 @@ impl Acceptor {
             match self.listener.accept().await {
                 Ok((socket, client)) if client.may_connect() => return (socket, client),
                 Ok((_, client)) => {
-                    warn!(%listener, ?client.peer, "connection refused: another user")
+                    warn!(%listener, ?client.peer, "connection refused: the peer runs as another user")
                 }
                 Err(error) if is_of_one_client(&error) => {}
                 Err(error) => {
                     if OVERLOAD.pass(&error.to_string()) {
-                        error!(%listener, %error, "connections cannot be accepted");
+                        error!(%listener, %error, "cannot accept connections");
                     }
                     sleep(PAUSE).await;
                 }
@@ -227,7 +227,7 @@ impl Accepted {
                 debug!(%listener, client, %error, "connection closed before the TLS handshake completed");
             }
             Err(_) => {
-                debug!(%listener, client, "connection closed: the TLS handshake took too long")
+                debug!(%listener, client, "connection closed: the TLS handshake timed out")
             }
         }
         None

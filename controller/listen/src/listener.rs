@@ -67,11 +67,11 @@ pub enum ListenerKind {
 #[derive(Debug, thiserror::Error)]
 pub enum ListenError {
     /// The address cannot be bound.
-    #[error("cannot listen on {}, which --{} asks for", .1, .0.option())]
+    #[error("cannot listen on {} (--{})", .1, .0.option())]
     Bind(ListenerKind, SocketAddr, #[source] io::Error),
     /// Other machines could connect without TLS.
     #[error(
-        "{1} (--{opt}) can be reached from other machines: give --{0}-tls-cert and --{0}-tls-key, or --{0}-insecure to serve without TLS", opt = .0.option()
+        "{1} (--{opt}) can be reached from other machines: pass --{0}-tls-cert and --{0}-tls-key, or --{0}-insecure to serve without TLS", opt = .0.option()
     )]
     Insecure(ListenerKind, SocketAddr),
     /// The certificates cannot be used.
@@ -227,7 +227,7 @@ mod tests {
         let address = taken.address().unwrap();
         let again = config(ListenerKind::Delivery, &address.to_string(), false);
         let error = BoundListener::open(again, &stopped).unwrap_err();
-        let expected = format!("cannot listen on {address}, which --delivery-listen asks for");
+        let expected = format!("cannot listen on {address} (--delivery-listen)");
         assert_eq!(error.to_string(), expected);
         let source = error.source().unwrap().to_string();
         assert!(source.contains("in use"), "{source}");

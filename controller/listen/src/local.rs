@@ -59,11 +59,11 @@ pub enum SocketError {
     Abstract(PathBuf),
     /// There are other files beside the socket.
     #[error(
-        "`{}` has other files than sockets: choose a folder for the sockets alone", .0.display()
+        "`{}` contains files other than sockets: use a dedicated directory", .0.display()
     )]
     Shared(PathBuf),
     /// Another process has sockets there.
-    #[error("the sockets in `{}` belong to another ombre: choose another folder", .0.display())]
+    #[error("the sockets in `{}` belong to another ombre: choose another directory", .0.display())]
     InUse(PathBuf),
     /// The system refuses.
     #[error("the socket cannot be served: `{}`: {}", .0.display(), .1)]

@@ -48,10 +48,7 @@ impl LogLimit {
             for (kind, count) in mem::take(kinds) {
                 if count > MOST {
                     let left_out = count - MOST;
-                    info!(
-                        kind,
-                        left_out, "messages of one kind were left out of the log"
-                    );
+                    info!(kind, left_out, "repeated log messages were suppressed");
                 }
             }
         }

@@ -86,10 +86,10 @@ struct Loaded {
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
-    #[error("`{}` cannot be read: {}; give it to the user that runs ombre", .0.display(), .1)]
+    #[error("`{}` cannot be read: {}; make it readable by the user that runs ombre", .0.display(), .1)]
     Read(PathBuf, #[source] io::Error),
     /// A file has another content than expected.
-    #[error("`{}` {}; it has to be PEM", .0.display(), .1)]
+    #[error("`{}` {}; expected PEM format", .0.display(), .1)]
     Content(PathBuf, &'static str),
     /// The key is of a type or size that is not supported.
     #[error("`{}` has an unsupported private key: issue the certificate with {KEY_TYPES}", .0.display())]
@@ -194,7 +194,7 @@ impl Tls {
                 Err(error) => {
                     let text = Some(error.to_string());
                     if reported != text {
-                        error!(%error, "changed certificates cannot be used: the old ones stay");
+                        error!(%error, "cannot load the changed certificates; keeping the previous ones");
                         reported = text;
                     }
                 }
@@ -269,7 +269,7 @@ impl FileContents {
 fn certificates(pem: &[u8], path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let content = |what| TlsError::Content(path.to_owned(), what);
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let found = found.map_err(|_| content("has a broken certificate"))?;
+    let found = found.map_err(|_| content("has an invalid certificate"))?;
     match found.is_empty() {
         true => Err(content("has no certificate")),
         false => Ok(found),

@@ -99,11 +99,11 @@ impl AccessFile {
         {
             Ok(()) => (AuditOutcome::Done, None),
             Err(problems) if self.access.has_rules() => {
-                error!(%problems, "access file refused: the last good one holds");
+                error!(%problems, "access file rejected; keeping the last good version");
                 (AuditOutcome::Refused, Some(problems.to_string()))
             }
             Err(problems) => {
-                error!(%problems, "access file refused, and there is no good one: only the sockets of this machine have access");
+                error!(%problems, "access file rejected, with no earlier version: only local sockets have access");
                 (AuditOutcome::Refused, Some(problems.to_string()))
             }
         };

@@ -135,7 +135,7 @@ fn check_oidc(at: &Field<'_>, oidc: &OidcSettings) {
 fn member(at: &Field<'_>, raw: &RawPrincipal, known: &mut BTreeSet<String>) -> Member {
     let mut only_once = |at: &Field<'_>, text: String| {
         if !known.insert(text) {
-            at.error("is given twice: a name or a proof belongs to one principal");
+            at.error("is a duplicate: names and credentials must be unique across principals");
         }
     };
     let name = at.key("name");
@@ -157,7 +157,7 @@ fn member(at: &Field<'_>, raw: &RawPrincipal, known: &mut BTreeSet<String>) -> M
         Some(name)
     });
     if raw.tokens.is_empty() && raw.certificate.is_none() && raw.jwt.is_none() {
-        at.error("has no proof: give it `tokens`, a `certificate` or a `jwt`");
+        at.error("has no credentials: add `tokens`, a `certificate` or a `jwt`");
     }
     if raw.jwt.is_some() && raw.role == Role::Envoy {
         at.key("jwt")
@@ -182,9 +182,7 @@ fn check_name(at: &Field<'_>, name: &str) {
         ));
     }
     if [ADMIN_TOKEN, ADMIN_SOCKET, LOCAL_SOCKET].contains(&name) {
-        at.error(format!(
-            "`{name}` has a meaning in the history: use another name"
-        ));
+        at.error(format!("`{name}` is reserved: use another name"));
     }
 }
 

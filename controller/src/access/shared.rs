@@ -68,7 +68,7 @@ impl SharedAccess {
             sleep(PAUSE).await;
             match spawn_blocking(move || self.look()).await {
                 Ok(next) => self = next,
-                Err(error) => return error!(%error, "the access file is not followed any more"),
+                Err(error) => return error!(%error, "stopped watching the access file"),
             }
         }
     }
@@ -139,7 +139,7 @@ impl SharedAccess {
                 self.access.replace(rules);
             }
             Err(problems) => {
-                error!(%problems, "this controller cannot use the access file in force: the one before holds here")
+                error!(%problems, "cannot load the shared access file; keeping the previous version")
             }
         }
     }
@@ -150,7 +150,7 @@ impl SharedAccess {
         let differs = self.proposed.is_some() && self.proposed.as_ref() != in_force;
         let problem = self.path.as_ref().filter(|_| differs).map(|path| {
             let copy = AccessVersion::copy_path(self.store.dir());
-            format!("the access file `{}` has missed an edit on another machine, and changes nothing: copy `{}` over it, wait five seconds, and edit it then", path.display(), copy.display())
+            format!("the access file `{}` has missed an edit on another machine, and is ignored: copy `{}` over it, wait five seconds, then repeat your edit", path.display(), copy.display())
         });
         if self.access.problem.send_replace(problem.clone()) != problem
             && let Some(problem) = problem

@@ -28,7 +28,7 @@ fn unreadable(error: &BytesRejection) -> ApiError {
     let status = error.status();
     let detail = match status {
         StatusCode::PAYLOAD_TOO_LARGE => {
-            format!("the body is larger than {LIMIT} bytes; send less at once")
+            format!("the body is larger than {LIMIT} bytes; split the request")
         }
         _ => format!("the body cannot be read: {error}"),
     };

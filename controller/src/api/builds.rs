@@ -47,11 +47,7 @@ pub(super) async fn post(
     Extension(principal): Extension<Arc<Principal>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<BuildsView>, ApiError> {
-    let signed = signed(
-        &name,
-        &principal,
-        body::json(body, "a command for the slots")?,
-    )?;
+    let signed = signed(&name, &principal, body::json(body, "a slot command")?)?;
     begun(&app).await?;
     check_known(&app, &principal, &name)?;
     let action: &str = (&signed.request.command).into();

@@ -58,7 +58,7 @@ pub async fn post(
     } = body::json(body, "a command")?;
     if gate.is_some() && command != Command::Approve {
         return Err(ApiError::bad_request(
-            "`gate` belongs to the command `approve`",
+            "`gate` is only valid with the command `approve`",
         ));
     }
     let actor = signature(&principal, actor.as_deref(), &reason)?;
@@ -141,13 +141,11 @@ pub(super) fn signature(
     for (field, text, longest) in texts {
         let Some(text) = text else { continue };
         if text.trim().is_empty() || text.len() > longest {
-            let detail = format!("`{field}` must have 1 to {longest} bytes: it is in the history");
+            let detail = format!("`{field}` must have 1 to {longest} bytes");
             return Err(ApiError::bad_request(detail));
         }
         if text.chars().any(is_invisible) {
-            let detail = format!(
-                "`{field}` must be one line without control characters: it is in the history"
-            );
+            let detail = format!("`{field}` must be one line without control characters");
             return Err(ApiError::bad_request(detail));
         }
     }

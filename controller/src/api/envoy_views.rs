@@ -89,7 +89,8 @@ fn runs(
     principal: &Principal,
 ) -> String {
     if envoy.is_missing() {
-        return "what it had before this controller started: it has not connected since".to_owned();
+        return "an unknown revision: it has not connected since this controller started"
+            .to_owned();
     }
     let Some(active) = &status.active else {
         return "there is no policy yet".to_owned();
@@ -114,7 +115,7 @@ fn runs(
         match (differences.is_empty(), more) {
             (true, _) => {
                 let at = Moment::from_unix_millis(applied.get());
-                format!("what was decided at {}", timestamp::short(at))
+                format!("the decisions of {}", timestamp::short(at))
             }
             (false, 0) => differences.join(", "),
             (false, more) => format!("{}, and {more} more", differences.join(", ")),
@@ -132,7 +133,7 @@ fn differences(run: &Decisions, newest: &Decisions, principal: &Principal) -> Ve
         let share = |share: Option<Share>| share.unwrap_or_default();
         match run.share == decided.share {
             true if run == decided => None,
-            true => Some(format!("{service} without the newest overrides")),
+            true => Some(format!("{service} without the latest overrides")),
             false => Some(format!(
                 "{service} with {} for the candidate, not {}",
                 share(run.share),

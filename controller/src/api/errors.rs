@@ -79,7 +79,7 @@ impl ApiError {
 
     /// There is no route with this path.
     pub fn no_route() -> Self {
-        Self::not_found("there is nothing at this path")
+        Self::not_found("no such endpoint")
     }
 
     /// The same with a more specific code.
@@ -117,7 +117,7 @@ impl ApiError {
         tracing::error!(error, "request failed unexpectedly");
         Self::new(
             StatusCode::INTERNAL_SERVER_ERROR,
-            "failed unexpectedly; the controller's log has the cause",
+            "internal error; see the controller's log",
         )
     }
 }

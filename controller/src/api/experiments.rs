@@ -78,7 +78,7 @@ pub(super) async fn command(
     Path(names): Path<(String, String)>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Experiment>, ApiError> {
-    let given: ExperimentCommand = body::json(body, "a command to an experiment")?;
+    let given: ExperimentCommand = body::json(body, "an experiment command")?;
     let action = format!("experiment_{}", <&str>::from(given.command));
     let done = carry_out(&app, &principal, &names, given).await;
     done.inspect_err(|error| record_unstored(&app, &principal, &action, Some(&names.0), error))?;

@@ -70,14 +70,14 @@ impl Past {
             }
             (None, Some(attempt)) if !before.is_empty() => {
                 let candidate = attempt.candidate;
-                doubts.push(format!("the release of `{candidate}` had not begun"));
+                doubts.push(format!("the release of `{candidate}` had not started"));
                 None
             }
             (Some(release), None) => {
                 let share = release.phase.share();
                 let candidate =
                     released.map_or_else(String::new, |it| format!(" `{}`", it.candidate));
-                doubts.push(format!("a candidate{candidate} had {share} of the users, and today's policy releases none"));
+                doubts.push(format!("a candidate{candidate} had {share} of the users, and the current policy releases none"));
                 None
             }
             (None, _) => None,
@@ -90,7 +90,7 @@ impl Past {
         }
         doubts.extend(edited.map(|edited| {
             let edited = short(edited);
-            format!("the policy was edited at {edited} or later, and this is today's")
+            format!("the policy was edited at {edited} or later, and this is the current version")
         }));
         Ok(Self {
             deciders: Deciders {
@@ -129,7 +129,7 @@ fn decision(
         format!("`{}`{}", attempt.candidate, build.collect::<String>())
     };
     let doubt = format!(
-        "{} had {} of the users, and today's policy releases {}, which had none",
+        "{} had {} of the users, and the current policy releases {}, which had none",
         name(&released),
         release.phase.share(),
         name(&attempt)

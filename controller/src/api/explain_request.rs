@@ -46,11 +46,11 @@ pub struct ExplainRequest {
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {
     /// The method is not valid.
-    #[error("`{0}` is not a method; write one like `GET`")]
+    #[error("`{0}` is not an HTTP method, such as `GET`")]
     Method(String),
     /// The URL is not valid.
     #[error(
-        "`{url}` is not a URL: {source}; write one like `http://shop.example.com/checkout` or `/checkout`"
+        "`{url}` is not a URL: {source}; expected a URL such as `http://shop.example.com/checkout` or `/checkout`"
     )]
     Url {
         /// The text that was given.
@@ -59,19 +59,21 @@ pub enum RequestError {
         source: InvalidUri,
     },
     /// The URL has no path.
-    #[error("`{0}` has no path; write one like `http://shop.example.com/checkout` or `/checkout`")]
+    #[error(
+        "`{0}` has no path; expected a URL such as `http://shop.example.com/checkout` or `/checkout`"
+    )]
     NoPath(String),
     /// A header is not `name: value`.
     #[error("`{0}` is not a header; write `name: value`")]
     Header(String),
     /// A header name is not valid.
-    #[error("`{0}` is not a header's name")]
+    #[error("`{0}` is not a valid header name")]
     HeaderName(String),
     /// A header value is not valid.
     #[error("the value of `{0}` has characters that are not allowed in a header")]
     HeaderValue(String),
     /// The client's address is not valid.
-    #[error("`{0}` is not an IP address; write one like `203.0.113.7` or `2001:db8::1`")]
+    #[error("`{0}` is not an IP address, such as `203.0.113.7` or `2001:db8::1`")]
     Address(String),
 }
 
@@ -189,7 +191,11 @@ mod tests {
     #[test]
     fn invalid_requests_are_rejected() {
         for (name, request, expected) in [
-            ("method", request("G T", "/", &[]), "`G T` is not a method"),
+            (
+                "method",
+                request("G T", "/", &[]),
+                "`G T` is not an HTTP method",
+            ),
             ("url", request("GET", "http://a b/", &[]), "is not a URL"),
             (
                 "no path",
@@ -199,7 +205,7 @@ mod tests {
             (
                 "header name",
                 request("GET", "/", &[("a b", "")]),
-                "`a b` is not a header's name",
+                "`a b` is not a valid header name",
             ),
             (
                 "header value",

@@ -186,7 +186,7 @@ async fn read(
         })?;
         if rows.len() > MAX_EVENTS {
             let detail = format!(
-                "a batch has at most {MAX_EVENTS} events; send fewer at once, or use `ombre experiment import`"
+                "a batch has at most {MAX_EVENTS} events; split it, or use `ombre experiment import`"
             );
             return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, detail));
         }

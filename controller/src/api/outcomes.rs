@@ -54,7 +54,7 @@ async fn keep(
     (report.batch).retain_services(|service| principal.services.contain(service));
     check_node(peer, || &report.head.node)?;
     let has_room = app.outcomes.keep(report, bytes.len(), Instant::now());
-    let full = || ApiError::unavailable("too many reports are waiting; try again");
+    let full = || ApiError::unavailable("too many reports are queued; try again");
     has_room.then_some(()).ok_or_else(full)
 }
 
@@ -64,7 +64,7 @@ fn refusal(error: ReportError) -> ApiError {
         _ => StatusCode::BAD_REQUEST,
     };
     if REFUSED.pass(status.as_str()) {
-        warn!(reason = %error, "report of outcomes refused");
+        warn!(reason = %error, "outcome report rejected");
     }
     ApiError::new(status, error.to_string())
 }

@@ -96,7 +96,7 @@ pub async fn patch(
         routes,
         blackout,
         if_blackout_since,
-    } = body::json(body, "a change of overrides")?;
+    } = body::json(body, "an override change")?;
     add_routes(&app, &principal, &mut services, routes)?;
     let actor = signature(&principal, actor.as_deref(), &reason)?;
     let key = request_key(&principal, id.as_deref(), &content)?;

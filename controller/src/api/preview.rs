@@ -120,7 +120,9 @@ fn refused(problems: &Problems, files: &[PolicyFile], asker: &Principal) -> ApiE
     let own = problems.iter().filter(|it| names.contains(&it.file));
     match Problems::none_of(own.cloned().collect()) {
         Err(own) => ApiError::invalid(message, &own),
-        Ok(()) => ApiError::bad_request("the policy would be refused: it contradicts another file"),
+        Ok(()) => {
+            ApiError::bad_request("the policy would be refused: it conflicts with another file")
+        }
     }
 }
 

@@ -161,13 +161,13 @@ pub(super) fn no_release(app: &App, principal: &Principal, name: &str) -> ApiErr
         ));
     }
     ApiError::not_found(format!(
-        "`{name}` has no `rollout`, and so no release: `ombre override send {name} VERSION --to OTHER --reason WHY` moves its requests"
+        "`{name}` has no `rollout`: to reroute its requests, run `ombre override send {name} VERSION --to OTHER --reason WHY`"
     ))
 }
 
 /// Refuses a name that is none of the principal's services in the active policy.
 pub(super) fn check_known(app: &App, principal: &Principal, name: &str) -> Result<(), ApiError> {
-    let detail = "there is no policy yet, and so no service: `ombre status` says why";
+    let detail = "there is no policy yet: see `ombre status`";
     let active = app.active().map_err(|_| ApiError::not_found(detail))?;
     match services_of(&active, principal).contains(&name) {
         true => Ok(()),

@@ -140,7 +140,7 @@ fn lanes<'a>(
         let text = if let Some(serving) =
             serving.filter(|_| lane.falls_back(&active.deciders.hostless_clusters))
         {
-            format!("{version} has no host, so {serving} takes its requests")
+            format!("{version} has no host, so {serving} serves its requests")
         } else if snapshot
             .sources
             .iter()

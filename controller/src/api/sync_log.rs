@@ -54,7 +54,7 @@ pub async fn post(
     }
     if batch.len() > MOST_CHANGES {
         let detail = format!(
-            "the batch has {} changes: send {MOST_CHANGES} at most in one request",
+            "the batch has {} changes: the limit is {MOST_CHANGES} per request",
             batch.len()
         );
         return Err(ApiError::bad_request(detail));
@@ -82,7 +82,7 @@ pub async fn post(
         .map_err(|full| ApiError::new(StatusCode::INSUFFICIENT_STORAGE, full.to_string()))?;
     let logged = logged.ok_or_else(|| {
         ApiError::unavailable(
-            "another release has just begun: resend the batch to learn its versions",
+            "another release has just started: resend the batch to learn its versions",
         )
     })?;
     app.metrics.sync_log_ahead.inc_by(logged.ahead.len() as u64);

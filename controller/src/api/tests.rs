@@ -364,7 +364,7 @@ async fn status_shows_active_policy_and_last_error() {
     let (_, list) = fixture.send("GET", "/v1/envoys", "").await;
     let runs = list["envoys"][0]["runs"].as_str().unwrap();
     assert!(
-        runs.starts_with("what it had before"),
+        runs.starts_with("an unknown revision"),
         "it may serve: {list}"
     );
     fixture.app.publisher.set_rejected(Vec::new());
@@ -433,7 +433,7 @@ async fn overrides_are_changed_one_by_one() {
     let huge = "x".repeat(body::LIMIT + 1);
     let (bad, large) = (StatusCode::BAD_REQUEST, StatusCode::PAYLOAD_TOO_LARGE);
     for (name, body, status, expected) in [
-        ("not JSON", "{", bad, "not a change of overrides"),
+        ("not JSON", "{", bad, "not an override change"),
         ("unknown field", &misspelt, bad, "service"),
         ("unknown service", &unknown, bad, "unknown"),
         ("a freeze without an end", &frozen, bad, "until"),

@@ -67,16 +67,13 @@ pub fn run(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<()> {
         format!("the policy has no service `{}`{hint}", args.service)
     })?;
     if service.layers.is_empty() {
-        output.remark(format_args!(
-            "`{}` has no experiment, and so no groups",
-            args.service
-        ));
+        output.remark(format_args!("`{}` has no experiment", args.service));
     } else if io::stdin().is_terminal() {
-        output.remark("reading the ids of users from the terminal, one a line; Ctrl-D ends them");
+        output.remark("reading user IDs from the terminal, one per line; press Ctrl-D to finish");
     }
     let mut ids = io::stdin().lock();
     if ids.fill_buf().context("standard input")?.is_empty() {
-        output.warn("standard input is empty: give the ids of users, one a line");
+        output.warn("standard input is empty: expected user IDs, one per line");
     }
     let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
     let assigned = assign_list(service, ids, |id, assignment| match output.is_text() {
@@ -115,7 +112,7 @@ fn plan(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<Plan> {
     let controller = args.controller.as_ref();
     if let Some(controller) = controller.filter(|_| !is_local || is_controller_named()) {
         if !args.policies.is_empty() {
-            output.remark("these are the groups of the controller: `--policy` is not read");
+            output.remark("using the controller's groups; `--policy` is ignored");
         }
         let client = ControllerClient::new(&ControllerArgs {
             fallbacks: args.fallbacks.clone(),
@@ -128,7 +125,7 @@ fn plan(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<Plan> {
     }
     let stored = args.state_dir.as_deref().map(stored).transpose()?;
     if args.policies.is_empty() {
-        let stored = stored.context("give --policy, --state-dir or --controller")?;
+        let stored = stored.context("one of --policy, --state-dir or --controller is required")?;
         let documents = stored.documents;
         let documents = documents.context("the controller has not published a policy yet")?;
         return decoded(&documents.policy);
@@ -145,7 +142,7 @@ fn plan(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<Plan> {
             .iter()
             .any(|it| it.service == args.service)
     {
-        output.remark("note: a running controller gives other groups once weights or shares have changed: `--controller URL` prints the real ones");
+        output.remark("note: a running controller assigns different groups once weights or shares have changed: use `--controller URL` for the live assignment");
     }
     Ok(compiled.plan)
 }

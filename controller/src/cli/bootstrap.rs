@@ -19,7 +19,7 @@ pub fn run(args: &BootstrapArgs, output: OutputFormat) -> anyhow::Result<()> {
     let is_local = matches!(args.controller, ControllerAddress::Socket(_));
     ensure!(
         !is_local || (args.ca.is_none() && args.token_file.is_none()),
-        "a socket on this machine has no TLS and needs no token: leave --ca and --token-file out, or give --controller HOST:PORT"
+        "a local socket has no TLS and needs no token: omit --ca and --token-file, or pass --controller HOST:PORT"
     );
     let token = args.token_file.as_deref().map(read_token);
     let token = token.transpose().context("--token-file")?;

@@ -44,14 +44,14 @@ pub(super) fn print(
             format!("is promoted, and stable on {slot}")
         }
         BuildState::Promoted => format!(
-            "was promoted at {since}, and {stable} has replaced it: `--retry` releases it again"
+            "was promoted at {since} and later replaced by {stable}: use `--retry` to release it again"
         ),
-        BuildState::Failed => format!(
-            "failed at {since}, and stays out until it is released with `--retry`; {stable} is stable"
-        ),
-        BuildState::Undone => format!(
-            "was undone at {since}, and stays out until it is released with `--retry`; {stable} is stable"
-        ),
+        BuildState::Failed => {
+            format!("failed at {since}; {stable} is stable. Use `--retry` to release it again")
+        }
+        BuildState::Undone => {
+            format!("was undone at {since}; {stable} is stable. Use `--retry` to release it again")
+        }
     };
     let late = if ended == Ended::TimeUp {
         "timed out, and "

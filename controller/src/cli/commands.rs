@@ -89,10 +89,10 @@ pub struct PauseArgs {
     /// The command.
     #[command(flatten)]
     pub command: CommandArgs,
-    /// Also disable automatic fail-back, even if the candidate fails. Expires after `--for`.
+    /// Also disable automatic rollback, even if the candidate fails. Expires after `--for`.
     #[arg(long)]
     pub unguarded: bool,
-    /// How long automatic fail-back stays disabled, at most `24h`.
+    /// How long automatic rollback stays disabled, at most `24h`.
     #[arg(
         long = "for",
         value_name = "DURATION",
@@ -227,7 +227,7 @@ fn matching(
         answer.has_begun
     });
     if !answer.has_begun {
-        bail!("the controller is starting, and does not know its releases yet: try again");
+        bail!("the controller is starting: try again");
     }
     let (mut releases, mut groups) = (answer.view.services, BTreeSet::new());
     releases.retain(|release| wanted.contain(&release.service));
@@ -240,7 +240,7 @@ fn matching(
     let names = Vec::from_iter(releases.into_iter().map(|release| release.service));
     if names.is_empty() {
         bail!(
-            "no service with a `rollout` matches `{pattern}` and has a candidate: `ombre blackout` holds the next builds"
+            "no service with a `rollout` matches `{pattern}` and has a candidate: use `ombre blackout` to hold future builds"
         );
     }
     Ok(names)
@@ -328,16 +328,11 @@ fn answer_text(outcome: &CommandOutcome) -> String {
     let envoys = match serving {
         _ if !outcome.has_moved() => String::new(),
         _ if outcome.envoys.is_none() => {
-            "; whether the Envoys run it is not known yet: `ombre envoys`".to_owned()
+            "; propagation status unknown, see `ombre envoys`".to_owned()
         }
-        0 => "; no Envoy is connected that could run it".to_owned(),
-        1 if running == 1 => "; the Envoy runs it".to_owned(),
-        1 => "; the Envoy does not run it yet: `ombre envoys`".to_owned(),
-        all if all == running => format!("; all {all} Envoys run it"),
-        all => format!(
-            "; {} of {all} Envoys do not run it yet: `ombre envoys`",
-            all.saturating_sub(running)
-        ),
+        0 => "; no Envoy is connected".to_owned(),
+        all if all == running => format!("; {all}/{all} Envoys updated"),
+        all => format!("; {running}/{all} Envoys updated, see `ombre envoys`"),
     };
     let [service, done, next] =
         [&outcome.service, &outcome.done, &outcome.next].map(|it| escaped(it));
@@ -347,7 +342,7 @@ fn answer_text(outcome: &CommandOutcome) -> String {
 fn phase(text: &str) -> Result<PhaseName, String> {
     serde_json::from_value(Value::from(text)).map_err(|_| {
         let names = <PhaseName as strum::VariantNames>::VARIANTS;
-        format!("write one of {}", names.join(", "))
+        format!("expected one of {}", names.join(", "))
     })
 }
 
@@ -412,18 +407,14 @@ mod tests {
             (
                 "all",
                 json!({ "shop": envoys(2, 2) }),
-                "; all 2 Envoys run it",
+                "; 2/2 Envoys updated",
             ),
             (
                 "of many",
                 json!({ "other": envoys(1, 1), "shop": envoys(3, 1) }),
-                "; 2 of 3 Envoys do not run it yet",
+                "; 1/3 Envoys updated",
             ),
-            (
-                "no answer",
-                json!({}),
-                "; whether the Envoys run it is not known yet",
-            ),
+            ("no answer", json!({}), "; propagation status unknown"),
         ] {
             let release = json!({ "service": "shop", "done": "moved", "why": "", "moved": true, "next": "-", "envoys": envoys(2, 0) });
             let mut release = serde_json::from_value(release).unwrap();

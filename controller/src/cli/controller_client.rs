@@ -69,7 +69,7 @@ impl ControllerClient {
         let has_user = |url: &Url| !url.username().is_empty() || url.password().is_some();
         ensure!(
             fallbacks.is_empty() || !controllers.iter().any(has_user),
-            "with several controllers, their addresses may have no user or password: use a token"
+            "a list of controller URLs must not contain a user or password: use a token"
         );
         // Each of them may get the token, so the admin token is used only if all are on this machine.
         let remote = fallbacks.iter().find(|it| !is_loopback(it));

@@ -58,7 +58,8 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let known = controller(args, &mut checkup);
     if args.envoy_admins.is_empty() {
         checkup.skipped.push(
-            "Envoy's configuration: `--envoy-admin http://127.0.0.1:9901` checks it".to_owned(),
+            "Envoy's configuration (pass `--envoy-admin http://127.0.0.1:9901` to check it)"
+                .to_owned(),
         );
     }
     let client = args.at.trust.clients()?.direct(TIME_LIMIT)?;
@@ -69,7 +70,7 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
         if found.faults.is_empty() {
             checkup
                 .fine
-                .push(format!("the Envoy at {admin} has all that ombre needs"));
+                .push(format!("the Envoy at {admin} is configured correctly"));
         }
         let located = |text: &String| format!("the Envoy at {admin}: {}", escaped(text));
         checkup.notes.extend(found.notes.iter().map(located));
@@ -89,13 +90,13 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
 }
 
 fn text(checkup: &Checkup) -> String {
-    let fine = checkup.fine.iter().map(|text| format!("fine: {text}"));
-    let mend = checkup.mend.iter().map(|text| format!("mend: {text}"));
+    let fine = checkup.fine.iter().map(|text| format!("OK: {text}"));
+    let mend = checkup.mend.iter().map(|text| format!("Fix: {text}"));
     let skipped = checkup
         .skipped
         .iter()
-        .map(|text| format!("not checked: {text}"));
-    let notes = checkup.notes.iter().map(|text| format!("note: {text}"));
+        .map(|text| format!("Skipped: {text}"));
+    let notes = checkup.notes.iter().map(|text| format!("Note: {text}"));
     fine.chain(skipped)
         .chain(notes)
         .chain(mend)
@@ -122,7 +123,7 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
     checkup.mend.extend(needs);
     if status.policy.is_none() {
         checkup.mend.push(
-            "the controller has no policy yet: `ombre validate FILE` says why a file is refused"
+            "the controller has no policy yet: check the files with `ombre validate FILE`"
                 .to_owned(),
         );
     }
@@ -137,7 +138,7 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
     if checkup.mend.len() == before {
         let version = escaped(&status.version);
         checkup.fine.push(format!(
-            "the controller {version} answers, and all its Envoys follow"
+            "the controller {version} is reachable, and all Envoys are up to date"
         ));
         checkup.fine.extend(super::status::controllers(&status));
     }

@@ -28,7 +28,7 @@ pub fn run(args: &EnvoysArgs, output: OutputFormat) -> anyhow::Result<()> {
 }
 
 fn envoys_text(answer: &Envoys, verbose: bool, now: Moment) -> String {
-    let heads = ["ENVOY", "IS", "SEEN", "BEHIND FOR", "STATISTICS", "RUNS"];
+    let heads = ["ENVOY", "STATE", "SEEN", "BEHIND FOR", "STATISTICS", "RUNS"];
     let mut rows = vec![heads.map(str::to_owned)];
     let heads = [
         "POLICY",
@@ -55,7 +55,9 @@ fn envoys_text(answer: &Envoys, verbose: bool, now: Moment) -> String {
             format!("{} ago", age(moment(&envoy.last_seen), now)),
             age(envoy.behind_since.as_deref().and_then(moment), now),
             statistics.to_owned(),
-            envoy.runs.clone(),
+            envoy
+                .runs
+                .replace("what was decided last", "the latest update"),
         ]);
         let stream = envoy.xds.as_ref().and_then(|xds| xds.streams.first());
         internals.push([
@@ -110,10 +112,7 @@ mod tests {
             first.starts_with("edge-1      serving  35s ago  -"),
             "{text}"
         );
-        assert!(
-            first.ends_with("read        what was decided last"),
-            "{text}"
-        );
+        assert!(first.ends_with("read        the latest update"), "{text}");
         assert!(
             second.ends_with("missing     shop with 10% for the candidate, not 20%"),
             "{text}"

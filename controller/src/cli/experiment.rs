@@ -137,7 +137,7 @@ fn results(args: &ResultsArgs, output: OutputFormat) -> anyhow::Result<()> {
 impl ExperimentName {
     fn path(&self, rest: &str) -> anyhow::Result<String> {
         let name = &self.experiment;
-        ensure!(is_name(name), "`{name}` is not the name of an experiment");
+        ensure!(is_name(name), "`{name}` is not a valid experiment name");
         service_path(&self.service, &format!("/experiments/{name}{rest}"))
     }
 }

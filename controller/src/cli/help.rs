@@ -4,7 +4,11 @@ use std::fmt::Write as _;
 
 use clap::{Arg, Command};
 
-const COMMANDS: [(&str, &str); 8] = [
+const COMMANDS: [(&str, &str); 9] = [
+    (
+        "Common commands",
+        "release status why promote pause resume rollback history",
+    ),
     (
         "Get started",
         "init run serve doctor filter example bootstrap",
@@ -13,13 +17,10 @@ const COMMANDS: [(&str, &str); 8] = [
         "Write policies",
         "validate plan explain assign schema simulate record",
     ),
+    ("Watch releases", "envoys wait audit console"),
     (
-        "Watch releases",
-        "status why envoys wait history audit console",
-    ),
-    (
-        "Move a release",
-        "release promote approve accept pause resume rollback set-weight follow-policy unlock",
+        "Control releases",
+        "approve accept set-weight follow-policy unlock",
     ),
     ("Run experiments", "experiment"),
     ("Override", "override route blackout"),
@@ -98,6 +99,39 @@ mod tests {
         all.sort_unstable();
         listed.sort_unstable();
         assert_eq!(listed, all);
+    }
+
+    #[test]
+    fn help_leads_with_the_daily_commands() {
+        let help = grouped(Cli::command()).render_long_help().to_string();
+        assert!(help.starts_with("Canary releases"), "{help}");
+        let first = help.split("\n\n").nth(2).unwrap().lines().skip(1);
+        let names = Vec::from_iter(first.filter_map(|line| line.split_whitespace().next()));
+        assert_eq!(
+            names.join(" "),
+            "release status why promote pause resume rollback history"
+        );
+    }
+
+    /// Other tests generate these files from the help, the API and the status of every phase and hold.
+    #[test]
+    fn help_and_messages_use_no_retired_phrase() {
+        let files = [
+            "../docs/reference/cli.md",
+            "../docs/reference/api.md",
+            "../docs/policy.schema.json",
+            "src/cli/status/golden.txt",
+        ];
+        let texts = files.map(|file| std::fs::read_to_string(file).unwrap());
+        let retired = "fail back|fails back|failed back|fail-back|cohort|a person|by itself|asked for it|is suspected|way back";
+        for line in texts.concat().lines() {
+            // The name of this hold is a value of the API.
+            let line = line.trim_start_matches("other fail-backs:").to_lowercase();
+            assert!(
+                !retired.split('|').any(|phrase| line.contains(phrase)),
+                "{line}"
+            );
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ContextValue, Error};
 const HINTS: [(&str, &str); 11] = [
     (
         "abort",
-        "`ombre rollback SERVICE --reason WHY` takes all traffic from the candidate",
+        "`ombre rollback SERVICE --reason WHY` sends all traffic to the stable version",
     ),
     (
         "retry",

@@ -1,5 +1,6 @@
 //! `ombre history`: what happened to services, a sentence each.
 
+use std::cmp::Reverse;
 use std::collections::VecDeque;
 
 use ombre_api::history::EntryKind;
@@ -62,6 +63,7 @@ pub fn run(args: &HistoryArgs, output: OutputFormat) -> anyhow::Result<()> {
     {
         found.push(entry);
     }
+    sort_by_time(&mut found);
     let answer = json!({ "entries": found });
     output.print(&answer, history_text(&found, args.since))
 }
@@ -97,6 +99,12 @@ impl<'c> Entries<'c> {
     }
 }
 
+/// The API lists entries in the order of storage. A policy edit is stored in the background, often after the transitions
+/// that it caused.
+pub(super) fn sort_by_time(entries: &mut [Whole<HistoryEntry>]) {
+    entries.sort_by_key(|entry| Reverse((entry.at, entry.id)));
+}
+
 /// Whether a command has moved the release at once: the move names who asked for it, and why.
 fn is_told_by(entry: &HistoryEntry, newer: &HistoryEntry) -> bool {
     let is_same = (entry.at, &entry.service) == (newer.at, &newer.service);
@@ -119,9 +127,9 @@ fn history_text(entries: &[Whole<HistoryEntry>], since: Option<Moment>) -> Strin
         }
     }
     match (rows.len(), since) {
-        (0, Some(since)) => format!("nothing has happened since {}", short(since)),
-        (0, None) => "nothing has happened yet".to_owned(),
-        _ => headed(["TIME", "SERVICE", "WHAT HAPPENED"], rows),
+        (0, Some(since)) => format!("no history since {}", short(since)),
+        (0, None) => "no history yet".to_owned(),
+        _ => headed(["TIME", "SERVICE", "MESSAGE"], rows),
     }
 }
 
@@ -130,19 +138,30 @@ mod tests {
     use super::*;
 
     #[test]
+    fn entry_that_was_stored_late_is_sorted_by_its_time() {
+        let mut entries = [(4, 1900), (3, 2000), (2, 2000), (1, 1000)].map(|(id, at)| {
+            let entry =
+                json!({ "id": id, "at": at, "service": "shop", "kind": "policy", "detail": {} });
+            serde_json::from_value(entry).unwrap()
+        });
+        sort_by_time(&mut entries);
+        assert_eq!(entries.map(|entry| entry.id), [3, 2, 4, 1]);
+    }
+
+    #[test]
     fn entry_is_one_line_with_its_sentence() {
         let entry = |detail| {
             [serde_json::from_value(json!({ "id": 1, "at": 1000, "service": "shop", "kind": "transition", "detail": detail })).unwrap()]
         };
         let text = history_text(
-            &entry(json!({ "text": "v2 failed back from 5%\u{1b}" })),
+            &entry(json!({ "text": "v2 rolled back from 5%\u{1b}" })),
             None,
         );
-        let expected = "1970-01-01T00:00:01Z  shop     v2 failed back from 5%\\u{1b}";
+        let expected = "1970-01-01T00:00:01Z  shop     v2 rolled back from 5%\\u{1b}";
         assert_eq!(text.lines().next_back(), Some(expected));
         let old = history_text(&entry(json!({})), None);
         assert!(old.ends_with("shop     transition"), "{old}");
         let quiet = history_text(&[], Some(Moment::from_unix_millis(1000)));
-        assert_eq!(quiet, "nothing has happened since 1970-01-01T00:00:01Z");
+        assert_eq!(quiet, "no history since 1970-01-01T00:00:01Z");
     }
 }

@@ -64,7 +64,7 @@ pub struct InitArgs {
     /// request. With `--for`, twins are always converted.
     #[arg(long, conflicts_with = "remove")]
     pub convert: bool,
-    /// Write `plain-envoy.yaml`: the configuration without ombre, leading to today's stable versions. With `--for`, write
+    /// Write `plain-envoy.yaml`: the configuration without ombre, leading to the current stable versions. With `--for`, write
     /// the routes without ombre, and list the objects to delete.
     #[arg(long)]
     pub remove: bool,
@@ -138,15 +138,15 @@ pub fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
     let adoption = match &existing {
         _ if args.remove => Adoption::remove(configuration, existing.as_ref())?,
         _ if args.convert => {
-            let existing = existing.as_ref().context(
-                "--convert needs the policy that this Envoy follows: name it with --policy",
-            )?;
+            let existing = existing
+                .as_ref()
+                .context("--convert needs this Envoy's policy: pass it with --policy")?;
             Adoption::convert(configuration, &installation, existing)?
         }
         Some(existing) => {
             ensure!(
                 args.versions.is_empty(),
-                "--versions is for the first policy: add the clusters to `versions` in yours, and leave the option out"
+                "--versions only applies to a new policy: add the clusters to `versions` in the existing one instead"
             );
             Adoption::update(configuration, &installation, existing)
         }
@@ -212,7 +212,7 @@ fn installation(
     if absolute(&kept.socket)? != socket {
         ensure!(
             args.local_socket.is_none(),
-            "the configuration has the socket `{}` already: leave --local-socket out, or edit the controller's cluster",
+            "the configuration has the socket `{}` already: omit --local-socket, or edit the controller's cluster",
             kept.socket
         );
     } else if !args.remove {

@@ -17,11 +17,11 @@ use crate::terminal::{escaped, escaped_lines};
 
 /// Nobody reads the answers any more: `ombre status --watch | head`. That ends a command, and is no failure.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("nobody reads the answer")]
+#[error("standard output was closed")]
 pub struct Unread;
 
 /// The line above what needs a person.
-pub(super) const URGENT: &str = "needs a person:";
+pub(super) const URGENT: &str = "needs attention:";
 
 /// Clears the terminal and goes to its top.
 const CLEAR: &str = "\x1b[2J\x1b[H";
@@ -280,8 +280,8 @@ mod tests {
 
     #[test]
     fn urgent_lines_are_red_and_heads_bold() {
-        let text = paint("needs a person:\n  shop: v2 fails\n\nSERVICE  FOR\nshop     3m");
-        let expected = "\u{1b}[31mneeds a person:\u{1b}[0m\n\u{1b}[31m  shop: v2 fails\u{1b}[0m\n\n\u{1b}[1mSERVICE  FOR\u{1b}[0m\nshop     3m";
+        let text = paint("needs attention:\n  shop: v2 fails\n\nSERVICE  FOR\nshop     3m");
+        let expected = "\u{1b}[31mneeds attention:\u{1b}[0m\n\u{1b}[31m  shop: v2 fails\u{1b}[0m\n\n\u{1b}[1mSERVICE  FOR\u{1b}[0m\nshop     3m";
         assert_eq!(text, expected);
     }
 

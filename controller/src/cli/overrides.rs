@@ -268,7 +268,7 @@ fn useless(change: &Value, answer: &OverridesResponse) -> Option<String> {
                 let mut idle = answer.without_effect.iter();
                 if let Some(problem) = idle.find(|problem| problem.path == place) {
                     return Some(format!(
-                        "the override is kept and has no effect now: {}. `ombre override end {service} {name} --reason WHY` ends it",
+                        "the override was saved but currently has no effect: {}. To remove it, run `ombre override end {service} {name} --reason WHY`",
                         escaped(&problem.message)
                     ));
                 }
@@ -280,7 +280,7 @@ fn useless(change: &Value, answer: &OverridesResponse) -> Option<String> {
 
 fn overrides_text(answer: &OverridesResponse) -> String {
     if answer.overrides.is_empty() {
-        return "there are no overrides: releases and the policy decide alone".to_owned();
+        return "no overrides".to_owned();
     }
     let rows = answer.overrides.iter().map(|entry| {
         let place = place(&entry.service, &entry.field, &entry.name);
@@ -297,7 +297,7 @@ fn overrides_text(answer: &OverridesResponse) -> String {
             entry.reason.clone(),
         ]
     });
-    headed(["SERVICE", "SINCE", "WHO", "WHAT HOLDS", "REASON"], rows)
+    headed(["SERVICE", "SINCE", "SET BY", "OVERRIDE", "REASON"], rows)
 }
 
 #[cfg(test)]
@@ -340,7 +340,7 @@ mod tests {
         answer.overrides = vec![serde_json::from_value(entry).unwrap()];
         let text = overrides_text(&answer);
         assert!(
-            text.contains("without effect now: the requests of v1 go to v2"),
+            text.contains("currently inactive: requests to v1 are rerouted to v2"),
             "{text}"
         );
     }

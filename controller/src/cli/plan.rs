@@ -77,13 +77,12 @@ pub fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended> {
 
 /// A policy that is too large for the controller to take, or to compare in time, can be compared here.
 fn with_way_out(error: anyhow::Error) -> anyhow::Error {
-    const WAY_OUT: &str =
-        "`--against FILE|DIR` compares with the files in force, without the controller";
+    const WAY_OUT: &str = "use `--against FILE|DIR` to compare with the active files offline";
     match error.downcast::<Refused>() {
         Ok(mut refused) => {
             if refused.status == StatusCode::PAYLOAD_TOO_LARGE {
                 refused.detail = format!(
-                    "the files are too large to send, the controller takes {LIMIT} bytes: name only the changed files; {WAY_OUT}"
+                    "the files are too large to send (limit: {LIMIT} bytes): pass only the changed files; {WAY_OUT}"
                 );
             }
             refused.into()

@@ -55,7 +55,7 @@ impl Polling {
     }
 
     pub(super) fn retry(&mut self, error: &anyhow::Error) {
-        self.pause(&error.to_string(), format_args!("{error}; trying again"));
+        self.pause(&error.to_string(), format_args!("{error}; retrying"));
     }
 
     /// Whether the Envoys run a decision. One that is starting does not count as serving yet.

@@ -42,7 +42,7 @@ pub fn run(args: &RecordArgs, output: OutputFormat) -> anyhow::Result<()> {
         .create(true)
         .open(target)
         .with_context(|| format!("`{path}` cannot be written"))?;
-    output.remark(format_args!("recording to `{path}`; Ctrl-C ends it"));
+    output.remark(format_args!("recording to `{path}`; press Ctrl-C to stop"));
     let mut events = RecordingEvents::default();
     let mut lines: u64 = 0;
     client.follow("/v1/events?recording=true", |part| {

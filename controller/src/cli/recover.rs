@@ -22,7 +22,7 @@ pub fn run(args: &RecoverArgs, output: OutputFormat) -> anyhow::Result<()> {
     let answer: RecoverResponse =
         typed(client.post("/v1/recover", &RecoverRequest { above: args.above }))?;
     let text = format!(
-        "published revision {}: Envoys take it within seconds",
+        "published revision {}: Envoys apply it within seconds",
         answer.revision
     );
     output.print(&answer, text)

@@ -54,7 +54,7 @@ pub struct ReleaseArgs {
     /// The maximum time to wait. The release continues after a timeout.
     #[arg(long, value_name = "DURATION", default_value = "2h", value_parser = duration)]
     timeout: Millis,
-    /// Release the build again although it has failed, or was undone or replaced.
+    /// Release the build again even if it has failed, or was undone or replaced.
     #[arg(long, requires = "build")]
     retry: bool,
     /// The slot that the build was deployed to. The command fails unless that is the idle slot.
@@ -64,7 +64,7 @@ pub struct ReleaseArgs {
     /// systems, then to the actor.
     #[arg(long, value_name = "ID", env = "OMBRE_RUN")]
     run: Option<String>,
-    /// Overrule another pipeline's reservation, Envoys that are behind, and the release group.
+    /// Override another pipeline's reservation, Envoys that are behind, and the release group.
     #[arg(long)]
     force: bool,
     /// The reason to record in the history.
@@ -172,7 +172,7 @@ fn follow(
         };
         let is_unapplied = build.state == BuildState::Promoted && ended != Some(Ended::Done);
         let next = release.as_ref().map(|release| &*release.next);
-        let next = next.or(is_unapplied.then_some("waits until every Envoy runs it"));
+        let next = next.or(is_unapplied.then_some("waiting for all Envoys to update"));
         if let Some(ended) = ended {
             return build_outcome::print(client, (&view, build), (ended, next), polling.output);
         }
@@ -183,7 +183,7 @@ fn follow(
             why,
             format_args!(
                 "{service}: {why}; next: {}",
-                next.unwrap_or("waits for the controller")
+                next.unwrap_or("waiting for the controller")
             ),
         );
         view = refreshed(client, service, polling)?.unwrap_or(view);

@@ -1,7 +1,7 @@
 //! `ombre status`: what needs a person, and a line for each service; or one service in full.
 
 mod overview;
-mod service;
+pub(super) mod service;
 #[cfg(test)]
 mod tests;
 
@@ -165,7 +165,7 @@ fn traffic(parts: &[Traffic]) -> String {
 fn not_running(Running { serving, running }: Running) -> Option<String> {
     match serving.saturating_sub(running) {
         0 => None,
-        1 => Some(format!("1 of {serving} Envoys does not run this")),
-        lacking => Some(format!("{lacking} of {serving} Envoys do not run this")),
+        1 => Some(format!("1 of {serving} Envoys is out of date")),
+        lacking => Some(format!("{lacking} of {serving} Envoys are out of date")),
     }
 }

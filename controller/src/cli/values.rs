@@ -17,7 +17,7 @@ pub(super) fn address(text: &str) -> Result<Url, String> {
         full if full.contains("://") => full.to_owned(),
         host => format!("http://{host}"),
     };
-    let fix = "write one like `http://127.0.0.1:8600`";
+    let fix = "expected a URL such as `http://127.0.0.1:8600`";
     let url = Url::parse(&full).map_err(|error| format!("{error}: {fix}"))?;
     match url.scheme() {
         "http" | "https" if url.has_host() => Ok(url),
@@ -91,7 +91,7 @@ impl Time {
         let read = |text: &str| humantime::parse_rfc3339_weak(text).ok();
         let time = read(&full).or_else(|| read(&format!("{full}:00")));
         let millis = time.and_then(moment_of).map(Moment::unix_millis).ok_or_else(|| {
-            "write a span such as `7d`, or a time such as `2026-12-01T08:00:00Z` or `10:03`, in UTC or with an offset such as `+01:00`".to_owned()
+            "expected a duration such as `7d`, or a time such as `2026-12-01T08:00:00Z` or `10:03`, in UTC or with an offset such as `+01:00`".to_owned()
         })?;
         Ok(Self {
             at: Moment::from_unix_millis(millis.saturating_add_signed(-offset)),
@@ -124,7 +124,8 @@ pub(super) fn share(text: &str) -> Result<Share, String> {
     let number = text.trim().trim_end_matches('%').trim_end();
     // Some countries write `0,5`.
     let number = number.replace(',', ".").parse();
-    let percent: f64 = number.map_err(|_| "write a percentage, like `25` or `0.5`".to_owned())?;
+    let percent: f64 =
+        number.map_err(|_| "expected a percentage, such as `25` or `0.5`".to_owned())?;
     Share::percent(percent).map_err(|error| error.to_string())
 }
 

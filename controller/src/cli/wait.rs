@@ -24,7 +24,7 @@ use super::polling::{Polling, is_transient};
 use super::values::duration;
 use crate::terminal::exemplar;
 
-const UNAPPLIED: &str = "waiting until every Envoy runs it; `ombre envoys` shows which do";
+const UNAPPLIED: &str = "waiting for all Envoys to update; see `ombre envoys`";
 
 /// `ombre wait`.
 #[derive(Clone, Debug, clap::Args)]
@@ -32,7 +32,7 @@ pub struct WaitArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
-    /// The name of the service. `NAMESPACE/RELEASE` instead waits for the present pod template of a Kubernetes Release, and
+    /// The name of the service. `NAMESPACE/RELEASE` instead waits for the current pod template of a Kubernetes Release, and
     /// needs only a kubeconfig.
     pub service: String,
     /// The state to wait for.
@@ -103,7 +103,7 @@ pub fn run(args: &WaitArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     if let Some((namespace, name)) = args.service.split_once('/') {
         anyhow::ensure!(
             args.candidate.is_none() && args.build_id.is_none() && args.what != WaitFor::FailedBack,
-            "`NAMESPACE/RELEASE` waits for the promotion of the present template: remove `--candidate`, `--build-id` and `--for`"
+            "`NAMESPACE/RELEASE` waits for the promotion of the current template: remove `--candidate`, `--build-id` and `--for`"
         );
         return template::wait(namespace, name, args.timeout, output);
     }
@@ -149,7 +149,7 @@ pub(super) fn until(
             Ok(standing) => wanted.waiting(last.insert(standing)),
             Err(_) if is_gone && wanted.is_named() => wanted.unseen(),
             // It may restart meanwhile. What it refuses itself does not pass.
-            Err(error) if has_answered && is_transient(&error) => format!("{error}; trying again"),
+            Err(error) if has_answered && is_transient(&error) => format!("{error}; retrying"),
             Err(error) => return Err(error),
         };
         has_answered = true;
@@ -233,7 +233,7 @@ impl<'a> Wanted<'a> {
     fn unseen(&self) -> String {
         let name = Vec::from_iter(self.candidate.into_iter().chain(self.build_id)).join(" ");
         format!(
-            "waiting for the release of {name} to begin in `{}`; `ombre status` shows the services and any refused policy",
+            "waiting for the release of {name} to start in `{}`; `ombre status` shows the services and any refused policy",
             self.service
         )
     }
@@ -276,10 +276,10 @@ impl<'a> Wanted<'a> {
         let service = self.service;
         let stands = match (phase, *share) {
             (PhaseName::Stable, Share::ZERO) => {
-                "has no users, and its release has not begun (`--for promoted` waits until it has all)".to_owned()
+                "is at 0%, and its release has not started (use `--for promoted` to wait for promotion)".to_owned()
             }
-            (PhaseName::Stable, Share::FULL) => format!("is stable at {share}, with all users of its rollout"),
-            (PhaseName::FailedBack, _) => "has failed back".to_owned(),
+            (PhaseName::Stable, Share::FULL) => format!("is stable at {share}, serving all users of its rollout"),
+            (PhaseName::FailedBack, _) => "was rolled back".to_owned(),
             _ => format!("is {phase} at {share}"),
         };
         let (outcome, mut text) = match ended {
@@ -289,13 +289,13 @@ impl<'a> Wanted<'a> {
             ),
             Ended::TimeUp => (
                 "time_up",
-                format!("{service}: timed out, and {candidate} {stands}: {next}"),
+                format!("{service}: timed out, and {candidate} {stands}; next: {next}"),
             ),
             Ended::Done => ("reached", format!("{service}: {candidate} {stands}")),
             Ended::Otherwise | Ended::Failed => (
                 "ended_otherwise",
                 format!(
-                    "{service}: {candidate} {stands}: {next}; `ombre history {service}` says why"
+                    "{service}: {candidate} {stands}; next: {next}; see `ombre history {service}`"
                 ),
             ),
         };

@@ -6,8 +6,9 @@ use ombre_api::views::{Release, Whole};
 use serde_json::json;
 
 use super::controller_client::{ControllerArgs, ControllerClient, is_not_found};
-use super::history::Entries;
+use super::history::{Entries, sort_by_time};
 use super::output::OutputFormat;
+use super::status::service::window;
 use crate::terminal::{escaped, exemplar};
 use crate::timestamp::short;
 
@@ -49,6 +50,7 @@ pub fn run(args: &WhyArgs, output: OutputFormat) -> anyhow::Result<()> {
             moves.push(entry);
         }
     }
+    sort_by_time(&mut moves);
     let answer = json!({ "moves": moves, "release": release });
     output.print(&answer, why(&moves, release.as_deref()))
 }
@@ -70,10 +72,14 @@ fn why(moves: &[Whole<HistoryEntry>], release: Option<&Release>) -> String {
         }
     }
     if lines.is_empty() {
-        lines.push("nothing has moved its traffic yet".to_owned());
+        lines.push("no traffic changes yet".to_owned());
     }
+    let judged = release
+        .filter(|release| !release.details.is_empty())
+        .and_then(|release| release.judgement.as_ref());
+    lines.extend(judged.map(|judged| format!("current analysis (last {}):", window(judged))));
     let details = release.iter().flat_map(|release| &release.details);
-    lines.extend(details.map(|it| format!("{}: {}", escaped(&it.name), escaped(&it.text))));
+    lines.extend(details.map(|it| format!("  {}: {}", escaped(&it.name), escaped(&it.text))));
     lines.extend(release.map(|release| format!("next: {}", escaped(&release.next))));
     lines.join("\n")
 }

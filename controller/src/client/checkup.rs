@@ -19,7 +19,7 @@ const DAYS: u64 = 14;
 /// The statistics of a cluster without which nothing can be judged.
 const REQUESTS: &str = "upstream_rq_completed";
 const LATENCY: &str = "upstream_rq_time";
-const CLASSES: &str = "upstream_rq_2xx to upstream_rq_5xx for some of its answers";
+const CLASSES: &str = "upstream_rq_2xx to upstream_rq_5xx for some of its responses";
 
 pub(crate) async fn check(client: &Client, admin: &Url, known: &Known) -> Findings {
     let ask = async |path: &str| get(client, admin_endpoint(admin, path), SIZE_LIMIT).await;
@@ -62,7 +62,7 @@ fn excluded(statistics: &str, serving: &[String]) -> Vec<String> {
         let missing: Vec<&str> = missing.map(|(name, _)| name).collect();
         (!missing.is_empty()).then(|| {
             format!(
-                "`cluster.{cluster}` has no statistics {}: take them out of the exclusions in `stats_config`, or add the cluster",
+                "`cluster.{cluster}` has no statistics {}: remove them from the exclusions in `stats_config`, or add the cluster",
                 missing.join(" and ")
             )
         })

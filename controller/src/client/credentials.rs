@@ -95,7 +95,7 @@ impl Credential {
         });
         // The admin token is for this machine alone: another one could be anybody's.
         if !is_loopback(controller) {
-            let missing = "give --token-file, or set `OMBRE_TOKEN_FILE` or `OMBRE_TOKEN`";
+            let missing = "pass --token-file, or set `OMBRE_TOKEN_FILE` or `OMBRE_TOKEN`";
             return Ok(of_job.unwrap_or_else(|| Self::Missing(missing.to_owned())));
         }
         let dir = state_dir.map(Path::to_owned);
@@ -105,7 +105,7 @@ impl Credential {
             .join(admin_token::FILE);
         Ok(Self::of_file(&path).or_else(|error| of_job.ok_or(error)).unwrap_or_else(|error| {
             Self::Missing(format!(
-                "{error:#}; give --state-dir with the controller's state directory, or --token-file with your token"
+                "{error:#}; pass --state-dir with the controller's state directory, or --token-file with your token"
             ))
         }))
     }
@@ -155,7 +155,7 @@ impl Credential {
     pub(crate) fn hint(&self) -> String {
         match self {
             Self::Token { source, .. } => format!("the token was read from {source}"),
-            Self::AdminSocket(path) => format!("asked over `{}`", path.display()),
+            Self::AdminSocket(path) => format!("connected through `{}`", path.display()),
             Self::Missing(hint) => hint.clone(),
         }
     }

@@ -87,7 +87,7 @@ impl GitHubActions {
             .bearer_auth(&self.bearer);
         let answer = body(send(request).await?, LARGEST_ANSWER).await?;
         let issued = serde_json::from_slice::<Issued>(&answer).ok();
-        Ok(issued.context("its answer has no `value`")?.value)
+        Ok(issued.context("its response has no `value`")?.value)
     }
 }
 

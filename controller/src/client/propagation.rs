@@ -85,15 +85,13 @@ impl Followers {
     /// The same for people.
     pub(crate) fn text(&self) -> String {
         match self {
-            Self::None => "no Envoy is connected to apply it".to_owned(),
-            Self::All => "every Envoy has applied it".to_owned(),
+            Self::None => "no Envoy is connected".to_owned(),
+            Self::All => "all Envoys updated".to_owned(),
             Self::AllBut(names) => format!(
-                "these Envoys have not applied it yet: {}; `ombre envoys` shows what they run",
+                "Envoys not updated yet: {}; see `ombre envoys`",
                 names.join(", ")
             ),
-            Self::Unknown => {
-                "it is not known yet whether the Envoys have applied it: `ombre envoys`".to_owned()
-            }
+            Self::Unknown => "propagation status unknown, see `ombre envoys`".to_owned(),
         }
     }
 }

@@ -36,8 +36,9 @@ impl Source {
     pub(crate) async fn of_envoy(clients: &Clients, admin: &Url) -> anyhow::Result<Self> {
         let name = shown(admin);
         let dump = config_dump::read(&clients.direct(TIME_LIMIT)?, admin).await;
-        let dump =
-            dump.with_context(|| format!("nothing from {name} (--envoy-config reads a file)"))?;
+        let dump = dump.with_context(|| {
+            format!("cannot read the configuration from {name} (use --envoy-config to read a file)")
+        })?;
         Ok(Self {
             name,
             configuration: Configuration::of_dump(&dump),

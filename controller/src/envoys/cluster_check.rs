@@ -42,13 +42,13 @@ pub enum AdminError {
     #[error(transparent)]
     Body(#[from] BodyError),
     /// It answers with something else.
-    #[error("the answer is not Envoy's list of clusters: {0}")]
+    #[error("the response is not Envoy's list of clusters: {0}")]
     Answer(#[from] serde_json::Error),
 }
 
 /// An Envoy does not answer.
 #[derive(Debug, thiserror::Error)]
-#[error("no answer from the Envoy at {admin}")]
+#[error("no response from the Envoy at {admin}")]
 pub struct Unreachable {
     admin: String,
     source: AdminError,
@@ -92,7 +92,7 @@ impl ClusterCheck {
             for (file, path, cluster) in policy.named_clusters() {
                 if !checked.contains(&stat_name(cluster)) {
                     let message = format!(
-                        "the Envoy at {admin} does not check the health of `{cluster}`: add `health_checks` to that cluster, so that Envoy notices without a failed request when its hosts are down"
+                        "the Envoy at {admin} does not check the health of `{cluster}`: add `health_checks` to that cluster, so that Envoy detects unhealthy hosts before requests fail"
                     );
                     found.push(Problem::of_field(file, path.to_owned(), message));
                 }
@@ -151,7 +151,7 @@ impl PolicyCheck for ClusterCheck {
                     warn!(
                         admin,
                         error = &error as &dyn std::error::Error,
-                        "clusters are not checked: this Envoy does not answer"
+                        "cluster check skipped: this Envoy is not responding"
                     );
                 }
             }

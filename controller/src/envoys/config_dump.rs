@@ -14,6 +14,6 @@ const SIZE_LIMIT: usize = 256 << 20;
 pub(crate) async fn read(client: &Client, admin: &Url) -> anyhow::Result<Value> {
     let url = admin_endpoint(admin, "/config_dump");
     let dump = get(client, url, SIZE_LIMIT).await;
-    let dump = dump.context("it does not answer as an Envoy's admin address does")?;
-    serde_json::from_slice(&dump).context("its answer is not the configuration of an Envoy")
+    let dump = dump.context("it is not an Envoy admin endpoint")?;
+    serde_json::from_slice(&dump).context("its response is not an Envoy config dump")
 }

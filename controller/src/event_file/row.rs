@@ -72,7 +72,7 @@ pub(crate) enum RowError {
     Json(#[from] serde_json::Error),
     #[error("missing field `{0}`")]
     Missing(Field),
-    #[error("`{0}` must be a text of 1 to 256 bytes, or an integer")]
+    #[error("`{0}` must be a string of 1 to 256 bytes, or an integer")]
     NoId(Field),
     #[error("`{0}` was rounded to scientific notation: export the column as text")]
     Rounded(Field),
@@ -98,7 +98,7 @@ pub(crate) enum FileError {
     #[error("it has neither the list `events` nor the fields of an event")]
     NoEvents,
     #[error(
-        "it has no column for `{0}`: name one so in the header, or pass `--column {0}=NAME` to `ombre experiment import`"
+        "it has no column for `{0}`: add it to the header, or pass `--column {0}=NAME` to `ombre experiment import`"
     )]
     NoColumn(Field),
     #[error("two columns have the same name for `{0}`: rename one")]

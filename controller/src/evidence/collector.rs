@@ -202,7 +202,7 @@ mod tests {
             let status = collected.await.sources.remove(0);
             assert_eq!(status.url, "http://127.0.0.1:1/");
             let error = status.error.unwrap();
-            assert!(error.contains("no answer"), "{error}");
+            assert!(error.contains("no response"), "{error}");
             assert!(!error.contains("secret"), "{error}");
         }
     }

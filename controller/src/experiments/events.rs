@@ -101,7 +101,7 @@ impl Batch {
             .flat_map(|spec| goals(spec, name))
             .find(|goal| goal.value == GoalValue::Sum);
         if let Some(sum) = sum.filter(|_| parsed.value.is_none() && !dialect.ids_only) {
-            let detail = format!("`value` is missing, and the goal `{}` adds it up", sum.name);
+            let detail = format!("`value` is missing, and the goal `{}` sums it", sum.name);
             return self.reject(RowProblem { row, detail }, name, experiments);
         }
         self.events.extend(running.filter_map(|spec| {

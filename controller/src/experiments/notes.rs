@@ -22,7 +22,7 @@ pub(super) fn of(
     let is_for_all = ledger.scheme().coverage == Some(1.0);
     for (at, (goal, dropped)) in results.goals.iter().zip(dropped).enumerate() {
         let own = [
-            goal.since.map(|since| format!("it was added late, and compares the units that came from {} on", time(since))),
+            goal.since.map(|since| format!("it was added late, and compares the units exposed since {}", time(since))),
             unmatched(goal, is_for_all),
             (dropped > 0).then(|| format!("{dropped} actions of the heaviest units were dropped, so that the other units keep their data")),
             ledger.outlier(at).map(|unit| outlier(study, goal, unit)),
@@ -46,7 +46,7 @@ fn data(study: &Study<'_>, results: &ExperimentResults) -> [Option<String>; 6] {
     let horizon = results.planned_end.filter(|_| results.fixed_horizon);
     [
         has_none.then(|| "nothing was reported yet: behind Envoy, check that requests carry the `unit` and that the filter is up to date; with OpenFeature, only the evaluation of a single flag is an exposure, so browsers need the exposure hook".to_owned()),
-        horizon.map(|end| format!("fixed-horizon test of the units that came until the planned end, {}", time(end))),
+        horizon.map(|end| format!("fixed-horizon test of the units exposed before the planned end, {}", time(end))),
         is_unplanned.then(|| "`planned_end` was set after the start, so the test stays sequential; another `salt` starts over".to_owned()),
         (lost > 0).then(|| format!("{lost} exposures and goals were lost while the controller could not store them")),
         (rejected > 0).then(|| format!("posted events that were rejected as invalid: {rejected}")),
@@ -62,7 +62,7 @@ fn people(results: &ExperimentResults) -> [Option<String>; 4] {
         .collect();
     [
         (several > 0).then(|| format!("units that saw more than one group, and count for their first: {several}")),
-        (people.switched_group > 0).then(|| format!("{} of the {} people who signed in saw another group afterwards, and count for their first; `on_login: keep_group` prevents that within one browser", people.switched_group, people.signed_in)),
+        (people.switched_group > 0).then(|| format!("{} of the {} users who signed in saw another group afterwards, and count for their first; `on_login: keep_group` prevents that within one browser", people.switched_group, people.signed_in)),
         (people.shared_visitors > 0).then(|| format!("browsers that several users share, and that are linked to none of them: {}", people.shared_visitors)),
         people.one_time.iter().any(|count| *count > 0).then(|| format!("units whose cookie never came back, such as bounces and scripts: {}", one_time.join(", "))),
     ]

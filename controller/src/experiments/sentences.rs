@@ -72,11 +72,11 @@ pub(super) fn harmful(spec: &ExperimentSpec, at: usize, harm: &str) -> String {
     let (experiment, group) = (&spec.name, name(spec, at));
     let fix = match at {
         0 => format!(
-            "{} moves its units to another group",
+            "run {} to move its units to another group",
             command(spec, "ship", " GROUP")
         ),
         _ => format!(
-            "{} moves its units to {}",
+            "run {} to move its units to {}",
             command(spec, "stop", &format!(" {group}")),
             name(spec, 0)
         ),
@@ -97,7 +97,7 @@ pub(super) fn needs(spec: &ExperimentSpec, groups: &[ExperimentGroup]) -> Vec<St
     let stopped = stopped.filter(|(_, by)| by.actor.is_none() && !is_settled).map(|(group, by)| {
         let (resume, stop) = (command(spec, "resume", ""), command(spec, "stop", &format!(" {group}")));
         format!(
-            "group {group} of experiment {} was stopped {}: {resume} tries it again, and {stop} confirms the stop",
+            "group {group} of experiment {} was stopped {}: run {resume} to retry it, or {stop} to confirm the stop",
             spec.name,
             signed(by)
         )

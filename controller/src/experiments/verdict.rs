@@ -77,7 +77,7 @@ impl Writer<'_> {
                 },
                 ..,
             ) => self.open(&format!(
-                "too little data on {goal} to estimate for how long"
+                "too little data on {goal} to estimate the remaining time"
             )),
             (
                 Verdict::KeepRunning {
@@ -296,8 +296,8 @@ fn rough(units: u64) -> u64 {
 
 fn reason(doubt: Doubt) -> String {
     match doubt {
-        Doubt::SampleRatio => "the units are not split as the weights say (sample ratio mismatch). Look for ids that depend on the group, such as a login or a cookie that one group resets".to_owned(),
+        Doubt::SampleRatio => "the split does not match the weights (sample ratio mismatch). Look for ids that depend on the group, such as a login or a cookie that one group resets".to_owned(),
         Doubt::Losses => format!("more than {}% of the exposures and goals were lost. Keep the controller reachable", MAX_LOST_SHARE * 100.0),
-        Doubt::SeveralGroups => format!("more than {}% of the units saw several groups. Settle the weights", MAX_SEVERAL_SHARE * 100.0),
+        Doubt::SeveralGroups => format!("more than {}% of the units saw several groups. Stop changing the weights", MAX_SEVERAL_SHARE * 100.0),
     }
 }

@@ -22,7 +22,7 @@ fn unreadable_file_is_reported_with_its_fix() {
         ("dangling", "no such file; check the path"),
         ("directory", "is a directory; name the file in it"),
         ("latin1", "latin1:2: not UTF-8 text: line 2 has a byte 0xe9"),
-        ("large", "has more than the 16777216 bytes"),
+        ("large", "exceeds the limit of 16777216 bytes"),
         ("loop", "cannot be read: "),
     ] {
         let found = message(&at(name));
@@ -41,7 +41,7 @@ fn missing_permission_is_reported() {
     fs::set_permissions(&path, fs::Permissions::from_mode(0o000)).unwrap();
     // Root can read everything.
     if File::open(&path).is_err() {
-        assert!(message(&path).contains("no permission to read it"));
+        assert!(message(&path).contains("permission denied"));
     }
 }
 

@@ -61,7 +61,7 @@ impl Default for Watch {
         let signal = Arc::new(Signal::default());
         let sender = Arc::clone(&signal);
         let watcher = notify::recommended_watcher(move |event| sender.take(event))
-            .inspect_err(|error| warn!(%error, "no notifications of file changes: checking every two seconds"))
+            .inspect_err(|error| warn!(%error, "file notifications are unavailable: polling every two seconds"))
             .ok();
         Self {
             watcher,
@@ -208,7 +208,7 @@ fn follow(
         if let Err(error) = watcher.watch(directory, RecursiveMode::NonRecursive)
             && directory.exists()
         {
-            warn!(directory = %directory.display(), %error, "no notifications for this directory: checking every two seconds");
+            warn!(directory = %directory.display(), %error, "cannot watch this directory: polling every two seconds");
         }
     }
 }

@@ -55,7 +55,7 @@ pub(crate) async fn serve(store: Arc<StoreAccess>, router: Router) {
         for (id, asked) in store.questions(Question::Api).await {
             let Ok(asked) = postcard::from_bytes::<Asked>(&asked) else {
                 error!(
-                    "a request to another controller cannot be read: it may be of another release"
+                    "cannot parse a relayed request: the other controller may run a different ombre version"
                 );
                 continue;
             };

@@ -206,7 +206,7 @@ impl Reports {
             warn!(
                 controller = key.controller,
                 part = key.part,
-                "the report of another controller cannot be read: it may be of another release, and no release counts on its Envoys"
+                "cannot parse another controller's report, so its Envoys are not counted: it may run a different ombre version"
             );
         }
         Ok(())

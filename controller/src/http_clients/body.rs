@@ -13,19 +13,19 @@ const EXCERPT: usize = 300;
 #[derive(Debug, thiserror::Error)]
 pub enum BodyError {
     /// There was no answer, or it broke off or came too late.
-    #[error("no answer: {}", cause(.0))]
+    #[error("no response: {}", cause(.0))]
     Http(#[source] reqwest::Error),
     /// The answer is no success.
-    #[error("the answer is {0}")]
+    #[error("unexpected status {0}")]
     Status(StatusCode),
     /// The body is too large.
-    #[error("the answer is larger than {0} bytes")]
+    #[error("the response is larger than {0} bytes")]
     Large(usize),
     /// The body ends too early.
-    #[error("the answer ends in the middle of a line")]
+    #[error("the response ends in the middle of a line")]
     Cut,
     /// The thread that parses the body has ended.
-    #[error("the answer cannot be parsed: {0}")]
+    #[error("the response cannot be parsed: {0}")]
     Parser(#[from] JoinError),
 }
 

@@ -70,7 +70,7 @@ async fn only_2xx_is_a_success() {
     let clients = Clients::new(Some(&server.ca_file())).unwrap();
     let client = clients.direct(Duration::from_secs(20)).unwrap();
     let error = body::send(client.get(&server.url)).await.unwrap_err();
-    assert_eq!(error.to_string(), "the answer is 304 Not Modified");
+    assert_eq!(error.to_string(), "unexpected status 304 Not Modified");
 }
 
 #[tokio::test]

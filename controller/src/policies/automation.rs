@@ -5,8 +5,7 @@ use ombre_release::fleet::{Member, ReleaseSpec};
 use ombre_release::machine::{MovePolicy, MovedBy, Phase, Ramp, ShadowStep};
 
 /// Without `degrade`.
-pub const NOTHING: &str =
-    "nothing: an operator raises the share and fails back, because there is no `degrade`";
+pub const NOTHING: &str = "manual promotion and rollback, because there is no `degrade`";
 
 /// What happens to this release without a person, after what people did with it.
 pub fn by_itself_now(member: &Member) -> String {
@@ -18,7 +17,7 @@ pub fn by_itself_now(member: &Member) -> String {
                 && ramp == Ramp::Automatic
                 && release.moved_by == MovedBy::Command =>
         {
-            "ombre fails back. It does not raise the share, because an operator set it: `ombre promote` restarts the ramp".to_owned()
+            "automatic rollback; the weight was set manually, so run `ombre promote` to restart the ramp".to_owned()
         }
         Phase::Stable { share: Share::ZERO } if ramp == Ramp::Automatic && !release.waits => {
             parked(&member.spec)
@@ -38,7 +37,7 @@ pub fn by_itself(spec: &ReleaseSpec) -> String {
 
 fn parked(spec: &ReleaseSpec) -> String {
     format!(
-        "nothing at 0%, which waits for `ombre promote`; then {}",
+        "held at 0% until `ombre promote`; then {}",
         once_begun(spec)
     )
 }
@@ -58,24 +57,22 @@ fn once_begun(spec: &ReleaseSpec) -> String {
             let steps = steps
                 .iter()
                 .map(|step| match approved_steps.contains(step) {
-                    true => format!("{step} until an operator approves it"),
+                    true => format!("{step} with approval"),
                     false => step.to_string(),
                 });
             let shadow = shadow.map(|shadow| {
                 let ShadowStep { share, hold } = shadow;
-                format!("copies of {share} of the requests for {hold}")
+                format!("mirror {share} for {hold}")
             });
             let steps: Vec<String> = shadow.into_iter().chain(steps).collect();
             let steps = steps.join(", ");
             let when = match calendar.windows.is_empty() {
                 true => "",
-                false => "; only in its windows",
+                false => "; only during rollout windows",
             };
-            format!(
-                "ombre raises the share step by step ({steps}; each for {hold} or longer{when}), and fails back"
-            )
+            format!("automatic steps ({steps}; at least {hold} each{when}), automatic rollback")
         }
-        Ramp::Manual => "ombre fails back; an operator raises the share".to_owned(),
+        Ramp::Manual => "manual promotion, automatic rollback".to_owned(),
         Ramp::Unguarded => NOTHING.to_owned(),
     }
 }

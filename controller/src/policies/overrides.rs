@@ -125,7 +125,7 @@ pub fn sentence(entry: &OverrideEntry, without_effect: &[Problem]) -> String {
 pub fn sentence_in_force(has_effect: bool, sentence: String) -> String {
     match has_effect {
         true => sentence,
-        false => format!("without effect now: {sentence}"),
+        false => format!("currently inactive: {sentence}"),
     }
 }
 
@@ -150,17 +150,17 @@ pub fn sentence_of(field: &str, name: &str, value: &Value) -> String {
     let end = until(value).map(|until| format!(" until {}", short(until)));
     let end = end.unwrap_or_default();
     match (field, value) {
-        ("degraded", Value::Null) => format!("{name} has its requests again"),
+        ("degraded", Value::Null) => format!("requests to {name} are no longer rerouted"),
         ("degraded", to) => {
             let to = to.as_str().unwrap_or_default();
-            format!("the requests of {name} go to {to}")
+            format!("requests to {name} are rerouted to {to}")
         }
         (BLACKOUT, Value::Null) => "the blackout is lifted".to_owned(),
         (BLACKOUT, _) => format!("all rollouts are paused{end}"),
         ("frozen", Value::Null) => format!("writes to {name} are allowed again"),
         ("frozen", _) => format!("writes to {name} are refused{end}"),
-        (_, Value::Null) => format!("the route {name} is on again"),
-        _ => format!("the route {name} is off{end}, and its requests get 404"),
+        (_, Value::Null) => format!("the route {name} is enabled"),
+        _ => format!("the route {name} is disabled{end}, and returns 404"),
     }
 }
 
@@ -205,7 +205,7 @@ mod tests {
         let ended = changes(&after, &ann, ("eve", "done", at(3)), None);
         assert_eq!(ended["shop"].len(), 1);
         let detail = &ended["shop"][0].detail;
-        assert_eq!(detail["text"], "the route admin is on again (eve: done)");
+        assert_eq!(detail["text"], "the route admin is enabled (eve: done)");
         assert_eq!(
             (&detail["name"], &detail["value"]),
             (&json!("admin"), &Value::Null)
@@ -220,8 +220,8 @@ mod tests {
         assert_eq!(
             text.collect::<Vec<_>>(),
             [
-                "without effect now: the requests of v2 go to v1 (ann at 1970-01-01T00:00:00Z: it fails)",
-                "the route admin is off, and its requests get 404 (bob at 1970-01-01T00:00:00Z: maintenance)",
+                "currently inactive: requests to v2 are rerouted to v1 (ann at 1970-01-01T00:00:00Z: it fails)",
+                "the route admin is disabled, and returns 404 (bob at 1970-01-01T00:00:00Z: maintenance)",
             ]
         );
         let set = changes(&ann, &after, ("bob", "maintenance", at(2)), None);

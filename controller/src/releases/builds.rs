@@ -39,7 +39,7 @@ pub(crate) enum BuildError {
     NoSlots(String),
     #[error(transparent)]
     Refused(#[from] BuildRefusal),
-    #[error("no Envoy is connected that could serve the build: start one, or see `ombre doctor`")]
+    #[error("no Envoy is connected to serve the build: start one, or see `ombre doctor`")]
     NoEnvoy,
     #[error("an Envoy has no cluster `{0}`: add it, and run `ombre init` again")]
     NoCluster(String),
@@ -64,10 +64,10 @@ pub(crate) enum BuildError {
     )]
     Overridden(String),
     #[error(
-        "`{0}` is in the same release group, and cannot return: {1}; `--force` returns this service alone"
+        "`{0}` is in the same release group, and cannot be reverted: {1}; use `--force` to revert only this service"
     )]
     PeerStays(String, Box<Self>),
-    #[error("the command is not carried out: {0}")]
+    #[error("the command was not applied: {0}")]
     Unavailable(String),
 }
 
@@ -112,7 +112,7 @@ impl Engine {
             .filter(|(slots, _)| matches!(slots.usage, Usage::Reserved(_)));
         let reserved = reserved.map(|(slots, _)| slots.spare.name.clone());
         self.publish_builds(compiled, changes).await?;
-        info!(%service, command = ?request.command, %actor, %reason, "command carried out");
+        info!(%service, command = ?request.command, %actor, %reason, "command applied");
         Ok(reserved)
     }
 
@@ -139,7 +139,7 @@ impl Engine {
         });
         let changes = changes.collect();
         if let Err(error) = self.publish_builds(compiled, changes).await {
-            debug!(%error, "promoted builds become stable at a later tick");
+            debug!(%error, "cannot mark promoted builds as stable yet; retrying");
         }
     }
 

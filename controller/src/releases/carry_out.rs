@@ -276,7 +276,7 @@ impl Engine {
                 if let Some(runtime) = self.runtimes.get_mut(service) {
                     runtime.metrics.alert(*alert);
                 }
-                warn!(%service, ?alert, "this release needs an operator's attention");
+                warn!(%service, ?alert, "release needs attention");
             }
             Action::Notify(transition) => {
                 if let Some(runtime) = self.runtimes.get_mut(service) {
@@ -286,7 +286,7 @@ impl Engine {
                 }
                 let (from, to) = (transition.from, transition.to);
                 let (from_share, share) = (transition.from_share, transition.to_share);
-                info!(%service, %from, %to, %from_share, %share, "release moved");
+                info!(%service, %from, %to, %from_share, %share, "release transition");
             }
             Action::StartDrain {
                 decision_id,

@@ -23,13 +23,13 @@ pub enum CommandError {
     #[error("`{0}` is in the same release group, and refuses it: {1}")]
     PeerRefused(String, CommandRefusal),
     /// It would raise the share while the mesh does not follow the filter, or beyond the candidate's pods.
-    #[error("the share cannot rise, because {0}")]
+    #[error("the share cannot be increased because {0}")]
     Unrouted(String),
     /// The caller has sent it before with the same id.
-    #[error("this command was carried out at {}, and is not repeated", short(*.0))]
+    #[error("this command was already applied at {}", short(*.0))]
     Repeated(Moment),
     /// A restart would lose it.
-    #[error("the command cannot be stored and is not carried out: {0}")]
+    #[error("the command was not applied because it cannot be stored: {0}")]
     Store(String),
     /// The loop is not running.
     #[error("the release loop is not running; see /readyz for the reason")]
@@ -80,7 +80,7 @@ impl Engine {
             StepOutcome::NotStored(error) => Err(CommandError::Store(error)),
         };
         match &done {
-            Ok(()) => info!(%service, ?command, %actor, %reason, "command carried out"),
+            Ok(()) => info!(%service, ?command, %actor, %reason, "command applied"),
             Err(error) => info!(%service, ?command, %actor, %reason, %error, "command refused"),
         }
         if done.is_ok() && gives_up {

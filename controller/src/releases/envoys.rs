@@ -77,7 +77,7 @@ impl Engine {
             warn!(envoys = ?new, "these Envoys have confirmed no policy since they connected, and no release waits for them: see their logs");
             let envoys: Vec<String> = new.into_iter().cloned().collect();
             let names = envoys.join(", ");
-            let text = format!("the fail-back does not wait for {names}: confirmed no policy");
+            let text = format!("the rollback does not wait for {names}: confirmed no policy");
             let event = HistoryEvent::NotAwaited { envoys };
             let entry = NewEntry::new(self.clock.now(), None, &text, &event);
             for (service, runtime) in &mut self.runtimes {

@@ -101,19 +101,19 @@ impl GateClient {
                 let is_listed =
                     call.opens_on.is_empty() || call.opens_on.contains(&status.as_u16());
                 let reason = match excerpt(response).await.as_str() {
-                    "" => format!("it answered {}", status.as_u16()),
-                    text => format!("it answered {}: {text}", status.as_u16()),
+                    "" => format!("it returned {}", status.as_u16()),
+                    text => format!("it returned {}: {text}", status.as_u16()),
                 };
                 (status.is_success() && is_listed, reason)
             }
             Err(error) if is_malformed(&error) => (
                 false,
-                format!("its answer is not valid HTTP: {}", cause(&error)),
+                format!("its response is not valid HTTP: {}", cause(&error)),
             ),
             Err(error) => {
                 let error = BodyError::from(error);
                 match call.on_error == OnError::Pass && !question.rule.fails_back {
-                    true => (true, format!("{error}, and the policy lets that pass")),
+                    true => (true, format!("{error}, which the policy ignores")),
                     false => (false, error.to_string()),
                 }
             }
@@ -184,7 +184,7 @@ impl Engine {
         let event = match fails_back {
             true if !is_open => return,
             true => {
-                info!(%service, gate = %name, %reason, "a gate fails the candidate back");
+                info!(%service, gate = %name, %reason, "a gate triggered a rollback");
                 Event::Command(CommandRequest {
                     command: Command::Rollback { force: false },
                     actor: format!("gate {name}"),

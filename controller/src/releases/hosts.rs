@@ -42,7 +42,7 @@ impl Engine {
         let before = self.publisher.hostless();
         let hostless = self.lanes.tick(policy, (scrapes, &hosts), &before, now);
         if hostless != before {
-            info!(clusters = ?hostless, "the clusters of lanes without a host have changed");
+            info!(clusters = ?hostless, "the set of clusters without hosts changed");
             // After a failure the next tick finds the same difference.
             let _ = self.publisher.run(|it| it.publish_hostless(hostless)).await;
         }

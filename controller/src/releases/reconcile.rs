@@ -51,7 +51,7 @@ impl Engine {
             self.prepare(proposal).await;
         }
         for service in reconciled.waiting.iter().filter(|_| !is_known) {
-            warn!(%service, "the policy is followed when the fail-back has ended");
+            warn!(%service, "policy change deferred until the rollback finishes");
         }
         let all = reconciled.proposals.len();
         let stored = self.carry_out(reconciled.proposals).await;
@@ -167,7 +167,7 @@ impl Engine {
     async fn forget_runtimes(&mut self) {
         for (service, runtime) in &mut self.runtimes {
             if self.fleet.member(service).is_none() && runtime.applier.is_some() {
-                info!(%service, "the policy does not release this service any more");
+                info!(%service, "the rollout was removed from the policy");
                 runtime.stop_applier().await;
             }
         }
@@ -182,7 +182,7 @@ impl Engine {
         if let Ok(Backlog { waiting, .. }) = self.read_store(move |it| it.backlog(&name)).await
             && waiting > 0
         {
-            warn!(%service, waiting, "another release begins: the sync log of the last one is not applied any more");
+            warn!(%service, waiting, "new release started: the previous release's sync log is no longer applied");
         }
     }
 }

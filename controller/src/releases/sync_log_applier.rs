@@ -188,7 +188,7 @@ impl Work {
             match self.apply(entry).await {
                 Ok(()) => return Ok(()),
                 Err(Failure::Passing(reason)) if RETRIED.pass(&self.service) => {
-                    warn!(service = %self.service, seq = entry.seq, reason, "an entry of the sync log is tried again");
+                    warn!(service = %self.service, seq = entry.seq, reason, "retrying a sync log entry");
                 }
                 Err(Failure::Passing(_)) => {}
                 Err(failure) => {
@@ -220,7 +220,7 @@ impl Work {
         // Reads the whole answer, so that the connection can be reused.
         let _ = answer.bytes().await;
         let reason = format!(
-            "entry {} of key `{}`: `sync_log.apply_url` answered {status}",
+            "entry {} of key `{}`: `sync_log.apply_url` returned {status}",
             entry.seq, entry.change.pk
         );
         let passing = [
@@ -251,7 +251,7 @@ impl Work {
                 Err(error) => error.to_string(),
             };
             if STORE_WAITS.pass(&self.service) {
-                warn!(service = %self.service, error, "applying the sync log waits for the store");
+                warn!(service = %self.service, error, "sync log replay is waiting for the store");
             }
             self.wait(&mut pause).await?;
         }

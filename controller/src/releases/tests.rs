@@ -245,7 +245,10 @@ async fn commands_are_stored_published_and_refused_with_their_reason() {
     let degraded = json!({ "share": 0, "degraded": { "v2": "v1" } });
     assert_eq!(fixture.published(), degraded);
     let next = fixture.view().next;
-    assert!(next.starts_with("verifies when it is resumed"), "{next}");
+    assert!(
+        next.starts_with("start verification after `ombre resume`"),
+        "{next}"
+    );
     let refused = fixture.command(ROLLBACK).await.unwrap_err();
     let expected = CommandRefusal::FailedBack;
     assert!(matches!(refused, CommandError::Refused(refusal) if refusal == expected));

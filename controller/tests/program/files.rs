@@ -75,7 +75,7 @@ fn ids_of_an_ordinary_list_get_their_groups() {
     assert!(
         clean
             .2
-            .starts_with("note: a running controller gives other groups")
+            .starts_with("note: a running controller assigns different groups")
             && clean.2.lines().count() == 1
     );
     for ids in [
@@ -149,10 +149,7 @@ fn files_in_utf16_mean_the_same() {
     let token = fs::read_to_string(clean.join("state/admin-token")).unwrap();
     fs::write(clean.join("mine"), utf16(&format!("# admin\n{token}"))).unwrap();
     let (code, plan, said) = ask(clean, &serving, &["plan", "saved", "--token-file", "mine"]);
-    assert!(
-        code == 0 && plan.contains("nothing changes"),
-        "{plan}{said}"
-    );
+    assert!(code == 0 && plan.contains("no changes"), "{plan}{said}");
 }
 
 #[test]

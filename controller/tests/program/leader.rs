@@ -77,7 +77,7 @@ fn empty_database_needs_a_migration() {
     let errors = text(&output.stderr);
     assert!(errors.contains(&expected), "{errors}");
     assert_eq!(output.status.code(), Some(1));
-    for expected in ["the tables have schema", "the tables are up to date"] {
+    for expected in ["migrated the tables to schema", "the tables are up to date"] {
         let output = run(dir.path(), &["migrate", "--store", &url]);
         assert!(
             text(&output.stdout).contains(expected),
@@ -97,7 +97,7 @@ fn nothing_moves_while_the_database_is_away() {
     controller.command(&["set-weight", "shop", "20"]);
     database.crash().unwrap();
     let answer = controller.ready(503);
-    assert!(answer.contains("nothing can be stored"), "{answer}");
+    assert!(answer.contains("the store is not writable"), "{answer}");
     // Envoys prefer a controller that reaches it, and get everything here if there is none.
     let (socket, away) = (dir.path().join(DELIVERY), Instant::now());
     while status(&socket, "GET", "/healthz") != "503" {
@@ -163,7 +163,7 @@ fn every_controller_answers_and_one_decides() {
     let (mut second, mut log) = (second.serving, String::new());
     second.terminate();
     second.log.read_to_string(&mut log).unwrap();
-    assert!(!log.contains("the store can be written"), "{log}");
+    assert!(!log.contains("the store is writable"), "{log}");
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn stopped_leader_writes_nothing_when_it_goes_on() {
     let mut log = String::new();
     first.serving.log.read_to_string(&mut log).unwrap();
     assert!(log.contains("another controller leads"), "{log}");
-    assert_eq!(log.matches("the store can be written").count(), 1, "{log}");
+    assert_eq!(log.matches("the store is writable").count(), 1, "{log}");
 }
 
 #[test]
@@ -453,7 +453,10 @@ fn request_with_an_id_is_carried_out_once() {
     wait_for_lead(&second);
     second.begun();
     let again = second.ombre(&[&raise[..], &["--reason", "again"]].concat());
-    assert!(text(&again.stdout).contains("is not repeated"), "{again:?}");
+    assert!(
+        text(&again.stdout).contains("was already applied"),
+        "{again:?}"
+    );
     assert!(!shown(&second).contains("\"share\":50"));
     let (status, answer) = second.ask("PATCH", "/v1/overrides", send);
     assert!(status == 200 && !answer.contains("degraded"), "{answer}");

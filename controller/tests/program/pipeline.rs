@@ -275,8 +275,8 @@ fn every_command_fails_in_json() {
         assert!(message.contains("--no-such-option"), "{name}: {message}");
     }
     for (args, expected) in [
-        (&["status"][..], "no answer from http://127.0.0.1:1/"),
-        (&["wait", "shop"], "no answer from http://127.0.0.1:1/"),
+        (&["status"][..], "no response from http://127.0.0.1:1/"),
+        (&["wait", "shop"], "no response from http://127.0.0.1:1/"),
         (&["plan", "none.yaml"], "the files are not valid"),
         (&["validate", "none.yaml"], "the files are not valid"),
     ] {

@@ -61,7 +61,7 @@ fn second_controller_takes_no_socket() {
     first.until("policy published");
     for (state, expected) in [
         ("state", "is in use by another ombre"),
-        ("other", "belong to another ombre: choose another folder"),
+        ("other", "belong to another ombre: choose another directory"),
     ] {
         let args = [
             "serve",
@@ -95,7 +95,7 @@ fn unfit_socket_path_is_reported() {
     for (path, expected) in [
         (long.as_str(), "has 114 bytes, and a socket can have 107"),
         ("@ombre/delivery.sock", "begins with `@`"),
-        ("delivery.sock", "has other files than sockets"),
+        ("delivery.sock", "contains files other than sockets"),
     ] {
         let args = [
             "serve",
@@ -151,7 +151,7 @@ fn api_serves_other_machines_only_over_tls() {
     let output = run(dir.path(), &args);
     let errors = text(&output.stderr);
     assert!(
-        errors.contains("give --api-tls-cert and --api-tls-key, or --api-insecure"),
+        errors.contains("pass --api-tls-cert and --api-tls-key, or --api-insecure"),
         "{errors}"
     );
 

@@ -89,7 +89,7 @@ fn token_file_is_read_again() {
         &[("OMBRE_TOKEN_FILE", "token")],
     );
     assert!(
-        code == Some(0) && printed.contains("waiting until every Envoy"),
+        code == Some(0) && printed.contains("waiting for all Envoys"),
         "{printed}"
     );
 }
@@ -123,7 +123,7 @@ fn github_is_asked_for_new_tokens() {
 fn release_that_an_envoy_lacks_is_not_done() {
     let (code, printed) = wait(dir_with(&[]).path(), &scripted(|_| promoted(1)), "1s", &[]);
     assert!(
-        code == Some(3) && printed.contains("timed out waiting until every Envoy"),
+        code == Some(3) && printed.contains("timed out waiting for all Envoys"),
         "{printed}"
     );
 }

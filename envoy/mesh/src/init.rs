@@ -271,7 +271,7 @@ impl Run<'_> {
             .find(|(name, _)| !found.contains(*name))
         {
             bail!(
-                "no rule that a Release can take over leads to `{name}`: without --service, `ombre init` says why"
+                "no rule that a Release can take over leads to `{name}`: run `ombre init` without --service for details"
             );
         }
         let (proposals, left) = proposal::propose(offers, routes, setup)?;

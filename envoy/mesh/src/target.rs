@@ -197,7 +197,7 @@ impl Target {
         let reason = match backends.len() {
             0 => return Self::Nothing,
             3.. => "it splits over more than two backends: keep two",
-            count if distinct.len() < count => "it names one backend twice: join both",
+            count if distinct.len() < count => "it names one backend twice: merge them",
             _ if backends.iter().all(|backend| backend.weight == 0) => {
                 "all of its weights are 0: raise one"
             }

@@ -144,7 +144,7 @@ impl Findings {
         if needs_node && model.bootstrap.text("node.id").is_none_or(str::is_empty) {
             self.fault(eight_places(
                 1,
-                "`node.id` is missing: no release waits for this Envoy",
+                "`node.id` is missing: releases do not wait for this Envoy",
             ));
         }
         let polls = model.poller.is_some() || has(Delivery::Entry);

@@ -196,7 +196,7 @@ pub(crate) fn unseen(later: &[Filter<'_>]) -> Vec<String> {
                 format!("units and rules do not see the user that `{name}` identifies")
             }
             "grpc_web" | "grpc_http1_bridge" | "connect_grpc_bridge" => {
-                format!("failed gRPC calls through `{name}` may count as good ones")
+                format!("failed gRPC calls through `{name}` may count as successes")
             }
             _ => format!("rules do not see the edits of `{name}`"),
         };

@@ -41,7 +41,7 @@ const USER_CLAIMS: [&str; 7] = [
 /// The last lines of a service.
 pub const DEGRADE: &str = "    # With `degrade`, each Envoy skips a candidate that is down, even without the controller.
     local_breaker: true
-    # With `degrade`, ombre raises the share while the candidate is healthy, and fails back when it is not.
+    # With `degrade`, ombre raises the share while the candidate is healthy, and rolls back when it is not.
     # degrade: {}
 ";
 /// The lines of a service whose requests keep their cookies, baggage and colors.
@@ -225,7 +225,8 @@ fn release(service: &Service<'_>) -> String {
             None => (service.stable.number + 1, "add it to `versions`, and "),
         };
         return format!(
-            "    # To release v{next}, {first}uncomment this line:\n    # rollout: {{ candidate: v{next}, weight: 1 }}\n{DEGRADE}"
+            "    # To release v{next}, {first}uncomment this line:\n    # rollout: {{ candidate: v{next}, weight: 1 }}\n    # To release each build with `ombre release`, replace `candidate` with `slots: [v{}, v{next}]`.\n{DEGRADE}",
+            service.stable.number
         );
     };
     let mut text = String::new();

@@ -26,7 +26,7 @@ pub enum RemovalError {
     NoCluster(String),
     /// Envoy lacks the stable cluster.
     #[error(
-        "{place} has to lead to `{cluster}`, which is stable today and is not in the configuration: add that cluster"
+        "{place} has to lead to `{cluster}`, which is currently stable but is not in the configuration: add that cluster"
     )]
     Missing {
         /// The route.

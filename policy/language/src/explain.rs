@@ -21,9 +21,14 @@ use serde::Serialize;
 
 pub use routed::explain_routed;
 
-/// The header by which Envoy selects the cluster.
+/// The header by which Envoy selects the cluster. Only routes with `cluster_header` send it upstream.
 const CLUSTER_HEADER: &str = "x-ombre-cluster";
-
+/// These become headers of the response.
+const FOR_RESPONSE: [&str; 3] = [
+    "x-ombre-set-cookie",
+    "x-ombre-vary",
+    "x-ombre-cache-control",
+];
 /// Gives chances to within a percentage point.
 const VISITORS: u32 = 10_000;
 /// The steps that are the same for all new visitors.
@@ -197,7 +202,7 @@ impl Explanation {
     pub fn doubt(&mut self, reasons: &[String]) {
         if !reasons.is_empty() {
             self.summary = format!(
-                "not certain, because {}. By what is known: {}",
+                "not certain, because {}. Best estimate: {}",
                 reasons.join("; "),
                 self.summary
             );
@@ -250,11 +255,7 @@ fn routed_to(routed: &RoutedTrace, trace: &Trace) -> Explanation {
         );
         steps.push(step("trace", found));
     }
-    // In Envoy the listener may have set this one already. The list has it in any case, so that a request has
-    // the same explanation in Envoy and outside.
-    let is_cluster = |(name, _): &&(String, Option<String>)| name == CLUSTER_HEADER;
-    let others = trace.headers.iter().filter(|header| !is_cluster(header));
-    let first = (CLUSTER_HEADER.to_owned(), Some(routed.cluster.clone()));
+    let is_sent = |(name, _): &&(String, Option<String>)| name != CLUSTER_HEADER;
     let (version, cluster) = (&routed.version, &routed.cluster);
     Explanation {
         decision: "route",
@@ -268,7 +269,7 @@ fn routed_to(routed: &RoutedTrace, trace: &Trace) -> Explanation {
         cluster: Some(cluster.clone()),
         reason: Some(routed.reason.name().to_owned()),
         steps,
-        headers: [first].into_iter().chain(others.cloned()).collect(),
+        headers: trace.headers.iter().filter(is_sent).cloned().collect(),
         ..Explanation::default()
     }
 }
@@ -281,12 +282,12 @@ fn why(routed: &RoutedTrace, trace: &Trace) -> String {
         Reason::UnknownVersion if routed.rollout.is_some() => "only the candidate could serve the requested version, and this unit is not in its share: ask for its full number, like `v2.0`".to_owned(),
         Reason::UnknownVersion => "no version serves the requested one for this request".to_owned(),
         Reason::Color => format!("the color {} maps to it", routed.color),
-        Reason::Experiment => "the experiment group has it".to_owned(),
+        Reason::Experiment => "the experiment group selects it".to_owned(),
         Reason::Rollout => "the unit is in the candidate's share".to_owned(),
         Reason::Diverted => "the unit is in the candidate's share, but a test serves this unit or route from the stable version".to_owned(),
         Reason::Breaker => "the request would get the candidate, but the local breaker of this Envoy is open".to_owned(),
         Reason::RouteVersion => "ROUTE_VERSION makes it the default".to_owned(),
-        Reason::Default => "nothing else decides, it is the default".to_owned(),
+        Reason::Default => "it is the default version".to_owned(),
         Reason::Rule => audiences::deciding_rule(trace),
     };
     match &routed.degraded {
@@ -324,8 +325,8 @@ fn steps(routed: &RoutedTrace, trace: &Trace) -> Vec<ExplanationStep> {
                 };
                 format!("slot {slot} of {SLOTS}, share is below {below}: {side}")
             }
-            (None, 0) => "the candidate has no user now".to_owned(),
-            (None, SLOTS) => "the candidate has every user of the rollout now".to_owned(),
+            (None, 0) => "the candidate is at 0%".to_owned(),
+            (None, SLOTS) => "the candidate is at 100%".to_owned(),
             (None, below) => {
                 let percent = f64::from(below) * 100.0 / f64::from(SLOTS);
                 format!("no unit: not the candidate, which {percent}% of the users with one get")
@@ -335,7 +336,7 @@ fn steps(routed: &RoutedTrace, trace: &Trace) -> Vec<ExplanationStep> {
     }
     if let Some(degraded) = &routed.degraded {
         let found = format!(
-            "{degraded} is degraded, {} takes its requests",
+            "{degraded} is degraded, {} serves its requests",
             routed.version
         );
         steps.push(step("health", found));
@@ -385,6 +386,8 @@ impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.summary)?;
         for ExplanationStep { name, found } in &self.steps {
+            // JSON keeps the older term.
+            let name = if *name == "cohort" { "group" } else { name };
             writeln!(f, "  {name:<15} {found}")?;
         }
         if !self.headers.is_empty() {
@@ -397,6 +400,7 @@ impl fmt::Display for Explanation {
         }
         for (name, value) in &self.headers {
             match value {
+                _ if FOR_RESPONSE.contains(&name.as_str()) => {}
                 Some(value) => writeln!(f, "  {name}: {value}")?,
                 None => writeln!(f, "  {name} is removed")?,
             }

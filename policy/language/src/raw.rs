@@ -128,7 +128,7 @@ pub struct RawService {
     /// Several experiments.
     #[serde(default)]
     pub experiments: Vec<RawExperimentSource>,
-    /// How the candidate is judged and moved. Without this block ombre never moves traffic by itself.
+    /// How the candidate is judged and moved. Without this block ombre never moves traffic automatically.
     pub degrade: Option<RawDegrade>,
     /// With `degrade`: each Envoy serves the stable version during an outage of the candidate, even without the controller.
     #[serde(default)]

@@ -247,3 +247,17 @@ fn second_file_with_debug_is_an_error_that_names_both() {
     );
     assert!(load(&[file("a.yaml")], &NoFiles).is_ok());
 }
+
+#[test]
+fn explanation_names_groups_and_only_headers_that_are_sent() {
+    for headers in [&[("x-user-id", "7")][..], &[]] {
+        let text = explained(&mut active(POLICY), "/shop/a", headers).to_string();
+        assert!(
+            text.contains("\n  group ") && text.contains("x-ombre-group: cart="),
+            "{text}"
+        );
+        for absent in ["cohort", "x-ombre-cluster", "x-ombre-set-cookie"] {
+            assert!(!text.contains(absent), "{text}");
+        }
+    }
+}

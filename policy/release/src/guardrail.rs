@@ -50,10 +50,10 @@ pub struct GuardrailLimits {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum OnBreach {
-    /// The candidate takes no step, and a person is called.
+    /// The candidate does not advance, and an operator is alerted.
     #[default]
     Hold,
-    /// The candidate is failed back.
+    /// The candidate is rolled back.
     FailBack,
 }
 

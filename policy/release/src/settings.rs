@@ -122,7 +122,7 @@ pub struct Guards {
     pub min_requests: u64,
     /// How much worse than the stable version the candidate must be.
     pub relative: Relative,
-    /// Whether to fail back when the stable version has too little traffic to compare with.
+    /// Whether to roll back when the stable version has too little traffic to compare with.
     pub idle_stable: IdleStable,
     /// The first cool-down. It doubles with each trip of the last day.
     pub cooldown: Millis,
@@ -149,13 +149,13 @@ pub struct Relative {
     pub slow: f64,
 }
 
-/// Whether to fail back to a stable version without enough traffic to compare with.
+/// Whether to roll back to a stable version without enough traffic to compare with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum IdleStable {
-    /// Fail back: the candidate is known to fail, and nothing speaks against the stable version.
+    /// Roll back: the candidate is known to fail, and the stable version is not.
     Move,
-    /// Hold and raise an alert: a person decides.
+    /// Hold and raise an alert: an operator decides.
     Hold,
 }
 
@@ -219,10 +219,10 @@ pub struct Verify {
     pub requests: u64,
 }
 
-/// How long a fail-back may refuse writes.
+/// How long a rollback may refuse writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Drain {
-    /// The longest time from the freeze to the switch. After it the fail-back is aborted.
+    /// The longest time from the freeze to the switch. After it the rollback is aborted.
     pub timeout: Millis,
     /// The part of `timeout` that is left for writes under way to end, once all Envoys have confirmed the
     /// freeze. Only then is the end of the sync log read.

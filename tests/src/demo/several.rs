@@ -106,7 +106,7 @@ impl Several {
         };
         self.leader = Some(number);
         println!(
-            "controller {} leads. Kill it, and see that the traffic goes on: kill -9 {pid}",
+            "controller {} is the leader. To test failover: kill -9 {pid}",
             number + 1
         );
         Ok(())

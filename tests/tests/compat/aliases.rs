@@ -25,20 +25,23 @@ async fn expect(archive: &str, steps: &[(&str, &str)]) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn imported_history_has_sentences() -> Result<()> {
     let steps = [
-        ("ombre history shop", "the release of v2 began with 10%"),
+        ("ombre history shop", "release of v2 started at 10%"),
         ("ombre history shop", "ann paused v2 (lunch)"),
         (
             "ombre history shop",
-            "`unlock` of bob refused: there is nothing to resume or to unlock (mistake)",
+            "`unlock` by bob refused: there is nothing to resume or to unlock (mistake)",
         ),
         (
             "ombre history cart",
-            "v2 failed back from 50%: the trigger `outage` fired; of ",
+            "v2 rolled back from 50%: the trigger `outage` fired; ",
         ),
-        ("GET /v1/history?kind=command", "ann gave v2 37% (a third)"),
+        (
+            "GET /v1/history?kind=command",
+            "ann set the weight of v2 to 37% (a third)",
+        ),
         (
             "GET /v1/services/shop",
-            "v2 went from 30% to 37%: ann asked for it (a third)",
+            "v2 weight 30% -> 37%: requested by ann (a third)",
         ),
     ];
     expect("2df4c3a/state.tar.gz", &steps).await?;

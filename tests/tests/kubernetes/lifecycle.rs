@@ -134,7 +134,7 @@ async fn new_image_fails_back_and_its_fix_is_promoted_and_finished() -> Result<(
         .await?;
     for expected in [
         "Warning   FailedBack",
-        "the candidate has 50%",
+        "the candidate is at 50%",
         "Promoted",
         "Finishing",
     ] {

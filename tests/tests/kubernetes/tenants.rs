@@ -58,7 +58,7 @@ async fn bad_specs_say_why(shop: &Shop) -> Result<()> {
         ("default: v9", "spec.default: `v9` is not a version"),
         (
             "verification: { token_file: token }",
-            "spec.verification.token_file: names a file",
+            "spec.verification.token_file: references a file",
         ),
         (colliding, "collides with route"),
     ] {
@@ -198,7 +198,7 @@ async fn tokens_have_their_verbs(shop: &Shop) -> Result<()> {
         (
             &banker,
             "route off shop.checkout.pages --for 1h",
-            Some("only for `bank.checkout`"),
+            Some("only to `bank.checkout`"),
         ),
         (&pipeline, "route off shop.checkout.pages --for 1h", None),
     ] {

@@ -76,11 +76,7 @@ pub(super) async fn follow<S: Store>(client: &kube::Client, resource: ApiResourc
                 format!("`{}` cannot be watched: {error}", resource.plural),
                 &store,
             ),
-            error => debug!(
-                kind = resource.kind,
-                ?error,
-                "the watch has ended: listing again"
-            ),
+            error => debug!(kind = resource.kind, ?error, "watch closed; relisting"),
         }
         sleep(pause).await;
     }

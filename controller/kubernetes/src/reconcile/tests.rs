@@ -121,7 +121,7 @@ fn bad_spec_is_named_and_the_last_good_one_stays() {
         ),
         (
             version("cluster: bank"),
-            "spec.versions[0].service: takes the place",
+            "spec.versions[0].service: replaces",
         ),
         (version(""), "spec.versions[0].service: is missing"),
         (
@@ -162,12 +162,12 @@ fn bad_spec_is_named_and_the_last_good_one_stays() {
         ),
         (
             "verification: { token_file: token }".to_owned(),
-            "names a file",
+            "references a file",
         ),
-        ("experiment: other.yaml".to_owned(), "names a file"),
+        ("experiment: other.yaml".to_owned(), "references a file"),
         (
             "audiences: { a: { header: x-id, in_file: ids.txt } }".to_owned(),
-            "names a file",
+            "references a file",
         ),
         (
             "deployments: { stable: a, candidate: a }".to_owned(),

@@ -41,7 +41,10 @@ impl Workload {
             .insert("candidate".to_owned(), json!("candidate"))
             .is_some_and(|name| name != "candidate")
         {
-            return Err((".rollout.candidate", "follows from `workload`: remove it"));
+            return Err((
+                ".rollout.candidate",
+                "is derived from `workload`: remove it",
+            ));
         }
         if rollout
             .insert("retry".to_owned(), json!("manual"))
@@ -49,7 +52,7 @@ impl Workload {
         {
             return Err((
                 ".rollout.retry",
-                "must be `manual`, because a failed template stays out: remove it",
+                "must be `manual`, because a failed template is not retried automatically: remove it",
             ));
         }
         let candidate = ServiceRef {

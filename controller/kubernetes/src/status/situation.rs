@@ -77,7 +77,7 @@ impl Situation {
                 situation.say(
                     Outlook::Reconciling,
                     "Progressing",
-                    "the release begins".to_owned(),
+                    "the release is starting".to_owned(),
                 );
             }
             None => {}
@@ -166,13 +166,13 @@ impl Situation {
         let Progress {
             share, why, next, ..
         } = progress;
-        let ahead = format!("the candidate has {share} and {next}");
+        let ahead = format!("the candidate is at {share}; next: {next}");
         let (phase, outlook, reason, message) = match progress.phase {
             PhaseName::Stable if *share == Share::FULL && !spec.is_limited() => (
                 Phase::Promoted,
                 Ready,
                 "Promoted",
-                "the candidate has all users".to_owned(),
+                "the candidate serves all users".to_owned(),
             ),
             PhaseName::Stable if !progress.waits => (Phase::Progressing, Ready, "AtShare", ahead),
             PhaseName::Stable | PhaseName::Ramping | PhaseName::Verifying => {
@@ -218,12 +218,10 @@ impl Situation {
                 Some(Rollout::ScaledToZero) => {
                     format!("the Deployment `{candidate}` has no replicas: scale it up to begin")
                 }
-                Some(Rollout::Complete) => format!(
-                    "the candidate gets users when the Deployment `{stable}` has an available pod"
-                ),
-                _ => format!(
-                    "the candidate gets users when the rollout of the Deployment `{candidate}` is complete"
-                ),
+                Some(Rollout::Complete) => {
+                    format!("waiting for the Deployment `{stable}` to have an available pod")
+                }
+                _ => format!("waiting for the rollout of the Deployment `{candidate}` to finish"),
             };
             self.say(Outlook::Reconciling, "Waiting", message);
         } else if self.phase == Phase::Promoted {
@@ -258,7 +256,7 @@ impl Situation {
             )
         };
         let stuck = |name| {
-            format!("the Deployment `{name}` has exceeded its progress deadline: look at its pods")
+            format!("the Deployment `{name}` has exceeded its progress deadline: check its pods")
         };
         let (reason, message) = match (pair.stable, pair.candidate) {
             (None, _) => ("DeploymentNotFound", missing(stable)),

@@ -194,7 +194,7 @@ fn only_new_values_are_urgent_and_give_events() {
         (
             progress(PhaseName::Ramping, 25),
             Change::Values,
-            Some((false, "the candidate has 25% and goes on")),
+            Some((false, "the candidate is at 25%; next: goes on")),
         ),
         (misrouted, Change::Values, Some((true, "add the twin"))),
     ] {

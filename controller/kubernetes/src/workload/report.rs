@@ -59,7 +59,7 @@ fn state<'v>(view: &'v View<'_>) -> Option<(Phase, Outlook, &'v str, String)> {
                 Stalled,
                 "ProgressDeadlineExceeded",
                 format!(
-                    "the Deployment `{name}` has exceeded its progress deadline: look at its pods"
+                    "the Deployment `{name}` has exceeded its progress deadline: check its pods"
                 ),
             )
         } else {
@@ -89,13 +89,13 @@ _ if !view.is_approved() && misses_stable(view) => (Phase::Waiting, Stalled, "Se
             "users return to the Deployment `{name}` when its rollout is complete"
         )),
         Stage::Releasing(canary) if is_own(&canary.build.revision) => match view.traffic {
-            None => waiting("the release begins"),
+            None => waiting("the release is starting"),
             Some(_) if view.is_promoted() => (
                 Phase::Promoted,
                 Reconciling,
                 "Promoted",
                 format!(
-                    "the candidate has all users, and the Deployment `{name}` rolls once every proxy has drained it"
+                    "the candidate serves all users, and the Deployment `{name}` is updated once every proxy has drained it"
                 ),
             ),
             Some(_) => return None,
@@ -160,7 +160,7 @@ fn notes(view: &View<'_>, report: &Report) -> [Option<String>; 5] {
         .then(|| view.isolation.choose(&view.template.labels).err())
         .flatten();
     [
-        view.trouble.as_ref().filter(|_| is_live).map(|trouble| format!("a pod waits with {}", trouble.reason)),
+        view.trouble.as_ref().filter(|_| is_live).map(|trouble| format!("a pod is waiting: {}", trouble.reason)),
         (matches!(view.record.stage, Stage::Failed(..)) && count(view.stable.0, "/status/updatedReplicas") > 0).then(|| "stable pods already run the failed template, so revert it now".to_owned()),
 conflict.map(|conflict| format!("the next release cannot start, because {conflict}")),
         (!report.shared.is_empty()).then(|| format!("edits of {} get no canary", report.shared.join(", "))),

@@ -25,7 +25,7 @@ const SETTLE: Duration = Duration::from_secs(1);
 const GRACE: Duration = Duration::from_secs(30);
 /// An eviction can take the only pod of a good candidate.
 const MAX_RESTARTS: u8 = 2;
-const RESUME: &str = "`kubectl rollout resume` ships the present template without a canary";
+const RESUME: &str = "`kubectl rollout resume` ships the current template without a canary";
 
 /// A write, and what it waits for.
 #[derive(Debug)]

@@ -177,7 +177,7 @@ impl<'a> Survey<'a> {
             .any(|object| candidate_of(object) != Some(&key.name));
         if is_foreign || candidate.is_some() && record.is_none() {
             let message = format!(
-                "ombre needs the name `{}` for the candidate, and a Deployment or Service that it does not recognize has it: rename or delete that",
+                "ombre needs the name `{}` for the candidate, and a Deployment or Service that it does not manage already uses it: rename or delete that object",
                 own.name
             );
             return Err((Outlook::Stalled, Failure::new("NameTaken", message)));

@@ -288,7 +288,7 @@ fn spec_has_no_say_in_the_pods() {
             "must be a DNS label",
         ),
         ("versions: ~", "versions: []", "cannot be combined"),
-        ("weight: 25", "weight: 25, retry: automatic", "stays out"),
+        ("weight: 25", "weight: 25, retry: automatic", "not retried"),
     ] {
         let mut world = World::new("istio");
         world.apply(&WORKLOAD.replace(old, new));

@@ -13,7 +13,7 @@ pub enum OidcError {
     Invalid(&'static str),
     /// The provider does not take the code.
     #[error(
-        "the OIDC provider refuses the code: sign in again; the controller's log has the provider's message"
+        "the OIDC provider rejected the authorization code: sign in again; the controller's log has the provider's message"
     )]
     Code,
     /// The JWT lacks the claim that gives roles.
@@ -45,9 +45,9 @@ pub enum ProviderError {
     #[error(transparent)]
     Http(#[from] BodyError),
     /// Without the parser's message, which may quote a token.
-    #[error("its answer is not what OpenID Connect describes")]
+    #[error("its response is not valid OpenID Connect")]
     Malformed,
-    #[error("it calls itself `{0}`: write exactly this as `issuer`")]
+    #[error("it reports the issuer `{0}`: set `issuer` to exactly this value")]
     OtherIssuer(String),
     #[error("it names an endpoint without `https://`")]
     Insecure,

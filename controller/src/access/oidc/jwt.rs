@@ -111,11 +111,11 @@ impl<'a> Jwt<'a> {
                 Ok(decoded) => return Ok(decoded.claims),
                 Err(ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm) => continue,
                 Err(ErrorKind::MissingRequiredClaim(claim)) if claim == "aud" => {
-                    "it has another audience"
+                    "the audience does not match"
                 }
-                Err(ErrorKind::InvalidAudience) => "it has another audience",
+                Err(ErrorKind::InvalidAudience) => "the audience does not match",
                 Err(ErrorKind::InvalidIssuer | ErrorKind::MissingRequiredClaim(_)) => {
-                    "it has another issuer"
+                    "the issuer does not match"
                 }
                 Err(_) => "it cannot be read",
             };

@@ -150,9 +150,12 @@ fn claims_must_be_as_expected() {
         (json!({ "xms_edov": false }), "7"),
         (json!({ "email": "ann for bob" }), "7"),
         (json!({ "email": null, "sub": "a\nb" }), "it names no user"),
-        (json!({ "iss": "https://evil" }), "it has another issuer"),
-        (json!({ "aud": "other" }), "it has another audience"),
-        (json!({ "aud": null }), "it has another audience"),
+        (
+            json!({ "iss": "https://evil" }),
+            "the issuer does not match",
+        ),
+        (json!({ "aud": "other" }), "the audience does not match"),
+        (json!({ "aud": null }), "the audience does not match"),
         (json!({ "azp": "other" }), "it belongs to another sign-in"),
         (json!({ "nonce": null }), "it belongs to another sign-in"),
         (json!({ "nbf": 1061 }), "it is not valid yet"),
@@ -234,5 +237,5 @@ async fn unknown_keys_cause_one_fetch() {
     );
     assert!(Arc::ptr_eq(&first.unwrap(), &second.unwrap()));
     let other = client.provider(&format!("{issuer}/other"), None).await;
-    assert!(other.is_err_and(|error| error.to_string().contains("it calls itself")));
+    assert!(other.is_err_and(|error| error.to_string().contains("it reports the issuer")));
 }

@@ -67,16 +67,20 @@ fn mistakes_are_reported_with_place_and_fix() {
             format!("{second}, ombre_5ec3e7: 1"),
             "unknown field `ombre_..`",
         ),
-        ("no proof", second.to_owned(), "principals[0]: has no proof"),
+        (
+            "no proof",
+            second.to_owned(),
+            "principals[0]: has no credentials",
+        ),
         (
             "same token twice",
             format!("{ann} }}\n  - {{ {second}, tokens: [\"{HASH}\"]"),
-            "principals[1].tokens[0]: is given twice",
+            "principals[1].tokens[0]: is a duplicate",
         ),
         (
             "same name twice",
             format!("{ann} }}\n  - {{ {}", ann.replace("ba78", "ba79")),
-            "principals[1].name: is given twice",
+            "principals[1].name: is a duplicate",
         ),
         (
             "no services",
@@ -96,7 +100,7 @@ fn mistakes_are_reported_with_place_and_fix() {
         (
             "built-in name",
             ann.replace("ann", "admin-token"),
-            "principals[0].name: `admin-token` has a meaning",
+            "principals[0].name: `admin-token` is reserved",
         ),
         (
             "last segment of a SPIFFE ID",

@@ -20,7 +20,7 @@ pub(super) fn all(envoys: &[EnvoyView]) -> Vec<Attention> {
     found.extend(outdated(
         envoys,
         Readable::Nothing,
-        "they receive no updates, including fail-backs",
+        "they receive no updates, including rollbacks",
     ));
     found
 }
@@ -31,11 +31,11 @@ fn of_one(view: &EnvoyView) -> Vec<Attention> {
     let mut texts = Vec::new();
     match envoy.presence {
         Presence::Unconfirmed => texts.push(format!(
-            "{name} has confirmed no policy since it connected at {}: no release waits for it, see its log",
+            "{name} has confirmed no policy since it connected at {}: releases do not wait for it; check its log",
             short_time(date(envoy.first_seen))
         )),
         Presence::Silent => texts.push(format!(
-            "{name} has been silent since {}, and may still serve: {}. Stop it or reconnect it",
+            "{name} has been silent since {}, and may still be serving: {}. Stop it or reconnect it",
             short_time(date(envoy.last_seen)),
             view.runs
         )),
@@ -62,7 +62,7 @@ fn of_one(view: &EnvoyView) -> Vec<Attention> {
         if let Some(RefusedVersion { text, since, .. }) = &status.refused {
             let since = since.as_deref().unwrap_or("now");
             texts.push(format!(
-                "{name} refuses {kind} since {since}: {}",
+                "{name} has been rejecting {kind} since {since}: {}",
                 text.trim()
             ));
         }
@@ -84,7 +84,7 @@ fn ahead(envoys: &[EnvoyView]) -> Option<Attention> {
     let names: Vec<String> = ahead.map(|view| view.envoy.id.to_string()).collect();
     let names = names.join(", ");
     let text = format!(
-        "ahead of this controller, and ignoring it: {names}; if this lasts, use `ombre recover --above {newest}`"
+        "ahead of this controller, and ignoring it: {names}; if this persists, run `ombre recover --above {newest}`"
     );
     Some(Attention::new(&names, text))
 }
@@ -145,7 +145,7 @@ mod tests {
             "late has been behind for 35s, and runs shop with 10% for the candidate, not 20%",
             "ghost has confirmed no policy since it connected at ",
             "cut has been silent since ",
-            "ahead of this controller, and ignoring it: edge; if this lasts, use `ombre recover --above 9`",
+            "ahead of this controller, and ignoring it: edge; if this persists, run `ombre recover --above 9`",
             "with `ombre.wasm` of another ombre version: a; they receive releases",
             "with `ombre.wasm` of another ombre version: b; they receive no updates",
         ];

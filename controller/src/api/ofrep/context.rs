@@ -80,7 +80,7 @@ impl Context {
         let invalid = || {
             FlagError::new(
                 InvalidContext,
-                "`targetingKey` must be a text of 1 to 256 bytes",
+                "`targetingKey` must be a string of 1 to 256 bytes",
             )
         };
         let unit = key

@@ -212,7 +212,7 @@ async fn invalid_batch_is_refused_as_a_whole() {
             log,
             json!(vec![good.clone(); 1001]).to_string(),
             bad,
-            "1000 at most",
+            "the limit is 1000",
         ),
         (
             "unknown field",
@@ -316,7 +316,7 @@ async fn full_sync_log_is_no_outage_of_the_store() {
     let (status, answer) = fixture.send("POST", log, change("next")).await;
     assert_eq!(status, StatusCode::INSUFFICIENT_STORAGE, "{answer}");
     let detail = answer["detail"].as_str().unwrap();
-    assert!(detail.contains("fail the release back"), "{detail}");
+    assert!(detail.contains("roll back the release"), "{detail}");
     assert_eq!(fixture.app.store.error(), None);
 }
 
@@ -388,7 +388,7 @@ async fn request_of_the_past_is_explained_by_the_share_of_then() {
     let path = "/v1/services/shop/commands";
     let (status, answer) = fixture.send("POST", path, body.to_string()).await;
     assert_eq!(status, StatusCode::OK, "{answer}");
-    let done = "v2 went from 10% to 100%: admin-socket:0 asked for it (because)";
+    let done = "v2 weight 10% -> 100%: requested by admin-socket:0 (because)";
     assert_eq!(answer["done"], done);
     assert_eq!(version(user, None).await, "v2");
     assert_eq!(version(user, Some(before)).await, "v1");
@@ -417,7 +417,7 @@ async fn request_of_the_past_is_explained_by_the_share_of_then() {
             "/shop",
             before,
             "goes to v1",
-            "`v2` had 10% of the users, and today's policy releases `v3`",
+            "`v2` had 10% of the users, and the current policy releases `v3`",
         ),
         (
             "before the first policy",

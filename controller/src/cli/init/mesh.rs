@@ -99,7 +99,7 @@ fn text(outcome: &Outcome, written: &[String], routes: &[&str]) -> String {
             .first()
             .map(|_| "remove the deleted objects from your manifests too".to_owned()),
     );
-    text += &(lines("note", &outcome.notes) + &lines("left to the mesh", &outcome.left));
+    text += &(lines("note", &outcome.notes) + &lines("not adopted", &outcome.left));
     if steps.is_empty() {
         return text + "nothing to change";
     }

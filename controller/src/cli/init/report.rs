@@ -75,7 +75,7 @@ impl Run<'_> {
         }
         notes.extend(backups.iter().map(|file| {
             format!(
-                "`{}` is newer than its copy, which is made anew: `{}` is the earlier one",
+                "`{}` is newer than its copy, which was regenerated; the previous copy is `{}`",
                 source.name,
                 file.path.display()
             )
@@ -122,6 +122,10 @@ impl Run<'_> {
                 format!("wrote `{names}`"),
                 format!("next: envoy -c {envoy}"),
             ),
+            names if is_update => (
+                format!("wrote `{names}`"),
+                format!("next: restart Envoy with `envoy -c {envoy}`"),
+            ),
             names => (
                 format!("wrote `{names}`"),
                 format!("next: ombre serve{serve}\n      envoy -c {envoy}"),
@@ -130,7 +134,7 @@ impl Run<'_> {
         let text = format!(
             "{difference}\n{result}\n{}{}{next}",
             lines("note", &notes),
-            lines("left to Envoy", &adoption.left)
+            lines("not adopted", &adoption.left)
         );
         let answer = json!({
             "policy": self.policies.first().map(|path| path.display().to_string()),

@@ -87,7 +87,7 @@ fn group_id(group: &str) -> anyhow::Result<u32> {
     }
     let groups = std::fs::read_to_string(GROUPS).context(GROUPS)?;
     find_group(&groups, group).with_context(|| {
-        format!("--local-socket-group: `{group}` is not in {GROUPS}; give the number of the group")
+        format!("--local-socket-group: `{group}` is not in {GROUPS}; pass the numeric group ID")
     })
 }
 

@@ -42,7 +42,7 @@ pub struct StoreArgs {
     )]
     pub sync_log_max_ahead: Millis,
     /// The maximum number of entries in one service's sync log. The limit across all services is four times this. A
-    /// fail-back must apply the entries within `drain.timeout`.
+    /// rollback must apply the entries within `drain.timeout`.
     #[arg(
         long,
         value_name = "NUMBER",

@@ -30,13 +30,7 @@ fn services(status: &Status, all: &Services, verbose: bool, now: Moment) -> Stri
     let Some(policy) = &status.policy else {
         return "there is no policy yet: all requests go to Envoy's default cluster".to_owned();
     };
-    let heads = [
-        "SERVICE",
-        "TRAFFIC",
-        "FOR",
-        "PHASE",
-        "WHY, AND WHAT COMES NEXT",
-    ];
+    let heads = ["SERVICE", "TRAFFIC", "FOR", "PHASE", "MESSAGE"];
     let mut rows = vec![heads.map(str::to_owned)];
     let releases: BTreeMap<_, _> = all.services.iter().map(|it| (&it.service, it)).collect();
     for service in &policy.services {
@@ -96,7 +90,7 @@ fn breakers(all: &Services) -> String {
             let name = escaped(&cluster.cluster_name);
             let _ = writeln!(
                 text,
-                "most requests to the cluster {name} have just failed: no release gives it more traffic by itself until some succeed"
+                "most recent requests to the cluster {name} failed: its traffic is not increased automatically until it recovers"
             );
         }
     }
@@ -113,10 +107,10 @@ fn envoys(status: &Status) -> String {
     let modules = all.filter(|envoy| envoy.filter.as_deref() == Some("module"));
     let text = match (behind.len(), following.len()) {
         (0, 0) => "no Envoy is connected".to_owned(),
-        (0, 1) => "1 Envoy serves, and is up to date".to_owned(),
-        (0, all) => format!("{all} Envoys serve, and all are up to date"),
+        (0, 1) => "1/1 Envoys up to date".to_owned(),
+        (0, all) => format!("{all}/{all} Envoys up to date"),
         (behind, following) => format!(
-            "{behind} of {} Envoys are behind: `ombre envoys`",
+            "{behind} of {} Envoys are behind: see `ombre envoys`",
             behind + following
         ),
     };

@@ -3,14 +3,14 @@
 use ombre_api::builds::SlotsView;
 use ombre_api::experiments::Experiment;
 use ombre_api::messages::Traffic;
-use ombre_api::views::{Envoy, Line, Release, Whole};
+use ombre_api::views::{Envoy, Judgement, Line, Release, Whole};
 use ombre_release::breaker::Circuit;
-use ombre_release::duration::{Millis, Moment};
+use ombre_release::duration::Moment;
 use serde::Serialize;
 
 use super::{not_running, traffic, urgent};
 use crate::cli::table::{age, plain, table};
-use crate::timestamp::{short, span};
+use crate::timestamp::{rounded_span, short};
 
 /// The parts of a judgement that only `--verbose` shows.
 const INTERNALS: [&str; 8] = [
@@ -84,7 +84,7 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
             "release",
             report.slots.map_or(
                 "none: the service has no `rollout`",
-                |_| "none: `ombre release` begins one",
+                |_| "none: start one with `ombre release`",
             ),
         );
         return rows;
@@ -96,7 +96,7 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
     row("since", &format!("{since}, for {age}"));
     row("why", &release.why);
     row("next", &release.next);
-    row("by itself", &release.by_itself);
+    row("strategy", &release.by_itself);
     match release.local_breaker {
         Some(Circuit::Closed) => row("local breaker", "closed"),
         Some(_) => row(
@@ -110,22 +110,24 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
     }
     match not_running(release.envoys) {
         Some(text) => row("Envoys", &text),
-        None if release.envoys.serving > 0 => row("Envoys", "all run this"),
-        None => row("Envoys", "none is connected"),
+        None if release.envoys.serving > 0 => row("Envoys", "up to date"),
+        None => row("Envoys", "none connected"),
     }
     for Envoy { name, runs, .. } in report.envoys_behind.iter().map(|it| &it.view) {
         row(&format!("  {name}"), &format!("runs {runs}"));
     }
     for Line { name, text } in &release.holds {
+        // The API keeps the older term in the name of a hold.
+        let name = name.replace("fail-back", "rollback");
         row("held by", &format!("{name}: {text}"));
     }
     if !release.unconfirmed.is_empty() {
-        row("waits for", &release.unconfirmed.join(", "));
+        row("waiting for", &release.unconfirmed.join(", "));
     }
     if let Some(log) = release.sync_log.as_ref().filter(|log| log.top > 0) {
         row(
             "sync log",
-            &format!("{} of {} writes wait", log.waiting, log.top),
+            &format!("{} of {} writes pending", log.waiting, log.top),
         );
     }
     for Line { name, text } in &release.guardrails {
@@ -167,18 +169,18 @@ fn evidence(release: &Release, row: &mut impl FnMut(&str, &str)) {
         if sum.absent > 0 {
             counts = format!("{counts}, {} unknown", sum.absent);
         }
-        let window = judged
-            .span
-            .parse()
-            .map_or_else(|_| judged.span.clone(), rounded);
-        row(version, &format!("{counts} in {window}"));
+        let window = window(judged);
+        row(version, &format!("{counts} in the last {window}"));
     }
     for Line { name, text } in release.details.iter().chain(&release.triggers) {
         row(name, text);
     }
 }
 
-/// To the nearest second: a window is a few milliseconds longer than its setting.
-fn rounded(window: Millis) -> String {
-    span(Millis::from_secs(((window.get() + 500) / 1000).max(1)))
+/// The span of the current analysis.
+pub(in crate::cli) fn window(judged: &Judgement) -> String {
+    judged
+        .span
+        .parse()
+        .map_or_else(|_| judged.span.clone(), rounded_span)
 }

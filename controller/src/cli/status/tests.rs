@@ -87,7 +87,7 @@ fn phases() -> Vec<(&'static str, Phase)> {
             },
         ),
         (
-            "failed back",
+            "rolled back",
             Phase::FailedBack {
                 since,
                 until: NOW.after(Millis::from_secs(283)),

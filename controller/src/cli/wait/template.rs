@@ -35,9 +35,7 @@ pub(super) fn wait(
                 Outcome::Failed,
                 format!("the template {present} has replaced it"),
             ),
-            Err(error) if is_transient(&error) => {
-                (Outcome::Pending, format!("{error}; trying again"))
-            }
+            Err(error) if is_transient(&error) => (Outcome::Pending, format!("{error}; retrying")),
             Err(error) => return Err(error),
         };
         let (ended, word, state) = match outcome {

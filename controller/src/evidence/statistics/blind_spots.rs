@@ -54,15 +54,15 @@ pub(super) fn sentence(
     let candidate = &member.attempt.candidate;
     let fix = match copies {
         Copies::Uncounted => Some(
-            "only Envoy's statistics count copies of requests: add the stats sink (place [8] in `ombre example eight-places`), or `--envoy-admin`",
+            "only Envoy's statistics count mirrored requests: add the stats sink (place [8] in `ombre example eight-places`), or `--envoy-admin`",
         ),
         Copies::Awaited(due) if due >= ENOUGH_COPIES => Some(
-            "gets no copies of requests: give Envoy's route `request_mirror_policies` (see \"The shadow\" in the manual), and send requests that change no data",
+            "receives no mirrored requests: add `request_mirror_policies` to Envoy's route (see \"The shadow\" in the manual), and send read-only requests",
         ),
         _ => None,
     };
     if let Some(fix) = fix {
-        return Some(format!("{candidate} is in the shadow and {fix}"));
+        return Some(format!("{candidate} is in its shadow step and {fix}"));
     }
     let settings = &member.spec.settings;
     let of_routes = member.spec.critical.iter().filter_map(|(name, route)| {
@@ -73,13 +73,13 @@ pub(super) fn sentence(
     let of_cluster = of_cluster.map(|doubt| (candidate.clone(), doubt));
     let (subject, doubt) = of_cluster.into_iter().chain(of_routes).next()?;
     let cause = cause(doubt, &subject, member);
-    Some(format!("{candidate} takes no step, because {cause}"))
+    Some(format!("{candidate} cannot advance because {cause}"))
 }
 
 fn cause(doubt: Doubt, subject: &str, member: &Member) -> String {
     match doubt {
         Doubt::Unclassified => format!(
-            "answers of {subject} are in none of Envoy's counters `upstream_rq_1xx` to `upstream_rq_5xx`: take these out of the exclusions in `stats_config`, or correct statuses above 599"
+            "responses of {subject} are in none of Envoy's counters `upstream_rq_1xx` to `upstream_rq_5xx`: remove these from the exclusions in `stats_config`, or correct statuses above 599"
         ),
         Doubt::Straddling(Bucket { lower, upper }) => {
             let limit = member.spec.settings.limits.latency;
@@ -93,7 +93,7 @@ fn cause(doubt: Doubt, subject: &str, member: &Member) -> String {
             )
         }
         Doubt::Unfinished => format!(
-            "more requests of {subject} than of {} end without a complete answer, and Envoy's statistics do not say why: look for answers that break off or stall in Envoy's access log",
+            "more requests of {subject} than of {} end without a complete response, and Envoy's statistics do not say why: look for truncated or stalled responses in Envoy's access log",
             member.attempt.stable
         ),
     }

@@ -70,7 +70,7 @@ const NO_CLUSTER: &str = ".no_cluster";
 pub(super) enum FetchError {
     #[error(transparent)]
     Body(#[from] BodyError),
-    #[error("the answer is not Envoy's list of statistics")]
+    #[error("the response is not Envoy's list of statistics")]
     Answer,
     #[error("`{0}` has a value that is not a count")]
     Malformed(String),
@@ -235,7 +235,7 @@ impl StatsReader {
         }
         let cluster = self.first(ClusterReader::lacks_latencies)?;
         Some(format!(
-            "`cluster.{cluster}.{LATENCY}` is missing, and without it no release takes a step: does `stats_config` exclude it?"
+            "`cluster.{cluster}.{LATENCY}` is missing, so releases cannot advance: does `stats_config` exclude it?"
         ))
     }
 

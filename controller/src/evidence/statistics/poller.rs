@@ -82,7 +82,7 @@ impl Poller {
             return Vec::new();
         };
         let Ok(joined) = timeout_at(deadline, request).await else {
-            status.error = Some("no answer yet".to_owned());
+            status.error = Some("no response yet".to_owned());
             return Vec::new();
         };
         self.request = None;

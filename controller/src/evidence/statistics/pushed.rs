@@ -84,7 +84,7 @@ pub(super) struct Pushes {
 /// Why statistics are not kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 enum PushRefusal {
-    #[error("{MOST_ENVOYS} Envoys push already, which is the limit of this controller")]
+    #[error("this controller's limit of {MOST_ENVOYS} pushing Envoys is reached")]
     Full,
     #[error("another Envoy pushes under this name: give each its own `{node}`", node = message::NODE)]
     SameName,

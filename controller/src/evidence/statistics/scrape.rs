@@ -92,7 +92,7 @@ impl Scrape {
         let mut all = self.clusters.iter().chain(&self.routes);
         all.find_map(|(name, totals)| match totals.flaw()? {
             Flaw::NoClasses => Some(format!(
-                "`{name}` has answers and none of the counters `upstream_rq_2xx` to `upstream_rq_5xx`, so its errors are unknown: take them out of the exclusions in `stats_config`"
+                "`{name}` has responses but none of the counters `upstream_rq_2xx` to `upstream_rq_5xx`, so its errors are unknown: remove them from the exclusions in `stats_config`"
             )),
             Flaw::NoAnswers => Some(format!(
                 "`{name}` gets requests and `upstream_rq_completed` counts none, so their outcome is unknown: remove `dynamic_stats: false` from the router, or the exclusion from `stats_config`"
@@ -109,7 +109,7 @@ impl Scrape {
             self.cluster(cluster).is_some() && !self.routes.contains_key(*route)
         })?;
         Some(format!(
-            "the critical route `{route}` is not counted, and without it no release takes a step: give Envoy a route with `stat_prefix: {route}` (see \"Critical routes\" in the manual)"
+            "the critical route `{route}` is not counted, so releases cannot advance: give Envoy a route with `stat_prefix: {route}` (see \"Critical routes\" in the manual)"
         ))
     }
 }

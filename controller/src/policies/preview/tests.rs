@@ -102,7 +102,7 @@ fn releases_follow_the_files_as_in_the_release_loop() {
             &|_| {},
             shop("v1", &v3),
             ReleaseEffect::Begins,
-            "begins with 10%",
+            "starts at 10%",
             20.0,
         ),
         (
@@ -118,7 +118,7 @@ fn releases_follow_the_files_as_in_the_release_loop() {
             &|_| {},
             shop("v1", &edited),
             ReleaseEffect::FollowsEdit,
-            "from 10% to 25%",
+            "weight 10% -> 25%",
             15.0,
         ),
         (
@@ -142,7 +142,7 @@ fn releases_follow_the_files_as_in_the_release_loop() {
             &moved(100),
             shop("v2", &v3),
             ReleaseEffect::Begins,
-            "begins with 10%",
+            "starts at 10%",
             10.0,
         ),
     ];
@@ -170,7 +170,7 @@ fn files_in_force_change_nothing() {
     for name in ["shop.yaml", "other/name.yaml"] {
         let found = try_preview(&shop("v1", V2), &moved(50), &[file(name, &same)]).unwrap();
         assert!(!found.changes, "{found}");
-        assert_eq!(found.to_string(), "nothing changes");
+        assert_eq!(found.to_string(), "no changes");
     }
 }
 

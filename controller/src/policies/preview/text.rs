@@ -17,21 +17,21 @@ impl Display for Preview {
             writeln!(f, "{service}")?;
         }
         if !self.other.is_empty() {
-            writeln!(f, "beside services")?;
+            writeln!(f, "shared settings")?;
             fields(f, &self.other)?;
             writeln!(f)?;
         }
         for file in &self.new_files {
             writeln!(
                 f,
-                "{file} is new: it counts when `ombre serve --policy` names it"
+                "{file} is new: add it to `ombre serve --policy` to activate it"
             )?;
         }
         for warning in &self.warnings {
             writeln!(f, "warning: {warning}")?;
         }
         match self.services.len() {
-            _ if !self.changes => write!(f, "nothing changes"),
+            _ if !self.changes => write!(f, "no changes"),
             0 => write!(f, "no service changes, but shared settings do"),
             1 => write!(f, "1 service changes"),
             count => write!(f, "{count} services change"),
@@ -65,7 +65,7 @@ impl Display for ServicePreview {
             writeln!(f, "  users: {}", Moved(users))?;
         }
         if let Some(by_itself) = by_itself {
-            writeln!(f, "  by itself: {by_itself}")?;
+            writeln!(f, "  strategy: {by_itself}")?;
         }
         Ok(())
     }
@@ -115,28 +115,28 @@ impl Display for Sentence<'_> {
                 )
             }
             ReleaseEffect::PendingEdit if release.no_host => {
-                write!(f, "{candidate} keeps its {after}, and has no healthy host")
+                write!(f, "{candidate} stays at {after}, and has no healthy host")
             }
-            ReleaseEffect::Begins => write!(f, "{candidate} begins with {after}"),
+            ReleaseEffect::Begins => write!(f, "{candidate} starts at {after}"),
             ReleaseEffect::GoesOn => {
-                write!(f, "{candidate} comes back with the {after} that it had")
+                write!(f, "{candidate} resumes at {after}")
             }
             ReleaseEffect::Waits => write!(
                 f,
-                "{candidate} waits at {after}, because the previous release is paused or locked: `ombre resume {service}` or `ombre unlock {service}` begins it"
+                "{candidate} waits at {after}, because the previous release is paused or locked: run `ombre resume {service}` or `ombre unlock {service}` to start it"
             ),
             ReleaseEffect::Ends => write!(f, "the release of {candidate} ends at {before}"),
-            ReleaseEffect::FollowsEdit => write!(f, "{candidate} goes from {before} to {after}"),
+            ReleaseEffect::FollowsEdit => write!(f, "{candidate} weight {before} -> {after}"),
             ReleaseEffect::PendingEdit => write!(
                 f,
-                "{candidate} keeps its {after}, because an operator or the evidence has moved it: `ombre follow-policy {service}` follows the edit to {}",
+                "{candidate} stays at {after}, because an operator or the analysis changed its weight: run `ombre follow-policy {service}` to apply {}",
                 release.pending_weight.unwrap_or_default()
             ),
             ReleaseEffect::AfterFailBack => write!(
                 f,
-                "{candidate} is being failed back; the policy is followed when that has ended"
+                "{candidate} is rolling back; the policy applies afterwards"
             ),
-            ReleaseEffect::Unchanged => write!(f, "{candidate} keeps its {after}"),
+            ReleaseEffect::Unchanged => write!(f, "{candidate} stays at {after}"),
         }
     }
 }
@@ -148,13 +148,13 @@ impl Display for Moved<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Self(users) = self;
         if users.other_version == 0.0 && users.other_group == 0.0 {
-            return write!(f, "all keep their version and their groups");
+            return write!(f, "no user changes version or group");
         }
         let version = About(users.other_version);
-        write!(f, "{version} get another version")?;
+        write!(f, "{version} change version")?;
         changed(f, &users.versions)?;
         if users.other_group > 0.0 {
-            write!(f, ", {} another group", About(users.other_group))?;
+            write!(f, ", {} change group", About(users.other_group))?;
             changed(f, &users.groups)?;
         }
         Ok(())

@@ -97,7 +97,7 @@ impl PolicySource for FileSource {
         match answer.map(|answer| postcard::from_bytes(&answer)) {
             Ok(Ok(Verdict::Published)) => {
                 self.own.published(&selection.files);
-                info!("the leader has published the edited policy files");
+                info!("the leader published the edited policy files");
                 return false;
             }
             // It is sent again: the leader may be another one by then.
@@ -109,7 +109,7 @@ impl PolicySource for FileSource {
                 }
             }
             Ok(Ok(Verdict::Outdated) | Err(_)) => {}
-            Err(error) => debug!(%error, "the edited policy files are sent to the leader again"),
+            Err(error) => debug!(%error, "resending the edited policy files to the leader"),
         }
         true
     }

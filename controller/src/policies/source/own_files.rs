@@ -70,7 +70,7 @@ fn outdated(file: &PolicyFile, since: Option<Moment>) -> Problem {
         None => "was made from an earlier version".to_owned(),
     };
     let message = format!(
-        "held back: it {what}, and another controller has a newer one in force: copy that here, and edit it"
+        "held back: it {what}, and another controller has a newer one active: copy that version here and repeat the edit"
     );
     Problem::of_file(&file.path, message)
 }

@@ -22,75 +22,75 @@ pub(in crate::releases) fn alert(
     let (accept, share) = (command("accept"), phase.share());
     match alert {
         Alert::EvidenceUnknown => format!(
-            "the statistics of {candidate} and {stable} are missing or incomplete, so automatic steps and fail-backs are suspended: `ombre envoys` shows whose are missing"
+            "the statistics of {candidate} and {stable} are missing or incomplete, so automatic steps and rollbacks are suspended: see `ombre envoys`"
         ),
         Alert::SharedFault(_) => format!(
-            "{candidate} and {stable} both fail, so a fail-back would not help: look for a shared cause"
+            "{candidate} and {stable} are both failing, so a rollback would not help: look for a shared cause"
         ),
         Alert::StableIdle(_) => format!(
-            "{candidate} fails, and {stable} has no traffic to compare with: {rollback} if {stable} can serve"
+            "{candidate} is failing, and {stable} has no traffic to compare with: run {rollback} if {stable} is healthy"
         ),
         Alert::Withheld(_) => format!(
-            "{candidate} fails and is not failed back, because fail-backs are off or many services fail at once: {rollback} does it now"
+            "{candidate} is failing but was not rolled back, because automatic rollback is disabled or many services are failing: run {rollback}"
         ),
         // `promote` is refused while something speaks against the candidate.
         Alert::Undecided if matches!(phase, Phase::Suspect { .. }) => format!(
-            "{candidate} looks unhealthy, but not enough for a fail-back: {rollback}, or `ombre set-weight {service} {} --reason WHY` if it is good enough",
+            "{candidate} looks unhealthy, but is below the rollback threshold: run {rollback}, or `ombre set-weight {service} {} --reason WHY` to keep it",
             phase.share()
         ),
         Alert::Undecided => format!(
-            "the evidence about {candidate} has been inconclusive for a long time: {promote}, {rollback}, or send {candidate} more requests"
+            "the analysis of {candidate} is still inconclusive: run {promote} or {rollback}, or send {candidate} more requests"
         ),
         Alert::Unconfirmed => {
-            "not every Envoy runs the newest decision: `ombre envoys` names them".to_owned()
+            "some Envoys have not applied the latest update: see `ombre envoys`".to_owned()
         }
         Alert::Locked => format!(
-            "{candidate} failed back too often and takes no step by itself: find out why, then {}",
+            "{candidate} is locked after too many rollbacks: fix the cause, then run {}",
             command("unlock")
         ),
         Alert::Aborted(reason) => format!(
-            "the fail-back of {candidate} was aborted, because {}: {rollback} tries again, {} leaves {candidate} its traffic",
+            "the rollback of {candidate} was aborted, because {}: run {rollback} to retry, or {} to keep {candidate}",
             aborted(reason),
             command("resume")
         ),
         Alert::StableFailed(_) => format!(
-            "{candidate} fails, and {stable} fails too when it gets traffic: repair {stable}, then {rollback}"
+            "{candidate} is failing, and {stable} also fails when it receives traffic: fix {stable}, then run {rollback}"
         ),
         Alert::TakenBack => format!(
-            "{candidate} fails, and its fail-back was reverted, because clients were worse off with {stable}: repair {stable}, then {rollback}"
+            "{candidate} is failing, but its rollback was reverted because {stable} performed worse: fix {stable}, then run {rollback}"
         ),
         // Who reads it late approves no other step.
         Alert::NeedsApproval => format!(
-            "{candidate} does well at {share}, and its next step waits for approval: `ombre approve {service} --if-weight {} --reason WHY` lets it go on, {rollback} takes its users away",
+            "{candidate} is healthy at {share} and awaiting approval: run `ombre approve {service} --if-weight {} --reason WHY` to continue, or {rollback} to abort",
             share.to_string().trim_end_matches('%')
         ),
         Alert::Concern(Concern::Users) => format!(
-            "a few users have problems with {candidate}, so its ramp is on hold: {promote} if they are bots, {rollback} if they have hit a bug; {accept} lets the ramp go on by itself"
+            "a few users have problems with {candidate}, so its ramp is on hold: run {promote} if they are bots, {rollback} if they have hit a bug, or {accept} to resume automatic steps"
         ),
         Alert::Concern(Concern::Route) => format!(
-            "a route is clearly worse with {candidate}, so its ramp is on hold: {promote} if that is intended, or {rollback}; {accept} lets the ramp go on by itself"
+            "a route is significantly worse on {candidate}, so its ramp is on hold: run {promote} if that is intended, {accept} to resume automatic steps, or {rollback}"
         ),
         Alert::Concern(Concern::Difference) => format!(
-            "{candidate} behaves differently, and its ramp is on hold: {accept} if that is intended, or {rollback}"
+            "{candidate} behaves differently, and its ramp is on hold: run {accept} if that is intended, or {rollback}"
         ),
         Alert::Concern(Concern::Misrouted) => format!(
-            "{candidate} does not get all of its requests, so its ramp is on hold and it cannot be promoted: make Envoy's routes follow the filter's decision"
+            "{candidate} does not receive all of its requests, so its ramp is on hold and it cannot be promoted: make Envoy's routes follow the filter's decision"
         ),
         Alert::FaultFollowed => format!(
-            "the fault followed its users to {stable}, so {candidate} may not have caused it, and this fail-back does not count as a trip; check that {candidate} has not damaged their data: {promote} tries {candidate} again now"
+            "the fault followed its users to {stable}, so {candidate} may not have caused it, and this rollback does not count towards the lock; check that {candidate} has not damaged their data, then run {promote} to retry"
         ),
         Alert::GuardrailHolds => format!(
-            "a value of {candidate} is beyond its limit or missing, and its next step waits: `ombre status {service}` has the value; {promote} takes the step, {rollback} takes the users of {candidate} away"
+            "a guardrail of {candidate} is breached or has no value, so its ramp is on hold: see `ombre status {service}`, then run {promote} to continue, or {rollback} to abort"
         ),
         Alert::GatesHold => format!(
-            "the gates of {candidate} have been closed for a long time: `ombre status {service}` has their answers, and `ombre approve {service} --gate NAME --reason WHY` opens one"
+            "the gates of {candidate} have been closed for a long time: see `ombre status {service}`, or run `ombre approve {service} --gate NAME --reason WHY` to open one"
         ),
         Alert::Unguarded => format!(
-            "automatic fail-back of {candidate} is disabled: {} enables it again",
+            "automatic rollback of {candidate} is disabled: run {} to enable it",
             command("resume")
         ),
         Alert::ForcedSwitch => {
-            format!("{candidate} was rolled back by force: {stable} lacks its last writes")
+            format!("{candidate} was forcibly rolled back: {stable} is missing its latest writes")
         }
     }
 }
@@ -108,7 +108,7 @@ pub(in crate::releases) fn alert_in_full(
     };
     let text = alert(raised, service, attempt, phase);
     match found {
-        Some(found) => format!("{found}. So {text}"),
+        Some(found) => format!("{found}; {text}"),
         None => text,
     }
 }
@@ -131,11 +131,11 @@ fn unrouted(service: &str, member: &Member) -> Option<String> {
     match (member.release.reach.routing, &member.release.phase) {
         _ if !member.is_judged() => None,
         (Routing::Misrouted, Phase::FailedBack { .. } | Phase::Suspect { .. }) => Some(format!(
-            "Envoy does not route the requests for {candidate} to `{cluster}`; {fix}. Then {} tries {candidate} again",
+            "Envoy does not route the requests for {candidate} to `{cluster}`; {fix}. Then run {} to retry",
             command("promote", service)
         )),
         (Routing::Silent, _) => Some(format!(
-            "`{cluster}` has had none of the requests that the share of {candidate} should bring, so {candidate} cannot be promoted. Unless too few users send requests, Envoy does not route to it; {fix}"
+            "`{cluster}` has received none of the requests expected for {candidate}, so {candidate} cannot be promoted. Either traffic is too low, or Envoy does not route to it; {fix}"
         )),
         (Routing::Follows | Routing::Misrouted, _) => None,
     }
@@ -144,7 +144,7 @@ fn unrouted(service: &str, member: &Member) -> Option<String> {
 /// Why a fail-back was aborted, after `because`.
 pub(super) const fn aborted(reason: AbortReason) -> &'static str {
     match reason {
-        AbortReason::FreezeTimeout => "not every Envoy refused writes in time",
+        AbortReason::FreezeTimeout => "not all Envoys froze writes in time",
         AbortReason::DrainTimeout => "the sync log was not applied in time",
         AbortReason::DrainFailed => "an entry of the sync log cannot be applied",
         AbortReason::PrepareTimeout => "not every Envoy confirmed the switch in time",

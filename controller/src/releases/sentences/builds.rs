@@ -15,7 +15,7 @@ pub(crate) fn slots_view(service: &str, slots: &Slots, release: Option<&Release>
         Usage::Free => (SlotUsage::Free, "is idle".to_owned()),
         Usage::Previous => (
             SlotUsage::Previous,
-            "is idle, and was stable before".to_owned(),
+            "is idle (previously stable)".to_owned(),
         ),
         Usage::Reserved(reservation) => (
             SlotUsage::Reserved,
@@ -55,7 +55,7 @@ pub(in crate::releases) fn commanded(
             format!("freed {spare}, because build {build} was released before"),
         ),
         BuildCommand::Release { .. } => (command.into(), format!("released {spare}")),
-        BuildCommand::Undo => (command.into(), format!("returned from {spare} to {stable}")),
+        BuildCommand::Undo => (command.into(), format!("reverted from {spare} to {stable}")),
     };
     NewEntry::new(
         now,

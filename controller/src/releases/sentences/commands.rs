@@ -15,22 +15,25 @@ pub fn given(request: &CommandRequest, candidate: &str) -> String {
         },
         Command::Pause => format!("paused {candidate}"),
         Command::Unguard(time) => {
-            format!("switched fail-backs of {candidate} off for {}", span(time))
+            format!(
+                "disabled automatic rollback of {candidate} for {}",
+                span(time)
+            )
         }
         Command::Resume => format!("resumed {candidate}"),
-        Command::Rollback { force: false } => format!("rolled {candidate} back"),
-        Command::Rollback { force: true } => format!("rolled {candidate} back by force"),
-        Command::SetWeight(share) => format!("gave {candidate} {share}"),
-        Command::FollowPolicy => format!("let {candidate} follow the policy"),
+        Command::Rollback { force: false } => format!("rolled back {candidate}"),
+        Command::Rollback { force: true } => format!("forcibly rolled back {candidate}"),
+        Command::SetWeight(share) => format!("set the weight of {candidate} to {share}"),
+        Command::FollowPolicy => format!("reset {candidate} to the policy's weight"),
         Command::Accept => format!("accepted the differences of {candidate}"),
         Command::Unlock => format!("unlocked {candidate}"),
     };
     format!("{actor} {did} ({reason})")
 }
 
-/// `promote of ann refused: the candidate has all of the traffic already`.
+/// `promote by ann refused: the candidate is already at 100%`.
 pub(in crate::releases) fn refused(request: &CommandRequest, refusal: CommandRefusal) -> String {
     let name: &str = request.command.into();
     let name = name.replace('_', "-");
-    format!("`{name}` of {} refused: {refusal}", request.actor)
+    format!("`{name}` by {} refused: {refusal}", request.actor)
 }

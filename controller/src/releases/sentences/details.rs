@@ -110,10 +110,7 @@ pub(super) fn kinds(breakdown: &Breakdown) -> Option<String> {
 const fn words(ending: Ending) -> (&'static str, &'static str) {
     match ending {
         Ending::Retried => ("retried", "attempts failed and were retried"),
-        Ending::Rescued => (
-            "rescued",
-            "it failed reads that the stable version answered",
-        ),
+        Ending::Rescued => ("rescued", "failed reads were rescued by the stable version"),
         Ending::ShortCircuited => ("short-circuited", "its local breaker was open"),
         Ending::Broken => ("cut off", "responses were cut off"),
         Ending::TimedOut => ("timed out", "requests timed out"),
@@ -121,10 +118,10 @@ const fn words(ending: Ending) -> (&'static str, &'static str) {
         Ending::Abandoned => ("abandoned", "clients gave up waiting"),
         Ending::Stalled => ("stalled", "streams stalled or were cancelled"),
         Ending::PolicyError => (
-            "with an error by the policy",
+            "matching `degrade.errors`",
             "responses matched `degrade.errors`",
         ),
-        Ending::ServerError => ("with a server error", "it answered with server errors"),
+        Ending::ServerError => ("with a server error", "it returned server errors"),
         ending => (ending.name(), ending.name()),
     }
 }
@@ -198,7 +195,7 @@ fn on_route(route: &str) -> String {
 fn route(check: &RouteCheck, attempt: &Attempt) -> String {
     let RouteCheck { hits, requests, .. } = check;
     format!(
-        "{}, {} of the last {} requests of {} {}, of {} {} of {}",
+        "{}, {} of the last {} requests to {} {} ({}: {} of {})",
         on_route(&check.route),
         hits.candidate,
         requests.candidate,
@@ -214,11 +211,11 @@ fn outlier(outlier: &Outlier, attempt: &Attempt) -> String {
     let other = name(outlier.version.other(), attempt);
     let verdict = match outlier.on_other_version {
         Precedent::Well => format!("they count, because this user had no such problem on {other}"),
-        Precedent::Unknown => "they are set aside".to_owned(),
-        Precedent::Alike => format!("they are set aside, and it was the same on {other}"),
+        Precedent::Unknown => "they are excluded".to_owned(),
+        Precedent::Alike => format!("they are excluded, because the same happened on {other}"),
     };
     format!(
-        "{} of the last {} requests of one user of {} ({:06x}) {} while other users succeed: {verdict}",
+        "{} of the last {} requests from one user of {} ({:06x}) {} while other users succeed: {verdict}",
         outlier.hits,
         outlier.requests,
         name(outlier.version, attempt),
@@ -230,7 +227,7 @@ fn outlier(outlier: &Outlier, attempt: &Attempt) -> String {
 /// What Envoy lacks when it does not route to a candidate, and the fix.
 pub(super) fn missing_route(candidate: &str) -> String {
     format!(
-        "where routes have twins, add the twin for {candidate}, and otherwise its key in the cluster specifier or its cluster: run `ombre init` again, and reload Envoy"
+        "run `ombre init` again and reload Envoy, to add the missing cluster specifier key or twin for {candidate}, and check that its cluster exists"
     )
 }
 
@@ -251,6 +248,6 @@ fn undecided(breakdown: &Breakdown, attempt: &Attempt) -> Option<String> {
         (part >= NOTABLE).then(|| fraction(part))
     })?;
     Some(format!(
-        "requests without a unit or with a fixed version, which could not have gone to the other one. {parts}"
+        "requests without a unit, or pinned to a version. {parts}"
     ))
 }

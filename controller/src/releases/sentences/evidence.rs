@@ -13,7 +13,7 @@ use ombre_release::triggers::drift::{AnswerKind, DriftCheck};
 
 use super::numbers::{fraction, percent, rounded};
 use super::{details, findings, guardrails};
-use crate::timestamp::span;
+use crate::timestamp::{rounded_span, span};
 
 /// Of fewer requests a percentage says less than their number.
 const FEW: u64 = 20;
@@ -27,7 +27,7 @@ pub(super) struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
-    /// What speaks against the candidate: `92% of 90 requests of v2 took longer than 800ms (limit 1%), of v1 none of 300`.
+    /// What speaks against the candidate: `92% of 90 requests to v2 took longer than 800ms in 30s (threshold 1%; ..)`.
     pub(super) fn against(self) -> String {
         let clauses = [
             (Trigger::Outage, self.outage()),
@@ -45,7 +45,7 @@ impl Evidence<'_> {
             clause.filter(|_| fired.is_none_or(|fired| fired == trigger))
         });
         let clause =
-            clause.unwrap_or_else(|| format!("the evidence is against {}", self.attempt.candidate));
+            clause.unwrap_or_else(|| format!("{} failed its analysis", self.attempt.candidate));
         match &self.judgement.route {
             Some(route) => format!("on the route {route}, {clause}"),
             None => clause,
@@ -69,11 +69,11 @@ impl Evidence<'_> {
         };
         let mut outliers = self.judgement.breakdown.iter().flat_map(|it| &it.outliers);
         let aside = match outliers.any(|it| it.set_aside && it.version == Side::Candidate) {
-            true => ", apart from users who are set aside",
+            true => ", excluding outlier users",
             false => "",
         };
         Some(format!(
-            "of {requests} requests of {candidate} {failed} failed{slow}{aside}"
+            "{failed} of {requests} requests to {candidate} failed{slow}{aside}"
         ))
     }
 
@@ -101,23 +101,33 @@ impl Evidence<'_> {
             stable,
             ..
         } = self.judgement;
-        let checks = [outage_tick, outage_window].into_iter().flatten();
-        let out = checks
-            .filter(|check| check.out)
-            .max_by_key(|check| check.requests)?;
+        let checks = [
+            outage_tick.map(|check| (check, "one interval".to_owned())),
+            outage_window.map(|check| (check, span(self.settings.evidence.window))),
+        ];
+        let (out, window) = checks
+            .into_iter()
+            .flatten()
+            .filter(|(check, _)| check.out)
+            .max_by_key(|(check, _)| check.requests)?;
+        let stable_window = rounded_span(self.judgement.span);
         let failed = self.of_candidate(out.errors, out.requests);
         let stable = self.of_stable(stable.errors, stable.requests);
-        Some(format!("{failed} failed, {stable}{}", self.kinds()))
+        Some(format!(
+            "{failed} failed in {window} ({stable} in {stable_window}){}",
+            self.kinds()
+        ))
     }
 
     fn breach(self) -> Option<String> {
         let breach = self.judgement.breach?;
+        let window = rounded_span(self.judgement.span);
         let stable = &self.judgement.stable;
         let errors = breach.errors.breached.then(|| {
             let failed = self.of_candidate(breach.errors.hits, breach.errors.trials);
             let stable = self.of_stable(stable.errors, stable.requests);
             format!(
-                "{failed} failed (limit {}), {stable}{}",
+                "{failed} failed in {window} (threshold {}; {stable}){}",
                 fraction(breach.errors.limit),
                 self.kinds()
             )
@@ -127,7 +137,7 @@ impl Evidence<'_> {
             let stable = self.of_stable(stable.slow, stable.timed);
             let latency = self.settings.limits.latency;
             let limit = fraction(breach.slow.limit);
-            format!("{slow} took longer than {latency} (limit {limit}), {stable}")
+            format!("{slow} took longer than {latency} in {window} (threshold {limit}; {stable})")
         });
         let clauses: Vec<String> = errors.into_iter().chain(slow).collect();
         (!clauses.is_empty()).then(|| clauses.join("; "))
@@ -154,15 +164,15 @@ impl Evidence<'_> {
             .and_then(|it| it.candidate.zip(it.stable));
         let medians = medians.map_or_else(String::new, |(its, other)| {
             let [its, other] = [its.p50_ms, other.p50_ms].map(rounded);
-            format!(" (P50 {its}ms against {other}ms)")
+            format!("; P50 {its}ms vs. {other}ms")
         });
         match drift.answers {
             AnswerKind::Above(latency) => format!(
-                "{candidate} takes longer than {latency} for {bad} of its requests, {stable} for {usual}{medians}"
+                "{bad} of requests to {candidate} took longer than {latency} ({stable}: {usual}{medians})"
             ),
-            answers => format!(
-                "{candidate} answers {bad} of its requests with {answers}, {stable} {usual}"
-            ),
+            answers => {
+                format!("{bad} of requests to {candidate} returned {answers} ({stable}: {usual})")
+            }
         }
     }
 
@@ -179,7 +189,7 @@ impl Evidence<'_> {
     fn score(self) -> Option<String> {
         let score = self.judgement.score.filter(|score| score.above)?;
         Some(format!(
-            "load, latency and errors of {} score {:.2} (limit {}): {:.0} requests/s, P95 {:.0}ms, {} failed{}",
+            "the score of {} is {:.2} (threshold {}): {:.0} requests/s, P95 {:.0}ms, {} failed{}",
             self.attempt.candidate,
             score.score,
             score.threshold,
@@ -193,10 +203,10 @@ impl Evidence<'_> {
     fn of_candidate(self, hits: u64, trials: u64) -> String {
         let candidate = &self.attempt.candidate;
         match hits {
-            _ if trials < FEW => format!("{hits} of {trials} requests of {candidate}"),
-            hits if hits == trials => format!("all {trials} requests of {candidate}"),
+            _ if trials < FEW => format!("{hits} of {trials} requests to {candidate}"),
+            hits if hits == trials => format!("all {trials} requests to {candidate}"),
             hits => format!(
-                "{} of {trials} requests of {candidate}",
+                "{} of {trials} requests to {candidate}",
                 percent(hits, trials)
             ),
         }
@@ -205,13 +215,13 @@ impl Evidence<'_> {
     fn of_stable(self, hits: u64, trials: u64) -> String {
         let stable = &self.attempt.stable;
         match trials {
-            0 => format!("and {stable} had no requests"),
-            trials => format!("of {stable} {} of {trials}", percent(hits, trials)),
+            0 => format!("{stable}: no requests"),
+            trials => format!("{stable}: {} of {trials}", percent(hits, trials)),
         }
     }
 }
 
-/// What a step of the ramp still needs: `about 520 more good requests of v2 (8m 40s at 1/s)`. `new_share` is
+/// What a step of the ramp still needs: `about 520 more successful requests to v2 (8m 40s at 1/s)`. `new_share` is
 /// that of a step which is younger than the window, so that the rate in the window is mostly that of the step before.
 pub(in crate::releases) fn lacking(
     judgement: &Judgement,
@@ -236,10 +246,10 @@ pub(in crate::releases) fn lacking(
             let rate = rounded(rate);
             format!("{} at {rate}/s", span(Millis::new(millis as u64)))
         }
-        None => "it gets none now".to_owned(),
+        None => "currently no traffic".to_owned(),
     };
     Some(format!(
-        "about {missing} more good requests of {candidate}{route} ({time})"
+        "about {missing} more successful requests to {candidate}{route} ({time})"
     ))
 }
 

@@ -23,20 +23,20 @@ pub(super) fn finding(finding: &Finding, attempt: &Attempt) -> String {
     if finding.measure == Measure::Share {
         let expected = percent(other.hits, other.trials);
         return format!(
-            "{candidate} got {} requests, and its share should bring {expected}",
+            "{candidate} received {} requests, expected {expected}",
             of(own)
         );
     }
     let reference = match finding.against {
-        Reference::Stable => format!("of {}", attempt.stable),
-        Reference::Baseline => "in the last good step".to_owned(),
+        Reference::Stable => attempt.stable.clone(),
+        Reference::Baseline => "last healthy step".to_owned(),
     };
     let place = match &finding.scope {
         Scope::All => String::new(),
         scope => format!("{}, ", place(scope)),
     };
     format!(
-        "{place}{} requests of {candidate} {}, {reference} {}",
+        "{place}{} requests to {candidate} {} ({reference}: {})",
         of(own),
         finding.measure,
         of(other)
@@ -49,7 +49,7 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
         candidate, stable, ..
     } = attempt;
     let how = match test.lowered_to {
-        Some(share) => format!("{candidate} goes back from {} to {share}", test.share),
+        Some(share) => format!("{candidate} is lowered from {} to {share}", test.share),
         None => format!(
             "{stable} serves the requests of {candidate} {}",
             place(&test.subject.scope)
@@ -64,7 +64,7 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
     };
     let before = of(test.before);
     let Some(result) = test.result else {
-        return format!("a test began: {how}, because {before} requests {fault}");
+        return format!("a test started: {how}, because {before} requests {fault}");
     };
     let numbers = format!(
         "{} requests {fault} during it, and {before} before",
@@ -79,7 +79,9 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
         }
         TestVerdict::Helped => format!("the test in which {how} helped: {numbers}"),
         TestVerdict::Unchanged => {
-            format!("the test did not help, so it is undone and counts no trip: {numbers}")
+            format!(
+                "the test did not help, so it was reverted and does not count towards the lock: {numbers}"
+            )
         }
         TestVerdict::Inconclusive => "the test ended without a result".to_owned(),
     }

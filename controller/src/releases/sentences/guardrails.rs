@@ -70,7 +70,7 @@ pub(super) fn text(status: &GuardrailStatus) -> String {
         }
         (_, value, Some(stable)) => {
             format!(
-                "is {}, that of the stable version {stable} ({limits})",
+                "is {} vs. {stable} on the stable version ({limits})",
                 value.unwrap_or_default()
             )
         }

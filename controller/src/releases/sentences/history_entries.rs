@@ -96,10 +96,10 @@ fn of_action(
             let is_limited = known.member.is_some_and(|member| member.spec.is_limited);
             let text = match (&attempt.build_id, state.serial) {
                 (Some(build), Some(_)) => {
-                    format!("build {build} is promoted: it has all users of {service}")
+                    format!("build {build} is promoted: it serves all users of {service}")
                 }
                 _ if known.has_deployments && !is_limited => format!(
-                    "{} is promoted: it has all users of {service}; {FINISH_PAIR}",
+                    "{} is promoted: it serves all users of {service}; {FINISH_PAIR}",
                     attempt.candidate
                 ),
                 _ => sentences::promoted(service, attempt, is_limited),

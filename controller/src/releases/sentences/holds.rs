@@ -80,19 +80,19 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             let by = release.paused.as_ref().map(|pause| {
                 let since = short(pause.since);
                 format!(
-                    "{} stopped the steps of {candidate} at {since} ({})",
+                    "{} paused {candidate} at {since} ({})",
                     pause.actor, pause.reason
                 )
             });
             let [promote, resume] = ["promote", "resume"].map(|verb| command(verb, service));
             let by = by.unwrap_or_default();
-            let text = format!("{by}: {promote} takes the next step, and {resume} ends the pause");
+            let text = format!("{by}: run {promote} to advance one step, or {resume} to continue");
             (text, false)
         }
         Hold::Observing => {
             let until = release.observe_until.unwrap_or(now);
             let text = format!(
-                "the controller has just started: until {} only an outage moves traffic",
+                "the controller has just started: until {} only an outage triggers a rollback",
                 short(until)
             );
             (text, false)
@@ -101,7 +101,7 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             // The experiment asks for a person itself.
             Some(group) => (
                 format!(
-                    "{group} fails on {candidate} and on {stable}, so a fail-back would not help"
+                    "{group} fails on {candidate} and on {stable}, so a rollback would not help"
                 ),
                 false,
             ),
@@ -110,13 +110,13 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
         Hold::UnknownEvidence => (alert(Alert::EvidenceUnknown), release.unknown_alerted),
         Hold::CandidateBreaker => {
             let text = format!(
-                "requests to the cluster of {candidate} have just failed: it gets no higher share until some succeed"
+                "recent requests to the cluster of {candidate} failed: it cannot advance until some succeed"
             );
             (text, false)
         }
         Hold::StableBreaker => {
             let text = format!(
-                "requests to the cluster of {stable} have just failed: nothing fails back to it until some succeed"
+                "recent requests to the cluster of {stable} failed: automatic rollback is suspended until some succeed"
             );
             (text, false)
         }
@@ -125,15 +125,12 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
                 .test()
                 .map(|test| super::test(test, &member.attempt));
             (
-                text.unwrap_or_else(|| "a test is under way".to_owned()),
+                text.unwrap_or_else(|| "a test is in progress".to_owned()),
                 false,
             )
         }
         Hold::NoHost => match &around.fault {
-            Some(fault) => (
-                format!("{candidate} gets no higher share, because {fault}"),
-                true,
-            ),
+            Some(fault) => (format!("{candidate} cannot advance because {fault}"), true),
             None => (hosts::held(service, member), false),
         },
         Hold::Failed => {
@@ -145,14 +142,14 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
             };
             (
                 format!(
-                    "{candidate} has failed, and gets no higher share by itself: release a fix, or retry it with {retry}"
+                    "{candidate} has failed and will not advance automatically: release a fix, or retry it with {retry}"
                 ),
                 !release.is_out(),
             )
         }
         Hold::Group => (
             format!(
-                "{candidate} is ready for its next step, and waits for its release group: {}",
+                "{candidate} is ready for its next step, and is waiting for its release group: {}",
                 around.awaited_peers.join(", ")
             ),
             false,
@@ -160,7 +157,7 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
         Hold::Closed => (closed(member, around), false),
         Hold::Guardrail => {
             let text = format!(
-                "{candidate} takes no step: {}. This ends by itself when the value is good",
+                "{candidate} cannot advance: {}. The ramp resumes when the value recovers",
                 holding(member, around)
             );
             let outside = member.outside(around.outside, now);
@@ -170,7 +167,7 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
         Hold::Approval if release.approval.ready.is_some() => (alert(Alert::NeedsApproval), true),
         Hold::Approval => {
             let text = format!(
-                "the policy requires approval for {candidate} at {}: {} can be given now, and the next step then follows when the evidence allows it",
+                "the policy requires approval for {candidate} at {}: run {} now or later; the step also requires a passing analysis",
                 release.phase.share(),
                 command("approve", service)
             );
@@ -180,7 +177,7 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
         Hold::PendingEdit if release.pending_edit.is_some_and(|edit| edit.in_time) => {
             let weight = release.pending_edit.map(|edit| edit.weight);
             let text = format!(
-                "the policy gives {candidate} {}, which it gets when rollouts are allowed again",
+                "the policy sets {candidate} to {}, which applies when rollouts are allowed again",
                 weight.unwrap_or_default()
             );
             (text, false)
@@ -188,7 +185,7 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
         Hold::PendingEdit => {
             let weight = release.pending_edit.map(|edit| edit.weight);
             let text = format!(
-                "the policy gives {candidate} {}, and it keeps {}, because an operator or the evidence has moved it: {} follows the policy",
+                "the policy sets {candidate} to {}, but it stays at {} because an operator or the analysis changed its weight: run {} to apply the policy",
                 weight.unwrap_or_default(),
                 release.phase.share(),
                 command("follow-policy", service)
@@ -204,25 +201,26 @@ fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> 
         Hold::UnseenEnvoys if !around.bypassed.is_empty() => {
             let names = around.bypassed.join(", ");
             let text = format!(
-                "{candidate} takes no step while requests bypass a crashed filter: restart {names}"
+                "{candidate} cannot advance while requests bypass a crashed filter: restart {names}"
             );
             (text, true)
         }
         Hold::UnseenEnvoys => {
             let names = unseen.join(", ");
             let text = format!(
-                "{candidate} takes no step without the statistics of every Envoy, and those of {names} are missing: let them push, or name them to `ombre serve --envoy-admin`"
+                "{candidate} cannot advance because statistics are missing from {names}: add the stats sink, or pass their addresses to `ombre serve --envoy-admin`"
             );
             (text, true)
         }
         Hold::OtherFailBacks => {
-            let text =
-                format!("{candidate} fails and waits for the fail-backs of other services to end");
+            let text = format!(
+                "{candidate} is failing; its rollback is queued behind those of other services"
+            );
             (text, false)
         }
         Hold::ManyFaults => {
             let text = format!(
-                "{candidate} fails, and so do many other services: look for a shared cause, or {}",
+                "{candidate} and many other services are failing: look for a shared cause, or run {}",
                 command("rollback", service)
             );
             (text, true)
@@ -244,12 +242,12 @@ fn gates(service: &str, member: &Member, now: Moment) -> String {
             Some(answer) if !answer.is_open => {
                 format!("the gate {name} is closed ({})", answer.reason)
             }
-            _ => format!("the gate {name} is asked when the evidence allows the step"),
+            _ => format!("the gate {name} is called once the analysis passes"),
         });
     let said: Vec<String> = said.collect();
     let name = closed.first().copied().unwrap_or("GATE");
     format!(
-        "{}: `ombre approve {service} --gate {name} --reason WHY` opens it by hand",
+        "{}: run `ombre approve {service} --gate {name} --reason WHY` to open it manually",
         said.join("; ")
     )
 }
@@ -259,20 +257,20 @@ fn closed(member: &Member, around: &Surroundings<'_>) -> String {
     let rules = &member.spec.rules;
     let why = match rules.closed(around.outside, around.now) {
         Some(Closed::Blackout(reason)) => format!("the policy has a blackout ({reason})"),
-        Some(Closed::Window) => "it is outside the windows of the policy".to_owned(),
+        Some(Closed::Window) => "it is outside the policy's rollout windows".to_owned(),
         Some(Closed::Fleet) | None => {
             let by = around
                 .blackout
                 .map(|it| format!("{}: {}", it.actor, it.reason));
             format!(
-                "all releases are stopped ({}), until `ombre blackout end --reason WHY`",
+                "all rollouts are paused ({}), until `ombre blackout end --reason WHY`",
                 by.unwrap_or_default()
             )
         }
     };
     let candidate = &member.attempt.candidate;
     format!(
-        "{candidate} gets no higher share{}: {why}. It is still failed back when it fails",
+        "{candidate} cannot advance{}: {why}. Automatic rollback stays enabled",
         opens(member, around).map_or_else(String::new, |at| format!(" before {}", short(at)))
     )
 }

@@ -20,10 +20,10 @@ pub(super) fn held(service: &str, member: &Member) -> String {
     let status = member.release.reach.missing.map(|missing| missing.status);
     if status == Some(HostStatus::NoCluster) {
         return format!(
-            "{candidate} gets no higher share, because {lack}. This ends by itself when `{cluster}` has a healthy host: add the cluster, run `ombre init` again, and reload Envoy"
+            "{candidate} cannot advance because {lack}. The ramp resumes when `{cluster}` has a healthy host: add the cluster, run `ombre init` again, and reload Envoy"
         );
     }
     format!(
-        "{candidate} gets no higher share, because {lack}. This ends by itself when `{cluster}` has a healthy host; `ombre set-weight {service} PERCENT --reason WHY` overrules it"
+        "{candidate} cannot advance because {lack}. The ramp resumes when `{cluster}` has a healthy host; to override, run `ombre set-weight {service} PERCENT --reason WHY`"
     )
 }

@@ -139,7 +139,7 @@ fn moved(entry: &HistoryEntry, attempt: Attempt, transition: &Transition) -> Opt
 
 fn because(entry: &HistoryEntry) -> Option<String> {
     if let (Some(actor), Some(reason)) = (&entry.actor, &entry.reason) {
-        return Some(format!("{actor} asked for it ({reason})"));
+        return Some(format!("requested by {actor} ({reason})"));
     }
     let HistoryEvent::Transition {
         event, judgement, ..
@@ -153,7 +153,7 @@ fn because(entry: &HistoryEntry) -> Option<String> {
         errors,
         slow,
     } = judgement.view::<JudgementView>()?.candidate;
-    let counts = format!("of {requests} requests {errors} failed and {slow} were slow");
+    let counts = format!("{errors} of {requests} requests failed and {slow} were slow");
     match assessment.get("fired").and_then(Value::as_str) {
         Some(trigger) => Some(format!("the trigger `{trigger}` fired; {counts}")),
         None => (requests > 0).then_some(counts),

@@ -8,9 +8,10 @@ use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::judge::{Assessment, Confidence};
 use ombre_release::machine::{
-    Action, Blame, Event, GateAnswer, GroupMove, MovedBy, Phase, Release, Test, TestVerdict,
+    Action, Blame, Cause, Event, GateAnswer, GroupMove, MovedBy, Phase, Release, Test, TestVerdict,
     Transition,
 };
+use ombre_release::triggers::Trigger;
 
 use super::alerts::aborted;
 use super::evidence::Evidence;
@@ -69,7 +70,7 @@ impl MoveContext<'_> {
         let [lacked, lacks] = [proposal.before.as_ref()?, &proposal.after].map(hosts::lack);
         match (&proposal.event, before?) {
             (Some(Event::Command(request)), _) => Some(format!(
-                "{} asked for it ({})",
+                "requested by {} ({})",
                 request.actor, request.reason
             )),
             (Some(Event::Edited), _) => Some("the policy's `weight` was edited".to_owned()),
@@ -93,7 +94,7 @@ impl MoveContext<'_> {
                 | Phase::Preparing { .. },
             ) => self.last.because.clone(),
             (Some(Event::Judged { .. }), Phase::FailedBack { .. }) => {
-                Some("its cool-down is over".to_owned())
+                Some("the cool-down ended".to_owned())
             }
             (Some(Event::Judged { assessment, .. }), _) => self.evidence(*assessment, proposal),
             _ => None,
@@ -114,10 +115,12 @@ impl MoveContext<'_> {
                 format!("its release group is ready{}", evidence.unwrap_or_default())
             }
             GroupMove::FailBack { service, .. } => {
-                format!("{service}, in its release group, failed back (`ombre why {service}`)")
+                format!(
+                    "{service}, in its release group, was rolled back (see `ombre why {service}`)"
+                )
             }
             GroupMove::Follow { service, share } => {
-                format!("{service}, in its release group, has {share}")
+                format!("{service}, in its release group, is at {share}")
             }
         }
     }
@@ -143,7 +146,7 @@ impl MoveContext<'_> {
         }
     }
 
-    /// What happened, and why: `v2 failed back from 20%: 92% of 90 requests of v2 ..`.
+    /// What happened, and why: `v2 rolled back from 20%: 92% of 90 requests to v2 ..`.
     pub(in crate::releases) fn moved(
         &self,
         proposal: &Proposal,
@@ -159,78 +162,72 @@ impl MoveContext<'_> {
             .before
             .as_ref()
             .is_some_and(|before| before.probe.is_some());
+        let failed_at = proposal.before.as_ref().map_or(from, failed_share);
         let what = match (before, &proposal.after.phase) {
             (_, Phase::Suspect { .. }) if from != to && decisive_test(proposal).is_some() => {
-                format!("{candidate} went from {from} to {to}")
+                format!("{candidate} weight {from} -> {to}")
             }
             (Some(Phase::Probing { .. } | Phase::Lowering { .. }), Phase::Suspect { .. })
                 if was_probed && proposal.after.stable_failed.is_none() =>
             {
-                return format!("{candidate} has {to} again, because the fault has ended");
+                return format!("{candidate} restored to {to}: the fault has cleared");
             }
             (Some(Phase::Probing { .. }), Phase::Suspect { .. }) => {
                 return format!(
-                    "{candidate} has {to} again, because {stable} failed too when it got a part of the traffic"
+                    "{candidate} restored to {to}: {stable} also failed when it received part of the traffic"
                 );
             }
             (
                 Some(Phase::FailedBack { .. } | Phase::Lowering { .. } | Phase::Returning { .. }),
                 Phase::Suspect { .. },
             ) => {
-                return format!(
-                    "{candidate} has {to} again, because clients were worse off with {stable}"
-                );
+                return format!("{candidate} restored to {to}: {stable} performed worse");
             }
             (Some(Phase::Suspect { .. }), Phase::Stable { .. } | Phase::Ramping { .. })
                 if from == to && matches!(proposal.event, Some(Event::Judged { .. })) =>
             {
-                return format!("{candidate} keeps its {to}: it has had no breach for 30s");
+                return format!("{candidate} recovered at {to}: no breach for 30s");
             }
-            (_, Phase::Suspect { .. }) => format!("{candidate} is suspected at {to}"),
+            (_, Phase::Suspect { .. }) => format!("{candidate} is unhealthy at {to}"),
             (_, Phase::Probing { .. }) => format!(
-                "{candidate} goes from {from} to {to}, to see whether {stable} can take over"
+                "rolling back {candidate} from {failed_at} ({from} -> {to}), checking that {stable} can take over"
             ),
-            (_, Phase::Lowering { .. }) => format!(
-                "{candidate} goes from {from} to {to} on its way back, as fast as {stable} takes the load"
-            ),
+            (_, Phase::Lowering { .. }) => {
+                format!("rolling back {candidate} from {failed_at} ({from} -> {to})")
+            }
             (_, Phase::Returning { .. }) => {
-                format!("{candidate} is tried with {to}, because {stable} fails now")
+                format!("retrying {candidate} at {to} because {stable} is now failing")
             }
             (_, Phase::Freezing { .. }) => format!(
-                "{candidate} is being failed back from {to}, and its writes are refused until {stable} has them all"
+                "rolling back {candidate} from {failed_at}, freezing its writes until {stable} has caught up"
             ),
             (_, Phase::Draining { .. }) => format!(
-                "every Envoy refuses writes to {candidate}, and {stable} gets those that it lacks"
+                "rolling back {candidate} from {failed_at}, replaying its writes to {stable}"
             ),
             (_, Phase::Preparing { .. }) => {
-                format!(
-                    "{stable} has all writes of {candidate}, and every Envoy prepares the switch"
-                )
+                format!("rolling back {candidate} from {failed_at}, switching Envoys to {stable}")
             }
             (Some(Phase::Verifying { .. }), Phase::FailedBack { .. }) => {
-                format!("{candidate} failed its verification")
+                format!("{candidate} failed verification")
             }
-            (Some(Phase::Probing { before, .. }), Phase::FailedBack { .. }) => {
-                format!("{candidate} failed back from {before}")
+            (_, Phase::FailedBack { .. }) => format!("{candidate} rolled back from {failed_at}"),
+            (_, Phase::Verifying { shadow, .. }) if *shadow > Share::ZERO => {
+                format!("{candidate} is in its shadow step, mirroring {shadow} of users")
             }
-            (_, Phase::FailedBack { .. }) => format!("{candidate} failed back from {from}"),
-            (_, Phase::Verifying { shadow, .. }) if *shadow > Share::ZERO => format!(
-                "{candidate} is in the shadow: it gets copies of the requests of {shadow} of the users, and nobody sees its answers"
-            ),
             (_, Phase::Verifying { .. }) => {
-                format!("{candidate} is being verified, and gets only requests that ask for it")
+                format!("verifying {candidate} through the verification channel")
             }
             (_, Phase::Aborted { reason, .. }) => {
                 let reason = aborted(*reason);
                 return format!(
-                    "the fail-back of {candidate} was aborted, and it keeps its {to}, because {reason}"
+                    "the rollback of {candidate} was aborted at {to}, because {reason}"
                 );
             }
             (_, Phase::Stable { .. }) if proposal.after.waits && from == to => {
-                format!("{candidate} waits at {to}")
+                format!("{candidate} is waiting at {to}")
             }
             (_, Phase::Stable { .. }) if proposal.after.waits => {
-                format!("{candidate} goes from {from} to {to}, and waits")
+                format!("{candidate} weight {from} -> {to}, waiting")
             }
             (_, Phase::Stable { .. }) if from == to && to == Share::FULL => {
                 let is_limited = self.member.is_some_and(|member| member.spec.is_limited);
@@ -239,13 +236,13 @@ impl MoveContext<'_> {
                 } else {
                     "all users"
                 };
-                return format!("{candidate} has {whom}, and the release is done");
+                return format!("release complete: {candidate} serves {whom}");
             }
             (_, Phase::Stable { .. } | Phase::Ramping { .. }) if from == to => {
-                format!("{candidate} keeps its {to}")
+                format!("{candidate} stays at {to}")
             }
             (_, Phase::Stable { .. } | Phase::Ramping { .. }) => {
-                format!("{candidate} went from {from} to {to}")
+                format!("{candidate} weight {from} -> {to}")
             }
         };
         let because = because.map_or_else(String::new, |because| format!(": {because}"));
@@ -256,11 +253,31 @@ impl MoveContext<'_> {
     fn suspected(&self, before: Option<&Phase>, transition: &Transition) -> String {
         match before {
             Some(Phase::Suspect { since, .. }) if transition.to_share < transition.from_share => {
-                format!(". It was suspected for {}", span(self.now.since(*since)))
+                format!(". It was unhealthy for {}", span(self.now.since(*since)))
             }
             _ => String::new(),
         }
     }
+}
+
+/// The share at which a candidate failed, also after a test or the first steps of a rollback have lowered it.
+fn failed_share(release: &Release) -> Share {
+    let share = match release.phase {
+        Phase::Lowering { cause, .. } | Phase::Probing { cause, .. }
+            if cause == Cause::Trigger(Trigger::Test)
+                && let Some(test) = release.tests.last() =>
+        {
+            test.share
+        }
+        Phase::Lowering { origin, .. } | Phase::Returning { origin, .. } => {
+            origin.first.unwrap_or(origin.share)
+        }
+        Phase::Probing { before, .. } => before,
+        _ => release
+            .test()
+            .map_or(release.phase.share(), |test| test.share),
+    };
+    share.max(release.lowered_from.unwrap_or_default())
 }
 
 /// The test that begins or ends with this move, unless a trigger has overtaken it.
@@ -295,25 +312,25 @@ pub(in crate::releases) fn began(attempt: &Attempt, release: &Release) -> String
         && shadow > Share::ZERO
     {
         return format!(
-            "the release of {candidate} began in the shadow: it gets copies of the requests of {shadow} of the users, and nobody sees its answers"
+            "release of {candidate} started with a shadow step, mirroring {shadow} of users"
         );
     }
     if let Some(lack) = hosts::lack(release).filter(|_| release.waits) {
-        return format!("{candidate} waits at {share}, because {lack}");
+        return format!("{candidate} is waiting at {share}, because {lack}");
     }
     if release.waits {
         let until = match release.holds_the_next() {
-            true => "because the release before it is paused or locked",
+            true => "because the previous release is paused or locked",
             false => "until rollouts are allowed and its gates open",
         };
-        return format!("{candidate} waits at {share}, {until}");
+        return format!("{candidate} is waiting at {share}, {until}");
     }
     match release.moved_by {
         MovedBy::Policy => {
-            format!("the release of {candidate} began with {share}, and {stable} serves the rest")
+            format!("release of {candidate} started at {share} (stable: {stable})")
         }
         MovedBy::Command | MovedBy::Evidence => {
-            format!("{candidate} came back with the {share} that it had")
+            format!("release of {candidate} resumed at {share}")
         }
     }
 }
@@ -323,18 +340,18 @@ pub(in crate::releases) fn edited(service: &str, attempt: &Attempt, release: &Re
     let candidate = &attempt.candidate;
     match release.pending_edit {
         Some(edit) if edit.in_time => format!(
-            "the policy's `weight` was edited to {}, which {candidate} gets when rollouts are allowed again",
+            "the policy's `weight` was edited to {}, which applies to {candidate} when rollouts are allowed again",
             edit.weight
         ),
         Some(edit) => format!(
-            "the policy's `weight` was edited to {}, and {candidate} keeps its {}: {} follows the edit",
+            "the policy's `weight` was edited to {}, but {candidate} stays at {}: run {} to apply it",
             edit.weight,
             release.phase.share(),
             command("follow-policy", service)
         ),
         None => {
             let lack = hosts::lack(release).filter(|_| release.waits);
-            let waits = lack.map(|lack| format!(", and {candidate} waits, because {lack}"));
+            let waits = lack.map(|lack| format!(", and {candidate} is waiting because {lack}"));
             let (weight, waits) = (release.weight, waits.unwrap_or_default());
             format!("the policy's `weight` was edited to {weight}{waits}")
         }
@@ -352,7 +369,7 @@ pub(in crate::releases) fn promoted(service: &str, attempt: &Attempt, is_limited
         );
     }
     format!(
-        "{candidate} is promoted: it has all users of {service}. Write `default: {candidate}` in the policy before {stable} is switched off"
+        "{candidate} is promoted: it serves all users of {service}. Set `default: {candidate}` in the policy before shutting down {stable}"
     )
 }
 
@@ -364,11 +381,11 @@ pub(in crate::releases) fn gate_answered(
     release: &Release,
 ) -> String {
     let did = match answer.is_open {
-        true => "lets",
-        false => "does not let",
+        true => "is open",
+        false => "is closed",
     };
     format!(
-        "the gate {name} {did} {} go on from {}: {}",
+        "the gate {name} {did} for {} at {}: {}",
         attempt.candidate,
         release.phase.share(),
         answer.reason

@@ -51,14 +51,14 @@ pub(in crate::releases) fn next(
     let (release, rules) = (&member.release, &member.spec.rules);
     let closed = holds.contains(&Hold::Closed).then(|| later(member, around));
     if release.test().is_some_and(|test| test.lowered_to.is_some()) {
-        return "fails back if the test helps, and otherwise goes on as before".to_owned();
+        return "roll back if the test helps, otherwise continue".to_owned();
     }
     if release.is_out() {
-        return "stays out until an operator retries it".to_owned();
+        return "release a fix, or retry this build manually".to_owned();
     }
     if holds.contains(&Hold::Group) {
         return format!(
-            "takes its next step together with {}",
+            "advance together with {}",
             around.awaited_peers.join(" and ")
         );
     }
@@ -70,93 +70,93 @@ pub(in crate::releases) fn next(
     let is_retried = release.retry_share(rules).is_some();
     match &release.phase {
         Phase::Stable { .. } if release.waits => match (release.holds_the_next(), closed) {
-            (false, _) if has_no_host => format!("begins {WITH_A_HOST}"),
-            (false, Some(closed)) => format!("begins {closed}"),
-            (false, None) => "begins when its gates open".to_owned(),
-            _ => "begins when it is resumed or unlocked".to_owned(),
+            (false, _) if has_no_host => format!("start {WITH_A_HOST}"),
+            (false, Some(closed)) => format!("start {closed}"),
+            (false, None) => "start when its gates open".to_owned(),
+            _ => "start when resumed or unlocked".to_owned(),
         },
         Phase::Stable { share }
             if rules.step_after(*share, Share::FULL).is_none() && *share < Share::FULL =>
         {
-            "keeps its share: the ramp of the policy ends here".to_owned()
+            "hold at this weight, the last step in the policy".to_owned()
         }
         Phase::Stable { share } if *share < Share::FULL => {
-            format!("keeps its share until {by_person}")
+            format!("hold at this weight until {by_person}")
         }
-        Phase::Stable { .. } if release.serial.is_some() => "becomes the stable build".to_owned(),
+        Phase::Stable { .. } if release.serial.is_some() => "mark the build as stable".to_owned(),
         Phase::Stable { .. } if member.spec.is_limited => {
-            "has its whole audience; to go on to everybody, lower the share with `ombre set-weight`, then remove the rollout's `audience`".to_owned()
+            "to release beyond its audience, lower the share with `ombre set-weight`, then remove the rollout's `audience`".to_owned()
         }
         Phase::Stable { .. } if around.has_deployments => FINISH_PAIR.to_owned(),
 Phase::Stable { .. } => {
             let (candidate, stable) = (&member.attempt.candidate, &member.attempt.stable);
             format!(
-                "write `default: {candidate}` in the policy and remove its `rollout`, make the cluster of {candidate} Envoy's fallback (`ombre init` does), and then switch {stable} off"
+                "set `default: {candidate}` in the policy and remove its `rollout`, make the cluster of {candidate} Envoy's fallback with `ombre init`, then shut down {stable}"
             )
         }
         Phase::Suspect { .. } if release.unguarded_until.is_some_and(|until| now < until) => {
-            "goes on after 30s without a breach; automatic fail-back is disabled for now".to_owned()
+            "continue after 30s without a breach; automatic rollback is disabled for now".to_owned()
         }
         Phase::Suspect { .. } => {
-            "fails back if a trigger fires, goes on after 30s without a breach".to_owned()
+            "roll back if a trigger fires, or continue after 30s without a breach".to_owned()
         }
         Phase::Probing { before, .. } => {
             format!(
-                "fails back if the stable version can serve, else the candidate gets {before} again"
+                "roll back if the stable version is healthy, otherwise restore {before}"
             )
         }
         Phase::Lowering { share, .. } => match rules.fail_back.below(*share) {
-            Some(next) => format!("falls to {next} if the stable version takes the load"),
-            None => "fails back if the stable version takes the load".to_owned(),
+            Some(next) => format!("reduce to {next} if the stable version stays healthy"),
+            None => "finish the rollback if the stable version stays healthy".to_owned(),
         },
         Phase::Returning { origin, .. } => {
             let share = origin.first.unwrap_or(origin.share);
-            format!("gets {share} again if it serves better than the stable version does now")
+            format!("restore {share} if the candidate outperforms the stable version")
         }
         Phase::Freezing { fail_back } => {
             let left = rest(now, fail_back.deadline);
             match confirmed {
                 Some(since) => {
                     let settled = rest(now, since.after(member.spec.settings.drain.settle));
-                    format!("drains {settled}, when writes under way have ended, aborts {left}")
+                    format!("drain {settled}, after in-flight writes finish (times out {left})")
                 }
-                None => format!("drains when every Envoy refuses writes, aborts {left}"),
+                None => format!("drain when all Envoys have frozen writes (times out {left})"),
             }
         }
         Phase::Draining { fail_back, .. } => {
             let left = rest(now, fail_back.deadline);
-            format!("fails back when the sync log is applied, aborts {left}")
+            format!("roll back when the sync log is applied (times out {left})")
         }
         Phase::Preparing { until, .. } => {
             let left = rest(now, *until);
-            format!("fails back when every Envoy is prepared, aborts {left}")
+            format!("roll back when all Envoys are ready (times out {left})")
         }
         Phase::FailedBack { .. }
             if rules.ramp == Ramp::Unguarded
                 || rules.ramp == Ramp::Manual && !release.is_verified(rules) && !is_retried =>
         {
-            format!("stays failed back until {by_person}")
+            format!("stay rolled back until {by_person}")
         }
         Phase::FailedBack { until, .. } => {
-            let rest = rest(now, *until);
+            let (rest, cooldown) = (rest(now, *until), earliest(now, *until));
             let next = match release.is_verified(rules) {
-                _ if is_retried => "is tried again",
-                true => "verifies",
-                false => "takes its first step",
+                _ if is_retried => "retry",
+                true => "start verification",
+                false => "restart the ramp",
             };
             match (&release.locked, &release.paused) {
                 (None, None) if has_no_host => {
-                    format!("{next} {WITH_A_HOST}{}", earliest(now, *until))
+                    format!("{next} {WITH_A_HOST}{cooldown}")
                 }
                 (None, None) if (is_retried || !release.is_verified(rules)) && closed.is_some() => {
                     format!("{next} {}", closed.unwrap_or_default())
                 }
-                (None, None) if now >= *until => format!("{next} when the stable version serves"),
+                (None, None) if now >= *until => format!("{next} when the stable version is healthy"),
                 (None, None) if is_retried => format!("{next} {rest}"),
-(None, None) => format!("{next} {rest}: the same build is tried again, unless the policy has `rollout.retry: manual`"),
-                (Some(_), _) => format!("{next} when it is unlocked, {rest} at the earliest"),
+(None, None) => format!("{next} {rest} with the same build (set `rollout.retry: manual` to disable retries)"),
+                (Some(_), _) => format!("{next} after `ombre unlock`{cooldown}"),
                 (None, Some(_)) => format!(
-                    "{next} when it is resumed, {rest} at the earliest, or by `ombre promote`"
+                    "{next} after `ombre resume`{cooldown}, or retry now with `ombre promote`"
                 ),
             }
         }
@@ -166,21 +166,21 @@ Phase::Stable { .. } => {
             let missing = rules.verify.requests.saturating_sub(seen.unwrap_or(0));
             let earliest = earliest(now, since.after(release.verify_hold(rules)));
             let (step, evidence) = match *shadow > Share::ZERO {
-                true => ("gets its first users", "answers to copies of requests"),
+                true => ("start the ramp", "mirrored requests"),
                 false => (
-                    "takes its first step",
+                    "restart the ramp",
                     "requests through the verification channel",
                 ),
             };
             let condition = match missing {
-                0 => format!("if the {evidence} are good"),
-                _ => format!("after {missing} more good {evidence}"),
+                0 => format!("if the {evidence} succeed"),
+                _ => format!("after {missing} more successful {evidence}"),
             };
-            format!("{step} {condition}{earliest}, or by `ombre promote`")
+            format!("{step} {condition}{earliest}, or run `ombre promote`")
         }
         Phase::Ramping { share, .. } if release.unconfirmed.is_some() => {
             let least = rules.quorum.map_or(Share::ZERO, |quorum| quorum.least);
-            format!("goes on when {least} of the Envoys run the step of {share}")
+            format!("continue when {least} of the Envoys have applied the {share} step")
         }
         Phase::Ramping { share, since, .. } => {
             let earliest = earliest(now, since.after(rules.hold));
@@ -190,18 +190,18 @@ Phase::Stable { .. } => {
                 let new_share = (now.since(*since) < it.span).then_some(*share);
                 lacking(it, &member.attempt.candidate, new_share)
             });
-            let lacking = lacking.unwrap_or_else(|| "good evidence".to_owned());
+            let lacking = lacking.unwrap_or_else(|| "a passing analysis".to_owned());
             let above = above_the_limit(member);
             let approval = match holds.contains(&Hold::Approval) {
                 true => " and `ombre approve`",
                 false => "",
             };
-            format!("{step} after {lacking}{approval}{earliest}, or by `ombre promote`{above}")
+            format!("{step} after {lacking}{approval}{earliest}, or run `ombre promote`{above}")
         }
         Phase::Aborted { .. } if release.locked.is_some() => {
-            "waits for an operator: rollback, or unlock and resume".to_owned()
+            "run `ombre rollback`, or `ombre unlock` and `ombre resume`".to_owned()
         }
-        Phase::Aborted { .. } => "waits for an operator: resume, rollback or set-weight".to_owned(),
+        Phase::Aborted { .. } => "run `ombre resume`, `ombre rollback` or `ombre set-weight`".to_owned(),
     }
 }
 
@@ -214,7 +214,7 @@ fn above_the_limit(member: &Member) -> String {
     };
     let stable = &member.attempt.stable;
     match trial.is_some_and(is_above) {
-        true => format!("; {stable} is above the limits itself, and serves as the baseline"),
+        true => format!("; {stable} also exceeds the thresholds, and is used as the baseline"),
         false => String::new(),
     }
 }
@@ -231,37 +231,35 @@ const fn by_person(member: &Member) -> &'static str {
 fn held_step(member: &Member, holds: &[Hold], around: &Surroundings<'_>) -> Option<String> {
     let release = &member.release;
     let step = match &release.phase {
-        Phase::Verifying { .. } if release.waits => "gets its first users".to_owned(),
-        Phase::Verifying { .. } => "takes its first step".to_owned(),
+        Phase::Verifying { .. } if release.waits => "start the ramp".to_owned(),
+        Phase::Verifying { .. } => "restart the ramp".to_owned(),
         Phase::Ramping { share, .. } => step_from(member, *share),
         _ => return None,
     };
     holds.iter().find_map(|hold| {
         let end = match hold {
             Hold::Manual | Hold::Failed => &format!("when {}", by_person(member)),
-            Hold::Locked => "after it is unlocked",
-            Hold::Paused => "after it is resumed, or by `ombre promote`",
+            Hold::Locked => "after `ombre unlock`",
+            Hold::Paused => "after `ombre resume`, or run `ombre promote`",
             Hold::UnknownEvidence => {
-                "when its statistics are complete again, or by `ombre promote`"
+                "when its statistics are complete again, or run `ombre promote`"
             }
-            Hold::UnseenEnvoys => {
-                "when the statistics of every Envoy are read, or by `ombre promote`"
-            }
+            Hold::UnseenEnvoys => "when all Envoys report statistics, or run `ombre promote`",
             Hold::Evidence => match member.concerns().next()? {
                 Concern::Difference => "when the difference is gone, or after `ombre accept`",
                 Concern::Misrouted => "when no requests are misrouted",
-                Concern::Route => "when all of its routes do well, or by `ombre promote`",
-                Concern::Users => "when all of its users do well, or by `ombre promote`",
+                Concern::Route => "when all routes are healthy, or run `ombre promote`",
+                Concern::Users => "when no users are affected, or run `ombre promote`",
             },
             Hold::NoHost => WITH_A_HOST,
             Hold::Capacity => "when the pods for that step are ready",
             Hold::Closed => &later(member, around),
-            Hold::Guardrail => "when the values of its guardrails are good, or by `ombre promote`",
+            Hold::Guardrail => "when its guardrails pass, or run `ombre promote`",
             Hold::Gate if release.approval.asks_gates.is_some() => {
-                "when its gates open, or by `ombre promote`"
+                "when its gates open, or run `ombre promote`"
             }
             Hold::Approval if release.approval.ready.is_some() => {
-                "when an operator approves it: `ombre approve`"
+                "after approval with `ombre approve`"
             }
             _ => return None,
         };
@@ -272,8 +270,8 @@ fn held_step(member: &Member, holds: &[Hold], around: &Surroundings<'_>) -> Opti
 /// When something may go forward that may not now.
 fn later(member: &Member, around: &Surroundings<'_>) -> String {
     match opens(member, around) {
-        Some(at) => format!("at {} at the earliest", short(at)),
-        None => "when the windows of the policy allow it, but none is coming up".to_owned(),
+        Some(at) => format!("no earlier than {}", short(at)),
+        None => "in the next rollout window, but none is scheduled".to_owned(),
     }
 }
 
@@ -281,12 +279,12 @@ fn later(member: &Member, around: &Surroundings<'_>) -> String {
 fn step_from(member: &Member, share: Share) -> String {
     let step = member.spec.rules.step_after(share, member.release.target);
     match step {
-        Some(step) => format!("goes to {step}"),
+        Some(step) => format!("advance to {step}"),
         // After a fail-back it gets what it had, and no more.
         None if share < member.spec.rules.end(Share::FULL) => {
-            format!("keeps {share}, which it had before it failed back,")
+            format!("settle at {share}, its weight before the rollback,")
         }
-        None => "is done".to_owned(),
+        None => "complete the release".to_owned(),
     }
 }
 
@@ -294,7 +292,7 @@ fn step_from(member: &Member, share: Share) -> String {
 fn earliest(now: Moment, until: Moment) -> String {
     match until.since(now) {
         Millis::ZERO => String::new(),
-        left => format!(", in {} at the earliest", span(left)),
+        left => format!(" (minimum wait: {})", span(left)),
     }
 }
 

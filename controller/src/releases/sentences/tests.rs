@@ -24,9 +24,9 @@ fn slow_candidate_is_told_with_its_numbers() {
     story.pass(60, GOOD, GOOD);
     story.pass(60, [30, 0, 27], GOOD);
     let expected = "\
-   0 begun: the release of v2 began with 10%, and v1 serves the rest
-  66 transition: v2 is suspected at 10%: 6.3% of 2580 requests of v2 took longer than 800ms (limit 1%), of v1 none of 3000
-  86 transition: v2 failed back from 10%: 59% of 1180 requests of v2 took longer than 800ms (limit 1%), of v1 none of 3000. It was suspected for 20s";
+   0 begun: release of v2 started at 10% (stable: v1)
+  66 transition: v2 is unhealthy at 10%: 6.3% of 2580 requests to v2 took longer than 800ms in 30s (threshold 1%; v1: none of 3000)
+  86 transition: v2 rolled back from 10%: 59% of 1180 requests to v2 took longer than 800ms in 30s (threshold 1%; v1: none of 3000). It was unhealthy for 20s";
     assert_eq!(lines(&story), expected);
 }
 
@@ -37,12 +37,30 @@ fn failing_candidate_is_told_with_its_numbers() {
     story.pass(5, [100, 96, 0], GOOD);
     story.pass(400, GOOD, GOOD);
     let expected = "\
-   0 begun: the release of v2 began with 10%, and v1 serves the rest
- 301 transition: v2 went from 10% to 25%: of 30000 requests of v2 none failed, and none took longer than 800ms
- 401 transition: v2 is suspected at 25%: 96% of 100 requests of v2 failed, of v1 none of 3000
- 402 transition: v2 failed back from 25%: 96% of 100 requests of v2 failed, of v1 none of 3000. It was suspected for 1s
- 706 transition: v2 went from 0% to 1%: its cool-down is over";
+   0 begun: release of v2 started at 10% (stable: v1)
+ 301 transition: v2 weight 10% -> 25%: none of 30000 requests to v2 failed, and none took longer than 800ms
+ 401 transition: v2 is unhealthy at 25%: 96% of 100 requests to v2 failed in one interval (v1: none of 3000 in 30s)
+ 402 transition: v2 rolled back from 25%: 96% of 100 requests to v2 failed in one interval (v1: none of 3000 in 30s). It was unhealthy for 1s
+ 706 transition: v2 weight 0% -> 1%: the cool-down ended";
     assert_eq!(lines(&story), expected);
+}
+
+#[test]
+fn stepwise_rollback_names_the_share_and_window_that_failed() {
+    let policy = text("canary").replace("weight: 10", "weight: 50");
+    let mut story = Story::of(&format!("{policy}    degrade: {{}}\n"));
+    story.pass(60, GOOD, GOOD);
+    story.pass(200, [100, 30, 0], GOOD);
+    let history = lines(&story);
+    let (_, first) = history
+        .split_once("rolling back v2 from 50% (50% -> 25%): ")
+        .expect(&history);
+    let cause = first.split(". It was").next().unwrap();
+    assert!(cause.contains("failed in 30s (threshold"), "{history}");
+    assert_eq!(
+        story.view(|_| {}).why,
+        format!("v2 rolled back from 50%: {cause}")
+    );
 }
 
 #[test]
@@ -50,16 +68,16 @@ fn missing_hosts_are_named_as_the_reason() {
     let mut story = Story::new("    degrade: {}\n");
     story.hosts = Some(HostStatus::NoCluster);
     story.pass(10, [0; 3], GOOD);
-    assert_eq!(story.view(|_| {}).next, "begins when it has a healthy host");
+    assert_eq!(story.view(|_| {}).next, "start when it has a healthy host");
     story.hosts = Some(HostStatus::Available);
     story.pass(60, GOOD, GOOD);
     story.hosts = Some(HostStatus::NoHealthyHost);
     story.pass(5, [100, 100, 0], GOOD);
     let expected = "\
-   0 begun: the release of v2 began with 10%, and v1 serves the rest
-   2 transition: v2 goes from 10% to 0%, and waits: an Envoy does not have its cluster
-  11 transition: v2 went from 0% to 10%: it has a healthy host now
-  72 transition: v2 failed back from 10%: all 100 requests of v2 failed, of v1 none of 3000; unreachable hosts do not count towards the lock";
+   0 begun: release of v2 started at 10% (stable: v1)
+   2 transition: v2 weight 10% -> 0%, waiting: an Envoy does not have its cluster
+  11 transition: v2 weight 0% -> 10%: it has a healthy host now
+  72 transition: v2 rolled back from 10%: all 100 requests to v2 failed in one interval (v1: none of 3000 in 30s); unreachable hosts do not count towards the lock";
     assert_eq!(lines(&story), expected);
 }
 
@@ -72,10 +90,13 @@ fn person_is_offered_only_commands_that_are_followed() {
     let view = story.view(|_| {});
     assert_eq!(view.phase, PhaseName::Suspect);
     let needs = view.needs_person.join("\n");
-    assert!(needs.contains("v2 fails and is not failed back"), "{needs}");
+    assert!(
+        needs.contains("v2 is failing but was not rolled back"),
+        "{needs}"
+    );
     assert!(!needs.contains("promote"), "it is refused: {needs}");
     assert!(
-        view.next.contains("automatic fail-back is disabled"),
+        view.next.contains("automatic rollback is disabled"),
         "{}",
         view.next
     );
@@ -102,10 +123,10 @@ fn stable_version_above_the_limits_is_named() {
     let mut story = Story::new("    degrade: {}\n");
     story.pass(60, GOOD, GOOD);
     let next = story.view(|_| {}).next;
-    assert!(!next.contains("above the limits"), "{next}");
+    assert!(!next.contains("exceeds the thresholds"), "{next}");
     story.pass(600, [100, 1, 0], [100, 5, 0]);
     let next = story.view(|_| {}).next;
-    assert!(next.contains("v1 is above the limits itself"), "{next}");
+    assert!(next.contains("v1 also exceeds the thresholds"), "{next}");
 }
 
 #[test]
@@ -116,7 +137,7 @@ fn weight_that_overrules_a_suspicion_is_told_as_a_command() {
     story.command(Command::SetWeight(Share::whole_percent(10)));
     let last = story.sentences.last().unwrap();
     assert!(
-        last.ends_with("v2 keeps its 10%: ann asked for it (because)"),
+        last.ends_with("v2 stays at 10%: requested by ann (because)"),
         "{last}"
     );
 }
@@ -135,15 +156,15 @@ fn commands_are_told_with_person_and_reason() {
         story.command(command);
     }
     let expected = "\
-   0 begun: the release of v2 began with 10%, and v1 serves the rest
+   0 begun: release of v2 started at 10% (stable: v1)
    0 command: ann promoted v2 (because)
-   0 transition: v2 went from 10% to 25%: ann asked for it (because)
-   0 command: ann gave v2 40% (because)
-   0 transition: v2 went from 25% to 40%: ann asked for it (because)
+   0 transition: v2 weight 10% -> 25%: requested by ann (because)
+   0 command: ann set the weight of v2 to 40% (because)
+   0 transition: v2 weight 25% -> 40%: requested by ann (because)
    0 command: ann paused v2 (because)
-   0 command: ann rolled v2 back (because)
-   0 transition: v2 failed back from 40%: ann asked for it (because)
-   0 refused: `rollback` of ann refused: the service has failed back already
+   0 command: ann rolled back v2 (because)
+   0 transition: v2 rolled back from 40%: requested by ann (because)
+   0 refused: `rollback` by ann refused: the release is already rolled back
    0 command: ann resumed v2 (because)";
     assert_eq!(lines(&story), expected);
 }
@@ -167,17 +188,17 @@ fn step_that_waits_for_a_person_is_told_with_who_approved_it() {
     );
     assert_eq!(
         late.next,
-        "goes to 50% when an operator approves it: `ombre approve`"
+        "advance to 50% after approval with `ombre approve`"
     );
     story.command(Command::Approve);
     story.command(Command::Approve);
     story.pass(5, GOOD, GOOD);
     let last = story.sentences.split_off(story.sentences.len() - 4);
     let expected = "\
- 301 alert: v2 does well at 10%, and its next step waits for approval: `ombre approve shop --if-weight 10 --reason WHY` lets it go on, `ombre rollback shop --reason WHY` takes its users away
+ 301 alert: v2 is healthy at 10% and awaiting approval: run `ombre approve shop --if-weight 10 --reason WHY` to continue, or `ombre rollback shop --reason WHY` to abort
  310 command: ann approved the next step of v2 (because)
- 310 refused: `approve` of ann refused: the next step is approved already, and follows when the evidence allows it
- 311 transition: v2 went from 10% to 50%: of 30000 requests of v2 none failed, and none took longer than 800ms";
+ 310 refused: `approve` by ann refused: the next step is already approved, and starts once the analysis passes
+ 311 transition: v2 weight 10% -> 50%: none of 30000 requests to v2 failed, and none took longer than 800ms";
     assert_eq!(last.join("\n").trim_start(), expected);
 }
 
@@ -198,7 +219,7 @@ fn blackout_is_told_with_its_end_and_its_reason() {
     assert_eq!(view.held_by, ["closed"]);
     assert_eq!(
         view.next,
-        "goes to 25% at 2026-01-01T01:00:00Z at the earliest"
+        "advance to 25% no earlier than 2026-01-01T01:00:00Z"
     );
     let text = &view.holds[0].text;
     assert!(
@@ -207,5 +228,5 @@ fn blackout_is_told_with_its_end_and_its_reason() {
     );
     story.command(Command::Promote);
     let last = story.sentences.last().unwrap();
-    assert!(last.contains("nothing goes forward now"), "{last}");
+    assert!(last.contains("rollouts are paused"), "{last}");
 }

@@ -25,13 +25,16 @@ pub(in crate::releases) fn triggers(
     judgement: &Judgement,
     settings: &Settings,
 ) -> Vec<TriggerView> {
-    let ratio = |ratio: Option<f64>| ratio.map_or_else(|| "none".to_owned(), fraction);
+    let ratio = |ratio: Option<f64>| ratio.map_or_else(|| "0%".to_owned(), fraction);
     let outage = settings.outage.as_ref().map(|outage| {
         let newest = judgement.outage_tick.and_then(|check| check.ratio);
         let (limit, ticks) = (fraction(outage.errors), outage.ticks);
         let text = format!(
-            "{} of the newest requests failed, fires from {limit} on, {ticks} times in a row",
-            ratio(newest)
+            "{} in the last interval. Threshold: {limit} errors in {ticks} consecutive intervals",
+            newest.map_or_else(
+                || "no requests".to_owned(),
+                |rate| format!("{} errors", fraction(rate))
+            )
         );
         (Trigger::Outage, text, newest.map(|it| it / outage.errors))
     });
@@ -41,17 +44,16 @@ pub(in crate::releases) fn triggers(
         .map(|(breach, votes)| {
             let (errors, slow) = (breach.errors, breach.slow);
             let were_slow = match (slow.hits, judgement.candidate.absent) {
-                (0, 1..) => "an unknown share".to_owned(),
+                (0, 1..) => "unknown".to_owned(),
                 _ => ratio(slow.ratio),
             };
             let text = format!(
-                "{} failed (limit {}) and {} were slow (limit {}); {} of the last {} checks were above, fires at {}",
+                "{} errors, {were_slow} slow; {} of the last {} checks breached. Threshold: {} errors or {} slow in {} checks",
                 ratio(errors.ratio),
-                fraction(errors.limit),
-                were_slow,
-                fraction(slow.limit),
                 votes.errors.max(votes.slow),
                 votes.of,
+                fraction(errors.limit),
+                fraction(slow.limit),
                 votes.need
             );
             let levels = [errors, slow].map(|it| Some(it.ratio? / it.limit));
@@ -63,11 +65,11 @@ pub(in crate::releases) fn triggers(
         .zip(judgement.drift)
         .map(|(settings, drift)| {
             let effect = match drift.answers {
-                AnswerKind::Above(_) => "which holds the ramp".to_owned(),
-                _ => format!("fires at {} more", fraction(settings.difference)),
+                AnswerKind::Above(_) => "This holds the ramp".to_owned(),
+                _ => format!("Threshold: {} above stable", fraction(settings.difference)),
             };
             let text = format!(
-                "{} of the answers are {}, {} of the stable version's, {effect}",
+                "{} of responses are {} (stable: {}). {effect}",
                 fraction(drift.candidate),
                 drift.answers,
                 fraction(drift.stable)
@@ -78,7 +80,7 @@ pub(in crate::releases) fn triggers(
         });
     let score = judgement.score.map(|score| {
         let text = format!(
-            "{:.2}, fires above {}, twice in a row",
+            "{:.2}. Threshold: {} in 2 consecutive intervals",
             score.score, score.threshold
         );
         (Trigger::Score, text, Some(score.score / score.threshold))

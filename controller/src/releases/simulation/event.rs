@@ -68,7 +68,11 @@ impl fmt::Display for SimulatedEvent {
                     Assessment::SharedFault(trigger) => write!(f, "shared fault, {trigger} fired")?,
                 }
                 if let Some(score) = &judgement.score {
-                    write!(f, "; score {:.2} of {:.2}", score.score, score.threshold)?;
+                    write!(
+                        f,
+                        "; score {:.2}, threshold {:.2}",
+                        score.score, score.threshold
+                    )?;
                 }
                 if let Some(drift) = judgement.drift.filter(|drift| drift.differs) {
                     let [candidate, stable] = [drift.candidate, drift.stable].map(|it| it * 100.0);
@@ -108,7 +112,7 @@ fn ratio(f: &mut fmt::Formatter<'_>, name: &str, check: &RatioCheck) -> fmt::Res
     match check.ratio {
         Some(ratio) => write!(
             f,
-            "; {name} {:.2}% (surely {:.2}%) of {:.2}%",
+            "; {name} {:.2}% (lower bound {:.2}%), threshold {:.2}%",
             percent(ratio),
             percent(check.lower),
             percent(check.limit)

@@ -42,8 +42,20 @@ fn lines(simulation: &mut Simulation, line: Line) -> Vec<String> {
 #[test]
 fn versions_are_told_apart_by_their_score() {
     for (name, counts, millis, score, degrades) in [
-        ("healthy", (1200, 24), 600, "score 0.72 of 0.75", false),
-        ("degraded", (800, 32), 950, "score 0.88 of 0.75", true),
+        (
+            "healthy",
+            (1200, 24),
+            600,
+            "score 0.72, threshold 0.75",
+            false,
+        ),
+        (
+            "degraded",
+            (800, 32),
+            950,
+            "score 0.88, threshold 0.75",
+            true,
+        ),
     ] {
         let mut simulation = simulation("{ sustained: { enabled: false } }");
         let mut all = Vec::new();

@@ -143,9 +143,9 @@ async fn failed_candidate_stays_out_if_the_policy_says_so() {
         let next = fixture.view().next;
         assert!(
             next.contains(if after == 0 {
-                "stays out"
+                "release a fix"
             } else {
-                "the same build is tried again"
+                "with the same build"
             }),
             "{next}"
         );

@@ -101,10 +101,10 @@ async fn receiver_written_for_flagger_starts_and_rolls_back() {
     fixture.ask().await;
     assert_eq!(fixture.shown(), (PhaseName::Stable, 0.0));
     let view = fixture.view();
-    assert_eq!(view.next, "begins when its gates open");
+    assert_eq!(view.next, "start when its gates open");
     let hold = view.holds.iter().find(|hold| hold.by == "gate");
     let text = &hold.unwrap().text;
-    assert!(text.contains("it answered 403: Forbidden [2J"), "{text}");
+    assert!(text.contains("it returned 403: Forbidden [2J"), "{text}");
     let (gate, hook) = receiver.asked.lock().unwrap()[0].clone();
     assert_eq!(
         (&*gate, &*hook.name, &*hook.namespace),
@@ -156,17 +156,17 @@ async fn gate_without_an_answer_is_closed_unless_the_policy_says_so() {
 async fn only_the_status_of_an_answer_opens_a_gate() {
     let (_, url) = Receiver::start().await;
     for (name, settings, answered, share) in [
-        ("moved", "on_error: pass", "it answered 307", 0.0),
-        ("wordy", "on_error: pass", "it answered 403", 0.0),
+        ("moved", "on_error: pass", "it returned 307", 0.0),
+        ("wordy", "on_error: pass", "it returned 403", 0.0),
         (
             "stalls",
             "on_error: pass, timeout: 1s",
-            "it answered 403",
+            "it returned 403",
             0.0,
         ),
         ("crowded", "on_error: pass", "not valid HTTP", 0.0),
-        ("empty", "on_error: hold", "it answered 204", 10.0),
-        ("empty", "opens_on: [200, 201, 202]", "it answered 204", 0.0),
+        ("empty", "on_error: hold", "it returned 204", 10.0),
+        ("empty", "opens_on: [200, 201, 202]", "it returned 204", 0.0),
     ] {
         let gate = format!("{{ name: a, url: '{url}/{name}', before: rollout, {settings} }}");
         let mut fixture = Fixture::with(&gated(&gate)).await;

@@ -206,7 +206,10 @@ async fn writes_under_way_at_the_freeze_are_drained_with_the_others() {
     fixture.tick().await;
     assert_eq!(fixture.shown().0, PhaseName::Freezing);
     let next = fixture.view().next;
-    assert!(next.starts_with("drains in 1s, when writes"), "{next}");
+    assert!(
+        next.starts_with("drain in 1s, after in-flight writes"),
+        "{next}"
+    );
     logged(&fixture, "key-000003", 999);
     fixture.pass(Millis::new(100));
     fixture.tick().await;

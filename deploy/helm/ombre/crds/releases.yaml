@@ -40,7 +40,7 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: A service whose versions ombre routes, judges and ramps.
+        description: A service whose versions ombre routes, analyzes and rolls out.
         properties:
           spec:
             anyOf:
@@ -118,7 +118,7 @@ spec:
               degrade:
                 description: >-
                   How the candidate is judged and moved. Without this block ombre never moves
-                  traffic by itself.
+                  traffic automatically.
                 properties:
                   disable:
                     description: "The checks to turn off: `route`, `user`, `latency`, `errors`, `tail`, `shape`, `volume`, `loop`, `baseline`, `test`."
@@ -144,20 +144,20 @@ spec:
                       type: string
                     type: array
                   drain:
-                    description: How long a fail-back may refuse writes.
+                    description: How long a rollback may refuse writes.
                     properties:
                       settle:
                         description: "The part of `timeout` that is left for writes under way to end. Default: a sixth of it."
                         pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
                         type: string
                       timeout:
-                        description: "The longest time from the freeze to the switch. After it the fail-back is aborted. Default: 30s."
+                        description: "The longest time from the freeze to the switch. After it the rollback is aborted. Default: 30s."
                         pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
                         type: string
                     type: object
                   drift:
                     description: >-
-                      Fails back when clients get many more answers of one kind, such as 404, than
+                      Rolls back when clients get many more answers of one kind, such as 404, than
                       from the stable version.
                     properties:
                       difference:
@@ -244,7 +244,7 @@ spec:
                         type: string
                     type: object
                   fail_back:
-                    description: The way back of a candidate that still works for most.
+                    description: The stepwise rollback of a partly failing candidate.
                     properties:
                       every:
                         description: "The shortest time at each step. Default: 5s."
@@ -252,7 +252,7 @@ spec:
                         type: string
                       steps:
                         description: |-
-                          The candidate's shares on the way back in percent, descending. After the last one it has none. `[]`: all at once.
+                          The candidate's shares during a rollback, in percent, descending. After the last one it has none. `[]`: all at once.
                           Default: 50, 25.
                         items:
                           description: "A percentage: `12.5`, `12.5%` or `\"12.5%\"`."
@@ -291,7 +291,7 @@ spec:
                           description: Its name, unique in the service.
                           type: string
                         on_breach:
-                          description: "What follows: `hold` calls a person, `fail_back` fails the candidate back. Default: `hold`."
+                          description: "What follows: `hold` alerts an operator, `fail_back` rolls the candidate back. Default: `hold`."
                           enum:
                           - hold
                           - fail_back
@@ -317,11 +317,11 @@ spec:
                         pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
                         type: string
                       cooldown:
-                        description: "The first cool-down after a fail-back. It doubles with each one of the last day. Default: 5m."
+                        description: "The first cool-down after a rollback. It doubles with each one of the last day. Default: 5m."
                         pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
                         type: string
                       idle_stable:
-                        description: "Whether to fail back when the stable version has too little traffic to compare with. Default: `move`."
+                        description: "Whether to roll back when the stable version has too little traffic to compare with. Default: `move`."
                         enum:
                         - move
                         - hold
@@ -353,7 +353,7 @@ spec:
                             type: number
                         type: object
                       trips_per_day:
-                        description: "This many automatic fail-backs in a day lock automatic moves until a person unlocks them. Default: 3."
+                        description: "This many automatic rollbacks in a day lock automatic moves until an operator unlocks them. Default: 3."
                         minimum: 0
                         type: integer
                       warmup:
@@ -364,7 +364,7 @@ spec:
                         type: string
                     type: object
                   outage:
-                    description: Fails back at once when most requests fail.
+                    description: Rolls back at once when most requests fail.
                     properties:
                       all_failed:
                         description: "This many requests in the window are an outage too if all of them failed. Default: 7."
@@ -402,7 +402,7 @@ spec:
                         type: boolean
                     type: object
                   score:
-                    description: Fails back when a weighted score of traffic, latency and errors is too high.
+                    description: Rolls back when a weighted score of traffic, latency and errors is too high.
                     properties:
                       enabled:
                         description: "Whether the trigger is on. Default: true."
@@ -447,7 +447,7 @@ spec:
                         type: integer
                     type: object
                   sustained:
-                    description: Fails back when errors or slow requests stay above a limit for some time.
+                    description: Rolls back when errors or slow requests stay above a limit for some time.
                     properties:
                       enabled:
                         description: "Whether the trigger is on. Default: true."
@@ -468,7 +468,7 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                   sync_log:
-                    description: "Where the candidate's writes are replayed in a fail-back. Default: the versions share their data."
+                    description: "Where the candidate's writes are replayed in a rollback. Default: the versions share their data."
                     properties:
                       apply_url:
                         description: >-
@@ -477,7 +477,7 @@ spec:
                         type: string
                     type: object
                   verify:
-                    description: What the candidate must show on the verification channel after a fail-back.
+                    description: What the candidate must show on the verification channel after a rollback.
                     properties:
                       hold:
                         description: "The shortest time. Default: 1m."
@@ -702,7 +702,7 @@ spec:
                   group:
                     description: >-
                       The release group. Its services give their candidates the same users, and step
-                      and fail back together.
+                      and roll back together.
                     type: string
                   hold:
                     description: "The shortest time at each step. Default: 5m."
@@ -714,7 +714,7 @@ spec:
                     minimum: 0
                     type: number
                   ramp:
-                    description: "Who raises the share. Default: `automatic` with a `degrade` block, else a person."
+                    description: "Who raises the share. Default: `automatic` with a `degrade` block, else an operator."
                     enum:
                     - automatic
                     - manual

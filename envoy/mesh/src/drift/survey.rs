@@ -222,7 +222,7 @@ fn rejection(policy: &Value, gateway: &Key) -> Option<Fault> {
     let [.., namespace, name] = identity(policy);
     // Its message may quote the filter's URL with credentials, which a namespace's readers must not see.
     let message = format!(
-        "no proxy runs the filter for the Gateway `{gateway}`, because Envoy Gateway has not accepted {} ({reason}). It may be unable to download the filter: `kubectl describe envoyextensionpolicy {name} -n {namespace}` says why",
+        "no proxy runs the filter for the Gateway `{gateway}`, because Envoy Gateway has not accepted {} ({reason}). It may be unable to download the filter: see `kubectl describe envoyextensionpolicy {name} -n {namespace}`",
         described(policy)
     );
     Some(Fault {

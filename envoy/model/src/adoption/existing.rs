@@ -117,7 +117,7 @@ impl<'p> Existing<'p> {
                 notes.extend(target.slot_fallback(&default.cluster));
             } else if default.cluster != target.stable && model.may_have(&default.cluster) {
                 notes.push(format!(
-                    "`{}` has all users of {}, and routes still fall back to `{}`: once it is there to stay, make it the `default` and run `ombre init` again",
+                    "`{}` serves all users of {}, and routes still fall back to `{}`: to finish, make it the `default` and run `ombre init` again",
                     target.stable, target.name, default.cluster
                 ));
                 target.stable.clone_from(&default.cluster);

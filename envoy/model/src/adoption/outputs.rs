@@ -81,7 +81,7 @@ impl Adoption<'_> {
         let name = source
             .as_ref()
             .map_or("the configuration".to_owned(), |path| format!("`{path}`"));
-        self.notes.extend(file.map(|_| format!("{name} could not be edited in place: it is written anew, without comments and anchors")));
+        self.notes.extend(file.map(|_| format!("{name} could not be edited in place: it was regenerated without comments and anchors")));
         let is_json = file.is_some_and(|file| is_json(&file.text));
         let [before, text] = [before, after].map(|value| {
             if is_json {

@@ -121,7 +121,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
         }
         if !edits.is_empty() {
             let sentence = format!(
-                "the filter's `{}` does not fit the routes",
+                "the filter's `{}` does not match the routes",
                 wrong.join("`, `")
             );
             self.push(Kind::FilterSettings, &chain.place, sentence, edits);
@@ -180,7 +180,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
         {
             let follows = String::from_iter(missed.iter().map(|sentence| format!("; {sentence}")));
             self.changes.notes.push(format!(
-                "in {place} the filter stands before `{}`, because {reason}{follows}",
+                "in {place} the filter is placed before `{}`, because {reason}{follows}",
                 filter.name
             ));
         }

@@ -20,7 +20,7 @@ pub(super) fn check(model: &Model<'_>, known: &Known, summary: &Summary, found: 
     if sinks.is_empty() && !is_read {
         found.fault(eight_places(
             8,
-            "its statistics are not pushed: without them, or `ombre serve --envoy-admin`, no release is judged",
+            "its statistics are not pushed: without them, or `ombre serve --envoy-admin`, releases cannot be analyzed",
         ));
     }
     for fix in sinks.iter().flat_map(sink_fixes) {
@@ -41,12 +41,12 @@ pub(super) fn check(model: &Model<'_>, known: &Known, summary: &Summary, found: 
         } else if !counts_grpc(manager) {
             found.fault(eight_places(
                 5,
-                "the filter `envoy.filters.http.grpc_stats` is missing behind ombre: its statistics count failed gRPC calls as good ones",
+                "the filter `envoy.filters.http.grpc_stats` is missing after ombre: its statistics count failed gRPC calls as successes",
             ));
         }
         if configs(manager, "router").any(|router| router.flag("dynamic_stats") == Some(false)) {
             found.fault(
-                "its router has `dynamic_stats: false`, and counts no answers: remove that option",
+                "its router has `dynamic_stats: false`, and counts no responses: remove that option",
             );
         }
         for option in options(manager).into_iter().filter(|_| has_earlier_filter) {
@@ -67,7 +67,7 @@ pub(super) fn check_mirror(model: &Model<'_>, found: &mut Findings) {
     let mut policies = parts.flat_map(|part| part.items("request_mirror_policies"));
     if !policies.any(|policy| policy.text("cluster_header") == Some(SHADOW_HEADER)) {
         found.fault(format!(
-            "no route has `request_mirror_policies` with `cluster_header: {SHADOW_HEADER}`, so a candidate in the shadow gets no copies: add it (see \"The shadow\" in the manual)"
+            "no route has `request_mirror_policies` with `cluster_header: {SHADOW_HEADER}`, so a shadow step gets no mirrored requests: add it (see \"The shadow\" in the manual)"
         ));
     }
 }

@@ -113,7 +113,7 @@ impl Summary {
         Some(eight_places(
             5,
             &format!(
-                "`{cluster}` speaks HTTP/2, and its statistics count failed gRPC calls as good ones: add the filter `envoy.filters.http.grpc_stats` behind ombre"
+                "`{cluster}` speaks HTTP/2, and its statistics count failed gRPC calls as successes: add the filter `envoy.filters.http.grpc_stats` after ombre"
             ),
         ))
     }

@@ -195,7 +195,7 @@ fn filter_is_last_unless_the_route_could_change() {
         } else {
             (
                 format!("cors ombre select_route {own} router"),
-                format!("in listener `l0` the filter stands before `{own}`"),
+                format!("in listener `l0` the filter is placed before `{own}`"),
             )
         };
         assert_eq!(

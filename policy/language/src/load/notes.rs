@@ -94,7 +94,7 @@ fn note(steps: &[Step<'_>], node: &YamlNode<'_>) -> Option<String> {
     match steps {
         [.., Step::Key("features"), Step::Key(_)] => boolean(text),
         [.., Step::Key("degrade")] if node.is_null() => Some(
-            "is empty, which counts as no `degrade`, so nothing fails back by itself: write `degrade: {}` for the defaults, or remove the line".to_owned(),
+            "is empty, which counts as no `degrade`, so there is no automatic rollback: write `degrade: {}` for the defaults, or remove the line".to_owned(),
         ),
         [.., Step::Key(key)] if text.is_empty() => Some(format!(
             "is empty, which counts as no `{key}`: write its value, or `{{}}` for a block with its defaults, or remove the line"

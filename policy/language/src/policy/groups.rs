@@ -61,7 +61,7 @@ pub(crate) fn check(report: &Report, services: &[Service]) {
             .as_ref()
             .is_some_and(|degrade| degrade.settings.sync_log.is_some())
         {
-            at.error("cannot be used with a sync log, whose fail-back takes longer than the others': remove one of the two");
+            at.error("cannot be used with a sync log, whose rollback takes longer than the others': remove one of the two");
         }
         let first: &Service = firsts.entry(group).or_insert(service);
         if let Some(field) = difference(first, service) {

@@ -112,7 +112,7 @@ pub(crate) fn check_lanes(at: &Field<'_>, service: &RawService) {
         if *name == service.default {
             at.error("has no effect on the default version: remove it");
         } else if judged.is_some_and(|rollout| rollout.candidate == *name) {
-            at.error("would move the candidate's users without a fail-back: remove it, and let `degrade` decide");
+            at.error("would move the candidate's users without a rollback: remove it, and let `degrade` decide");
         } else if is_default_kept {
             at.error("could send an audience to the default version, which a rule keeps it from: remove one of the two");
         }

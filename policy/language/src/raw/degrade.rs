@@ -17,13 +17,13 @@ use super::percent::Percent;
 pub struct RawDegrade {
     /// The version that takes over when the candidate fails. Default: the service's default version.
     pub fallback: Option<String>,
-    /// Fails back when a weighted score of traffic, latency and errors is too high.
+    /// Rolls back when a weighted score of traffic, latency and errors is too high.
     pub score: Option<RawScore>,
-    /// Fails back when errors or slow requests stay above a limit for some time.
+    /// Rolls back when errors or slow requests stay above a limit for some time.
     pub sustained: Option<RawSustained>,
-    /// Fails back at once when most requests fail.
+    /// Rolls back at once when most requests fail.
     pub outage: Option<RawOutage>,
-    /// Fails back when clients get many more answers of one kind, such as 404, than from the stable version.
+    /// Rolls back when clients get many more answers of one kind, such as 404, than from the stable version.
     pub drift: Option<RawDrift>,
     /// Values of other systems that must keep to their limits.
     #[serde(default)]
@@ -38,13 +38,13 @@ pub struct RawDegrade {
     pub guards: Option<RawGuards>,
     /// How evidence is collected.
     pub evidence: Option<RawEvidence>,
-    /// The way back of a candidate that still works for most.
+    /// The stepwise rollback of a partly failing candidate.
     pub fail_back: Option<RawFailBack>,
-    /// What the candidate must show on the verification channel after a fail-back.
+    /// What the candidate must show on the verification channel after a rollback.
     pub verify: Option<RawVerify>,
-    /// How long a fail-back may refuse writes.
+    /// How long a rollback may refuse writes.
     pub drain: Option<RawDrain>,
-    /// Where the candidate's writes are replayed in a fail-back. Default: the versions share their data.
+    /// Where the candidate's writes are replayed in a rollback. Default: the versions share their data.
     pub sync_log: Option<RawSyncLog>,
     /// Lets the stable version answer the reads that the candidate fails. Default: off.
     pub rescue: Option<RawRescue>,
@@ -166,13 +166,13 @@ pub struct RawGuards {
     pub min_requests: Option<u64>,
     /// How much worse than the stable version the candidate must be.
     pub relative: Option<RawRelative>,
-    /// Whether to fail back when the stable version has too little traffic to compare with. Default: `move`.
+    /// Whether to roll back when the stable version has too little traffic to compare with. Default: `move`.
     pub idle_stable: Option<IdleStable>,
-    /// The first cool-down after a fail-back. It doubles with each one of the last day. Default: 5m.
+    /// The first cool-down after a rollback. It doubles with each one of the last day. Default: 5m.
     pub cooldown: Option<Millis>,
     /// The longest cool-down. Default: 1h.
     pub max_cooldown: Option<Millis>,
-    /// This many automatic fail-backs in a day lock automatic moves until a person unlocks them. Default: 3.
+    /// This many automatic rollbacks in a day lock automatic moves until an operator unlocks them. Default: 3.
     pub trips_per_day: Option<u32>,
     /// The percentage of all services that may move at once. Default: 10.
     pub max_concurrent: Option<Percent>,
@@ -225,11 +225,11 @@ pub struct RawEvidence {
     pub exemplars: Option<bool>,
 }
 
-/// The way back of a candidate that still works for most. An outage goes back at once.
+/// The stepwise rollback of a partly failing candidate. An outage is rolled back at once.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawFailBack {
-    /// The candidate's shares on the way back in percent, descending. After the last one it has none. `[]`: all at once.
+    /// The candidate's shares during a rollback, in percent, descending. After the last one it has none. `[]`: all at once.
     /// Default: 50, 25.
     pub steps: Option<Vec<Percent>>,
     /// The shortest time at each step. Default: 5s.
@@ -246,11 +246,11 @@ pub struct RawVerify {
     pub requests: Option<u64>,
 }
 
-/// How long a fail-back may refuse writes.
+/// How long a rollback may refuse writes.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawDrain {
-    /// The longest time from the freeze to the switch. After it the fail-back is aborted. Default: 30s.
+    /// The longest time from the freeze to the switch. After it the rollback is aborted. Default: 30s.
     pub timeout: Option<Millis>,
     /// The part of `timeout` that is left for writes under way to end. Default: a sixth of it.
     pub settle: Option<Millis>,

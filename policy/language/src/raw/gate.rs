@@ -43,7 +43,7 @@ pub enum GateBefore {
     Step,
     /// The last step.
     Promote,
-    /// A fail-back: it is asked as long as the candidate gets more users, and the candidate fails back when it opens.
+    /// A rollback: it is asked as long as the candidate gets more users, and the candidate rolls back when it opens.
     FailBack,
 }
 
@@ -51,6 +51,6 @@ pub enum GateBefore {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum GateAfter {
-    /// After a fail-back: the candidate gets no users again until it opens.
+    /// After a rollback: the candidate gets no users again until it opens.
     FailBack,
 }

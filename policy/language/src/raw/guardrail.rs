@@ -23,7 +23,7 @@ pub struct RawGuardrail {
     /// How long a breach must last until `on_breach` follows. The next step waits from its beginning on. Default: 1m.
     #[serde(rename = "for")]
     pub lasting: Option<Millis>,
-    /// What follows: `hold` calls a person, `fail_back` fails the candidate back. Default: `hold`.
+    /// What follows: `hold` alerts an operator, `fail_back` rolls the candidate back. Default: `hold`.
     #[serde(default)]
     pub on_breach: OnBreach,
     /// What a missing value means: with `hold` the next step waits, with `ignore` it does not. Default: `hold`.

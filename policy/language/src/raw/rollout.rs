@@ -21,7 +21,7 @@ pub struct RawRollout {
     pub candidate: String,
     /// Instead of `candidate`: the two versions that alternate as stable and candidate. `ombre release` ships builds to them.
     pub slots: Option<Vec<String>>,
-    /// The release group. Its services give their candidates the same users, and step and fail back together.
+    /// The release group. Its services give their candidates the same users, and step and roll back together.
     pub group: Option<String>,
     /// Who gives a failed candidate its next try. Default: `automatic`; with `slots` it is always `manual`.
     pub retry: Option<Retry>,
@@ -34,7 +34,7 @@ pub struct RawRollout {
     pub steps: Option<Vec<RawStep>>,
     /// The shortest time at each step. Default: 5m.
     pub hold: Option<Millis>,
-    /// Who raises the share. Default: `automatic` with a `degrade` block, else a person.
+    /// Who raises the share. Default: `automatic` with a `degrade` block, else an operator.
     pub ramp: Option<RampMode>,
     /// The percentage of Envoys that must run a step before the next one. Default: no condition.
     pub min_acked: Option<Percent>,
@@ -84,7 +84,7 @@ pub struct RawWaitingStep {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum StepWait {
-    /// A person: `ombre approve`.
+    /// An operator: `ombre approve`.
     Person,
 }
 
@@ -104,6 +104,6 @@ impl<'de> Deserialize<'de> for RawStep {
 pub enum RampMode {
     /// Ombre raises it step by step while the evidence is good.
     Automatic,
-    /// A person raises it by commands. Ombre still fails back by itself.
+    /// An operator raises it by commands. Ombre still rolls back automatically.
     Manual,
 }

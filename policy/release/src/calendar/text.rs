@@ -36,7 +36,7 @@ pub struct Zone(pub(super) TimeZone);
 #[expect(missing_docs, reason = "the messages say it")]
 pub enum CalendarError {
     #[error(
-        "`{0}` is no day: write `mon`, `tue`, `wed`, `thu`, `fri`, `sat` or `sun`, or a range like `mon-fri`"
+        "`{0}` is not a day: write `mon`, `tue`, `wed`, `thu`, `fri`, `sat` or `sun`, or a range like `mon-fri`"
     )]
     Day(String),
     #[error("`{0}` is not a time of day: write it like `09:00`")]
@@ -44,7 +44,7 @@ pub enum CalendarError {
     #[error("`{0}` is not a time zone: write its name in the IANA database, like `Europe/Berlin`")]
     Zone(String),
     #[error(
-        "`{0}` is no point in time: write a day like `2026-12-24`, or a time like `2026-12-24T18:00`"
+        "`{0}` is not a date or time: write a day like `2026-12-24`, or a time like `2026-12-24T18:00`"
     )]
     Moment(String),
     #[error("is not after `from`")]

@@ -89,46 +89,46 @@ pub enum Alert {
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the messages say it")]
 pub enum CommandRefusal {
-    #[error("it failed back too often and is locked; `ombre unlock` it first")]
+    #[error("the release is locked after too many rollbacks; run `ombre unlock` first")]
     Locked,
-    #[error("the candidate has all of the traffic already")]
+    #[error("the candidate is already at 100%")]
     AtTarget,
-    #[error("a fail-back is under way; wait, or force a rollback to end it early")]
+    #[error("a rollback is in progress; wait, or finish it now with `ombre rollback --force`")]
     FailingBack,
-    #[error("the service has failed back already")]
+    #[error("the release is already rolled back")]
     FailedBack,
     #[error(
-        "the evidence is against the candidate; wait until it has been quiet, roll back, or set a weight to overrule it"
+        "the candidate is unhealthy; wait for it to recover, roll back, or override with `ombre set-weight`"
     )]
     Suspect,
-    #[error("the fail-back was aborted; resume, roll back or set a weight")]
+    #[error("the rollback was aborted; resume, roll back or set a weight")]
     Aborted,
     #[error(
-        "the breaker of the candidate's cluster is not closed, which takes traffic that succeeds; set a weight to send it some"
+        "the breaker of the candidate's cluster is not closed; it needs successful requests, so send it traffic with `ombre set-weight`"
     )]
     Breaker,
-    #[error("less weight would move writes that are not drained; roll back instead")]
+    #[error("lowering the weight would lose writes that are not drained; roll back instead")]
     NeedsDrain,
     #[error("there is nothing to resume or to unlock")]
     Nothing,
-    #[error("no step waits for an approval")]
+    #[error("no step is awaiting approval")]
     NothingToApprove,
-    #[error("the next step is approved already, and follows when the evidence allows it")]
+    #[error("the next step is already approved, and starts once the analysis passes")]
     Approved,
-    #[error("no step waits for a gate of this name")]
+    #[error("no step is waiting for a gate with this name")]
     NoGate,
-    #[error("the ramp of the policy ends here; add steps to it, or set a weight")]
+    #[error("this is the last step in the policy; add steps, or use `ombre set-weight`")]
     RampEnd,
     #[error(
-        "nothing goes forward now, by the policy's windows or a blackout; `ombre set-weight` overrules both"
+        "rollouts are paused by the policy's windows or a blackout; override with `ombre set-weight`"
     )]
     Closed,
-    #[error("the candidate has no healthy host; start one, or set a weight to overrule it")]
+    #[error("the candidate has no healthy host; start one, or override with `ombre set-weight`")]
     NoHost,
-    #[error("fail-backs can be off for 1ms to 24h")]
+    #[error("automatic rollback can be disabled for 1ms to 24h")]
     TooLong,
     #[error(
-        "the release is {phase} at {share} now, and the command was given for another state; look at it again"
+        "the release is {phase} at {share} now, which does not match the command's precondition; check `ombre status`"
     )]
     Changed { phase: PhaseName, share: Share },
     #[error(

@@ -86,7 +86,7 @@ pub enum Ramp {
     /// Ombre raises it step by step while the evidence is good.
     #[default]
     Automatic,
-    /// A person raises it by commands. Ombre still fails back by itself.
+    /// An operator raises it by commands. Ombre still rolls back automatically.
     Manual,
     /// A person raises it, and nothing is judged: the service has no `degrade` block.
     Unguarded,

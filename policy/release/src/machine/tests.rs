@@ -589,7 +589,7 @@ fn ramp_waits_for_the_breaker_of_the_candidate() {
         assert_eq!(by_hand.share(), next, "{circuit:?}");
         let refused = (first == next).then_some(CommandRefusal::Breaker);
         assert_eq!(by_hand.refusal(), refused, "{circuit:?}");
-        let offers = |refusal: CommandRefusal| refusal.to_string().contains("set a weight");
+        let offers = |refusal: CommandRefusal| refusal.to_string().contains("ombre set-weight");
         assert!(refused.is_none_or(offers), "waiting alone ends nothing");
         by_hand.command(2002, Command::SetWeight(percent(50)));
         assert_eq!(by_hand.share(), 50, "a person overrules it");

@@ -18,5 +18,5 @@ spec:
   rollout: { candidate: candidate, weight: 0 }
   # With `degrade`, each Envoy skips a candidate that is down, even without the controller.
   local_breaker: true
-  # With `degrade`, ombre raises the share while the candidate is healthy, and fails back when it is not.
+  # With `degrade`, ombre raises the share while the candidate is healthy, and rolls back when it is not.
   # degrade: {}

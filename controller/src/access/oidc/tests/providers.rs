@@ -131,7 +131,7 @@ async fn workload_needs_a_rule_of_its_own_issuer() {
         (
             &github,
             json!({ "repository": "acme/blog", "aud": "cloud" }),
-            "this JWT is not valid: it has another audience",
+            "this JWT is not valid: the audience does not match",
         ),
         (
             &github,
@@ -178,7 +178,12 @@ async fn token_endpoint_gets_the_secret_as_it_asks_and_is_understood() {
     std::fs::write(&secret, "sesame").unwrap();
     let (basic, form) = ("client_secret_basic", "client_secret_post");
     for (methods, status, error, expected) in [
-        (json!(null), 400, "invalid_grant", "refuses the code"),
+        (
+            json!(null),
+            400,
+            "invalid_grant",
+            "rejected the authorization code",
+        ),
         (
             json!([form, basic]),
             401,

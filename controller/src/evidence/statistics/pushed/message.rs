@@ -44,14 +44,14 @@ pub(super) enum MessageError {
     )]
     Nameless,
     #[error(
-        "`{0}` is a difference: leave out `report_counters_as_deltas` and `report_histograms_as_deltas`"
+        "`{0}` is a delta: remove `report_counters_as_deltas` and `report_histograms_as_deltas`"
     )]
     Delta(String),
     #[error("`{0}` lacks the name of its cluster: set `use_tag_extracted_name: false` in the sink")]
     TagExtracted(String),
-    #[error("`{0}` has a prefix: leave out `prefix` in the sink")]
+    #[error("`{0}` has a prefix: remove `prefix` in the sink")]
     Prefixed(String),
-    #[error("its statistics arrive in parts: leave out `max_data_points_per_request` in the sink")]
+    #[error("its statistics arrive in parts: remove `max_data_points_per_request` in the sink")]
     Split,
     #[error("{0}: send OTLP, as `envoy.stat_sinks.open_telemetry` does")]
     Damaged(#[from] prost::DecodeError),

@@ -137,7 +137,7 @@ fn peer(extensions: &Extensions) -> Option<&Peer> {
 
 fn logged(node: &str, status: Status) -> Status {
     if REFUSED.pass(&format!("{node}{:?}", status.code())) {
-        warn!(node_id = node, reason = %status.message(), "statistics of an Envoy refused: no release is judged by them");
+        warn!(node_id = node, reason = %status.message(), "statistics of an Envoy rejected: they are not used for analysis");
     }
     status
 }

@@ -66,8 +66,8 @@ fn fail_back_names_the_kinds_of_failure() {
     assert_has(
         &text,
         &[
-            "v2 failed back",
-            "; hosts were unreachable; unreachable hosts do not count towards the lock. It was suspected",
+            "v2 rolled back",
+            "; hosts were unreachable; unreachable hosts do not count towards the lock. It was unhealthy",
         ],
     );
     let rows = [unreachable, row(Ending::Abandoned, 16, 0)];
@@ -87,8 +87,9 @@ fn slower_candidate_is_told_with_both_latencies() {
     let mut story = Story::new("    degrade: {}\n");
     story.report(90, &outcomes);
     let parts = [
-        "v2 failed back from 10%: v2 takes longer than",
-        "(P50 6000ms against 2000ms)",
+        "v2 rolled back from 10%: ",
+        "of requests to v2 took longer than",
+        "; P50 6000ms vs. 2000ms)",
         "latency: v2: P50 6000ms, P95 6000ms, P99 6000ms; v1: P50 2000ms",
     ];
     assert_has(&told(&story), &parts);
@@ -106,9 +107,9 @@ fn user_who_is_set_aside_is_shown_and_alerts_once() {
     };
     let text = told(&story(&[bot], &[pinned]));
     let parts = [
-        "one user of v2 (000abc) failed while other users succeed: they are set aside. So a few users",
-        "next: goes to 25% when all of its users do well",
-        "could not have gone to the other one. v2: none; v1: 50%",
+        "one user of v2 (000abc) failed while other users succeed: they are excluded; a few users",
+        "next: advance to 25% when no users are affected",
+        "pinned to a version. v2: none; v1: 50%",
     ];
     assert_has(&text, &parts);
     let counts = [" alert: ", "needs: "].map(|it| text.matches(it).count());
@@ -146,8 +147,8 @@ fn routes_are_named_and_stay_text_in_metrics() {
     ];
     let story = story(&candidate, &[on("ex\"port", Ending::Ok)]);
     let parts = [
-        "needs: on the route ex\"port, 56 of the last 56 requests of v2 got a 4xx or a redirect, of v1 0 of 56",
-        "needs: requests for v2 were misrouted to another cluster: 56 on the route old; where routes have twins, add the twin for v2",
+        "needs: on the route ex\"port, 56 of the last 56 requests to v2 got a 4xx or a redirect (v1: 0 of 56)",
+        "needs: requests for v2 were misrouted to another cluster: 56 on the route old; run `ombre init` again and reload Envoy, to add the missing cluster specifier key or twin for v2",
     ];
     assert_has(&told(&story), &parts);
     let page = MetricsPage {
