@@ -48,6 +48,7 @@ test("after a stepwise rollback, every part of a screen agrees", async ({ demo, 
   await expect(region(page, "Details")).toContainText(/Last \d+s/);
   await demo.press("failing");
   await expect(status(page, "Phase")).toHaveText("rolled back");
+  await demo.press("healthy");
   await expect(region(page, "History")).toContainText("rolling back");
   await expect(region(page, "Now")).toContainText(/rolled back from 50%/i);
   await expect(region(page, "Steps")).toContainText("50% failed here");
@@ -68,6 +69,7 @@ test("after a stepwise rollback, every part of a screen agrees", async ({ demo, 
   for (const key of ["j", "r"]) await page.keyboard.press(key);
   await open(page, "shop");
   await act(page, "Retry now", "After ramping");
+  await expect(status(page, "Phase")).toHaveText("ramping");
   await act(page, "Pause", "After paused");
 });
 

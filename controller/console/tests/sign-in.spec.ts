@@ -30,7 +30,7 @@ test("the demo's first line signs in once, and a token does always", async ({ de
   await expect(page.getByRole("alert")).toContainText("this link was used");
   await page.getByLabel("Token").fill("wrong");
   await page.keyboard.press("Enter");
-  await expect(page.getByRole("alert")).toContainText("this token is invalid");
+  await expect(page.getByRole("alert")).toContainText("this token is not valid");
   await expectAccessible(page);
   await signIn(page, demo.address(), "bob");
 });
