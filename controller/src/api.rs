@@ -60,6 +60,7 @@ use crate::experiments::Experiments;
 use crate::metrics::Metrics;
 use crate::policies::publish::{ActivePolicy, Publisher};
 use crate::releases::Handle;
+use crate::store::StoreKind;
 use crate::store::access::StoreAccess;
 use auth::guard::Guard;
 use auth::proof;
@@ -109,6 +110,14 @@ impl App {
     fn active(&self) -> Result<ActivePolicy, ApiError> {
         let active = self.publisher.status().active;
         active.ok_or_else(ApiError::no_policy)
+    }
+
+    /// What is wrong with a store. The status, the metrics and their alert show this for every [`StoreKind`].
+    fn store_problem(&self, store: StoreKind) -> Option<String> {
+        match store {
+            StoreKind::Releases => self.store.problem(),
+            StoreKind::Experiments => self.experiments.problem(),
+        }
     }
 
     /// The experiments of a principal's services, with the last findings.

@@ -22,7 +22,8 @@ pub use crate::store::{AuditEntry, AuditOutcome};
 
 /// A refusal that is repeated within this time is counted, and written at its end.
 const WINDOW: Duration = Duration::from_secs(60);
-/// Different refusals that are written in a window. Those beyond are counted as one.
+/// Different refusals of one principal, or of all anonymous clients, that are written in a window. Those beyond are
+/// counted by their action.
 const MOST_REFUSALS: usize = 500;
 /// Entries that wait for the store. A full disk can delay them.
 const MOST_WAITING: usize = 10_000;
@@ -42,8 +43,8 @@ struct Queue {
 #[derive(Debug, Default)]
 struct Pending {
     entries: Vec<NewAudit>,
-    /// The refusals of this window, by their text, and how often each was repeated.
-    refusals: HashMap<String, NewAudit>,
+    /// The refusals of this window, by their principal and text, and how often each was repeated.
+    refusals: HashMap<Option<String>, HashMap<String, NewAudit>>,
     /// Entries that found no place.
     lost: u64,
 }
@@ -106,31 +107,40 @@ impl Pending {
             self.push(counted(1, entry));
             return true;
         }
-        let is_full = self.refusals.len() >= MOST_REFUSALS;
+        let own = self.refusals.entry(entry.principal.clone()).or_default();
         let text = serde_json::to_string(&entry).unwrap_or_default();
-        let (text, entry) = match is_full && !self.refusals.contains_key(&text) {
-            false => (text, entry),
-            true => (String::new(), others()),
+        let (text, entry) = if own.len() < MOST_REFUSALS || own.contains_key(&text) {
+            (text, entry)
+        } else {
+            (entry.action.clone(), others(entry))
         };
-        if let Some(known) = self.refusals.get_mut(&text) {
+        if let Some(known) = own.get_mut(&text) {
             known.times += 1;
             return false;
         }
-        self.refusals.insert(text, counted(0, entry.clone()));
+        own.insert(text, counted(0, entry.clone()));
         self.push(counted(1, entry));
         true
     }
 
     /// Adds how often refusals were repeated.
     fn end_window(&mut self, at: Moment) {
-        let refusals = mem::take(&mut self.refusals).into_values();
+        let refusals = mem::take(&mut self.refusals)
+            .into_values()
+            .flat_map(HashMap::into_values);
         for repeated in refusals.filter(|refusal| refusal.times > 0) {
             self.push(NewAudit { at, ..repeated });
         }
     }
 
     fn push(&mut self, entry: NewAudit) {
-        if self.entries.len() < MOST_WAITING {
+        // Refusals leave room for changes, and anonymous ones for those of principals.
+        let room = match (entry.entry.outcome, &entry.entry.principal) {
+            (AuditOutcome::Refused, None) => MOST_WAITING / 4,
+            (AuditOutcome::Refused, Some(_)) => MOST_WAITING / 2,
+            _ => MOST_WAITING,
+        };
+        if self.entries.len() < room {
             self.entries.push(entry);
             return;
         }
@@ -146,12 +156,12 @@ impl Pending {
 }
 
 /// Stands for refusals that have no entry of their own.
-fn others() -> AuditEntry {
+fn others(refusal: AuditEntry) -> AuditEntry {
     AuditEntry {
-        principal: None,
+        principal: refusal.principal,
         action: "other requests".to_owned(),
         service: None,
-        detail: serde_json::json!({}),
+        detail: serde_json::json!({ "action": refusal.action }),
         outcome: AuditOutcome::Refused,
     }
 }

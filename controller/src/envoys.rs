@@ -167,7 +167,8 @@ impl Envoys {
             is_applying: false,
         };
         let Some(id) = EnvoyId::of(headers) else {
-            if !self.nameless.swap(true, Ordering::Relaxed) {
+            // `ombre assign` fetches the policy too, and names no format.
+            if format.is_some() && !self.nameless.swap(true, Ordering::Relaxed) {
                 warn!(
                     "an Envoy without `node.id` is polling: it is not listed, and releases do not wait for it; set `node.id`"
                 );

@@ -1,6 +1,7 @@
 //! Experiments as the controller runs them: it stores what filters and applications send, analyzes it, and watches the
 //! health of groups. Nothing here shares a task, a lock or a connection with the release loop.
 
+mod backlog;
 pub(crate) mod commands;
 pub(crate) mod csv;
 pub(crate) mod evaluation;
@@ -25,6 +26,7 @@ use std::time::{Instant, SystemTime};
 use ombre_analysis::Ledger;
 use ombre_api::experiments::{Experiment, ExperimentResults};
 use ombre_language::experiments::ExperimentSpec;
+use ombre_language::policy::SlotTables;
 use ombre_release::duration::Millis;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Semaphore;
@@ -179,9 +181,31 @@ impl Experiments {
                 .with(|store| History::record(store, *run, specs.get(run).copied(), at))
         };
         // `Experiments::problem` has the error, and the next call tries again.
-        if specs.keys().chain(removed).try_for_each(record).is_ok() {
+        let recorded = specs.keys().chain(removed).try_for_each(record);
+        if recorded
+            .and_then(|()| self.save_assignment(&active.compiled.slots))
+            .is_ok()
+        {
             *defined = Some((active.loaded_at, specs.into_keys().collect()));
         }
+    }
+
+    /// Without a secret there never was an experiment, and the store stays closed.
+    fn save_assignment(&self, slots: &SlotTables) -> Result<(), StoreUnavailable> {
+        slots.secret.map_or(Ok(()), |_| {
+            self.storage.with(|store| store.save_assignment(slots))
+        })
+    }
+
+    /// The health of an experiment's groups, also while the store is unavailable. Blocks.
+    fn health(&self, spec: &ExperimentSpec, run: u64) -> Vec<health::Health> {
+        let mut known = self
+            .storage
+            .with(|store| store.run(run))
+            .unwrap_or_default();
+        // In front, because harm is judged by the first stratum with the current weights.
+        known.strata.splice(..0, self.intake.held_health(run));
+        health::of(spec, &known, wall())
     }
 
     fn analyze(&self, spec: &ExperimentSpec) -> Result<ExperimentResults, StoreUnavailable> {
@@ -209,6 +233,7 @@ impl Experiments {
             }
             Ok(results::of(&study, &ledger, &Unstored::read(store, run)?))
         })?;
+        findings.health = self.health(spec, run);
         findings.fresh_until = Some(Instant::now() + begun.elapsed() * REST);
         self.findings.write().insert(run, findings);
         Ok(results)

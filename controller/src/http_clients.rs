@@ -6,7 +6,7 @@ mod proxy;
 pub mod stream;
 
 use std::env;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use address::origin;
@@ -21,12 +21,13 @@ use rustls::ClientConfig;
 #[derive(Clone, Debug)]
 pub struct Clients {
     tls: ClientConfig,
+    pub(crate) ca_file: Option<PathBuf>,
     proxies: Proxies,
 }
 
 /// The answer is a redirect.
 #[derive(Debug, thiserror::Error)]
-#[error("it redirects to {0}, which is not followed: give the address that answers itself")]
+#[error("it redirects to {0}, which is not followed: use the final URL")]
 struct Redirected(String);
 
 impl Clients {
@@ -37,6 +38,7 @@ impl Clients {
     pub fn new(ca_file: Option<&Path>) -> Result<Self, ClientsError> {
         Ok(Self {
             tls: Authorities::SystemAnd(ca_file).client_config()?,
+            ca_file: ca_file.map(Path::to_owned),
             proxies: Proxies::new(|name| env::var(name).ok()),
         })
     }

@@ -36,6 +36,7 @@ pub struct Metrics {
     /// Changes for a sync log whose time was too far ahead.
     pub sync_log_ahead: Counter,
     store_writes: Counters<1>,
+    pub(crate) store_healthy: Family<[(&'static str, &'static str); 1], Gauge>,
     policy_loads: Counters<1>,
     polls: Counters<2>,
     reports: Counters<1>,
@@ -181,6 +182,11 @@ impl Default for Metrics {
                 all,
                 "store_writes",
                 "Database writes, by whether they succeeded (ok: true or false)",
+            ),
+            store_healthy: register(
+                all,
+                "store_healthy",
+                "1 if the store (releases or experiments) is readable and writable, otherwise 0",
             ),
             sync_log_ahead: register(
                 all,

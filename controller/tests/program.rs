@@ -19,6 +19,8 @@ mod files;
 mod leader;
 #[path = "program/limits.rs"]
 mod limits;
+#[path = "program/outside.rs"]
+mod outside;
 #[path = "program/pipeline.rs"]
 mod pipeline;
 #[path = "program/postgres.rs"]
@@ -338,7 +340,8 @@ fn empty_variables_count_as_not_set() {
     let output = command.args(args).output().unwrap();
     let (shown, errors) = (text(&output.stdout), text(&output.stderr));
     assert!(output.status.success(), "{errors}");
-    assert!(shown.contains("admin-token for uid "), "{shown}");
+    let (_, actor) = shown.split_once("admin-token for ").unwrap_or_default();
+    assert!(actor.contains('@'), "{shown}");
 }
 
 #[test]
@@ -353,7 +356,7 @@ fn failed_command_prints_one_line() {
     assert!(!output.status.success(), "{shown}");
     assert_eq!(shown.lines().count(), 1, "{shown}");
     assert!(
-        shown.starts_with("error: no answer from http://127.0.0.1:1/: "),
+        shown.starts_with("error: no response from http://127.0.0.1:1/: "),
         "{shown}"
     );
 }
@@ -392,7 +395,7 @@ fn status_keeps_warnings_until_they_are_gone() {
     };
     let expected = "warning: policy.yaml:5:29: services[0].routes[0].path";
     let shown = status("text");
-    assert!(shown.starts_with("needs a person:\n"), "{shown}");
+    assert!(shown.starts_with("needs attention:\n"), "{shown}");
     assert!(
         shown.contains(expected) && status("json").contains(expected),
         "{shown}"
@@ -400,7 +403,7 @@ fn status_keeps_warnings_until_they_are_gone() {
     fs::write(dir.path().join("policy.yaml"), good).unwrap();
     serving.until("policy published");
     let shown = status("text");
-    assert!(!shown.contains("needs a person"), "{shown}");
+    assert!(!shown.contains("needs attention"), "{shown}");
     // A service without a release has its line too.
     assert!(
         shown.contains("shop     v1 100%  -    by default"),
@@ -482,7 +485,7 @@ fn serve_answers_until_it_is_told_to_end_and_then_ends_well() {
 
     fs::write(dir.path().join("policy.yaml"), POLICY).unwrap();
     let mut serving = Serving::start(dir.path());
-    serving.until("filters run the same policy already");
+    serving.until("policy files reloaded: no changes");
     let args = ["serve", "--policy", "policy.yaml", "--state-dir", "state"];
     let output = run(
         dir.path(),
@@ -504,7 +507,7 @@ fn an_address_that_is_taken_is_said_before_anything_is_served() {
         let args = ["serve", "--policy", "policy.yaml", other, "127.0.0.1:0"];
         let output = run(dir.path(), &[&args[..], &[option, &taken]].concat());
         let (said, errors) = (text(&output.stdout), text(&output.stderr));
-        let expected = format!("cannot listen on {taken}, which {option} asks for");
+        let expected = format!("cannot listen on {taken} ({option})");
         assert!(errors.contains(&expected), "{option}: {errors}");
         assert!(errors.contains("in use"), "{option}: {errors}");
         assert!(!errors.contains("published") && said.is_empty(), "{errors}");
@@ -592,7 +595,7 @@ fn connections_wait_while_no_file_is_left_and_are_taken_when_there_is_one() {
     let mut waiting = connect();
     let request = b"GET /healthz HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
     waiting.write_all(request).unwrap();
-    serving.until("connections cannot be accepted");
+    serving.until("cannot accept connections");
     drop(crowd);
     let mut answer = String::new();
     waiting.set_read_timeout(Some(SOON)).unwrap();
@@ -609,7 +612,7 @@ fn policy_is_read_when_descriptors_are_free_again() {
     serving.until("policy published");
     let connect = || TcpStream::connect(&serving.address).unwrap();
     let crowd: Vec<_> = (0..64).map(|_| connect()).collect();
-    serving.until("connections cannot be accepted");
+    serving.until("cannot accept connections");
     let edited = POLICY.replace("/cart", "/basket");
     fs::write(dir.path().join("policy.yaml"), edited).unwrap();
     let refused = serving.until("policy file refused");
@@ -689,13 +692,13 @@ fn command_line_shows_and_moves_releases() {
     }
     let by = ["--actor", "ann", "--reason", "looks bad"];
     let (done, shown) = ombre(&[&["rollback", "shop"], &by[..]].concat());
-    let expected = "shop: v2 failed back from 10%: admin-token for ann asked for it (looks bad)";
+    let expected = "shop: v2 rolled back from 10%: requested by admin-token for ann (looks bad)";
     assert!(done && shown.contains(expected), "{shown}");
     let (done, shown) = ombre(&[&["rollback", "shop", "--force"], &by[..]].concat());
-    assert!(!done && shown.contains("failed back already"), "{shown}");
+    assert!(!done && shown.contains("already rolled back"), "{shown}");
     assert!(shown.contains("discarding 0 sync log entries"), "{shown}");
     let (done, shown) = ombre(&[&["set-weight", "shop", "40"], &by[..]].concat());
-    assert!(done && shown.contains("v2 went from 0% to 40%"), "{shown}");
+    assert!(done && shown.contains("v2 weight 0% -> 40%"), "{shown}");
     for command in ["history", "why"] {
         let (_, shown) = ombre(&[command, "shop"]);
         assert!(shown.contains(&expected[6..]), "{shown}");
@@ -724,7 +727,7 @@ fn damaged_database_is_reported_and_the_last_documents_are_served() {
     let output = run(dir.path(), &["status", "--controller", &controller]);
     let shown = text(&output.stdout);
     assert!(
-        shown.contains("nothing moves") && shown.contains("is damaged"),
+        shown.contains("releases are on hold") && shown.contains("is damaged"),
         "{shown}"
     );
     let output = run(
@@ -899,7 +902,7 @@ fn access_file_is_followed_and_its_last_good_version_stays() {
     serving.until("access file active");
     assert!(!allowed(&serving, "ann") && allowed(&serving, "bob"));
     write("  - { name: bob }");
-    let line = serving.until("access file refused");
+    let line = serving.until("access file rejected");
     assert!(line.contains("principals[0]"), "{line}");
     assert!(!allowed(&serving, "ann") && allowed(&serving, "bob"));
     assert_eq!(serving.terminate().code(), Some(0));

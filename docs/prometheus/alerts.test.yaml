@@ -94,28 +94,28 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, service: shop, phase: aborted }
             exp_annotations:
-              summary: the fail-back of shop was aborted, and its candidate keeps its traffic
+              summary: the rollback of shop was aborted, and its candidate keeps its traffic
               action: "`ombre history` says why. Then resume, roll back, or set a weight."
       - alertname: OmbreReleaseUnguarded
         eval_time: 4m
         exp_alerts:
           - exp_labels: { severity: page, service: shop, by: "stable version's breaker" }
             exp_annotations:
-              summary: "shop is locked or would not fail back: stable version's breaker"
+              summary: "shop is locked or would not roll back: stable version's breaker"
               action: "`ombre status` shows the evidence and its sources. If it is locked, find out why it failed, then `ombre unlock`."
       - alertname: OmbreReleaseTripped
         eval_time: 2m
         exp_alerts:
           - exp_labels: { severity: ticket, service: shop, trigger: sustained }
             exp_annotations:
-              summary: shop failed back (sustained)
+              summary: shop rolled back (sustained)
               action: Its candidate has no traffic until the cool-down ends. `ombre history` has the evidence.
       - alertname: OmbreReleaseAsks
         eval_time: 2m
         exp_alerts:
           - exp_labels: { severity: ticket, service: shop, alert: undecided }
             exp_annotations:
-              summary: "shop needs a person: undecided"
+              summary: "shop needs an operator: undecided"
               action: "`ombre status` says what the release waits for."
       - { alertname: OmbreReleaseTripped, eval_time: 1m, exp_alerts: [] }
 
@@ -154,7 +154,7 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: an Envoy has newer documents than the controller, and ignores it
-              action: "`ombre status` names it and the command that brings it back. Until then no fail-back reaches it."
+              action: "`ombre status` names it and the command that brings it back. Until then no rollback reaches it."
       - alertname: OmbreEnvoySilent
         eval_time: 3m
         exp_alerts:
@@ -169,7 +169,7 @@ tests:
           - exp_labels: { severity: page, kind: policy }
             exp_annotations:
               summary: an Envoy runs an older document (policy), for 3m 0s
-              action: "GET /v1/envoys: `applied` is older than the active revision. A candidate that failed back still has traffic there."
+              action: "GET /v1/envoys: `applied` is older than the active revision. A candidate that rolled back still has traffic there."
       - alertname: OmbreModulePanics
         eval_time: 3m
         exp_alerts:
@@ -205,7 +205,7 @@ tests:
           - exp_labels: { severity: page, gets: nothing }
             exp_annotations:
               summary: 2 Envoys have a filter that can read nothing from this controller
-              action: "`ombre status` names them. No fail-back reaches them until they have the `ombre.wasm` of this release."
+              action: "`ombre status` names them. No rollback reaches them until they have the `ombre.wasm` of this release."
       - { alertname: OmbreFilterOutdated, eval_time: 50m, exp_alerts: [] }
       - alertname: OmbreFilterOutdated
         eval_time: 75m
@@ -214,3 +214,29 @@ tests:
             exp_annotations:
               summary: 3 Envoys still have the filter of the release before
               action: "`ombre status` names them. Edits of a policy do not reach them until they have the `ombre.wasm` of this release."
+
+  - name: stores and experiments
+    interval: 15s
+    input_series:
+      - { series: 'ombre_ready{instance="a"}', values: "1x20" }
+      - { series: 'ombre_store_healthy{instance="a",store="releases"}', values: "1x20" }
+      - { series: 'ombre_store_healthy{instance="a",store="experiments"}', values: "0x20" }
+      - { series: 'ombre_ready{instance="b"}', values: "0x20" }
+      - { series: 'ombre_store_healthy{instance="b",store="releases"}', values: "0x20" }
+      - { series: 'ombre_group_harmful{service="shop",experiment="button",group="green"}', values: "1x20" }
+      - { series: 'ombre_group_harmful{service="shop",experiment="button",group="control"}', values: "0x20" }
+    alert_rule_test:
+      - alertname: OmbreStoreUnhealthy
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, store: experiments }
+            exp_annotations:
+              summary: the experiments store is damaged, full or unreachable
+              action: "`ombre status` shows the cause and the fix."
+      - alertname: OmbreGroupHarmful
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: page, service: shop, experiment: button, group: green }
+            exp_annotations:
+              summary: group green of shop/button has significantly more failed or slow requests
+              action: "`ombre status` shows the numbers and the command that stops it."

@@ -1,4 +1,4 @@
-# Alerts for ombre, one or more for each row of "What to watch" in docs/operations.md. Prometheus scrapes
+# Alerts for ombre; see docs/operations.md. Prometheus scrapes
 # the controller's /metrics and, for OmbreDocumentRefused and OmbreEnvoyCutOff, each Envoy's
 # /stats/prometheus; the rules name no jobs, so any job names work.
 #
@@ -6,7 +6,7 @@
 #   scrape_configs:
 #     - { job_name: ombre, static_configs: [{ targets: ["127.0.0.1:8600"] }] }
 #
-# severity: `page` when requests may fail before a person looks, else `ticket`. Tested by
+# severity: `page` when requests may fail before an operator looks, else `ticket`. Tested by
 # alerts.test.yaml with `promtool test rules`.
 groups:
   - name: ombre
@@ -36,11 +36,28 @@ groups:
           summary: no release can move, and a candidate that fails would keep its traffic
           action: /readyz says why, such as a full disk, a damaged database, or no valid policy.
 
+      - alert: OmbreStoreUnhealthy
+        # OmbreNothingMoves covers a controller that is not ready.
+        expr: ombre_store_healthy == 0 unless ignoring(store) (ombre_ready == 0 unless ombre_standby == 1)
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the {{ $labels.store }} store is damaged, full or unreachable"
+          action: "`ombre status` shows the cause and the fix."
+
+      - alert: OmbreGroupHarmful
+        expr: ombre_group_harmful == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "group {{ $labels.group }} of {{ $labels.service }}/{{ $labels.experiment }} has significantly more failed or slow requests"
+          action: "`ombre status` shows the numbers and the command that stops it."
+
       - alert: OmbreReleaseAborted
         expr: ombre_release_phase{phase="aborted"} == 1
         labels: { severity: page }
         annotations:
-          summary: "the fail-back of {{ $labels.service }} was aborted, and its candidate keeps its traffic"
+          summary: "the rollback of {{ $labels.service }} was aborted, and its candidate keeps its traffic"
           action: "`ombre history` says why. Then resume, roll back, or set a weight."
 
       - alert: OmbreReleaseUnguarded
@@ -48,21 +65,21 @@ groups:
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.service }} is locked or would not fail back: {{ $labels.by }}"
+          summary: "{{ $labels.service }} is locked or would not roll back: {{ $labels.by }}"
           action: "`ombre status` shows the evidence and its sources. If it is locked, find out why it failed, then `ombre unlock`."
 
       - alert: OmbreReleaseTripped
         expr: increase(ombre_release_trips_total[15m]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.service }} failed back ({{ $labels.trigger }})"
+          summary: "{{ $labels.service }} rolled back ({{ $labels.trigger }})"
           action: Its candidate has no traffic until the cool-down ends. `ombre history` has the evidence.
 
       - alert: OmbreReleaseAsks
         expr: increase(ombre_release_alerts_total{alert=~"concern|stable_idle|withheld|undecided|unconfirmed|forced_switch|stable_failed|taken_back|unguarded|needs_approval|guardrail_holds|gates_hold"}[15m]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.service }} needs a person: {{ $labels.alert }}"
+          summary: "{{ $labels.service }} needs an operator: {{ $labels.alert }}"
           action: "`ombre status` says what the release waits for."
 
       - alert: OmbreEnvoyRefuses
@@ -85,7 +102,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: an Envoy has newer documents than the controller, and ignores it
-          action: "`ombre status` names it and the command that brings it back. Until then no fail-back reaches it."
+          action: "`ombre status` names it and the command that brings it back. Until then no rollback reaches it."
 
       - alert: OmbreDocumentRefused
         expr: increase(ombre_documents_rejected_total[15m]) > 0 or increase(envoy_wasmcustom_ombre_documents_rejected_total[15m]) > 0
@@ -107,7 +124,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "an Envoy runs an older document ({{ $labels.kind }}), for {{ $value | humanizeDuration }}"
-          action: "GET /v1/envoys: `applied` is older than the active revision. A candidate that failed back still has traffic there."
+          action: "GET /v1/envoys: `applied` is older than the active revision. A candidate that rolled back still has traffic there."
 
       - alert: OmbreFilterUnreachable
         expr: ombre_envoys_outdated{gets="nothing"} > 0
@@ -115,7 +132,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} Envoys have a filter that can read nothing from this controller"
-          action: "`ombre status` names them. No fail-back reaches them until they have the `ombre.wasm` of this release."
+          action: "`ombre status` names them. No rollback reaches them until they have the `ombre.wasm` of this release."
 
       - alert: OmbreFilterOutdated
         expr: ombre_envoys_outdated{gets="decisions"} > 0

@@ -115,6 +115,11 @@ impl Postgres {
         self.restart()
     }
 
+    /// Adds a setting, which holds from the next start on.
+    pub fn configure(&mut self, setting: &str) {
+        self.settings.push(setting.to_owned());
+    }
+
     /// Runs statements.
     ///
     /// # Errors

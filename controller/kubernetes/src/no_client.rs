@@ -8,8 +8,9 @@ use crate::settings::Settings;
 use crate::status::{Event, Status};
 use crate::workload::Request;
 
+// Not an empty enum, which would make the code of its callers unreachable in the eyes of the compiler.
 #[derive(Clone)]
-pub enum Client {}
+pub struct Client(());
 
 #[derive(Clone, Debug)]
 pub enum User {}

@@ -8,6 +8,7 @@ mod traffic;
 pub(super) use ombre_api::messages::Attention;
 
 use ombre_kubernetes::names::DOCUMENTS;
+use strum::VariantArray;
 
 use super::App;
 use super::auth::scoped::service_of;
@@ -16,13 +17,17 @@ use crate::access::Principal;
 use crate::evidence::source::SourceKind;
 use crate::policies::publish::{ActivePolicy, RejectedFile};
 use crate::releases::ReleaseSnapshot;
+use crate::store::StoreKind;
 use crate::timestamp;
 pub(super) use traffic::ServiceRequests;
 
 /// Everything that needs a person, the most urgent first.
 pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec<Attention> {
     let (status, snapshot) = (app.publisher.status(), app.releases.snapshot());
-    let mut found = Vec::from_iter(app.store.problem().map(of_controller));
+    let stores = StoreKind::VARIANTS
+        .iter()
+        .filter_map(|store| app.store_problem(*store));
+    let mut found = Vec::from_iter(stores.map(of_controller));
     found.extend(experiments(app, principal));
     found.extend(releases(&snapshot, principal));
     let refused = status.rejected.iter();
@@ -61,11 +66,10 @@ fn releases(snapshot: &ReleaseSnapshot, principal: &Principal) -> Vec<Attention>
 
 fn experiments(app: &App, principal: &Principal) -> Vec<Attention> {
     let own = app.experiments_of(principal);
-    let store = app.experiments.problem().filter(|_| !own.is_empty());
     let needs = own
         .iter()
         .flat_map(|it| of_service(&it.service, &it.needs_person));
-    needs.chain(store.map(of_controller)).collect()
+    needs.collect()
 }
 
 fn refusal(file: &RejectedFile, principal: &Principal) -> Vec<Attention> {

@@ -8,7 +8,7 @@ use axum::Extension;
 use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{Extensions, HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ombre_listen::{Hangup, Peer};
 use ombre_plan::document::{Kind, Revision};
@@ -16,6 +16,7 @@ use serde::Deserialize;
 use tracing::warn;
 use utoipa::ToSchema;
 
+use super::auth::proof::Credentials;
 use super::errors::{ApiError, Forbidden, Invalid, NotFound};
 use super::{App, body};
 use crate::access::Principal;
@@ -47,19 +48,18 @@ pub struct PollRequest {
     params(("kind" = String, Path, description = "`policy` or `decisions`")),
     request_body = inline(PollRequest),
     responses((status = 200, description = "long-polls for a newer policy or decisions document, and returns it", body = inline(schemas::Document), content_type = "application/octet-stream", headers(("x-ombre-revision" = u64, description = "its revision"))), (status = 304, description = "no newer document within 30 seconds"), Invalid, Forbidden, NotFound))]
-pub fn poll(
+pub(super) fn long_poll(
     State(app): State<App>,
     Path(kind): Path<String>,
-    peer: Option<Extension<Peer>>,
-    connection: Option<Extension<Hangup>>,
-    principal: Option<Extension<Arc<Principal>>>,
+    mut extensions: Extensions,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> impl Future<Output = Result<Response, ApiError>> + Send {
     // Not an `async fn`, which would keep all arguments in memory while the poll waits.
     let accepted = body::json(body, "`{\"after\": <revision>}`")
-        .and_then(|request| accept(&app, &kind, request, peer.as_deref(), &headers));
-    let connection = connection.map(|Extension(connection)| connection);
+        .and_then(|request| accept(&app, &kind, request, extensions.get(), &headers));
+    let connection = extensions.remove::<Hangup>();
+    let credentials = Credentials::of(extensions, &headers);
     let accepted = accepted.map(|(poll, pending)| {
         let pending = pending.map(|pending: PendingPoll| pending.over(connection));
         (poll, pending)
@@ -72,8 +72,13 @@ pub fn poll(
             // The next poll finds a controller that knows more.
             () = app.store.dismissal() => None,
         };
-        let document = match (document, principal) {
-            (Some(whole), Some(Extension(principal))) if !principal.services.are_all() => {
+        let document = match (
+            document,
+            credentials.map(|credentials| credentials.recheck(&app.access)),
+        ) {
+            // Its access has changed meanwhile. The guard decides about its next poll.
+            (_, Some(None)) => None,
+            (Some(whole), Some(Some(principal))) if !principal.services.are_all() => {
                 // Boxed, because every pending poll would have its size.
                 Box::pin(limited(&app, kind, whole, principal)).await
             }
@@ -94,6 +99,24 @@ pub fn poll(
             }
         }
     }
+}
+
+/// A poll without access control.
+#[deprecated(note = "use `api::delivery_router`, which checks the client's access")]
+pub fn poll(
+    app: State<App>,
+    kind: Path<String>,
+    peer: Option<Extension<Peer>>,
+    connection: Option<Extension<Hangup>>,
+    headers: HeaderMap,
+    body: Result<Bytes, BytesRejection>,
+) -> impl Future<Output = Result<Response, ApiError>> + Send {
+    let mut extensions = Extensions::new();
+    extensions.insert(peer.map_or(Peer::ANONYMOUS, |Extension(peer)| peer));
+    if let Some(Extension(connection)) = connection {
+        extensions.insert(connection);
+    }
+    long_poll(app, kind, extensions, headers, body)
 }
 
 /// The part of a document with the principal's services. Without one the filter polls again.
@@ -130,9 +153,7 @@ fn accept(
     let kind = [Kind::Policy, Kind::Decisions]
         .into_iter()
         .find(|known| known.name() == kind)
-        .ok_or_else(|| {
-            ApiError::not_found("no such document; there are `policy` and `decisions`")
-        })?;
+        .ok_or_else(|| ApiError::not_found("unknown document; expected `policy` or `decisions`"))?;
     let node_id = || EnvoyId::of(headers).map_or_else(String::new, |id| id.name);
     check_node(peer, node_id).inspect_err(|_| {
         app.metrics.polls(kind, PollResult::Refused).inc();
@@ -144,7 +165,7 @@ fn accept(
         app.metrics.polls(kind, PollResult::Ahead).inc();
         let node_id = EnvoyId::of(headers).map_or_else(String::new, |id| id.to_string());
         let detail = format!(
-            "this Envoy is more than a day ahead of the controller, and ignores what it publishes; `ombre recover --above {after}` brings it back"
+            "this Envoy is more than a day ahead of the controller, and ignores what it publishes; run `ombre recover --above {after}`"
         );
         if AHEAD.pass(&node_id) {
             warn!(node_id, "poll refused: {detail}");

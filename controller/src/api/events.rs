@@ -114,11 +114,11 @@ impl Subscription {
         loop {
             let received = tokio::select! {
                 biased;
+                Ok(()) = self.rules.changed() => None,
                 Some(()) = async { sleep_until(self.recheck?).await; Some(()) } => None,
                 // Events come before the recording, so that none is lost behind it when the controller stops.
                 received = self.events.recv() => Some(received),
                 Some(received) = async { Some(self.recording.as_mut()?.recv().await) } => Some(received),
-                Ok(()) = self.rules.changed() => None,
                 _ = self.stop.wait_for(|stop| *stop) => return None,
             };
             let Some(received) = received else {

@@ -1,17 +1,23 @@
 //! `GET /healthz`, `/readyz` and `/metrics`.
 
+use std::sync::Arc;
 use std::time::Instant;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
+use strum::VariantArray;
 
 use super::errors::{ApiError, Unavailable};
 use super::metrics_page::MetricsPage;
 use super::{App, deprecated};
+use crate::access::Principal;
 use crate::envoys::EnvoyCounts;
 use crate::policies::publish::PublisherStatus;
-use crate::store::{Freshness, Role};
+use crate::store::{Freshness, Role, StoreKind};
+
+const SEE_STATUS: &str = "send a token or run `ombre status` for the cause";
 
 /// `GET /healthz`: the process answers.
 #[utoipa::path(get, path = "/healthz", operation_id = "alive", tag = "health",
@@ -37,11 +43,21 @@ pub async fn delivers(State(app): State<App>) -> Result<&'static str, ApiError> 
 /// `GET /readyz`: there is a valid policy, and changes can be stored.
 #[utoipa::path(get, path = "/readyz", operation_id = "ready", tag = "health",
     responses((status = 200, description = "reports that the controller has a valid policy and can store changes", body = String, content_type = "text/plain"), Unavailable))]
-pub async fn ready(State(app): State<App>) -> Result<&'static str, ApiError> {
-    match not_ready(&app, &app.publisher.status()) {
+pub(super) async fn readiness(
+    State(app): State<App>,
+    principal: Option<Extension<Arc<Principal>>>,
+) -> Result<&'static str, ApiError> {
+    let principal = principal.as_ref().map(|Extension(principal)| &**principal);
+    match not_ready(&app, &app.publisher.status(), principal) {
         None => Ok("ready\n"),
         Some(reason) => Err(ApiError::unavailable(reason)),
     }
+}
+
+/// `GET /readyz` for an anonymous client.
+#[deprecated(note = "use `api::router`, which also tells principals the cause")]
+pub async fn ready(app: State<App>) -> Result<&'static str, ApiError> {
+    readiness(app, None).await
 }
 
 /// `GET /metrics`, for Prometheus.
@@ -51,9 +67,16 @@ pub async fn metrics(State(app): State<App>) -> Response {
     let (status, releases) = (app.publisher.status(), app.releases.snapshot());
     let documents = app.publisher.documents();
     let newer_since = |kind, run| documents.newer_since(kind, run);
+    for store in StoreKind::VARIANTS {
+        let is_healthy = app.store_problem(*store).is_none();
+        app.metrics
+            .store_healthy
+            .get_or_create(&[("store", store.into())])
+            .set(is_healthy.into());
+    }
     let page = MetricsPage {
         at: app.releases.now(),
-        ready: not_ready(&app, &status).is_none(),
+        ready: not_ready(&app, &status, None).is_none(),
         standby: app.store.role() == Role::Follower,
         rejected: status.rejected.len(),
         store_writable: app.store.problem().is_none(),
@@ -69,21 +92,27 @@ pub async fn metrics(State(app): State<App>) -> Response {
     ([(header::CONTENT_TYPE, kind)], text).into_response()
 }
 
-/// Why the controller is not ready, if it is not.
-fn not_ready(app: &App, status: &PublisherStatus) -> Option<String> {
+/// Why the controller is not ready, if it is not. Causes name servers, paths and policy text, so only a principal gets them.
+fn not_ready(app: &App, status: &PublisherStatus, principal: Option<&Principal>) -> Option<String> {
     if let Some(problem) = app.store.problem() {
-        return Some(problem);
+        return Some(principal.map_or_else(
+            || format!("the store is unavailable or full: {SEE_STATUS}"),
+            |_| problem,
+        ));
     }
     if status.active.is_some() {
         return None;
     }
-    let problems: Vec<String> = status
-        .rejected
-        .iter()
-        .map(|file| file.problems.to_string())
-        .collect();
-    Some(match problems.is_empty() {
-        true => "the policy is being loaded".to_owned(),
-        false => format!("there is no valid policy: {}", problems.join("\n")),
-    })
+    if status.rejected.is_empty() {
+        return Some("the policy is being loaded".to_owned());
+    }
+    let cause = principal.map(|principal| {
+        let problems =
+            principal.problems(status.rejected.iter().flat_map(|file| file.problems.iter()));
+        Vec::from_iter(problems.iter().map(ToString::to_string)).join("\n")
+    });
+    Some(format!(
+        "there is no valid policy: {}",
+        cause.as_deref().unwrap_or(SEE_STATUS)
+    ))
 }

@@ -129,7 +129,7 @@ impl MetricsPage {
         )?;
         out.gauges(
             "envoys_outdated",
-            "Envoys whose filter is from a different ombre version, by what they still receive: decisions (including fail-backs) or nothing",
+            "Envoys whose filter is from a different ombre version, by what they still receive: decisions (including rollbacks) or nothing",
             [
                 ([("gets", "decisions")], envoys.reading_decisions),
                 ([("gets", "nothing")], envoys.reading_nothing),
@@ -209,7 +209,7 @@ impl MetricsPage {
         )?;
         out.counters(
             "release_trips",
-            "Automatic fail-backs, by trigger: outage, drift, sustained, score, guardrail or misrouted",
+            "Automatic rollbacks, by trigger: outage, drift, sustained, score, guardrail or misrouted",
             for_each(all, "trigger", Trigger::VARIANTS, |release, trigger| {
                 count(&release.metrics.trips, trigger)
             }),

@@ -1,4 +1,4 @@
-//! The observations of filters about experiments. Every controller stores them itself, and answers when they are durable.
+//! The observations of filters about experiments. Every controller stores them itself.
 
 use std::sync::Arc;
 
@@ -17,7 +17,6 @@ use super::{App, body};
 use crate::access::Principal;
 use crate::logging::LogLimit;
 use crate::schemas;
-use crate::store::Delivery;
 
 /// Refused reports, which their Envoys repeat.
 static REFUSED: LogLimit = LogLimit::new();
@@ -34,7 +33,7 @@ pub(super) async fn report(
 ) -> Result<StatusCode, ApiError> {
     let mut report = ObservationReport::decode(&body::bytes(body)?).map_err(|error| {
         if REFUSED.pass("") {
-            warn!(reason = %error, "report of observations refused");
+            warn!(reason = %error, "observation report rejected");
         }
         ApiError::bad_request(error.to_string())
     })?;
@@ -54,10 +53,7 @@ pub(super) async fn report(
         report.observed.retain(|it| is_known(it));
     }
     if !report.observed.is_empty() {
-        app.experiments
-            .intake
-            .store(Delivery::Report(report))
-            .await?;
+        app.experiments.intake.report(report, &app.store).await?;
     }
     Ok(StatusCode::NO_CONTENT)
 }

@@ -41,7 +41,7 @@ pub(super) fn all() -> Routes {
     let decisions = served_by(routes!(decisions::get), get(answers::decisions));
     let document = served_by(routes!(openapi::document), get(answers::openapi));
     Routes::new(OpenApiRouter::with_openapi(openapi::head()))
-        .add(Deliver, Any, routes!(delivery::poll))
+        .add(Deliver, Any, routes!(delivery::long_poll))
         .add(Deliver, Any, routes!(outcomes::post))
         .add(Deliver, Any, routes!(observations::report))
         .add_to_leader(Administer, All, routes!(recover::post))
@@ -83,7 +83,7 @@ pub(super) fn all() -> Routes {
         .add(Read, Any, routes!(session_start::link))
         .add(Open, Any, routes!(session_start::provider))
         .add(Open, Any, routes!(health::alive))
-        .add(Readiness, Any, routes!(health::ready))
+        .add(Readiness, Any, routes!(health::readiness))
         .add(Metrics, All, routes!(health::metrics))
         .add(Read, Any, document)
         .add_to_leader(Read, Any, routes!(deprecated::routes::nodes))
@@ -99,7 +99,7 @@ fn served_by(route: Route, handler: MethodRouter<App>) -> Route {
 /// The routes for Envoys.
 pub(super) fn delivery() -> Routes {
     reports()
-        .add(Deliver, Scope::Any, routes!(delivery::poll))
+        .add(Deliver, Scope::Any, routes!(delivery::long_poll))
         .add(Open, Scope::Any, routes!(health::delivers))
 }
 

@@ -72,3 +72,25 @@ async fn entries_are_written_before_the_controller_ends() {
     let times: u64 = records.unwrap().iter().map(|record| record.times).sum();
     assert_eq!(times, 3);
 }
+
+#[test]
+fn flood_displaces_no_entry_of_another_principal() {
+    let of = |name: Option<&str>, address: usize| AuditEntry {
+        principal: name.map(str::to_owned),
+        ..refused(&address.to_string())
+    };
+    // Over many windows, the store is unavailable too.
+    for (flooder, windows) in [(None, 1), (Some("ci"), 1), (None, 30)] {
+        let mut pending = Pending::default();
+        for _ in 0..windows {
+            pending.end_window(Moment::default());
+            for address in 0..2 * MOST_REFUSALS {
+                pending.add(of(flooder, address), Moment::default());
+            }
+        }
+        for entry in [of(Some("viewer"), 0), done("recover")] {
+            pending.add(entry.clone(), Moment::default());
+            assert_eq!(pending.entries.last().unwrap().entry, entry);
+        }
+    }
+}

@@ -22,7 +22,7 @@ pub struct AcceptStoreArgs {
     /// releases.
     #[arg(long, value_name = "SERVICE", value_delimiter = ',')]
     pub candidate: Vec<String>,
-    /// Treat this service's candidate as failed back, so that the stable version serves all requests. May be repeated.
+    /// Treat this service's candidate as rolled back, so that the stable version serves all requests. May be repeated.
     #[arg(long, value_name = "SERVICE", value_delimiter = ',')]
     pub stable: Vec<String>,
     /// Reason and person.
@@ -36,11 +36,9 @@ pub struct AcceptStoreArgs {
 /// Lets the controllers go on.
 pub fn run(args: &AcceptStoreArgs, output: OutputFormat) -> anyhow::Result<()> {
     let server = args.server.server(&args.trust.clients()?)?;
-    let server = server.context("name the database with --store")?;
+    let server = server.context("--store is required")?;
     let Some(releases) = Store::behind(&server)? else {
-        bail!(
-            "the database has everything that its controllers have published: there is nothing to accept"
-        );
+        bail!("the database is up to date: there is nothing to accept");
     };
     let owners = args.owners(&releases)?;
     let actor = args.by.actor();

@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::anyhow;
+
 use serde_json::json;
 
 use super::actor::ActorArgs;
@@ -12,9 +13,7 @@ use super::server_args::ServerArgs;
 use super::state_dir::StateDirArgs;
 use crate::clock::wall;
 use crate::policies::restore_changes::Changes;
-use crate::store::{
-    ExperimentStore, PostgresServer, Restore, RestoreTarget, Store, StoreError, Stored,
-};
+use crate::store::{PostgresServer, Restore, RestoreTarget, Store, StoreKind, Stored};
 
 /// `ombre backup`.
 #[derive(Clone, Debug, clap::Args)]
@@ -46,7 +45,7 @@ pub struct RestoreArgs {
     pub trust: TrustArgs,
     /// A backup file written by `ombre backup`.
     pub file: PathBuf,
-    /// Show which releases the backup would change, and restore nothing.
+    /// List everything that the restore would undo, and change nothing.
     #[arg(long)]
     pub dry_run: bool,
     /// The reason, for the audit log.
@@ -57,18 +56,10 @@ pub struct RestoreArgs {
 /// Writes the backup.
 pub fn backup(args: &BackupArgs, output: OutputFormat) -> anyhow::Result<()> {
     let server = args.server.server(&args.trust.clients()?)?;
-    let dir = &args.state.state_dir;
-    match &server {
-        Some(server) => Store::backup_postgres(server, &args.file)?,
-        None => Store::backup(dir, &args.file)?,
-    }
-    let experiments = ExperimentStore::open_for_backup(server.as_ref(), dir).transpose();
-    // The backup of releases is whole, and matters more.
-    if let Some(Err(error)) = experiments.map(|store| store?.add_to_backup(&args.file)) {
-        output.warn(format_args!(
-            "the backup lacks the results of experiments: {error}"
-        ));
-    }
+    let from = target(server.as_ref(), &args.state.state_dir);
+    Store::backup_all(from, &args.file).map_err(|(store, error)| match store {
+        StoreKind::Releases => error.into(),
+        StoreKind::Experiments => anyhow!("the backup is incomplete: `{}.partial` has everything but the results of experiments: {error}", args.file.display()),})?;
     let file = args.file.display().to_string();
     output.print(&json!({ "file": file }), format_args!("wrote `{file}`"))
 }
@@ -76,22 +67,17 @@ pub fn backup(args: &BackupArgs, output: OutputFormat) -> anyhow::Result<()> {
 /// Restores the backup. Releases come first, and do not depend on the store of experiments.
 pub fn restore(args: &RestoreArgs, output: OutputFormat) -> anyhow::Result<()> {
     let server = args.server.server(&args.trust.clients()?)?;
-    let dir = &args.state.state_dir;
-    let has_experiments = ExperimentStore::is_in_backup(&args.file)?;
-    let target = server
-        .as_ref()
-        .map_or(RestoreTarget::Directory(dir), RestoreTarget::Postgres);
-    let restore = Restore::prepare(target, &args.file)?;
-    let current = restore.current()?;
-    let changes = Changes::between(
-        current.as_ref().unwrap_or(&Stored::default()),
-        &restore.restored()?,
-        wall(),
-    );
+    let target = target(server.as_ref(), &args.state.state_dir);
+    let restore = Restore::prepare_all(target, &args.file)?;
+    let (current, restored, empty) = (restore.current()?, restore.restored()?, Stored::default());
+    let before = current.as_ref().unwrap_or(&empty);
+    let mut changes = Changes::between(before, &restored, wall());
+    changes.add_records([before, &restored], &restore.inventories()?);
     let file = args.file.display().to_string();
-    let answer = match current {
-        Some(_) => json!({ "file": file, "changes": changes }),
-        None => json!({ "file": file }),
+    let answer = if current.is_some() || args.dry_run {
+        json!({ "file": file, "changes": changes })
+    } else {
+        json!({ "file": file })
     };
     if args.dry_run {
         return output.print(
@@ -106,21 +92,18 @@ pub fn restore(args: &RestoreArgs, output: OutputFormat) -> anyhow::Result<()> {
             .unwrap_or_else(|| format!("restored `{file}`")),
         actor: None,
     };
-    restore.commit(&changes.record(&file, (&by.actor(), &by.reason), wall()))?;
-    if has_experiments {
-        let restored =
-            experiments(server.as_ref(), dir).and_then(|store| store.restore(&args.file));
-        restored.context(
-            "releases, policies and history are restored, but not the results of experiments",
-        )?;
-    }
+    let record = changes.record(&file, (&by.actor(), &by.reason), wall());
+    restore.commit_each(&record).map_err(|(store, error)| match store {
+        StoreKind::Releases => error.into(),
+        StoreKind::Experiments => anyhow!("releases, policies and history are restored, but not the results of experiments: {error}"),
+    })?;
     let text =
-        format!("restored `{file}`: a running controller goes on from it within seconds{changes}");
+        format!("restored `{file}`; a running controller picks it up within seconds{changes}");
     output.print(&answer, text)
 }
 
-fn experiments(server: Option<&PostgresServer>, dir: &Path) -> Result<ExperimentStore, StoreError> {
-    server.map_or_else(|| ExperimentStore::open(dir), ExperimentStore::connect)
+fn target<'a>(server: Option<&'a PostgresServer>, dir: &'a Path) -> RestoreTarget<'a> {
+    server.map_or(RestoreTarget::Directory(dir), RestoreTarget::Postgres)
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub struct MigrateArgs {
 /// Brings the tables up to date. When that fails, nothing changes.
 pub fn run(args: &MigrateArgs, output: OutputFormat) -> anyhow::Result<()> {
     let server = args.server.server(&args.trust.clients()?)?;
-    let server = server.context("name the database with --store")?;
+    let server = server.context("--store is required")?;
     let (before, after) = Store::migrate(&server)?;
     let roles = Store::other_roles(&server)?;
     if !roles.is_empty() {
@@ -33,7 +33,7 @@ pub fn run(args: &MigrateArgs, output: OutputFormat) -> anyhow::Result<()> {
     }
     let text = match before == after {
         true => format!("the tables are up to date: schema {after}"),
-        false => format!("the tables have schema {after} now"),
+        false => format!("migrated the tables to schema {after}"),
     };
     output.print(&json!({ "before": before, "after": after }), text)
 }

@@ -58,7 +58,7 @@ pub fn run(args: RunArgs, output: OutputFormat) -> anyhow::Result<()> {
             {
                 sleep(PAUSE).await;
             }
-            "Envoy has ended"
+            "Envoy exited"
         })
     });
     let stopped = process.take().map_or(Ok(()), EnvoyProcess::stop);

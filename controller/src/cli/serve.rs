@@ -50,6 +50,7 @@ pub(super) fn run_beside<F: Future<Output = &'static str>>(
     start: impl FnOnce() -> anyhow::Result<F>,
 ) -> anyhow::Result<()> {
     logging::start(args.log_format);
+    process::release_large_blocks();
     let runtime = tokio::runtime::Runtime::new()?;
     let served = runtime.block_on(async {
         process::raise_file_limit();

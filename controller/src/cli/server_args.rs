@@ -36,7 +36,8 @@ impl ServerArgs {
                 true => PostgresServer::new,
                 false => PostgresServer::from_secret,
             };
-            let server = open(address, password_file, clients.tls().clone())?;
+            let server = open(address, password_file, clients.tls().clone())?
+                .with_ca_file(clients.ca_file.as_deref())?;
             Ok(server.or_password(env::var("PGPASSWORD").ok().filter(|it| !it.is_empty())))
         };
         self.store.as_ref().map(server).transpose()

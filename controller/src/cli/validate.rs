@@ -21,6 +21,7 @@ use crate::http_clients::address::shown;
 use crate::policies::automation::by_itself;
 use crate::policies::compiled::Compiled;
 use crate::policies::load::PolicyCheck;
+use crate::terminal::escaped;
 
 /// How long an Envoy has to show its configuration.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
@@ -84,7 +85,7 @@ pub fn run(args: &ValidateArgs, output: OutputFormat) -> anyhow::Result<()> {
         ));
         for (service, spec) in compiled.policy.planned_releases() {
             let by_itself = by_itself(&spec);
-            lines.push(format!("{service} by itself: {by_itself}"));
+            lines.push(format!("{service} strategy: {by_itself}"));
             valid.by_itself.insert(service, by_itself);
         }
         let (policy, file) = (&compiled.policy, first.display().to_string());
@@ -97,10 +98,10 @@ pub fn run(args: &ValidateArgs, output: OutputFormat) -> anyhow::Result<()> {
         Problems::none_of(valid.warnings.clone())?;
     }
     for warning in &valid.warnings {
-        output.remark(format_args!("warning: {warning}"));
+        output.remark(escaped(&format!("warning: {warning}")));
     }
     for note in &valid.notes {
-        output.remark(format_args!("note: {note}"));
+        output.remark(escaped(&format!("note: {note}")));
     }
     let printed = output.print(&valid, lines.join("\n"));
     match output.is_text() {

@@ -12,6 +12,8 @@ use rustix::process::{Pid, Signal, kill_process};
 
 /// The oldest Envoy that runs the filter.
 const OLDEST: (u32, u32) = (1, 37);
+/// The newest tested one: the last of `envoy/versions.txt`.
+const NEWEST: &str = "1.40";
 /// How long Envoy has to end in order.
 const PATIENCE: Duration = Duration::from_secs(5);
 
@@ -24,7 +26,7 @@ pub(crate) fn find(remark: impl Fn(&str)) -> anyhow::Result<PathBuf> {
         return checked(path.into()).context("ENVOY_PATH cannot be used");
     }
     let of_func_e = on_path("func-e").map(|func_e| {
-        remark("asking func-e for Envoy, which it downloads if it has none");
+        remark("locating Envoy with func-e, which downloads it if needed");
         let asked = Command::new(func_e)
             .arg("which")
             .stderr(Stdio::inherit())
@@ -41,7 +43,7 @@ pub(crate) fn find(remark: impl Fn(&str)) -> anyhow::Result<PathBuf> {
     }
     let (major, minor) = OLDEST;
     bail!(
-        "{reasons}no Envoy {major}.{minor} or later was found: install func-e (https://func-e.io) and run `func-e use {major}.{minor}`, or set ENVOY_PATH"
+        "{reasons}no Envoy {major}.{minor} or later was found: install func-e (https://func-e.io) and run `func-e use {NEWEST}`, or set ENVOY_PATH"
     )
 }
 

@@ -90,7 +90,9 @@ impl Xds {
         stop: watch::Receiver<bool>,
     ) {
         let (offer, feed) = watch::channel(None);
-        let following = catalog::follow(publisher, self.wasm, offer, stop.clone());
+        let registry = self.registry();
+        let may_run = move |policy| registry.may_run(policy);
+        let following = catalog::follow(publisher, self.wasm, may_run, offer, stop.clone());
         let observer = AckObserver::new(metrics, self.clusters);
         let server = Server {
             feed,

@@ -57,7 +57,7 @@ impl ReleaseCounters {
             .and_then(|_| self.tallies.details(spec));
         all.details
             .extend(details.map(|details| (service.to_owned(), details)));
-        let (samples, outcomes) = if all.early && member.is_judged() {
+        let (mut samples, outcomes) = if all.early && member.is_judged() {
             self.clone().since_last(spec, collected, judged.is_some())
         } else if !all.early && is_due {
             self.due = now.after(evidence.interval);
@@ -80,6 +80,10 @@ impl ReleaseCounters {
         } else {
             return;
         };
+        if shadow != Share::ZERO {
+            // Envoy counts a copy for its cluster, but for no route.
+            samples.critical.clear();
+        }
         all.releases.insert(service.to_owned(), samples);
         all.outcomes
             .extend(outcomes.map(|outcomes| (service.to_owned(), outcomes)));

@@ -56,7 +56,6 @@ pub struct SourceStatus {
     /// Its address; `pushed` for what Envoys push, `filter` for what their filters report.
     pub url: String,
     /// The number of Envoys whose counters it has.
-    #[serde(rename = "proxies")]
     pub envoys: usize,
     /// Their `node.id`s, as far as they are known.
     pub nodes: Vec<String>,

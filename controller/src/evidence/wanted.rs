@@ -30,10 +30,9 @@ pub(crate) fn wanted_statistics(policy: &Policy) -> ScrapeRequest {
         clusters: Arc::new(serving_clusters(policy).into_keys().collect()),
         routes: Arc::new(specs.values().flat_map(critical_routes).collect()),
         releases: Arc::new(specs.values().map(clusters).collect()),
-        beside_reports: specs.values().any(|spec| {
-            spec.settings.evidence.source == EvidenceSource::Statistics
-                || spec.rules.shadow.is_some()
-        }),
+        beside_reports: specs
+            .values()
+            .any(|spec| spec.settings.evidence.source == EvidenceSource::Statistics),
         ..ScrapeRequest::default()
     }
 }

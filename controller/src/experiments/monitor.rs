@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::commands::{announce, intervene};
-use super::{Experiments, health, run_of, sentences};
+use super::{Experiments, run_of, sentences};
 use crate::clock::wall;
 use crate::notify::EventBus;
 use crate::policies::compiled::Compiled;
@@ -68,7 +68,8 @@ impl Monitor {
         tokio::join!(
             self.watch_health(),
             self.refresh_verdicts(),
-            self.follow_policy()
+            self.follow_policy(),
+            self.probe_store()
         );
     }
 
@@ -87,6 +88,21 @@ impl Monitor {
             let _ =
                 spawn_blocking(move || this.experiments.record_definitions(&this.publisher)).await;
             let _ = timeout(TICK, changes.changed()).await;
+        }
+    }
+
+    /// Followers write to the store too, so every controller does this.
+    async fn probe_store(&self) {
+        loop {
+            if self
+                .publisher
+                .status()
+                .active
+                .is_some_and(|active| !active.compiled.experiments.is_empty())
+            {
+                self.experiments.intake.probe().await;
+            }
+            sleep(TICK).await;
         }
     }
 
@@ -114,10 +130,7 @@ impl Monitor {
         self.alerted.lock().retain(|_, at| at.elapsed() < QUIET);
         let suspects = std::mem::take(&mut *self.suspects.lock());
         for (spec, run) in all.iter().filter_map(|spec| Some((spec, run_of(spec)?))) {
-            let Ok(stored) = self.experiments.storage.with(|store| store.run(run)) else {
-                break;
-            };
-            let health = health::of(spec, &stored, wall());
+            let health = self.experiments.health(spec, run);
             self.experiments
                 .findings
                 .write()

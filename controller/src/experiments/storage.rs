@@ -40,9 +40,9 @@ impl Storage {
         work: impl FnOnce(&ExperimentStore) -> Result<T, StoreError>,
     ) -> Result<T, StoreUnavailable> {
         self.open().and_then(|store| work(&store)).map_err(|error| {
-            let text = format!("the store of experiments is unavailable: {error}");
+            let text = format!("the experiment store is unavailable: {error}");
             if FAILED.pass(&text) {
-                error!(%error, "the store of experiments is unavailable");
+                error!(%error, "the experiment store is unavailable");
             }
             *self.failure.lock() = Some((Instant::now(), text.clone()));
             StoreUnavailable(text)

@@ -71,13 +71,13 @@ impl AuditExport {
                 let exported = self.export(&store).await;
                 match &exported {
                     Ok(()) if is_failing => {
-                        info!(to = self.name, "the audit log is exported again")
+                        info!(to = self.name, "audit log export resumed")
                     }
                     Err(error) if !is_failing => {
                         let reason = format!("{error:#}");
                         warn!(
                             to = self.name,
-                            reason, "the audit log cannot be exported; trying again"
+                            reason, "the audit log cannot be exported; retrying"
                         );
                     }
                     _ => {}

@@ -200,10 +200,11 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
             return Ok(());
         };
         for warning in &loaded.warnings {
-            warn!(%warning, "the policy is valid, and this is probably a mistake");
+            warn!(%warning, "policy warning");
         }
         let publisher = Arc::clone(&self.publisher);
         let (before, reloads) = (publisher.status().active, self.reloads);
+        let edited_at = crate::clock::wall();
         let published = spawn_blocking(move || {
             let compiled = Compiled::new(loaded, &publisher.slots());
             let size = compiled.policy.size();
@@ -227,7 +228,7 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
         if let Some(before) = before.filter(|_| published.is_ok()) {
             let publisher = Arc::clone(&self.publisher);
             drop(spawn_blocking(move || {
-                publisher.record_edit_of(&before, releases)
+                publisher.record_edit_of(&before, releases, edited_at)
             }));
         }
         match published {
@@ -235,12 +236,12 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
                 info!(%revision, services, versions, routes, "policy published");
             }
             Ok(PublishOutcome::Unchanged(revision)) => {
-                info!(%revision, "policy files read: filters run the same policy already");
+                info!(%revision, "policy files reloaded: no changes");
             }
             Ok(PublishOutcome::Outdated) => {}
             Err(error) => {
                 if UNSTORED.pass(&error.to_string()) {
-                    error!(%error, "the policy cannot be stored and is not active: it is tried again");
+                    error!(%error, "the policy cannot be stored and is not active; retrying");
                 }
             }
         }

@@ -89,7 +89,7 @@ pub enum OverridesError {
     #[error("there is no valid policy yet")]
     NoPolicy,
     /// They do not fit the policy.
-    #[error("the overrides do not fit the policy")]
+    #[error("the overrides conflict with the policy")]
     Invalid(#[source] Problems),
     /// A restart would lose them.
     #[error("the overrides cannot be stored and are not applied: {0}")]

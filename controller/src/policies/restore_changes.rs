@@ -1,4 +1,6 @@
-//! What a restore does to traffic. A backup from before a fail-back gives a broken candidate its users again.
+//! What a restore undoes. A backup from before a rollback gives a broken candidate its users again.
+
+mod decisions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,8 +15,11 @@ use serde_json::json;
 
 use crate::policies::overrides;
 use crate::store::{
-    AuditEntry, AuditOutcome, NewAudit, NewEntry, RestoreRecord, Stored, StoredRelease,
+    AuditEntry, AuditOutcome, Inventory, NewAudit, NewEntry, RecordKind, RecordScope,
+    RestoreRecord, Stored, StoredRelease,
 };
+use crate::terminal::escaped;
+use decisions::Decision;
 
 /// What differs between the database and the backup.
 #[derive(Serialize)]
@@ -49,6 +54,23 @@ enum Change {
     },
     /// The backup lacks this override.
     LostOverride { service: String, text: String },
+    /// The backup lacks another decision.
+    LostDecision {
+        service: String,
+        text: String,
+        /// The command that makes it again.
+        repeat: Option<String>,
+    },
+    /// Only the backup has this decision.
+    RestoredDecision { service: String, text: String },
+    /// The backup has other records.
+    Records {
+        service: String,
+        experiment: Option<String>,
+        records: RecordKind,
+        before: u64,
+        after: u64,
+    },
 }
 
 impl Changes {
@@ -93,8 +115,45 @@ impl Changes {
                 .chain(shares)
                 .chain(fail_backs)
                 .chain(lost)
+                .chain(other_decisions(current, restored, now))
                 .collect(),
         )
+    }
+
+    /// Adds the records that differ. Both arguments have the current side first.
+    pub(crate) fn add_records(
+        &mut self,
+        sides: [&Stored; 2],
+        [current, restored]: &[Inventory; 2],
+    ) {
+        let policies = decisions::policies(sides);
+        let specs = policies
+            .iter()
+            .flat_map(|policy| sides.map(|side| policy.experiments(&side.slots)));
+        let runs = specs
+            .flatten()
+            .filter_map(|spec| Some((spec.measured?.stratum.run, (spec.service, spec.name))));
+        let runs = BTreeMap::from_iter(runs);
+        for (scope, records, [before, after]) in current.differences(restored) {
+            let (service, experiment) = match scope {
+                RecordScope::Service(service) => (service.clone(), None),
+                RecordScope::Run(run) => {
+                    let unnamed = (
+                        overrides::FLEET.to_owned(),
+                        "(not in the policy)".to_owned(),
+                    );
+                    let (service, name) = runs.get(run).cloned().unwrap_or(unnamed);
+                    (service, Some(name))
+                }
+            };
+            self.0.push(Change::Records {
+                service,
+                experiment,
+                records,
+                before,
+                after,
+            });
+        }
     }
 
     /// The entries for the audit log and for the history of each service.
@@ -105,7 +164,7 @@ impl Changes {
         at: Moment,
     ) -> RestoreRecord {
         let history = self.by_service().into_iter().map(|(service, changes)| {
-            let text = format!("{actor} restored a backup: {changes}");
+            let text = format!("{actor} restored a backup: {}", changes.join("; "));
             let command = "restore".to_owned();
             let event = HistoryEvent::Command(CommandEvent::Store { command });
             let entry = NewEntry::new(at, Some((actor, reason)), &text, &event);
@@ -128,13 +187,16 @@ impl Changes {
         }
     }
 
-    fn by_service(&self) -> BTreeMap<&str, String> {
+    fn by_service(&self) -> BTreeMap<&str, Vec<String>> {
         let mut texts = BTreeMap::<_, Vec<_>>::new();
         for change in &self.0 {
             let (Change::Share { service, .. }
             | Change::Stable { service, .. }
             | Change::Spare { service, .. }
             | Change::LostFailBack { service, .. }
+            | Change::LostDecision { service, .. }
+            | Change::RestoredDecision { service, .. }
+            | Change::Records { service, .. }
             | Change::LostOverride { service, .. }) = change;
             texts
                 .entry(service.as_str())
@@ -142,9 +204,6 @@ impl Changes {
                 .push(change.to_string());
         }
         texts
-            .into_iter()
-            .map(|(service, texts)| (service, texts.join("; ")))
-            .collect()
     }
 }
 
@@ -158,6 +217,30 @@ fn running(stored: &Stored) -> impl Iterator<Item = &StoredRelease> {
                 .get(&record.service)
                 .and_then(Slots::serial)
     })
+}
+
+fn other_decisions(current: &Stored, restored: &Stored, now: Moment) -> Vec<Change> {
+    let policies = decisions::policies([current, restored]);
+    let [before, after] = [current, restored].map(|side| decisions::of(side, &policies, now));
+    let lost = before.difference(&after).cloned().map(
+        |Decision {
+             service,
+             text,
+             repeat,
+         }| Change::LostDecision {
+            service,
+            text,
+            repeat,
+        },
+    );
+    let back = after
+        .difference(&before)
+        .cloned()
+        .chain(decisions::replaced(current, restored, now));
+    lost.chain(
+        back.map(|Decision { service, text, .. }| Change::RestoredDecision { service, text }),
+    )
+    .collect()
 }
 
 fn slots(current: &Stored, restored: &Stored) -> Vec<Change> {
@@ -183,12 +266,20 @@ fn slots(current: &Stored, restored: &Stored) -> Vec<Change> {
     changes.collect()
 }
 
-/// A line for each service, below the line of the command.
+/// A line for each change, below the line of the command.
 impl fmt::Display for Changes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.by_service()
-            .iter()
-            .try_for_each(|(service, changes)| write!(f, "\n  {service}: {changes}"))
+        for (service, changes) in self.by_service() {
+            let service = if service == overrides::FLEET {
+                "all services"
+            } else {
+                service
+            };
+            for change in changes {
+                write!(f, "\n  {service}: {}", escaped(&change))?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -212,7 +303,7 @@ impl fmt::Display for Change {
             }
             Self::LostFailBack { service, candidate } => write!(
                 f,
-                "the fail-back of {candidate} is undone, and `ombre rollback {service} --reason WHY` repeats it"
+                "the rollback of {candidate} is undone, and `ombre rollback {service} --reason WHY` repeats it"
             ),
             Self::Stable { before, after, .. } => {
                 let after = after
@@ -232,6 +323,31 @@ impl fmt::Display for Change {
                 "the spare slot is recorded as {after} in place of {before}, and its present release or reservation is forgotten"
             ),
             Self::LostOverride { text, .. } => write!(f, "the override \"{text}\" ends"),
+            Self::LostDecision { text, repeat, .. } => {
+                write!(f, "{text} is undone")?;
+                repeat
+                    .iter()
+                    .try_for_each(|command| write!(f, ", and `{command}` repeats it"))
+            }
+            Self::RestoredDecision { text, .. } => write!(f, "{text} is restored"),
+            Self::Records {
+                experiment,
+                records,
+                before,
+                after,
+                ..
+            } => {
+                write!(f, "{records}")?;
+                experiment
+                    .iter()
+                    .try_for_each(|name| write!(f, " of experiment {name}"))?;
+                write!(f, ": {before} -> {after}")?;
+                match before.checked_sub(*after) {
+                    Some(0) => f.write_str(" (later changes are lost)"),
+                    Some(lost) => write!(f, " ({lost} lost)"),
+                    None => Ok(()),
+                }
+            }
         }
     }
 }

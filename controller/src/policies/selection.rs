@@ -133,7 +133,8 @@ impl Choice<'_> {
         let mut open: Vec<String> = newest.map(|file| file.path.clone()).collect();
         open.retain(|path| !refused.contains(path.as_str()));
         for path in &open {
-            let message = "held back: it contradicts another file whose newest version is refused";
+            let message =
+                "held back: it conflicts with another file whose newest version is refused";
             self.hold_back(path, Problem::of_file(path, message));
         }
         let mut loaded = self.load().ok();

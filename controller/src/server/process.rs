@@ -45,6 +45,18 @@ pub(crate) fn raise_file_limit() {
         maximum,
     };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
-        warn!(?current, %error, "the limit of open files cannot be raised: fewer Envoys can poll");
+        warn!(?current, %error, "cannot raise the open file limit: fewer Envoys can connect");
+    }
+}
+
+/// Makes glibc return large blocks to the system when they are freed. By default it raises this threshold up to 32 MiB, and
+/// then each thread's heap keeps the space of the largest policies that it ever loaded.
+pub(crate) fn release_large_blocks() {
+    #[cfg(target_env = "gnu")]
+    #[expect(unsafe_code, reason = "`mallopt` has no safe binding")]
+    // SAFETY: it takes two integers, and is called before the runtime starts its threads.
+    unsafe {
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 1 << 20);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 2 << 20);
     }
 }

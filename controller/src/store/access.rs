@@ -216,7 +216,8 @@ impl StoreAccess {
                 .then(|| "this controller is not receiving the leader's updates".to_owned());
         }
         let error = self.error();
-        let error = error.map(|error| format!("nothing can be stored, and nothing moves: {error}"));
+        let error = error
+            .map(|error| format!("the store is not writable, so releases are on hold: {error}"));
         error.or_else(|| self.no_space.read().clone())
     }
 
@@ -276,7 +277,7 @@ impl StoreAccess {
     ) -> Result<T, StoreUnavailable> {
         let store = Arc::clone(self);
         let done = spawn_blocking(move || work(&store)).await;
-        done.inspect_err(|error| error!(%error, "work on the store failed unexpectedly"))
+        done.inspect_err(|error| error!(%error, "a store operation failed unexpectedly"))
             .unwrap_or_else(|error| Err(StoreUnavailable(error.to_string())))
     }
 
@@ -304,7 +305,7 @@ impl StoreAccess {
         let mut known = self.no_space.write();
         match (&full, &*known) {
             (Some(error), None) => error!("{error}"),
-            (None, Some(_)) => info!("the disk has room again"),
+            (None, Some(_)) => info!("disk space is available again"),
             _ => {}
         }
         *known = full;
@@ -322,10 +323,10 @@ impl StoreAccess {
             Some(error) => {
                 self.metrics.store_errors.inc();
                 if is_news {
-                    error!(%error, "nothing can be stored: policies, decisions and releases stay as they are");
+                    error!(%error, "the store is not writable: policies, decisions and releases cannot change");
                 }
             }
-            None if known.is_some() => info!("the store can be written"),
+            None if known.is_some() => info!("the store is writable"),
             None => {}
         }
         let role = match error {

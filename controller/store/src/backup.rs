@@ -4,15 +4,33 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use rusqlite::Connection;
+use strum::VariantArray;
 
-use crate::directory::create_private;
+use crate::directory::{beside, create_private};
 use crate::sqlite::Sqlite;
 use crate::sqlite::schema;
-use crate::{PostgresServer, Store, StoreError, postgres};
+use crate::{
+    ExperimentStore, PostgresServer, RestoreTarget, Store, StoreError, StoreKind, postgres,
+};
 
 const FIX: &str = "name a new file where there is space";
 
 impl Store {
+    /// Copies every store into a new file. If one fails, it is named, and those before it remain in `to` with the suffix
+    /// `.partial`.
+    pub fn backup_all(from: RestoreTarget<'_>, to: &Path) -> Result<(), (StoreKind, StoreError)> {
+        let of_file = |error| (StoreKind::Releases, StoreError::of_file(to, FIX)(error));
+        create_private(to).map_err(of_file)?;
+        let partial = beside(to, ".partial");
+        let _ = fs::remove_file(&partial);
+        let copied = StoreKind::VARIANTS.iter().try_for_each(|store| {
+            copy_store(from, *store, &partial).map_err(|error| (*store, error))
+        });
+        copied
+            .and_then(|()| fs::rename(&partial, to).map_err(of_file))
+            .inspect_err(|_| drop(fs::remove_file(to)))
+    }
+
     /// Copies the database of a state directory into a new file.
     /// When that fails, there is none.
     pub fn backup(dir: &Path, to: &Path) -> Result<(), StoreError> {
@@ -22,6 +40,20 @@ impl Store {
     /// Copies a PostgreSQL database into a new file of SQLite, as [`Store::backup`] writes it.
     pub fn backup_postgres(server: &PostgresServer, to: &Path) -> Result<(), StoreError> {
         in_new_file(to, || copy_postgres(server, to))
+    }
+}
+
+fn copy_store(from: RestoreTarget<'_>, store: StoreKind, to: &Path) -> Result<(), StoreError> {
+    match (store, from) {
+        (StoreKind::Releases, RestoreTarget::Directory(dir)) => Store::backup(dir, to),
+        (StoreKind::Releases, RestoreTarget::Postgres(server)) => {
+            Store::backup_postgres(server, to)
+        }
+        (StoreKind::Experiments, _) => {
+            let (server, dir) = from.experiments();
+            ExperimentStore::open_for_backup(server, dir)?
+                .map_or(Ok(()), |store| store.add_to_backup(to))
+        }
     }
 }
 

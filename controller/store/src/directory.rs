@@ -133,3 +133,15 @@ pub(crate) fn beside(path: &Path, ending: &str) -> PathBuf {
     name.push(ending);
     name.into()
 }
+
+/// Keeps a damaged database for a person who wants to look into it.
+pub(crate) fn put_aside(database: &Path) -> Result<(), StoreError> {
+    for ending in ["", "-wal", "-shm"] {
+        let path = beside(database, ending);
+        let aside = beside(&beside(database, ".damaged"), ending);
+        if path.exists() {
+            fs::rename(&path, aside).map_err(StoreError::of_file(&path, "move it away"))?;
+        }
+    }
+    Ok(())
+}

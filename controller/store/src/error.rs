@@ -47,7 +47,7 @@ pub enum StoreError {
         known: i64,
     },
     /// An earlier release of ombre has written it, and it may only be read here.
-    #[error("`{}` has schema {found}, this ombre reads {known}; start `ombre serve` on it once, which brings it up to date", .path.display())]
+    #[error("`{}` has schema {found}, this ombre reads {known}; start `ombre serve` on it once to migrate it", .path.display())]
     Earlier {
         /// The file.
         path: PathBuf,
@@ -75,11 +75,11 @@ pub enum StoreError {
     NotMigrated(String),
     /// Envoys run newer decisions than it has.
     #[error(
-        "`{0}` went back in time: Envoys run newer decisions, and nothing moves until `ombre accept-store --store {0}` confirms the state of each release"
+        "`{0}` went back in time: Envoys run newer decisions, and releases are on hold until `ombre accept-store --store {0}` confirms the state of each release"
     )]
     Behind(String),
     /// Another controller writes to the same database.
-    #[error("`{0}` leads; this controller takes over when that one is gone")]
+    #[error("`{0}` leads; this controller is on standby")]
     Standby(String),
     /// Another controller has taken over while this one was believed to be gone.
     #[error(
@@ -95,11 +95,11 @@ pub enum StoreError {
         found: String,
     },
     /// The disk is full, and what is left is kept for releases, overrides and policies.
-    #[error("the disk of `{}` is full: sync logs accept no writes, and fail-backs, rollbacks, overrides and policies are stored in a small reserve while it lasts; free space there", .0.display())]
+    #[error("the disk of `{}` is full: sync logs accept no writes, and rollbacks, rollbacks, overrides and policies are stored in a small reserve while it lasts; free space there", .0.display())]
     NoSpace(PathBuf),
     /// Too many changes of a candidate wait to be applied to the stable version.
     #[error(
-        "{log} would have more than {most_entries} entries or {most_bytes} bytes; fail the release back, end it, or raise --sync-log-entries or --sync-log-bytes"
+        "{log} would have more than {most_entries} entries or {most_bytes} bytes; roll back the release, end it, or raise --sync-log-entries or --sync-log-bytes"
     )]
     SyncLogFull {
         /// The log.

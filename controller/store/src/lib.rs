@@ -3,6 +3,7 @@
 //! call it off the async threads. When a call returns, its change is durable. Experiments have a store of their own.
 
 mod backup;
+mod catalog;
 pub mod clock;
 mod controllers;
 mod directory;
@@ -12,6 +13,7 @@ mod experiments;
 pub mod fault;
 mod follow;
 mod freshness;
+mod inventory;
 mod postgres;
 mod restore;
 pub mod sealed;
@@ -33,6 +35,7 @@ use sql::{Db, SqlResult, Transaction};
 use sqlite::{Space, Sqlite, connection, schema};
 use tables::{audit, history};
 
+pub use catalog::StoreKind;
 pub use controllers::ControllerRecord;
 pub use error::StoreError;
 pub use experiments::{
@@ -41,6 +44,7 @@ pub use experiments::{
 };
 pub use follow::{Question, ReportAge, ReportKey, Request};
 pub use freshness::Freshness;
+pub use inventory::{Inventory, RecordKind, RecordScope};
 pub use postgres::behind::Owner;
 pub use postgres::{PostgresAddressError, PostgresServer};
 pub use restore::{Restore, RestoreRecord, RestoreTarget};
@@ -92,7 +96,8 @@ impl Store {
     /// Opens the database with these settings.
     pub fn open_with(dir: &Path, settings: StoreSettings) -> Result<Self, StoreError> {
         let database = Sqlite::open(dir, &settings)?;
-        Self::new(Database::Sqlite(Box::new(database)), settings)
+        let store = Self::new(Database::Sqlite(Box::new(database)), settings)?;
+        store.recover_assignment(dir).map(|()| store)
     }
 
     /// Opens the database for reading, also while a controller runs.

@@ -5,6 +5,7 @@ mod address;
 pub(crate) mod behind;
 pub(crate) mod leader;
 mod migrations;
+mod passfile;
 pub(crate) mod readers;
 mod server;
 pub(crate) mod session;
@@ -23,8 +24,7 @@ use crate::directory::Lock;
 use crate::freshness::Lease;
 use crate::sql::{Db, SqlError, SqlResult, Transaction};
 use crate::sqlite::schema;
-use crate::tables::published;
-use crate::{Store, StoreError, Stored};
+use crate::{Store, StoreError};
 pub use address::PostgresAddressError;
 use leader::Rival;
 use readers::Readers;
@@ -175,7 +175,7 @@ impl Postgres {
                 Some(true) => Ok(done),
                 Some(false) => Err(self.failed(lost)),
                 None => {
-                    warn!(transaction = id, error = %lost, "it is unknown whether a change was stored: everything is read again");
+                    warn!(transaction = id, error = %lost, "it is unknown whether a change was stored: reloading all state");
                     self.forget_epoch(epoch);
                     Err(self.failed(lost))
                 }
@@ -291,9 +291,12 @@ impl Store {
     }
 }
 
-/// Everything that a start needs, without opening the store. `None` if rows are damaged.
-pub(crate) fn contents(server: &PostgresServer) -> Result<Option<Stored>, StoreError> {
-    with_tables(server, BEGIN_READING, |db| Ok(published::read(db).ok()))
+/// Reads the contents as they are at one time, without opening the store.
+pub(crate) fn read<T>(
+    server: &PostgresServer,
+    work: impl FnOnce(&Db<'_>) -> SqlResult<T>,
+) -> Result<T, StoreError> {
+    with_tables(server, BEGIN_READING, |db| work(db))
 }
 
 /// Copies everything into an empty database of SQLite, as it is at one time.

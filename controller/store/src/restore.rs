@@ -6,15 +6,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rusqlite::{Connection, TransactionBehavior};
+use strum::VariantArray;
 
-use crate::directory::{beside, create};
+use crate::catalog::Treatment;
+use crate::directory::{beside, create, put_aside};
 use crate::sql::{Db, SqlResult, Transaction};
 use crate::sqlite::{FILE, Sqlite};
 use crate::sqlite::{connection, schema};
 use crate::tables::{audit, history, policies, published, revisions};
 use crate::{
-    NewAudit, NewEntry, PostgresServer, Store, StoreError, StoreSettings, Stored, postgres,
-    take_over,
+    ExperimentStore, Inventory, NewAudit, NewEntry, PostgresServer, Store, StoreError, StoreKind,
+    StoreSettings, Stored, postgres, take_over,
 };
 
 /// How long a controller may be writing.
@@ -33,6 +35,8 @@ pub enum RestoreTarget<'a> {
 pub struct Restore<'a> {
     target: RestoreTarget<'a>,
     backup: Checked,
+    /// The stores that are replaced, in this order.
+    stores: Vec<StoreKind>,
     /// Holds the backup for PostgreSQL, which needs no state directory.
     _scratch: Option<Scratch>,
 }
@@ -65,8 +69,18 @@ impl Store {
     }
 }
 
+impl<'a> RestoreTarget<'a> {
+    /// Where the experiment store is. With a server, the directory does not matter.
+    pub(crate) fn experiments(self) -> (Option<&'a PostgresServer>, &'a Path) {
+        match self {
+            Self::Directory(dir) => (None, dir),
+            Self::Postgres(server) => (Some(server), Path::new("")),
+        }
+    }
+}
+
 impl<'a> Restore<'a> {
-    /// Checks the backup.
+    /// Checks the backup, to restore only its releases.
     pub fn prepare(target: RestoreTarget<'a>, from: &Path) -> Result<Self, StoreError> {
         let (dir, scratch) = match target {
             RestoreTarget::Directory(dir) => (dir.to_owned(), None),
@@ -78,8 +92,57 @@ impl<'a> Restore<'a> {
         Ok(Self {
             target,
             backup: Checked::new(from, &dir)?,
+            stores: vec![StoreKind::Releases],
             _scratch: scratch,
         })
+    }
+
+    /// Checks the backup, to restore every store that it has.
+    pub fn prepare_all(target: RestoreTarget<'a>, from: &Path) -> Result<Self, StoreError> {
+        let mut restore = Self::prepare(target, from)?;
+        restore.stores.clear();
+        for store in StoreKind::VARIANTS {
+            let is_included = match store {
+                StoreKind::Releases => true,
+                StoreKind::Experiments => ExperimentStore::is_in_backup(from)?,
+            };
+            restore.stores.extend(is_included.then_some(*store));
+        }
+        Ok(restore)
+    }
+
+    /// The records of the replaced stores: now, and in the backup. A store that is unreadable has none.
+    pub fn inventories(&self) -> Result<[Inventory; 2], StoreError> {
+        let backup = Sqlite::new(self.backup.0.clone(), self.backup.open()?);
+        let [mut current, mut restored] = <[Inventory; 2]>::default();
+        for store in &self.stores {
+            match self.inventory(*store) {
+                // A server that does not answer still has its records.
+                Err(error @ StoreError::Postgres { .. }) => return Err(error),
+                found => current.extend(found.unwrap_or_default()),
+            }
+            restored.extend(backup.read(match store {
+                StoreKind::Releases => Inventory::of_releases,
+                StoreKind::Experiments => Inventory::of_experiments,
+            })?);
+        }
+        Ok([current, restored])
+    }
+
+    fn inventory(&self, store: StoreKind) -> Result<Inventory, StoreError> {
+        match (store, self.target) {
+            (StoreKind::Releases, RestoreTarget::Directory(dir)) => {
+                Sqlite::open_read_only(dir)?.read(Inventory::of_releases)
+            }
+            (StoreKind::Releases, RestoreTarget::Postgres(server)) => {
+                postgres::read(server, Inventory::of_releases)
+            }
+            (StoreKind::Experiments, target) => {
+                let (server, dir) = target.experiments();
+                ExperimentStore::open_for_backup(server, dir)?
+                    .map_or_else(|| Ok(Inventory::default()), |store| store.inventory())
+            }
+        }
     }
 
     /// What the database has now. `None` for a file that is missing or damaged, which is the usual reason for a restore.
@@ -88,7 +151,9 @@ impl<'a> Restore<'a> {
             RestoreTarget::Directory(dir) => Ok(Sqlite::open_read_only(dir)
                 .and_then(|it| it.read(published::read))
                 .ok()),
-            RestoreTarget::Postgres(server) => postgres::contents(server),
+            RestoreTarget::Postgres(server) => {
+                postgres::read(server, |db| Ok(published::read(db).ok()))
+            }
         }
     }
 
@@ -97,8 +162,9 @@ impl<'a> Restore<'a> {
         Sqlite::new(self.backup.0.clone(), self.backup.open()?).read(published::read)
     }
 
-    /// A restore brings back no deployment. This changes the private copy of the backup.
-    fn forget_overwritten_builds(&self) -> Result<(), StoreError> {
+    /// A restore brings back no deployment, and a backup from before the first experiment must not orphan its results. This
+    /// changes the private copy of the backup.
+    fn carry_over(&self) -> Result<(), StoreError> {
         let (newer, before) = (
             self.current().ok().flatten().unwrap_or_default().slots,
             self.restored()?.slots,
@@ -109,7 +175,12 @@ impl<'a> Restore<'a> {
                 restored.restore_over(newer);
             }
         }
-        if slots.builds == before.builds {
+        let (server, dir) = self.target.experiments();
+        slots.secret = slots
+            .secret
+            .or(newer.secret)
+            .or_else(|| ExperimentStore::assignment(server, dir)?.secret);
+        if slots == before {
             return Ok(());
         }
         let copy = Sqlite::open_beside(&self.backup.0)?;
@@ -117,9 +188,29 @@ impl<'a> Restore<'a> {
         written.map_err(|error| copy.failed(error))
     }
 
-    /// Replaces the contents and adds the record, in one transaction.
+    /// Replaces the contents and adds the record, in one transaction for each store.
     pub fn commit(self, record: &RestoreRecord) -> Result<(), StoreError> {
-        self.forget_overwritten_builds()?;
+        self.commit_each(record).map_err(|(_, error)| error)
+    }
+
+    /// The same, and names the store that failed. Releases come first, so they depend on no other store.
+    pub fn commit_each(self, record: &RestoreRecord) -> Result<(), (StoreKind, StoreError)> {
+        self.stores.iter().try_for_each(|store| {
+            let replaced = match store {
+                StoreKind::Releases => self.replace_releases(record),
+                StoreKind::Experiments => self.replace_experiments(),
+            };
+            replaced.map_err(|error| (*store, error))
+        })
+    }
+
+    fn replace_experiments(&self) -> Result<(), StoreError> {
+        let (server, dir) = self.target.experiments();
+        ExperimentStore::open_to_replace(server, dir)?.restore(&self.backup.0)
+    }
+
+    fn replace_releases(&self, record: &RestoreRecord) -> Result<(), StoreError> {
+        self.carry_over()?;
         match self.target {
             RestoreTarget::Directory(dir) => {
                 let target = Sqlite::open_to_replace(dir)?;
@@ -233,45 +324,19 @@ fn check(backup: &Sqlite) -> Result<i64, StoreError> {
     schema::version(&db, backup.path())
 }
 
-/// Keeps a damaged database for a person who wants to look into it.
-fn put_aside(database: &Path) -> Result<(), StoreError> {
-    for ending in ["", "-wal", "-shm"] {
-        let path = beside(database, ending);
-        let aside = beside(&beside(database, ".damaged"), ending);
-        if path.exists() {
-            fs::rename(&path, aside).map_err(StoreError::of_file(&path, "move it away"))?;
-        }
-    }
-    Ok(())
-}
-
 fn replace(db: &mut Connection, backup: &Path, record: &RestoreRecord) -> SqlResult<()> {
     db.busy_timeout(PATIENCE)?;
     db.execute("ATTACH ?1 AS backup", [backup.to_string_lossy()])?;
     let change = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
     let shared = Transaction::new(Db::Sqlite(&change));
     let before = revisions::read(&shared)?;
-    let tables =
-        "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'";
-    let tables: Vec<String> = shared.query(tables, &[], |row| row.get(0))?;
-    // Triggers count the rows of a sync log, and keep the audit log. A session that has ended must not come back.
-    let is_copied = |table: &&String| {
-        !table.starts_with("audit")
-            && !["sync_size", "serving_envoys", "sessions", "series"].contains(&table.as_str())
-    };
-    for table in tables.iter().filter(is_copied) {
-        // What Envoys have is known better here, unless nothing is known.
-        if table != "xds_clusters" {
-            change.execute_batch(&format!("DELETE FROM main.{table}"))?;
-        }
-        change.execute_batch(&format!(
-            "INSERT OR IGNORE INTO main.{table} SELECT * FROM backup.{table}"
-        ))?;
+    for (table, treatment) in StoreKind::Releases.restored() {
+        let insert = format!("INSERT INTO main.{table} SELECT * FROM backup.{table}");
+        change.execute_batch(&match treatment {
+            Treatment::Merged => format!("{insert} WHERE id NOT IN (SELECT id FROM main.{table})"),
+            _ => format!("DELETE FROM main.{table}; {insert}"),
+        })?;
     }
-    // The audit log keeps what it has, and gets back what it lacks.
-    change.execute_batch(
-        "INSERT INTO main.audit SELECT * FROM backup.audit WHERE id NOT IN (SELECT id FROM main.audit)",
-    )?;
     revisions::publish_above(&shared, before.last)?;
     record.add(&shared)?;
     #[cfg(test)]

@@ -75,7 +75,7 @@ pub(crate) fn read(
     // Without it an Envoy that comes back may miss a removed cluster for a moment, which is no reason not to start.
     let clusters = match fs::read(dir.join(XDS_CLUSTERS)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            warn!(%error, "the clusters that envoys have are not taken over");
+            warn!(%error, "cannot import the stored xDS clusters");
             Vec::new()
         }
         read => read.unwrap_or_default(),
@@ -122,7 +122,7 @@ pub(crate) fn put_aside(dir: &Path) {
         Ok::<_, io::Error>(())
     };
     if let Err(error) = done() {
-        warn!(dir = %dir.display(), %error, "the files that were taken over cannot be renamed");
+        warn!(dir = %dir.display(), %error, "cannot rename the imported files");
     }
 }
 

@@ -3,7 +3,7 @@
 use ombre_tests::postgres::Postgres;
 use serde_json::{Value, json};
 
-use super::leader::{database, start, wait_until};
+use super::leader::{database, start, wait_for, wait_until};
 use super::state::Stored;
 use super::*;
 
@@ -129,13 +129,20 @@ fn damaged_store_of_experiments_holds_up_nothing_else() {
         503
     );
     assert!(
-        text(&controller.ombre(&["status"]).stdout)
-            .contains("the store of experiments is unavailable")
+        text(&controller.ombre(&["status"]).stdout).contains("the experiment store is unavailable")
     );
     group(&controller, 1);
     controller.command(&["rollback", "shop"]);
     controller.command(&["experiment", "stop", "shop", "button"]);
-    succeeds(dir.path(), &["backup", "--state-dir", "state", "backup"]);
+    wait_for(
+        &controller,
+        "/metrics",
+        "ombre_store_healthy{store=\"experiments\"} 0",
+    );
+    let backup = run(dir.path(), &["backup", "backup"]);
+    assert_eq!(backup.status.code(), Some(1));
+    assert!(text(&backup.stderr).contains("incomplete") && !dir.path().join("backup").exists());
+    succeeds(dir.path(), &["restore", "--dry-run", "backup.partial"]);
 
     fs::remove_file(dir.path().join("state/experiments.db")).unwrap();
     controller.command(&["experiment", "resume", "shop", "button"]);
@@ -195,4 +202,129 @@ fn import_names_rejected_rows_and_can_be_repeated() {
     }
     let results = controller.ombre(&["experiment", "results", "shop", "button"]);
     assert!(text(&results.stdout).contains("rejected as invalid: 1\n"));
+}
+
+/// Exposes these users, who each order for 1.
+fn shop(controller: &Stored, users: std::ops::Range<u32>) {
+    let orders = Vec::from_iter(users.clone().map(|user| {
+        group(controller, user);
+        json!({ "id": user, "event": "order", "unit": user, "value": 1 })
+    }));
+    post(
+        controller,
+        "/v1/services/shop/events",
+        &json!({ "events": orders }),
+    );
+    wait_until("all count", || {
+        totals(controller) == [f64::from(users.end); 2]
+    });
+}
+
+fn restore_lists_what_it_undoes(controller: &Stored, dir: &Path, store: &[&str]) {
+    let printed = |arguments: &[&str]| {
+        let output = run(dir, &[arguments, store].concat());
+        assert!(output.status.success(), "{}", text(&output.stderr));
+        text(&output.stdout)
+    };
+    controller.begun();
+    shop(controller, 0..10);
+    controller.command(&["route", "off", "cart"]);
+    printed(&["backup", "first"]);
+    let unchanged = printed(&["restore", "--dry-run", "first", "-o", "json"]);
+    assert!(unchanged.contains(r#""changes": []"#), "{unchanged}");
+
+    shop(controller, 10..35);
+    controller.command(&["route", "on", "cart"]);
+    controller.command(&["pause", "shop"]);
+    controller.command(&["experiment", "stop", "shop", "button", "green"]);
+    printed(&["backup", "second"]);
+    let dry_run = printed(&["restore", "--dry-run", "first"]);
+    for line in [
+        "shop: the stop of group green of experiment button is undone, and `ombre experiment stop shop button green --reason WHY`",
+        "shop: the pause of v2 is undone",
+        "shop: events of experiment button: 35 -> 10 (25 lost)",
+        "shop: exposures of experiment button: 35 -> 10 (25 lost)",
+        "shop: history entries: ",
+        "shop: the override ",
+    ] {
+        assert!(dry_run.contains(line), "{line}\n{dry_run}");
+    }
+    assert_eq!(totals(controller), [35.0; 2]);
+
+    controller.command(&["experiment", "ship", "shop", "button", "green"]);
+    let restored = printed(&["restore", "second"]);
+    for line in [
+        "shipping group green of experiment button is undone",
+        "the stop of experiment button is restored",
+    ] {
+        assert!(restored.contains(line), "{line}\n{restored}");
+        wait_for(controller, "/v1/history", line);
+    }
+}
+
+#[test]
+fn restore_lists_lost_decisions_and_records() {
+    let dir = folder();
+    restore_lists_what_it_undoes(&Stored::start(dir.path()), dir.path(), &[]);
+}
+
+#[test]
+fn restore_into_postgres_lists_the_same() {
+    let (database, dir) = (database(), folder());
+    restore_lists_what_it_undoes(
+        &answers(&database, dir.path()),
+        dir.path(),
+        &["--store", &database.url()],
+    );
+}
+
+#[test]
+fn results_and_stops_survive_the_loss_of_either_file() {
+    let dir = folder();
+    let file = |name: &str| dir.path().join("state").join(name);
+    let mut controller = Stored::start(dir.path());
+    controller.begun();
+    shop(&controller, 0..20);
+    controller.command(&["experiment", "stop", "shop", "button", "green"]);
+    assert_eq!(totals(&controller), [20.0; 2]);
+    succeeds(dir.path(), &["backup", "backup"]);
+    let recoveries: [&dyn Fn(); 2] = [&|| fs::remove_file(file("ombre.db")).unwrap(), &|| {
+        let _ = fs::remove_file(file("experiments.db-wal"));
+        fs::write(file("experiments.db"), [b'x'; 8192]).unwrap();
+        succeeds(dir.path(), &["restore", "backup"]);
+    }];
+    for recover in recoveries {
+        controller.serving.terminate();
+        recover();
+        controller = Stored::start(dir.path());
+        controller.begun();
+        assert_eq!(totals(&controller), [20.0; 2]);
+        assert!((0..20).all(|user| group(&controller, user) != "green"));
+    }
+    wait_for(
+        &controller,
+        "/metrics",
+        "ombre_store_healthy{store=\"experiments\"} 1",
+    );
+    fs::remove_file(file("experiments.db")).unwrap();
+    wait_for(&controller, "/v1/status", "was moved or replaced");
+}
+
+#[test]
+fn backup_from_before_an_experiment_keeps_its_results() {
+    let dir = dir_with(&[("policy.yaml", &format!("{POLICY}{RELEASED}"))]);
+    let mut controller = Stored::start(dir.path());
+    controller.begun();
+    succeeds(dir.path(), &["backup", "backup"]);
+    fs::write(
+        dir.path().join("policy.yaml"),
+        format!("{POLICY}{RELEASED}{EXPERIMENT}"),
+    )
+    .unwrap();
+    wait_for(&controller, "/v1/experiments", "button");
+    shop(&controller, 0..5);
+    controller.serving.terminate();
+    succeeds(dir.path(), &["restore", "backup"]);
+    let controller = Stored::start(dir.path());
+    wait_until("they are back", || totals(&controller) == [5.0; 2]);
 }

@@ -67,6 +67,88 @@ fn urls_of_libpq_and_of_secrets_connect() {
 }
 
 #[test]
+fn parameters_of_libpq_are_honored_or_refused() {
+    let ca = TestCa::new().unwrap();
+    let mut database = Postgres::over_tls(&ca, "sesame").unwrap();
+    let dir = dir_with(&[
+        ("ca.pem", &ca.pem()),
+        ("pgpass", "elsewhere:*:*:*:wrong\n*:*:*:ombre:sesame\n"),
+    ]);
+    let url = database.url();
+    let check = |query: &str, expected: &str| {
+        let url = format!("{url}?passfile=pgpass&{query}");
+        let printed = migrate(dir.path(), &["--store", &url, "--ca-file", "ca.pem"], &[]);
+        assert!(printed.contains(expected), "{query}: {printed}");
+    };
+    for (query, expected) in [
+        (
+            "gssencmode=disable&keepalives_count=3&client_encoding=UTF8&connect_timeout=10&sslsni=0",
+            "the tables",
+        ),
+        ("ssl_min_protocol_version=TLSv1.3", "the tables"),
+        (
+            "ssl_min_protocol_version=TLSv1&ssl_max_protocol_version=TLSv1.2",
+            "the tables",
+        ),
+        ("ssl_max_protocol_version=TLSv1.1", "must allow TLSv1.2"),
+        ("gssencmode=require", "would be unsafe"),
+        ("sslcrl=revoked.pem", "would be unsafe"),
+        ("passfile=none", "`none`"),
+    ] {
+        check(query, expected);
+    }
+    // As Cloud SQL's, this certificate does not name the host.
+    let identity =
+        Identity::of_openssl("-newkey rsa:2048 -addext basicConstraints=CA:FALSE").unwrap();
+    fs::write(dir.path().join("ca.pem"), &identity.cert).unwrap();
+    database.configure("ssl_max_protocol_version=TLSv1.2");
+    database.present(&identity).unwrap();
+    for (query, expected) in [
+        ("sslmode=verify-ca&sslrootcert=ca.pem", "the tables"),
+        ("sslmode=require&sslrootcert=ca.pem", "the tables"),
+        ("sslmode=verify-full&sslrootcert=ca.pem", "host name"),
+        ("sslrootcert=ca.pem", "host name"),
+        ("sslmode=verify-ca", "host name"),
+        (
+            "sslmode=verify-ca&sslrootcert=ca.pem&ssl_min_protocol_version=TLSv1.3",
+            "ProtocolVersion",
+        ),
+    ] {
+        check(query, expected);
+    }
+}
+
+#[test]
+fn connect_timeout_bounds_the_wait() {
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!(
+        "postgres://ombre@{}/ombre?connect_timeout=3",
+        silent.local_addr().unwrap()
+    );
+    let printed = migrate(Path::new("/"), &["--store", &url], &[]);
+    assert!(printed.contains("within 3"), "{printed}");
+}
+
+#[test]
+fn only_a_principal_learns_the_database_from_readyz() {
+    let (mut database, dir) = (database(), folder());
+    let mut controller = start(dir.path(), &database);
+    controller.begun();
+    database.crash().unwrap();
+    wait_for(&controller, "/readyz", "postgres://ombre@");
+    // Without the token.
+    controller.state = dir.path().to_owned();
+    for path in ["/readyz", "/metrics"] {
+        let (status, answer) = controller.ask("GET", path, "");
+        assert!(
+            [200, 503].contains(&status) && !answer.contains("ombre@"),
+            "{answer}"
+        );
+    }
+    assert!(controller.ready(503).contains("send a token"));
+}
+
+#[test]
 fn unusable_certificate_is_explained() {
     let mut database = Postgres::over_tls(&TestCa::new().unwrap(), "sesame").unwrap();
     for (options, expected) in [

@@ -28,26 +28,6 @@ fn wait_for_states(controller: &Stored, expected: &[&str]) -> String {
 }
 
 #[test]
-fn status_misses_a_controller_that_crashed_but_not_one_that_stopped() {
-    let (database, dirs) = (database(), [folder(), folder(), folder()]);
-    let first = start(dirs[0].path(), &database);
-    first.begun();
-    let (second, mut third) = (
-        start(dirs[1].path(), &database),
-        start(dirs[2].path(), &database),
-    );
-    wait_for_states(&second, &["follower", "follower", "leader"]);
-    third.serving.terminate();
-    wait_for_states(&second, &["follower", "leader"]);
-    drop(first);
-    let status = wait_for_states(&second, &["gone", "leader"]);
-    assert!(status.contains("has not reached the database"), "{status}");
-    let _again = start(dirs[0].path(), &database);
-    let status = wait_for_states(&second, &["follower", "leader"]);
-    assert!(!status.contains("has not reached the database"), "{status}");
-}
-
-#[test]
 fn cli_tries_the_next_controller_but_repeats_no_command() {
     let dir = folder();
     let controller = Stored::start(dir.path());
@@ -75,7 +55,7 @@ fn cli_tries_the_next_controller_but_repeats_no_command() {
         let errors = text(&output.stderr);
         assert_eq!(output.status.success(), succeeds, "{command}: {errors}");
         assert_eq!(
-            errors.contains("may still be carried out"),
+            errors.contains("may still be applied"),
             !succeeds,
             "{errors}"
         );
@@ -111,7 +91,7 @@ fn restore_names_rising_shares_and_is_audited() {
         controller.command(&["rollback", "shop"]);
         controller.command(&["route", "off", "cart"]);
         wait_for(&controller, "/v1/services/shop", "\"failed_back\"");
-        let rises = "shop: v2 rises from 0% to 50%; the fail-back of v2 is undone, and `ombre rollback shop --reason WHY` repeats it; the override";
+        let rises = "shop: v2 rises from 0% to 50%\n  shop: the rollback of v2 is undone, and `ombre rollback shop --reason WHY` repeats it\n  shop: the override";
         // The second sees the same change only if the first has restored nothing.
         for args in [
             &["restore", "--dry-run"][..],
@@ -130,5 +110,29 @@ fn restore_names_rising_shares_and_is_audited() {
             "/v1/audit",
             r#""file":"backup.db","reason":"a drill""#,
         );
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn status_misses_a_controller_that_crashed_but_not_one_that_stopped() {
+        let (database, dirs) = (database(), [folder(), folder(), folder()]);
+        let first = start(dirs[0].path(), &database);
+        first.begun();
+        let (second, mut third) = (
+            start(dirs[1].path(), &database),
+            start(dirs[2].path(), &database),
+        );
+        wait_for_states(&second, &["follower", "follower", "leader"]);
+        third.serving.terminate();
+        wait_for_states(&second, &["follower", "leader"]);
+        drop(first);
+        let status = wait_for_states(&second, &["gone", "leader"]);
+        assert!(status.contains("has not reached the database"), "{status}");
+        let _again = start(dirs[0].path(), &database);
+        let status = wait_for_states(&second, &["follower", "leader"]);
+        assert!(!status.contains("has not reached the database"), "{status}");
     }
 }

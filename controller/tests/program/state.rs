@@ -234,31 +234,6 @@ fn change_from_the_far_future_hides_no_later_one() {
 }
 
 #[test]
-fn many_commands_drive_nothing_out_of_the_audit_log() {
-    let dir = released();
-    // Each command is logged, and this test does not read the log.
-    let mut command = ombre(dir.path());
-    let filter = "info,ombre_controller::releases=warn";
-    let serving = Serving::run(command.env("RUST_LOG", filter).arg("serve"));
-    let state = dir.path().join("state");
-    let mut stored = Stored { serving, state };
-    stored.serving.until("policy published");
-    stored.begun();
-    stored.command(&["set-weight", "shop", "40"]);
-    let pause = json!({ "command": "pause", "actor": "eve", "reason": "flood" }).to_string();
-    for _ in 0..1001 {
-        let (status, answer) = stored.ask("POST", "/v1/services/shop/commands", &pause);
-        assert_eq!(status, 200, "{answer}");
-    }
-    let output = stored.ombre(&["audit", "--service", "shop", "--output", "json"]);
-    let audit: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let entries = audit["entries"].as_array().unwrap();
-    assert_eq!(entries.len(), 1002);
-    assert_eq!(entries[1001]["action"], "set_weight");
-    assert_eq!(entries[1001]["detail"]["reason"], "test");
-}
-
-#[test]
 fn flood_of_refused_requests_is_counted_together() {
     const MANY: u64 = 500;
     let dir = released();
@@ -275,7 +250,7 @@ fn flood_of_refused_requests_is_counted_together() {
     // What waits is written when the controller ends.
     assert_eq!(stored.serving.terminate().code(), Some(0));
     let mut stored = Stored::start(dir.path());
-    stored.serving.until("the same policy");
+    stored.serving.until("reloaded: no changes");
     let output = stored.ombre(&["audit", "--output", "json"]);
     let audit: Value = serde_json::from_slice(&output.stdout).unwrap();
     let entries = audit["entries"].as_array().unwrap();
@@ -364,6 +339,11 @@ fn full_disk_is_left_to_releases_by_experiments() {
     let disk = SmallDisk::for_state_of(dir.path());
     let stored = disk.start();
     stored.begun();
+    super::leader::wait_for(
+        &stored,
+        "/metrics",
+        "ombre_store_healthy{store=\"experiments\"} 0",
+    );
     let events = json!({ "events": [{ "id": 1, "event": "order", "unit": 1, "value": 1 }] });
     let (status, answer) = stored.ask("POST", "/v1/services/shop/events", &events.to_string());
     assert!(
@@ -371,4 +351,33 @@ fn full_disk_is_left_to_releases_by_experiments() {
         "{answer}"
     );
     stored.ready(200);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn many_commands_drive_nothing_out_of_the_audit_log() {
+        let dir = released();
+        // Each command is logged, and this test does not read the log.
+        let mut command = ombre(dir.path());
+        let filter = "info,ombre_controller::releases=warn";
+        let serving = Serving::run(command.env("RUST_LOG", filter).arg("serve"));
+        let state = dir.path().join("state");
+        let mut stored = Stored { serving, state };
+        stored.serving.until("policy published");
+        stored.begun();
+        stored.command(&["set-weight", "shop", "40"]);
+        let pause = json!({ "command": "pause", "actor": "eve", "reason": "flood" }).to_string();
+        for _ in 0..1001 {
+            let (status, answer) = stored.ask("POST", "/v1/services/shop/commands", &pause);
+            assert_eq!(status, 200, "{answer}");
+        }
+        let output = stored.ombre(&["audit", "--service", "shop", "--output", "json"]);
+        let audit: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let entries = audit["entries"].as_array().unwrap();
+        assert_eq!(entries.len(), 1002);
+        assert_eq!(entries[1001]["action"], "set_weight");
+        assert_eq!(entries[1001]["detail"]["reason"], "test");
+    }
 }

@@ -1,5 +1,6 @@
 //! The trusted certificate authorities. Their file is read for each handshake, so rotating one needs no restart.
 
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_t
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
+use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tracing::{debug, warn};
 
@@ -21,6 +23,24 @@ pub enum Authorities<'a> {
     SystemAnd(Option<&'a Path>),
     /// Only those in this file.
     Only(&'a Path),
+}
+
+/// What a client requires of a server beside a trusted authority.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Requirements {
+    /// Whether the certificate must name the host.
+    pub host_name: bool,
+    /// The acceptable minor versions of TLS 1.
+    pub versions: RangeInclusive<u8>,
+}
+
+impl Default for Requirements {
+    fn default() -> Self {
+        Self {
+            host_name: true,
+            versions: 2..=3,
+        }
+    }
 }
 
 /// Why the authorities cannot be loaded.
@@ -58,6 +78,7 @@ struct Verifier {
     /// The roots of the last handshake. They stay while the file is unreadable or half-written.
     roots: Mutex<Arc<RootCertStore>>,
     algorithms: WebPkiSupportedAlgorithms,
+    checks_name: bool,
 }
 
 impl Authorities<'_> {
@@ -67,6 +88,17 @@ impl Authorities<'_> {
     /// # Errors
     /// When the file is not PEM or has no certificate.
     pub fn client_config(self) -> Result<ClientConfig, TrustError> {
+        self.requiring(&Requirements::default())
+    }
+
+    /// The same with other requirements.
+    ///
+    /// # Errors
+    /// Also when they allow no version of TLS.
+    pub fn requiring(self, required: &Requirements) -> Result<ClientConfig, TrustError> {
+        let versions = [(3, &TLS13), (2, &TLS12)].into_iter();
+        let versions = versions
+            .filter_map(|(minor, version)| required.versions.contains(&minor).then_some(version));
         let (system, file) = match self {
             Self::SystemAnd(file) => (system_roots(), file),
             Self::Only(file) => (RootCertStore::empty(), Some(file)),
@@ -78,9 +110,10 @@ impl Authorities<'_> {
             file: file.map(Path::to_owned),
             roots: Mutex::new(Arc::new(roots)),
             algorithms: provider.signature_verification_algorithms,
+            checks_name: required.host_name,
         };
         let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
-            .with_safe_default_protocol_versions()?
+            .with_protocol_versions(&Vec::from_iter(versions))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_no_client_auth();
@@ -120,7 +153,9 @@ impl ServerCertVerifier for Verifier {
             now,
             algorithms,
         )?;
-        verify_server_name(&certificate, name)?;
+        if self.checks_name {
+            verify_server_name(&certificate, name)?;
+        }
         Ok(ServerCertVerified::assertion())
     }
 

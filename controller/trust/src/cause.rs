@@ -35,7 +35,7 @@ fn fix(error: &rustls::Error) -> Option<String> {
             "ombre always verifies the server: pass its certificate authority with --ca-file, unless a database URL sets `sslrootcert`".into()
         }
         InvalidCertificate(NotValidForNameContext { .. }) => {
-            "ombre always verifies the host name: connect to a subject alternative name of the certificate".into()
+            "ombre always verifies the host name, unless a database URL has `sslmode=verify-ca` and `sslrootcert`: connect to a subject alternative name of the certificate".into()
         }
         InvalidCertificate(Other(_)) => {
             "the server needs an X.509 version 3 certificate with a subject alternative name and `CA:FALSE`".into()

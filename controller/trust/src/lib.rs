@@ -3,7 +3,7 @@
 mod authorities;
 mod cause;
 
-pub use authorities::{Authorities, TrustError, read_pem};
+pub use authorities::{Authorities, Requirements, TrustError, read_pem};
 pub use cause::cause;
 
 /// The keys that ombre can sign and verify with.

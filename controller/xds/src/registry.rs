@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ombre_listen::Hangup;
+use ombre_plan::document::Revision;
 use parking_lot::Mutex;
 
 use crate::message::Flavor;
@@ -157,6 +158,22 @@ impl Registry {
             .values()
             .map(KnownNode::seen)
             .collect()
+    }
+
+    /// Whether an Envoy runs this policy, or may still accept it.
+    pub fn may_run(&self, policy: Revision) -> bool {
+        self.table
+            .lock()
+            .nodes
+            .values()
+            .any(|KnownNode { entry, .. }| {
+                let applied = entry.applied.map(|applied| applied.policy);
+                let is_receiving = entry
+                    .streams
+                    .iter()
+                    .any(|stream| stream.types.contains_key(&Type::Extension));
+                applied == Some(policy) || is_receiving && applied < Some(policy)
+            })
     }
 
     /// Reserves a place for a new stream.

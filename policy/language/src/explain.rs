@@ -23,8 +23,9 @@ pub use routed::explain_routed;
 
 /// The header by which Envoy selects the cluster. Only routes with `cluster_header` send it upstream.
 const CLUSTER_HEADER: &str = "x-ombre-cluster";
-/// These become headers of the response.
-const FOR_RESPONSE: [&str; 3] = [
+/// Instructions to Envoy. JSON keeps them for the programs that read them.
+const FOR_ENVOY: [&str; 4] = [
+    CLUSTER_HEADER,
     "x-ombre-set-cookie",
     "x-ombre-vary",
     "x-ombre-cache-control",
@@ -255,7 +256,11 @@ fn routed_to(routed: &RoutedTrace, trace: &Trace) -> Explanation {
         );
         steps.push(step("trace", found));
     }
-    let is_sent = |(name, _): &&(String, Option<String>)| name != CLUSTER_HEADER;
+    // In Envoy the listener may have set this one already. The list has it in any case, so that a request has
+    // the same explanation in Envoy and outside.
+    let is_cluster = |(name, _): &&(String, Option<String>)| name == CLUSTER_HEADER;
+    let others = trace.headers.iter().filter(|header| !is_cluster(header));
+    let first = (CLUSTER_HEADER.to_owned(), Some(routed.cluster.clone()));
     let (version, cluster) = (&routed.version, &routed.cluster);
     Explanation {
         decision: "route",
@@ -269,7 +274,7 @@ fn routed_to(routed: &RoutedTrace, trace: &Trace) -> Explanation {
         cluster: Some(cluster.clone()),
         reason: Some(routed.reason.name().to_owned()),
         steps,
-        headers: trace.headers.iter().filter(is_sent).cloned().collect(),
+        headers: [first].into_iter().chain(others.cloned()).collect(),
         ..Explanation::default()
     }
 }
@@ -400,7 +405,7 @@ impl fmt::Display for Explanation {
         }
         for (name, value) in &self.headers {
             match value {
-                _ if FOR_RESPONSE.contains(&name.as_str()) => {}
+                _ if FOR_ENVOY.contains(&name.as_str()) => {}
                 Some(value) => writeln!(f, "  {name}: {value}")?,
                 None => writeln!(f, "  {name} is removed")?,
             }

@@ -266,25 +266,6 @@ fn deleted_service_loses_its_address() {
 }
 
 #[test]
-fn namespace_has_a_quota_that_displaces_nothing() {
-    let mut world = World::new("istio");
-    let ids = Vec::from_iter((0..6000).map(|it| format!("tenant-{it:030}"))).join(",");
-    world.apply(&format!("audiences: {{ a: {{ header: x-id, in: [{ids}] }} }}, rules: [{{ audience: a, version: stable }}]"));
-    assert_eq!(problems(&mut world), "");
-    let releases = world.objects.releases.items.as_mut().unwrap();
-    let large = Arc::clone(&releases[&key()]);
-    releases.extend((0..30).map(|it| (key().sibling(&format!("a{it}")), Arc::clone(&large))));
-    let rejected = world.settle().rejected;
-    assert!(
-        rejected
-            .values()
-            .all(|it| it.to_string().contains("limit is 1024 KiB"))
-    );
-    assert!((1..30).contains(&rejected.len()), "{}", rejected.len());
-    assert!(!rejected.contains_key(&key().document()));
-}
-
-#[test]
 fn idle_candidate_is_no_warning() {
     let mut world = World::new("istio");
     world.apply(DEPLOYMENTS);
@@ -315,5 +296,28 @@ proptest! {
             let releases = world.policy().releases();
             prop_assert_eq!(&releases["shop.checkout"].rules.gates[0].call.metadata["a"], &text);
         }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn namespace_has_a_quota_that_displaces_nothing() {
+        let mut world = World::new("istio");
+        let ids = Vec::from_iter((0..6000).map(|it| format!("tenant-{it:030}"))).join(",");
+        world.apply(&format!("audiences: {{ a: {{ header: x-id, in: [{ids}] }} }}, rules: [{{ audience: a, version: stable }}]"));
+        assert_eq!(problems(&mut world), "");
+        let releases = world.objects.releases.items.as_mut().unwrap();
+        let large = Arc::clone(&releases[&key()]);
+        releases.extend((0..30).map(|it| (key().sibling(&format!("a{it}")), Arc::clone(&large))));
+        let rejected = world.settle().rejected;
+        assert!(
+            rejected
+                .values()
+                .all(|it| it.to_string().contains("limit is 1024 KiB"))
+        );
+        assert!((1..30).contains(&rejected.len()), "{}", rejected.len());
+        assert!(!rejected.contains_key(&key().document()));
     }
 }

@@ -41,7 +41,7 @@ pub(in crate::api) fn check(
         .iter()
         .all(|site| site == "same-origin" || site == "none");
     if foreign_origin || foreign_site {
-        let detail = "a web page of another origin cannot change anything here";
+        let detail = "cross-origin write requests are not allowed";
         return Err(ApiError::forbidden(detail));
     }
     // Pages may send forms and texts without asking, but neither JSON nor a report.

@@ -98,13 +98,18 @@ impl Guard {
                 checked => checked?,
             }
         }
-        if self.access.is_open_for(needs.permission) {
-            return Ok(None);
-        }
         let peer = request.extensions().get::<Peer>();
         let peer = peer.unwrap_or(&Peer::ANONYMOUS);
         let lookup = request.extensions().get::<Lookup>();
-        proof::identify(&self.access, peer, request.headers(), lookup).map(Some)
+        let identify = || proof::identify(&self.access, peer, request.headers(), lookup);
+        match needs.permission {
+            permission if !self.access.is_open_for(permission) => identify().map(Some),
+            // A principal gets a more detailed answer.
+            Permission::Readiness => Ok(identify()
+                .ok()
+                .filter(|principal| principal.may(Permission::Readiness))),
+            _ => Ok(None),
+        }
     }
 }
 
@@ -123,6 +128,6 @@ fn no_role(principal: &Principal, needs: Needs) -> ApiError {
     let roles: Vec<String> = roles.map(|role| format!("`{role}`")).collect();
     let roles = roles.join(" or ");
     ApiError::forbidden(format!(
-        "`{name}` has the role `{role}`: this needs the role {roles}"
+        "`{name}` has the role `{role}`: this requires the role {roles}"
     ))
 }

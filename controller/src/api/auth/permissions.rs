@@ -50,7 +50,7 @@ impl Needs {
         let mut parts = route.split('/').zip(path.split('/'));
         match parts.find(|(name, _)| *name == "{service}") {
             Some((_, service)) if is_name(service) => Ok(Some(service)),
-            _ => Err(ApiError::not_found("this is not the name of a service")),
+            _ => Err(ApiError::not_found("invalid service name")),
         }
     }
 }
@@ -77,7 +77,7 @@ impl Permissions {
         let mut methods = methods.iter();
         let found = methods.find(|(known, _)| known == method);
         let (_, needs) = found.ok_or_else(|| {
-            let detail = "this path does not support this method";
+            let detail = "method not allowed for this path";
             ApiError::new(StatusCode::METHOD_NOT_ALLOWED, detail)
         })?;
         Ok(*needs)

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, header};
+use axum::http::{Extensions, HeaderMap, HeaderValue, header};
 use ombre_listen::Peer;
 use ombre_release::duration::Millis;
 use reqwest::Url;
@@ -45,6 +45,40 @@ pub enum Proof {
     Identity(Identity),
     /// Kubernetes has given it one for this request.
     Principal(Arc<Principal>),
+}
+
+/// The proof of a pending request, whose access may end before it is answered.
+pub(in crate::api) struct Credentials {
+    principal: Arc<Principal>,
+    peer: Peer,
+    /// A copy, because the header would keep the connection's read buffer from being reused.
+    authorization: Option<Box<[u8]>>,
+    lookup: Option<Box<Lookup>>,
+}
+
+impl Credentials {
+    /// `None` for a request that has not passed the guard.
+    pub(in crate::api) fn of(mut extensions: Extensions, headers: &HeaderMap) -> Option<Self> {
+        Some(Self {
+            principal: extensions.remove()?,
+            peer: extensions.remove().unwrap_or(Peer::ANONYMOUS),
+            authorization: headers
+                .get(header::AUTHORIZATION)
+                .map(|value| value.as_bytes().into()),
+            lookup: extensions.remove().map(Box::new),
+        })
+    }
+
+    /// The principal, if the current rules still give the same one.
+    pub(in crate::api) fn recheck(self, access: &Access) -> Option<Arc<Principal>> {
+        let current = resolve(
+            access,
+            &self.peer,
+            self.authorization.as_deref(),
+            self.lookup.as_deref(),
+        );
+        current.ok().filter(|current| *current == self.principal)
+    }
 }
 
 impl SignIn {
@@ -104,7 +138,7 @@ impl SignIn {
     ) -> Option<Result<Identity, ApiError>> {
         if let Some(secret) = SessionSecret::of(headers) {
             let found = self.sessions.find(secret.hash()).await.map_err(no_store);
-            let ended = || ApiError::unauthorized("the session has ended: sign in again");
+            let ended = || ApiError::unauthorized("the session has expired: sign in again");
             return Some(found.and_then(|found| Ok(found.ok_or_else(ended)?.identity)));
         }
         let token = bearer(headers.get(header::AUTHORIZATION)?.as_bytes())?;
@@ -148,17 +182,28 @@ pub(in crate::api) fn identify(
     headers: &HeaderMap,
     lookup: Option<&Lookup>,
 ) -> Result<Arc<Principal>, ApiError> {
-    let authorization = headers.get(header::AUTHORIZATION);
+    let authorization = headers
+        .get(header::AUTHORIZATION)
+        .map(HeaderValue::as_bytes);
+    resolve(access, peer, authorization, lookup)
+}
+
+fn resolve(
+    access: &Access,
+    peer: &Peer,
+    authorization: Option<&[u8]>,
+    lookup: Option<&Lookup>,
+) -> Result<Arc<Principal>, ApiError> {
     Ok(match lookup {
         Some(Ok(Proof::Identity(identity))) => access.principal_of(identity)?,
         Some(Ok(Proof::Principal(principal))) => Arc::clone(principal),
         Some(Err(error)) => return Err(error.clone()),
-        None => access.identify(peer, authorization.map(|value| value.as_bytes()))?,
+        None => access.identify(peer, authorization)?,
     })
 }
 
 /// The answer to a client that has proven nothing yet. The cause names paths and servers.
 pub(in crate::api) fn no_store(error: StoreUnavailable) -> ApiError {
     debug!(%error, "sessions cannot be read");
-    ApiError::unavailable("the controller cannot reach its sessions now: `ombre status` says why")
+    ApiError::unavailable("the session store is unavailable: see `ombre status`")
 }

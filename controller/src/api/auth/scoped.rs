@@ -15,7 +15,7 @@ impl Principal {
         }
         let Self { name, services, .. } = self;
         Err(ApiError::forbidden(format!(
-            "`{name}` has its role only for {services}, not for `{service}`"
+            "`{name}` has access only to {services}, not to `{service}`"
         )))
     }
 
@@ -26,7 +26,7 @@ impl Principal {
         }
         let Self { name, services, .. } = self;
         Err(ApiError::forbidden(format!(
-            "this concerns all services, and `{name}` has its role only for {services}"
+            "this requires access to all services, and `{name}` has access only to {services}"
         )))
     }
 

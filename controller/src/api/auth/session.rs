@@ -94,7 +94,7 @@ pub(in crate::api) async fn sign_in(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<impl IntoResponse, ApiError> {
     if body.as_ref().is_ok_and(|body| body.len() > LARGEST) {
-        let detail = format!("a sign-in has {LARGEST} bytes at most");
+        let detail = format!("the sign-in request exceeds {LARGEST} bytes");
         return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, detail));
     }
     // Not the parser's message, which would quote a token in the wrong place.

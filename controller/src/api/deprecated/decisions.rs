@@ -107,7 +107,7 @@ pub(in crate::api) async fn put(
                 continue;
             }
             Some(weight) if undoes_fail_back(release, weight) => {
-                let message = "the evidence or a rollback holds this release back; `ombre set-weight` overrules that";
+                let message = "the evidence or a rollback holds this release back; `ombre set-weight` overrides that";
                 ignored.push(problem(format!("{service}.weight"), message));
                 continue;
             }

@@ -179,3 +179,22 @@ fn asked(state: &Value) -> Option<Value> {
     let asked = state.pointer("/step/asked").is_some_and(|it| it == true);
     (state.pointer("/phase/phase")? == "ramping").then_some(asked.into())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::evidence::collector::SourceStatus;
+
+    #[test]
+    fn source_counts_its_envoys_under_both_names() {
+        let status = SourceStatus {
+            url: String::new(),
+            envoys: 3,
+            nodes: Vec::new(),
+            answered: None,
+            error: None,
+        };
+        let shown = SOURCE.added_to(&status);
+        assert_eq!([&shown["envoys"], &shown["proxies"]], [3, 3]);
+    }
+}

@@ -96,7 +96,7 @@ async fn every_route_is_open_to_the_documented_roles() {
                     StatusCode::FORBIDDEN => {
                         let error = read_json(answer).await;
                         let detail = error["detail"].as_str().unwrap();
-                        assert!(detail.contains("this needs the role `"), "{detail}");
+                        assert!(detail.contains("this requires the role `"), "{detail}");
                     }
                     _ => allowed.push((*name).to_owned()),
                 }

@@ -261,48 +261,6 @@ async fn events_of_other_users_do_not_shrink_the_sample() {
 }
 
 #[tokio::test]
-async fn units_that_came_during_a_stop_are_no_newcomers() {
-    let fixture = Fixture::new(SOON);
-    let third = "weight: 25 }\n        - { name: green, weight: 25,";
-    publish(
-        &fixture.app.publisher,
-        &POLICY.replace("green, weight: 50,", &format!("blue, {third}")),
-    );
-    let command = async |command: Value| {
-        let (status, answer) = fixture
-            .send("POST", &format!("{RESULTS}/commands"), command.to_string())
-            .await;
-        assert_eq!(status, StatusCode::OK, "{answer}");
-    };
-    let evaluate = async |users: std::ops::Range<u32>| {
-        let mut greens = 0;
-        for user in users {
-            let context = json!({ "context": { "targetingKey": user } }).to_string();
-            greens += u64::from(
-                fixture
-                    .send("POST", &format!("{FLAGS}/big"), context)
-                    .await
-                    .1["variant"]
-                    == "green",
-            );
-        }
-        tokio::task::yield_now().await;
-        // It is stored behind the exposures.
-        expose(&fixture, std::iter::empty(), 1).await;
-        greens
-    };
-    command(json!({ "command": "stop", "group": "green", "reason": "broken" })).await;
-    assert_eq!(evaluate(0..100).await, 0);
-    command(json!({ "command": "resume", "reason": "fixed" })).await;
-    assert!(evaluate(0..100).await > 0);
-    let newcomers = evaluate(100..200).await;
-    assert_eq!(
-        results(&fixture).await["experiment"]["groups"][2]["units"],
-        newcomers
-    );
-}
-
-#[tokio::test]
 async fn edit_undoes_no_decision() {
     let fixture = fixture();
     let (publisher, commands) = (&fixture.app.publisher, format!("{RESULTS}/commands"));
@@ -460,4 +418,50 @@ async fn page_of_any_origin_evaluates_its_own_service_in_bulk() {
             .headers()
             .contains_key("access-control-allow-origin")
     );
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn units_that_came_during_a_stop_are_no_newcomers() {
+        let fixture = Fixture::new(SOON);
+        let third = "weight: 25 }\n        - { name: green, weight: 25,";
+        publish(
+            &fixture.app.publisher,
+            &POLICY.replace("green, weight: 50,", &format!("blue, {third}")),
+        );
+        let command = async |command: Value| {
+            let (status, answer) = fixture
+                .send("POST", &format!("{RESULTS}/commands"), command.to_string())
+                .await;
+            assert_eq!(status, StatusCode::OK, "{answer}");
+        };
+        let evaluate = async |users: std::ops::Range<u32>| {
+            let mut greens = 0;
+            for user in users {
+                let context = json!({ "context": { "targetingKey": user } }).to_string();
+                greens += u64::from(
+                    fixture
+                        .send("POST", &format!("{FLAGS}/big"), context)
+                        .await
+                        .1["variant"]
+                        == "green",
+                );
+            }
+            tokio::task::yield_now().await;
+            // It is stored behind the exposures.
+            expose(&fixture, std::iter::empty(), 1).await;
+            greens
+        };
+        command(json!({ "command": "stop", "group": "green", "reason": "broken" })).await;
+        assert_eq!(evaluate(0..100).await, 0);
+        command(json!({ "command": "resume", "reason": "fixed" })).await;
+        assert!(evaluate(0..100).await > 0);
+        let newcomers = evaluate(100..200).await;
+        assert_eq!(
+            results(&fixture).await["experiment"]["groups"][2]["units"],
+            newcomers
+        );
+    }
 }

@@ -6,7 +6,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
+use super::access::member;
 use super::*;
+use crate::access::Role;
+use crate::access::rules::AccessRules;
 use crate::envoys::Envoy;
 
 async fn ask(address: SocketAddr, kind: Kind, after: Revision) -> TcpStream {
@@ -72,4 +75,32 @@ async fn envoy_has_left_when_it_closes_its_last_poll() {
     until(&fixture, 1, |envoy| !envoy.left).await;
     drop(back);
     server.abort();
+}
+
+#[tokio::test]
+async fn pending_poll_gets_nothing_after_its_access_ends() {
+    let edge = |services| vec![member("edge", Role::Envoy, services)];
+    for (name, members, expected) in [
+        ("unchanged", edge(&["*"]), StatusCode::OK),
+        ("revoked", Vec::new(), StatusCode::NOT_MODIFIED),
+        ("narrowed", edge(&["bank"]), StatusCode::NOT_MODIFIED),
+    ] {
+        let fixture = Fixture::with_policy().with_members(edge(&["*"]));
+        let after = json!({ "after": fixture.revision(Kind::Decisions) });
+        let change = async {
+            while fixture.app.publisher.documents().waiting() == 0 {
+                sleep(Duration::from_millis(2)).await;
+            }
+            fixture.app.access.replace(AccessRules {
+                members,
+                ..AccessRules::default()
+            });
+            fixture.publish("b");
+        };
+        let (answer, _) = tokio::join!(
+            fixture.ask("edge", "POST", "/v1/delivery/decisions", &after),
+            timeout(SOON, change)
+        );
+        assert_eq!(answer.status(), expected, "{name}");
+    }
 }

@@ -55,6 +55,7 @@ impl Offer {
         earlier: Option<EarlierDocuments>,
         wasm: FilterCode,
         before: Option<&Self>,
+        may_run: impl Fn(Revision) -> bool,
     ) -> Self {
         let mut offer = Self {
             wasm,
@@ -77,6 +78,8 @@ impl Offer {
             }
             offer.replaced.clone_from(&before.replaced);
             if before.now.revision != offer.now.revision {
+                // With its lists of ids, a policy can take tens of megabytes.
+                offer.replaced.retain(|replaced| may_run(replaced.revision));
                 offer.replaced.push_back(before.now.clone());
             }
             if offer.replaced.len() > MOST_REPLACED {
@@ -202,6 +205,7 @@ impl Catalog for Offer {
 pub(super) async fn follow(
     publisher: Arc<Publisher>,
     wasm: impl Into<FilterCode>,
+    may_run: impl Fn(Revision) -> bool,
     offer: watch::Sender<Option<Arc<dyn Catalog>>>,
     mut stop: watch::Receiver<bool>,
 ) {
@@ -216,7 +220,7 @@ pub(super) async fn follow(
                 .is_none_or(|before| differs(&before.now, &now))
         {
             let earlier = publisher.documents().earlier();
-            let next = Offer::new(now, earlier, wasm.clone(), offered.as_deref());
+            let next = Offer::new(now, earlier, wasm.clone(), offered.as_deref(), &may_run);
             let next = Arc::new(next);
             offer.send_replace(Some(next.clone()));
             offered = Some(next);

@@ -68,12 +68,22 @@ struct Following {
 
 impl Following {
     fn start() -> Self {
+        Self::with(|_| true)
+    }
+
+    fn with(may_run: fn(Revision) -> bool) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let (_, publisher, _) = policies::start(dir.path());
         let (offer, feed) = watch::channel(None);
         let (stop, stopped) = watch::channel(false);
         let wasm = "/ombre.wasm".to_owned();
-        tokio::spawn(catalog::follow(publisher.clone(), wasm, offer, stopped));
+        tokio::spawn(catalog::follow(
+            publisher.clone(),
+            wasm,
+            may_run,
+            offer,
+            stopped,
+        ));
         Self {
             publisher,
             feed,
@@ -253,4 +263,23 @@ fn accepted_cluster_is_reported_once() {
     assert!(!reported("e2", Type::Cluster, b"one"), "the same again");
     assert!(reported("e1", Type::Cluster, b"two"));
     assert!(!reported("e1", Type::Endpoint, b"three"), "not a cluster");
+}
+
+#[tokio::test]
+async fn policies_that_no_envoy_runs_are_freed() {
+    let (mut following, mut policies) = (Following::with(|_| false), Vec::new());
+    for edit in 0..6 {
+        publish(
+            &following.publisher,
+            &policies::text(&format!("canary{edit}")),
+        );
+        following.next().await;
+        policies.push(Arc::downgrade(
+            &following.publisher.status().active.unwrap().compiled,
+        ));
+    }
+    assert_eq!(
+        policies.iter().filter_map(std::sync::Weak::upgrade).count(),
+        2
+    );
 }

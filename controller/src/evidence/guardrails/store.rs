@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::evidence::prometheus::{Prometheus, RequestError, StoreFiles, is_about_data};
 use crate::http_clients::Clients;
 use crate::http_clients::body::{BodyError, body};
+use crate::terminal::escaped;
 
 /// One value takes a hundred bytes. Many take more, and are a mistake that the answer's beginning shows.
 const SIZE_LIMIT: usize = 1 << 20;
@@ -23,14 +24,14 @@ pub(super) enum QueryError {
     #[error(transparent)]
     Body(#[from] BodyError),
     /// In the store's own words.
-    #[error("the store says: {0}")]
+    #[error("the metrics store returned an error: {0}")]
     Refused(String),
     /// A part of the requests would look like all of them.
-    #[error("the store has only a part of the values{}{}", if .0.is_empty() { "" } else { ": " }, .0.join("; "))]
+    #[error("the metrics store returned a partial result{}{}", if .0.is_empty() { "" } else { ": " }, escaped(&.0.join("; ")))]
     Partial(Vec<String>),
-    #[error("the answer is {0}, and not that of a store with Prometheus' query API")]
+    #[error("the response ({0}) is not from a Prometheus query API")]
     Answer(u16),
-    #[error("the query returns {0} values: make it one, with `sum(..)` or `max(..)`")]
+    #[error("the query returns {0} values: aggregate them with `sum(..)` or `max(..)`")]
     Many(usize),
     #[error("the query returns a {0}, not a value: use a function like `rate(..)` or `sum(..)`")]
     Kind(String),
@@ -74,7 +75,7 @@ impl GuardrailStore {
             serde_json::from_slice(&text).map_err(|_| QueryError::Answer(status))?;
         answer.warnings.retain(|warning| is_about_data(warning));
         if let Some(error) = answer.error {
-            return Err(QueryError::Refused(error));
+            return Err(QueryError::Refused(escaped(&error).into()));
         }
         if answer.is_partial || !answer.warnings.is_empty() {
             return Err(QueryError::Partial(answer.warnings));
@@ -92,7 +93,7 @@ fn value(data: &Data) -> Result<Option<f64>, QueryError> {
             [one] => one.get("value"),
             many => return Err(QueryError::Many(many.len())),
         },
-        (kind, _) => return Err(QueryError::Kind(kind.to_owned())),
+        (kind, _) => return Err(QueryError::Kind(escaped(kind).into())),
     };
     let text = pair.and_then(|pair| pair.get(1)).and_then(Value::as_str);
     let value = text.and_then(|text| text.parse().ok());

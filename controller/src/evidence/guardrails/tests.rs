@@ -104,10 +104,13 @@ async fn answers_are_one_value_none_or_an_error_in_the_words_of_the_store() {
         ("nan", Ok(None)),
         ("two", Err("returns 2 values")),
         ("matrix", Err("returns a matrix")),
-        ("bad", Err("the store says: 1:4: parse error")),
-        ("warned", Err("only a part of the values: store 2 is away")),
-        ("partial", Err("only a part of the values")),
-        ("text", Err("the answer is 200")),
+        (
+            "bad",
+            Err("the metrics store returned an error: 1:4: parse error"),
+        ),
+        ("warned", Err("a partial result: store 2 is away")),
+        ("partial", Err("a partial result")),
+        ("text", Err("the response (200")),
         ("large", Err("larger than 1048576 bytes")),
     ] {
         let found = store.value(query).await.map_err(|error| error.to_string());
@@ -139,10 +142,19 @@ async fn store_sees_what_is_in_the_files_now() {
     });
     let (bearer, basic) = (bearer.await, basic.await);
     let said = async |store: &GuardrailStore| store.value("who").await.unwrap_err().to_string();
-    assert_eq!(said(&bearer).await, "the store says: Bearer sesame shop");
+    assert_eq!(
+        said(&bearer).await,
+        "the metrics store returned an error: Bearer sesame shop"
+    );
     file("token", "other");
-    assert_eq!(said(&bearer).await, "the store says: Bearer other shop");
-    assert_eq!(said(&basic).await, "the store says: Basic YW5uOmE6Yg== -");
+    assert_eq!(
+        said(&bearer).await,
+        "the metrics store returned an error: Bearer other shop"
+    );
+    assert_eq!(
+        said(&basic).await,
+        "the metrics store returned an error: Basic YW5uOmE6Yg== -"
+    );
     file("headers", "no header");
     assert!(said(&bearer).await.contains("write `Name: value`"));
 }
@@ -178,7 +190,10 @@ async fn hanging_queries_delay_no_other_value() {
     assert_eq!(values.collect::<Vec<_>>(), [Some(5.0)]);
     let problems = &guardrails.problems()["shop"];
     let problem = problems.values().next().map(String::as_str);
-    assert_eq!(problem, Some("the store says: 1:4: parse error"));
+    assert_eq!(
+        problem,
+        Some("the metrics store returned an error: 1:4: parse error")
+    );
 }
 
 #[tokio::test]
@@ -187,7 +202,10 @@ async fn queries_that_cannot_work_are_found_before_they_are_needed() {
     let broken = store.broken(&releases(&["1", "bad", "none", "two"])).await;
     let names: Vec<&str> = broken.iter().map(|(_, name, _)| name.as_str()).collect();
     assert_eq!(names, ["g1", "g3"]);
-    assert_eq!(broken[0].2, "the store says: 1:4: parse error");
+    assert_eq!(
+        broken[0].2,
+        "the metrics store returned an error: 1:4: parse error"
+    );
 }
 
 #[tokio::test]

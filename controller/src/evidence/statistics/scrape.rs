@@ -193,7 +193,7 @@ pub(crate) struct ScrapeRequest {
     pub routes: Arc<BTreeMap<String, String>>,
     /// The clusters of the candidate and of the stable version of each release.
     pub releases: Arc<Vec<(String, String)>>,
-    /// Whether a release needs the statistics of Envoys whose filter reports.
+    /// Whether a release needs the route statistics of Envoys whose filter reports.
     pub beside_reports: bool,
     /// The time between two requests.
     pub interval: Millis,

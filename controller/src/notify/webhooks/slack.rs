@@ -87,11 +87,16 @@ impl Topic {
             // A command or an edit that moves users is told by the move.
             HistoryEvent::Transition { transition, .. } => {
                 let transition = transition.read()?;
-                (transition.from_share != transition.to_share).then_some(match transition.to {
-                    PhaseName::FailedBack => Self::FailedBack,
-                    PhaseName::Probing | PhaseName::Lowering => Self::FailingBack,
-                    _ => Self::Progress,
-                })
+                // A candidate that fails its shadow or verification goes from 0% to 0%.
+                let has_failed =
+                    transition.to == PhaseName::FailedBack && transition.from != transition.to;
+                (has_failed || transition.from_share != transition.to_share).then_some(
+                    match transition.to {
+                        PhaseName::FailedBack => Self::FailedBack,
+                        PhaseName::Probing | PhaseName::Lowering => Self::FailingBack,
+                        _ => Self::Progress,
+                    },
+                )
             }
             _ => None,
         }
@@ -149,6 +154,8 @@ mod tests {
             ("begun", Value::Null, true),
             ("transition", moved(5, 10, "ramping"), true),
             ("transition", moved(10, 10, "ramping"), false),
+            ("transition", moved(0, 0, "failed_back"), true),
+            ("transition", moved(0, 0, "verifying"), false),
             ("command", Value::Null, false),
             ("alert", Value::Null, true),
             ("promoted", Value::Null, true),

@@ -25,23 +25,28 @@ const SHORT_COMMIT: usize = 7;
 impl Publisher {
     /// Writes the difference between `before` and the active policy into the history.
     pub fn record_edit(&self, before: &ActivePolicy) {
-        self.record_edit_of(before, Vec::new());
+        self.record_edit_of(before, Vec::new(), wall());
     }
 
     /// The same with the `releases` before the edit. The release loop follows an edit a moment after it is published, so
-    /// the users that it moves are computed as for a preview.
-    pub(crate) fn record_edit_of(&self, before: &ActivePolicy, releases: Vec<StoredRelease>) {
+    /// the users that it moves are computed as for a preview. `at` precedes the publication, and so the entries that it causes.
+    pub(crate) fn record_edit_of(
+        &self,
+        before: &ActivePolicy,
+        releases: Vec<StoredRelease>,
+        at: Moment,
+    ) {
         let Some(active) = self.status().active.filter(|it| it.files != before.files) else {
             return;
         };
         let in_force = InForce::of(before, releases.into_iter());
         let decisions = &decisions_under(&in_force, &active.compiled, wall());
-        let entries = entries(before, &active, decisions, wall());
+        let entries = entries(before, &active, decisions, at);
         if entries.is_empty() {
             return;
         }
         if let Err(error) = self.store.write(|store| store.save_history(&entries)) {
-            warn!(%error, "the history does not have this edit of the policy");
+            warn!(%error, "cannot record this policy edit in the history");
         }
     }
 }
@@ -112,7 +117,7 @@ fn sentence(change: &ServiceChange, file: &str, commit: Option<&str>) -> String 
         } = field;
         let value = |value: &Option<String>| {
             let value = value.as_deref().map(escaped);
-            value.map_or_else(|| "nothing".to_owned(), Into::into)
+            value.map_or_else(|| "<unset>".to_owned(), Into::into)
         };
         format!("{} {} -> {}", escaped(field), value(before), value(after))
     });
@@ -169,7 +174,7 @@ mod tests {
         let text = weighted.detail["text"].as_str().unwrap();
         assert_eq!(text, "policy.yaml was edited: rollout.weight 10 -> 25");
         let text = ended.detail["text"].as_str().unwrap();
-        assert!(text.contains("% get another version"), "{text}");
+        assert!(text.contains("% change version"), "{text}");
     }
 
     #[test]

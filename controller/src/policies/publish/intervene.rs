@@ -21,7 +21,7 @@ use crate::store::access::StoreUnavailable;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum InterveneError {
     /// An edit of the policy came first.
-    #[error("the experiment has just left the policy")]
+    #[error("the experiment was just removed from the policy")]
     Gone,
     /// Its state or its groups do not allow it.
     #[error(transparent)]
@@ -128,7 +128,8 @@ impl State {
 fn secret() -> Option<UnitKey> {
     let mut random = [0; 16];
     let drawn = getrandom::fill(&mut random);
-    let drawn = drawn
-        .inspect_err(|error| error!(%error, "no random numbers: experiments are not measured"));
+    let drawn = drawn.inspect_err(
+        |error| error!(%error, "cannot generate random numbers: experiments are not measured"),
+    );
     drawn.ok().map(|()| UnitKey::new(random))
 }

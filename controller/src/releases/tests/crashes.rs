@@ -562,29 +562,33 @@ fn rounds() -> usize {
     asked.and_then(|asked| asked.parse().ok()).unwrap_or(100)
 }
 
-#[test]
-fn controller_killed_at_any_write_loses_nothing() {
-    let lane = Lane::new();
-    let round = lane.round();
-    let writes = round.run(None);
-    round.check("without a kill");
-    let of_write =
-        (0..writes).flat_map(|at| [Side::Before, Side::After].map(|s| Kill::Write(at, s)));
-    let of_apply = (0..LOADED).step_by(5).map(Kill::Apply);
-    let points: Vec<Kill> = of_write.chain(of_apply).collect();
-    let planned = rounds().max(points.len());
-    let rounds = points.iter().copied().cycle().enumerate().take(planned);
-    // Rounds run in parallel, because they mostly wait.
-    std::thread::scope(|scope| {
-        for first in 0..LANES {
-            let rounds = rounds.clone().skip(first).step_by(LANES);
-            scope.spawn(move || {
-                let lane = Lane::new();
-                for (round, kill) in rounds {
-                    lane.kill(round, kill);
-                }
-            });
-        }
-    });
-    println!("{planned} rounds over {} points", points.len());
+mod long {
+    use super::*;
+
+    #[test]
+    fn controller_killed_at_any_write_loses_nothing() {
+        let lane = Lane::new();
+        let round = lane.round();
+        let writes = round.run(None);
+        round.check("without a kill");
+        let of_write =
+            (0..writes).flat_map(|at| [Side::Before, Side::After].map(|s| Kill::Write(at, s)));
+        let of_apply = (0..LOADED).step_by(5).map(Kill::Apply);
+        let points: Vec<Kill> = of_write.chain(of_apply).collect();
+        let planned = rounds().max(points.len());
+        let rounds = points.iter().copied().cycle().enumerate().take(planned);
+        // Rounds run in parallel, because they mostly wait.
+        std::thread::scope(|scope| {
+            for first in 0..LANES {
+                let rounds = rounds.clone().skip(first).step_by(LANES);
+                scope.spawn(move || {
+                    let lane = Lane::new();
+                    for (round, kill) in rounds {
+                        lane.kill(round, kill);
+                    }
+                });
+            }
+        });
+        println!("{planned} rounds over {} points", points.len());
+    }
 }

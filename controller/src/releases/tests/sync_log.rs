@@ -97,44 +97,6 @@ async fn fail_back(fixture: &mut Fixture) -> PhaseName {
     timeout(LONG, ended).await.unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hundred_thousand_changes_are_drained_or_kept() {
-    let (mut fixture, shared) = frozen(MANY, "{ timeout: 100s, settle: 0s }").await;
-    let poison = MANY - MANY / 10;
-    let refused = (format!("key-{poison:06}"), StatusCode::CONFLICT);
-    shared.lock().unwrap().poison = Some(refused);
-    let started = Instant::now();
-    assert_eq!(fail_back(&mut fixture).await, PhaseName::Aborted);
-    println!(
-        "{poison} changes and a refused one took {:?}",
-        started.elapsed()
-    );
-    assert_eq!(
-        waiting(&fixture),
-        MANY - poison,
-        "all from the refused one on"
-    );
-    assert_eq!(
-        fixture.published()["frozen"],
-        Value::Null,
-        "writes are let in again"
-    );
-    let owner = fixture.release().phase.owner();
-    assert_eq!(owner, WriteOwner::Candidate);
-
-    shared.lock().unwrap().poison = None;
-    assert_eq!(fail_back(&mut fixture).await, PhaseName::FailedBack);
-    assert_eq!(waiting(&fixture), 0);
-    let applier = shared.lock().unwrap();
-    assert_eq!(applier.backwards, 0, "no key's changes overtook each other");
-    assert_eq!(applier.newest.len() as u64, MANY);
-    let newest = |(number, ts): (u64, &u64)| *ts == MANY + number;
-    assert!(
-        (0..).zip(applier.newest.values()).all(newest),
-        "the newest of each key"
-    );
-}
-
 #[tokio::test]
 async fn a_change_that_never_succeeds_ends_the_drain_in_time() {
     let (mut fixture, shared) = frozen(50, "{ timeout: 1s }").await;
@@ -347,4 +309,46 @@ async fn a_release_does_not_inherit_the_log_of_the_one_before() {
     assert_eq!(fail_back(&mut fixture).await, PhaseName::FailedBack);
     let expected = [("key-000007".to_owned(), 1), ("new".to_owned(), 2)];
     assert_eq!(shared.lock().unwrap().newest, expected.into());
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_hundred_thousand_changes_are_drained_or_kept() {
+        let (mut fixture, shared) = frozen(MANY, "{ timeout: 100s, settle: 0s }").await;
+        let poison = MANY - MANY / 10;
+        let refused = (format!("key-{poison:06}"), StatusCode::CONFLICT);
+        shared.lock().unwrap().poison = Some(refused);
+        let started = Instant::now();
+        assert_eq!(fail_back(&mut fixture).await, PhaseName::Aborted);
+        println!(
+            "{poison} changes and a refused one took {:?}",
+            started.elapsed()
+        );
+        assert_eq!(
+            waiting(&fixture),
+            MANY - poison,
+            "all from the refused one on"
+        );
+        assert_eq!(
+            fixture.published()["frozen"],
+            Value::Null,
+            "writes are let in again"
+        );
+        let owner = fixture.release().phase.owner();
+        assert_eq!(owner, WriteOwner::Candidate);
+
+        shared.lock().unwrap().poison = None;
+        assert_eq!(fail_back(&mut fixture).await, PhaseName::FailedBack);
+        assert_eq!(waiting(&fixture), 0);
+        let applier = shared.lock().unwrap();
+        assert_eq!(applier.backwards, 0, "no key's changes overtook each other");
+        assert_eq!(applier.newest.len() as u64, MANY);
+        let newest = |(number, ts): (u64, &u64)| *ts == MANY + number;
+        assert!(
+            (0..).zip(applier.newest.values()).all(newest),
+            "the newest of each key"
+        );
+    }
 }

@@ -23,7 +23,7 @@ pub enum AskError {
     #[error("there is no leader at the moment, and nothing was done: try again")]
     NoLeader,
     /// The leader may have done it.
-    #[error("the leader did not answer: `ombre history` shows whether it did this")]
+    #[error("the leader did not respond: check `ombre history` before retrying")]
     Unknown,
 }
 

@@ -6,12 +6,18 @@ use rusqlite::Connection;
 
 use super::changes::leave_gap;
 use super::runs::{self, StoredStratum};
-use super::{ExperimentStore, counters, facts, schema};
-use crate::StoreError;
+use super::{Counter, ExperimentStore, FactKind, counters, facts, schema};
 use crate::sql::{Db, SqlResult, Transaction};
 use crate::sqlite::connection;
+use crate::{Inventory, RecordKind, RecordScope, StoreError, StoreKind};
 
 const FIX: &str = "name a file that `ombre backup` has written";
+const DISCARDED: [Counter; 4] = [
+    Counter::Rejected,
+    Counter::Dropped,
+    Counter::Unmatched,
+    Counter::Early,
+];
 
 impl ExperimentStore {
     /// Adds all experiments to a backup, as they are at one time. When that fails, it has none.
@@ -38,6 +44,10 @@ impl ExperimentStore {
         Ok(run.is_ok_and(|found| found.is_some()))
     }
 
+    pub(crate) fn inventory(&self) -> Result<Inventory, StoreError> {
+        self.database.read_at_once(Inventory::of_experiments)
+    }
+
     /// Replaces all experiments by those of a backup that has some. When that fails, nothing changes.
     pub fn restore(&self, backup: &Path) -> Result<(), StoreError> {
         let file = connection::open_read_only(backup, FIX)?;
@@ -48,16 +58,70 @@ impl ExperimentStore {
                     leave_gap(change, run)?;
                 }
             }
-            for table in schema::CONTENTS {
+            for (table, _) in StoreKind::Experiments.restored() {
                 let verb = match **change {
                     Db::Sqlite(_) => "DELETE FROM",
                     Db::Postgres(_) => "TRUNCATE",
                 };
-                change.execute(&format!("{verb} experiment_{table}"), &[])?;
+                change.execute(&format!("{verb} {table}"), &[])?;
             }
             copy(&Db::Sqlite(&file), change)
         })
     }
+}
+
+impl Inventory {
+    pub(crate) fn of_experiments(db: &Db<'_>) -> SqlResult<Self> {
+        let (mut inventory, has_counters) = (Self::default(), schema::version(db)? > 1);
+        for run in db.query("SELECT run FROM experiment_runs", &[], |row| {
+            row.get::<i64>(0)
+        })? {
+            let scope = RecordScope::Run(run.cast_unsigned());
+            for group in StoredStratum::read(db, run, None)?
+                .iter()
+                .flat_map(|stratum| &stratum.health)
+            {
+                inventory.add(scope.clone(), RecordKind::Requests, group.requests, ());
+            }
+            for counter in DISCARDED.into_iter().filter(|_| has_counters) {
+                let count = counters::read(db, run, counter)?.into_values().sum();
+                inventory.add(scope.clone(), RecordKind::Discarded, count, ());
+            }
+            for_each_page(db, run, |rows| {
+                rows.iter()
+                    .for_each(|row| inventory.add_fact(scope.clone(), *row));
+                Ok(())
+            })?;
+        }
+        Ok(inventory)
+    }
+
+    fn add_fact(&mut self, scope: RecordScope, row @ ([.., id], at, value): facts::Row) {
+        let (kind, count) = match facts::fact(row).kind {
+            FactKind::Exposure(..) => (RecordKind::Exposures, 1),
+            FactKind::Goal(..) if id < 0 => (RecordKind::Events, 1),
+            FactKind::Goal(..) => (RecordKind::GoalRequests, value as u64),
+            FactKind::User(_) => (RecordKind::Logins, 1),
+            // These only qualify an exposure or a login.
+            FactKind::Withheld | FactKind::Visitor(_) | FactKind::Minted | FactKind::Returned => {
+                return;
+            }
+        };
+        self.add(scope, kind, count, (row.0, at, value.to_bits()));
+    }
+}
+
+fn for_each_page(
+    db: &Db<'_>,
+    run: i64,
+    mut visit: impl FnMut(&[facts::Row]) -> SqlResult<()>,
+) -> SqlResult<()> {
+    let mut page = facts::page(db, facts::start(run))?;
+    while let Some(&(last, ..)) = page.last() {
+        visit(&page)?;
+        page = facts::page(db, last)?;
+    }
+    Ok(())
 }
 
 /// Senders are left out: they belong to the filters that run now.
@@ -86,11 +150,7 @@ fn copy(from: &Db<'_>, to: &Transaction<'_>) -> SqlResult<()> {
         if schema::version(from)? > 1 {
             copy_accounts(from, to, run)?;
         }
-        let mut rows = facts::page(from, facts::start(run))?;
-        while let Some(&(last, ..)) = rows.last() {
-            facts::put(to, &rows)?;
-            rows = facts::page(from, last)?;
-        }
+        for_each_page(from, run, |rows| facts::put(to, rows))?;
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! The connections of the store of experiments: one for writes, and others for reads.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
@@ -35,6 +36,8 @@ pub(super) enum Database {
 #[derive(Debug)]
 pub(super) struct File {
     path: PathBuf,
+    /// SQLite keeps writing to a file that was deleted.
+    inode: Option<u64>,
     writer: Mutex<Connection>,
     readers: Mutex<Vec<Connection>>,
 }
@@ -82,11 +85,41 @@ impl ExperimentStore {
 
     fn of_file(path: PathBuf, writer: Connection) -> Self {
         let database = Database::Sqlite(Box::new(File {
+            inode: inode(&path),
             path,
             writer: Mutex::new(writer),
             readers: Mutex::default(),
         }));
         Self { database }
+    }
+
+    /// Opens the store for a restore. A damaged file is set aside first.
+    pub(crate) fn open_to_replace(
+        server: Option<&PostgresServer>,
+        dir: &Path,
+    ) -> Result<Self, StoreError> {
+        if let Some(server) = server {
+            return Self::connect(server);
+        }
+        let path = dir.join(FILE);
+        let checked = connection::open(&path).and_then(|db| connection::quick_check(&db, &path));
+        if let Err(StoreError::Damaged { .. }) = checked {
+            directory::put_aside(&path)?;
+        }
+        Self::open(dir)
+    }
+
+    /// Fails if writes would be refused or lost, without writing.
+    pub fn check(&self) -> Result<(), StoreError> {
+        if let Database::Sqlite(file) = &self.database
+            && inode(&file.path) != file.inode
+        {
+            let moved = std::io::Error::other("the file was moved or replaced");
+            return Err(StoreError::of_file(&file.path, "restart the controller")(
+                moved,
+            ));
+        }
+        self.database.require_space()
     }
 
     /// Whether a state directory has such a file.
@@ -122,7 +155,7 @@ impl ExperimentStore {
 
 impl Database {
     /// Refuses to grow on a disk that is nearly full.
-    pub(super) fn require_space(&self) -> Result<(), StoreError> {
+    fn require_space(&self) -> Result<(), StoreError> {
         let Self::Sqlite(file) = self else {
             return Ok(());
         };
@@ -200,6 +233,10 @@ impl Database {
             Self::Postgres(database) => failure(&database.server, error),
         }
     }
+}
+
+fn inode(path: &Path) -> Option<u64> {
+    Some(path.metadata().ok()?.ino())
 }
 
 fn missing_steps(server: &PostgresServer) -> Result<(Session, Option<String>), StoreError> {

@@ -77,7 +77,7 @@ impl ExperimentStore {
         deliveries: &[Delivery],
         now: Moment,
     ) -> Result<Vec<Vec<usize>>, StoreError> {
-        self.database.require_space()?;
+        self.check()?;
         self.database.write(|change| {
             let mut intake = Intake {
                 change,
@@ -195,19 +195,17 @@ impl Intake<'_> {
             [signed(run), Counter::Logins as i64, 0],
             logins,
         )?;
-        // Counts from a clock that is ahead would stay recent for too long.
-        let at_ms = observed.since_ms.min(self.now.unix_millis());
-        let stratum = match self.strata.entry([signed(run), id]) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(place) => {
-                let stored = StoredStratum::read(self.change, signed(run), Some(id))?.pop();
-                place.insert(stored.unwrap_or_else(|| StoredStratum::new(&observed.stratum, at_ms)))
-            }
-        };
-        stratum.since_ms = stratum.since_ms.min(at_ms);
-        for (health, counts) in stratum.health.iter_mut().zip(&observed.groups) {
-            health.add(counts, at_ms);
-        }
+        let stratum =
+            match self.strata.entry([signed(run), id]) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(place) => {
+                    let stored = StoredStratum::read(self.change, signed(run), Some(id))?.pop();
+                    place.insert(stored.unwrap_or_else(|| {
+                        StoredStratum::new(&observed.stratum, observed.since_ms)
+                    }))
+                }
+            };
+        stratum.count(observed, self.now);
         Ok(())
     }
 

@@ -1,16 +1,15 @@
 //! Runs and their strata: what is known of an experiment beside its units, and how long it is kept.
 
-use ombre_plan::experiments::Stratum;
+use ombre_plan::experiments::{Observations, Stratum};
 use ombre_release::duration::Moment;
 use xxhash_rust::xxh64::Xxh64;
 
 use super::facts::{VISITOR, last_unit};
-use super::schema::CONTENTS;
 use super::{ExperimentStore, GroupHealth};
-use crate::StoreError;
 use crate::clock::wall;
 use crate::sql::{Db, SqlResult, Transaction};
 use crate::tables::columns::{signed, to_json, unsigned};
+use crate::{StoreError, StoreKind};
 
 /// A filter that has sent nothing for this long repeats no report any more.
 const SENDER_MS: i64 = 86_400_000;
@@ -51,12 +50,23 @@ impl StoredStratum {
         signed(hash.digest() >> 24).max(1)
     }
 
-    pub(super) fn new(stratum: &Stratum, since_ms: u64) -> Self {
+    /// A stratum without requests.
+    pub fn new(stratum: &Stratum, since_ms: u64) -> Self {
         Self {
             id: Self::id_of(stratum),
             since_ms,
             groups: stratum.groups.clone(),
             health: vec![GroupHealth::default(); stratum.groups.len()],
+        }
+    }
+
+    /// Adds the requests of these observations.
+    pub fn count(&mut self, observed: &Observations, now: Moment) {
+        // Counts from a clock that is ahead would stay recent for too long.
+        let at_ms = observed.since_ms.min(now.unix_millis());
+        self.since_ms = self.since_ms.min(at_ms);
+        for (health, counts) in self.health.iter_mut().zip(&observed.groups) {
+            health.add(counts, at_ms);
         }
     }
 
@@ -202,11 +212,9 @@ impl ExperimentStore {
         for run in old {
             self.delete_after(run, -1, "TRUE")?;
             self.database.write(|change| {
-                for table in CONTENTS.iter().chain(&["changes"]) {
-                    change.execute(
-                        &format!("DELETE FROM experiment_{table} WHERE run = ?1"),
-                        &[&run],
-                    )?;
+                let tables = StoreKind::Experiments.restored().map(|(table, _)| table);
+                for table in tables.chain(["experiment_changes"]) {
+                    change.execute(&format!("DELETE FROM {table} WHERE run = ?1"), &[&run])?;
                 }
                 Ok(())
             })?;

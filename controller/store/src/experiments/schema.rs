@@ -66,10 +66,10 @@ const STEPS: &[&str] = &["
         definition TEXT NOT NULL,
         PRIMARY KEY (run, since)
     );
+", "
+    -- See assignment.rs.
+    CREATE TABLE experiment_assignment (id BIGINT PRIMARY KEY, slots TEXT NOT NULL);
 "];
-
-/// The tables that a backup holds, without the prefix.
-pub(super) const CONTENTS: [&str; 5] = ["facts", "strata", "counters", "definitions", "runs"];
 
 const KNOWN: i64 = STEPS.len() as i64;
 

@@ -308,7 +308,7 @@ fn first_schema_is_backed_up_as_it_is_and_restored() {
     repetitions_count_once(&ExperimentStore::open(old.path()).unwrap());
     let file = old.path().join("experiments.db");
     let db = rusqlite::Connection::open(&file).unwrap();
-    db.execute_batch("DROP TABLE experiment_changes; DROP TABLE experiment_counters; DROP TABLE experiment_definitions; UPDATE experiment_schema SET version = 1").unwrap();
+    db.execute_batch("DROP TABLE experiment_assignment; DROP TABLE experiment_changes; DROP TABLE experiment_counters; DROP TABLE experiment_definitions; UPDATE experiment_schema SET version = 1").unwrap();
 
     let (from, to) = (
         ExperimentStore::open_for_backup(None, old.path())

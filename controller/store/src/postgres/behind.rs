@@ -85,7 +85,7 @@ fn newest(db: &Db<'_>, lock: &str) -> SqlResult<Revision> {
 
 fn entry(release: &Release, by: (&str, &str), at: Moment) -> NewEntry {
     let share = release.phase.share();
-    let text = format!("the database went back in time, and the release goes on with {share}");
+    let text = format!("the database went back in time, and the release continues at {share}");
     let command = "accept_store".to_owned();
     let event = HistoryEvent::Command(CommandEvent::Store { command });
     NewEntry::new(at, Some(by), &text, &event)

@@ -5,7 +5,7 @@ use std::io;
 use deadpool::managed::{Manager, Metrics, Pool, PoolError, RecycleError, RecycleResult};
 
 use super::server::PostgresServer;
-use super::session::{CONNECTING, Session, wait};
+use super::session::{Session, wait};
 use crate::READERS;
 use crate::sql::{Db, SqlError, SqlResult};
 
@@ -33,7 +33,7 @@ impl Readers {
     }
 
     pub(crate) fn read<T>(&self, work: impl FnOnce(&Db<'_>) -> SqlResult<T>) -> SqlResult<T> {
-        let reader = wait(CONNECTING, async {
+        let reader = wait(self.0.manager().0.connect_timeout(), async {
             self.0.get().await.map_err(|error| match error {
                 PoolError::Backend(error) => error,
                 other => io::Error::other(other).into(),

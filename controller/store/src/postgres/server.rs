@@ -2,31 +2,32 @@
 
 use std::fmt;
 use std::fs;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ombre_language::text::password;
-use ombre_trust::Authorities;
+use ombre_language::text;
+use ombre_trust::{Authorities, Requirements};
 use rustls::ClientConfig;
 use tokio_postgres::Config;
-use tokio_postgres::config::{LoadBalanceHosts, TargetSessionAttrs};
+use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::address::{Address, PostgresAddressError};
+use super::passfile;
 use crate::sql::parameter::SqlResult;
 
-/// How long one host may take to accept a connection.
-const CONNECTING: Duration = Duration::from_secs(2);
-/// What was sent is confirmed within this time, or the connection has ended.
-const SILENCE: Duration = Duration::from_secs(5);
+/// The default and the minimum of `connect_timeout`.
+const HOST_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long connecting may take with all hosts, without `connect_timeout`.
+const TOTAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A PostgreSQL database.
 #[derive(Clone)]
 pub struct PostgresServer {
-    address: String,
-    config: Config,
+    address: Address,
     password_file: Option<PathBuf>,
     tls: MakeRustlsConnect,
     /// Rises whenever another host may have become the primary. All clones share it.
@@ -42,7 +43,7 @@ impl PostgresServer {
         tls: ClientConfig,
     ) -> Result<Self, PostgresAddressError> {
         let server = Self::from_secret(address, password_file, tls)?;
-        match server.config.get_password() {
+        match server.address.config.get_password() {
             Some(_) => Err(PostgresAddressError::HasPassword),
             None => Ok(server),
         }
@@ -52,61 +53,71 @@ impl PostgresServer {
     pub fn from_secret(
         address: &str,
         password_file: Option<PathBuf>,
-        mut tls: ClientConfig,
+        tls: ClientConfig,
     ) -> Result<Self, PostgresAddressError> {
-        let Address {
-            shown,
-            mut config,
-            root_file,
-        } = Address::parse(address)?;
-        if let Some(file) = root_file {
-            tls = Authorities::Only(&file).client_config()?;
-        }
-        // `sslnegotiation=direct` requires it, and servers before PostgreSQL 17 ignore it.
-        tls.alpn_protocols = vec![b"postgresql".to_vec()];
-        config.application_name("ombre");
-        config.connect_timeout(CONNECTING);
-        config.tcp_user_timeout(SILENCE);
-        config.keepalives_idle(SILENCE);
-        // Of several hosts, the one that is not a replica.
-        config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        // One that accepts connections and does not answer takes all of the time. The next attempt may begin with another.
-        config.load_balance_hosts(LoadBalanceHosts::Random);
-        Ok(Self {
-            address: shown,
-            config,
+        let address = Address::parse(address)?;
+        let server = Self {
+            tls: connector(&address, tls),
+            address,
             password_file,
-            tls: MakeRustlsConnect::new(tls),
             generation: Arc::default(),
-        })
+        };
+        server.with_ca_file(None)
+    }
+
+    /// Names the further authorities of the given TLS settings. An address with TLS parameters replaces those settings.
+    pub fn with_ca_file(mut self, file: Option<&Path>) -> Result<Self, PostgresAddressError> {
+        let authorities = match &self.address.root_file {
+            Some(root) => Authorities::Only(root),
+            None if self.address.tls == Requirements::default() => return Ok(self),
+            None => Authorities::SystemAnd(file),
+        };
+        self.tls = connector(&self.address, authorities.requiring(&self.address.tls)?);
+        Ok(self)
     }
 
     /// Uses this password unless the address or a file gives one.
     #[must_use]
     pub fn or_password(mut self, password: Option<String>) -> Self {
-        if let (None, Some(password)) = (self.config.get_password(), password) {
-            self.config.password(password);
+        if let (None, Some(password)) = (self.address.config.get_password(), password) {
+            self.address.config.password(password);
         }
         self
     }
 
     /// The address without its password, for messages.
     pub fn address(&self) -> &str {
-        &self.address
+        &self.address.shown
     }
 
     /// How to connect now: the password may be another one than last time.
     pub(super) fn config(&self) -> SqlResult<Config> {
-        let mut config = self.config.clone();
+        let mut config = self.address.config.clone();
+        // Of several hosts, the one that is not a replica.
+        config.target_session_attrs(TargetSessionAttrs::ReadWrite);
+        config.connect_timeout(self.host_timeout().unwrap_or(HOST_TIMEOUT));
         if let Some(file) = &self.password_file {
-            let password = fs::read(file).and_then(|bytes| Ok(password(&bytes)?));
-            let password = password.map_err(|error| {
-                let text = format!("`{}`: {error}", file.display());
-                std::io::Error::new(error.kind(), text)
-            })?;
+            config.password(read(file, |bytes| Ok(text::password(bytes)?))?);
+        } else if let (Some(file), None) = (&self.address.passfile, config.get_password())
+            && let Some(password) =
+                passfile::find(&read(file, |bytes| Ok(text::decode(bytes)?))?, &config)
+        {
             config.password(password);
         }
         Ok(config)
+    }
+
+    /// How long connecting may take, with all hosts of the address.
+    pub(super) fn connect_timeout(&self) -> Duration {
+        let config = &self.address.config;
+        let hosts = config.get_hosts().len().max(config.get_hostaddrs().len());
+        self.host_timeout().map_or(TOTAL_TIMEOUT, |each| {
+            each.saturating_mul(hosts.max(1) as u32)
+        })
+    }
+
+    fn host_timeout(&self) -> Option<Duration> {
+        Some(HOST_TIMEOUT.max(*self.address.config.get_connect_timeout()?))
     }
 
     pub(super) fn tls(&self) -> MakeRustlsConnect {
@@ -123,10 +134,22 @@ impl PostgresServer {
     }
 }
 
+fn connector(address: &Address, mut tls: ClientConfig) -> MakeRustlsConnect {
+    // `sslnegotiation=direct` requires it, and servers before PostgreSQL 17 ignore it.
+    tls.alpn_protocols = vec![b"postgresql".to_vec()];
+    tls.enable_sni = address.sends_sni;
+    MakeRustlsConnect::new(tls)
+}
+
+fn read(file: &Path, decode: fn(&[u8]) -> io::Result<String>) -> io::Result<String> {
+    let text = fs::read(file).and_then(|bytes| decode(&bytes));
+    text.map_err(|error| io::Error::new(error.kind(), format!("`{}`: {error}", file.display())))
+}
+
 impl fmt::Debug for PostgresServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("PostgresServer")
-            .field(&self.address)
+            .field(&self.address())
             .finish()
     }
 }

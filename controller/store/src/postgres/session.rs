@@ -16,8 +16,6 @@ use tokio_postgres::types::{ToSql, Type};
 use super::server::PostgresServer;
 use crate::sql::parameter::{Parameter, SqlError, SqlResult};
 
-/// How long connecting may take, with all hosts of the address.
-pub(super) const CONNECTING: Duration = Duration::from_secs(5);
 /// How long a statement may take. The server ends those of a change after a second.
 const ANSWER: Duration = Duration::from_secs(5);
 /// How long new tables may take.
@@ -44,7 +42,7 @@ pub(crate) struct Session {
 impl Session {
     /// Connects.
     pub(crate) fn open(server: &PostgresServer) -> SqlResult<Self> {
-        wait(CONNECTING, Self::connect(server))
+        wait(server.connect_timeout(), Self::connect(server))
     }
 
     pub(super) async fn connect(server: &PostgresServer) -> SqlResult<Self> {

@@ -506,22 +506,6 @@ fn both_sides_prove_who_they_are() {
 }
 
 #[test]
-fn server_that_hangs_does_not_hide_the_next_one() {
-    let ca = TestCa::new().unwrap();
-    let server = Server::over_tls(&ca, "sesame").unwrap();
-    let dir = tempfile::tempdir().unwrap();
-    let password = dir.path().join("password");
-    fs::write(&password, "sesame").unwrap();
-    // It accepts connections and says nothing.
-    let hung = TcpListener::bind("127.0.0.1:0").unwrap();
-    let both = format!("@{},", hung.local_addr().unwrap());
-    let address = server.url().replace('@', &both);
-    let tls = ca.client(None).unwrap();
-    let server = PostgresServer::new(&address, Some(password), tls).unwrap();
-    assert!((0..20).any(|_| Store::migrate(&server).is_ok()));
-}
-
-#[test]
 fn address_without_a_secret_is_taken() {
     let refused = |address: &str| {
         let server = PostgresServer::new(address, None, crate::tests::tls());
@@ -543,5 +527,25 @@ fn address_without_a_secret_is_taken() {
         let error = refused(address).unwrap();
         assert!(error.contains(expected), "{error}");
         assert!(!error.contains("secret@"), "{error}");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn server_that_hangs_does_not_hide_the_next_one() {
+        let ca = TestCa::new().unwrap();
+        let server = Server::over_tls(&ca, "sesame").unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let password = dir.path().join("password");
+        fs::write(&password, "sesame").unwrap();
+        // It accepts connections and says nothing.
+        let hung = TcpListener::bind("127.0.0.1:0").unwrap();
+        let both = format!("@{},", hung.local_addr().unwrap());
+        let address = server.url().replace('@', &both);
+        let tls = ca.client(None).unwrap();
+        let server = PostgresServer::new(&address, Some(password), tls).unwrap();
+        assert!((0..20).any(|_| Store::migrate(&server).is_ok()));
     }
 }

@@ -4,35 +4,22 @@
 use rusqlite::Connection;
 use tokio_postgres::types::Type;
 
+use crate::catalog::{StoreKind, Treatment};
 use crate::sql::{Db, Parameter, SqlResult, Transaction};
 use crate::tables::revisions;
 
-/// Triggers count these rows, or they belong to one database.
-const LEFT_OUT: [&str; 7] = [
-    "audit_size",
-    "sync_size",
-    "audit_exported",
-    "audit_retention",
-    "serving_envoys",
-    "sessions",
-    "series",
-];
-
 /// A table that both databases have.
 struct Table {
-    name: String,
+    name: &'static str,
+    treatment: Treatment,
     columns: Vec<(String, Type)>,
 }
 
 impl Table {
     /// All that are copied, as a database of SQLite has them.
     fn all(sqlite: &Connection) -> SqlResult<Vec<Self>> {
-        let tables = "SELECT name FROM sqlite_schema
-            WHERE type = 'table' AND name NOT LIKE 'sqlite_%' AND name NOT LIKE 'experiment_%' ORDER BY name";
         let db = Db::Sqlite(sqlite);
-        let names: Vec<String> = db.query(tables, &[], |row| row.get(0))?;
-        let copied = names.into_iter().filter(|it| !LEFT_OUT.contains(&&**it));
-        let tables = copied.map(|name| {
+        let tables = StoreKind::Releases.restored().map(|(name, treatment)| {
             let columns = "SELECT name, type FROM pragma_table_info(?1)";
             let columns = db.query(columns, &[&name], |row| {
                 let kind: String = row.get(1)?;
@@ -43,7 +30,11 @@ impl Table {
                 };
                 Ok((row.get(0)?, kind))
             })?;
-            Ok(Self { name, columns })
+            Ok(Self {
+                name,
+                treatment,
+                columns,
+            })
         });
         tables.collect()
     }
@@ -97,7 +88,7 @@ pub(crate) fn to_sqlite(db: &Db<'_>, sqlite: &Connection) -> SqlResult<()> {
 pub(crate) fn from_sqlite(change: &Transaction<'_>, sqlite: &Connection) -> SqlResult<()> {
     let before = revisions::read(change)?;
     for table in Table::all(sqlite)? {
-        if table.name != "audit" {
+        if table.treatment != Treatment::Merged {
             change.execute(&format!("DELETE FROM {}", table.name), &[])?;
         }
         table.copy(&Db::Sqlite(sqlite), change)?;

@@ -48,6 +48,18 @@ pub(crate) fn open_read_only(path: &Path, fix: &'static str) -> Result<Connectio
     configure().map_err(|error| StoreError::of_database(path, error))
 }
 
+/// Fails for a damaged database.
+pub(crate) fn quick_check(db: &Connection, path: &Path) -> Result<(), StoreError> {
+    let found = db.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0));
+    match found.map_err(|error| StoreError::of_database(path, error))? {
+        found if found == "ok" => Ok(()),
+        found => Err(StoreError::Damaged {
+            path: path.to_owned(),
+            found,
+        }),
+    }
+}
+
 /// Commits all of `work` or nothing.
 pub(crate) fn transaction<T>(
     db: &mut Connection,

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use rusqlite::{Connection, TransactionBehavior};
 
+use super::connection;
 use crate::sql::{Db, SqlResult, Transaction};
 use crate::tables::columns::signed;
 use crate::{StoreError, take_over};
@@ -238,12 +239,7 @@ const STEPS: &[&str] = &[
 /// Brings the tables up to date. What an earlier release kept in files is taken over from `dir`.
 pub(crate) fn upgrade(db: &mut Connection, path: &Path, dir: &Path) -> Result<(), StoreError> {
     let failed = |error: rusqlite::Error| StoreError::of_database(path, error);
-    let check = "PRAGMA quick_check(1)";
-    let found: String = db.query_row(check, [], |row| row.get(0)).map_err(failed)?;
-    if found != "ok" {
-        let path = path.to_owned();
-        return Err(StoreError::Damaged { path, found });
-    }
+    connection::quick_check(db, path)?;
     let found = version(db, path)?;
     if found == known() {
         return Ok(());

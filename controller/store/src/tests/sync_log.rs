@@ -9,7 +9,6 @@ on_both_databases!(
     ended_logs_go_at_once_and_applied_rows_after_a_day,
     release_between_other_versions_has_another_log,
     full_log_takes_nothing_new_until_changes_are_applied,
-    largest_log_makes_room_when_it_is_applied,
     sync_logs_have_a_common_quota,
     size_of_a_log_follows_its_rows,
     wrong_clock_of_a_writer_hides_no_later_change,
@@ -303,4 +302,10 @@ fn wrong_clock_of_a_writer_hides_no_later_change(place: &Place) {
     let later = [change("a", now(20).unix_millis(), json!("later"))];
     assert_eq!(log(&store, "shop", &later, back), Some(1));
     assert_eq!(waiting(&store, "shop"), [json!("later")]);
+}
+
+mod long {
+    use super::*;
+
+    on_both_databases!(largest_log_makes_room_when_it_is_applied);
 }

@@ -30,27 +30,27 @@ pub(crate) enum AnswerError {
     #[error(transparent)]
     Body(#[from] BodyError),
     /// Perhaps a proxy has answered.
-    #[error("the store answered {status}, and not as the query API of Prometheus: {source}")]
+    #[error("the store returned {status}, which is not a Prometheus query response: {source}")]
     Json {
         status: StatusCode,
         source: serde_json::Error,
     },
-    #[error("the store answered {status}: {error}")]
+    #[error("the store returned {status}: {error}")]
     Refused { status: StatusCode, error: String },
-    #[error("the store answered {status}, and not as the query API of Prometheus: {body}")]
+    #[error("the store returned {status}, which is not a Prometheus query response: {body}")]
     Failed { status: StatusCode, body: String },
     #[error(
-        "the store answered {status}: {body}; send what it needs with `--evidence-token-file`, `--evidence-password-file` or `--evidence-headers-file`"
+        "the store returned {status}: {body}; pass credentials with `--evidence-token-file`, `--evidence-password-file` or `--evidence-headers-file`"
     )]
     Denied { status: StatusCode, body: String },
-    #[error("the store has only a part of the samples (`isPartial`)")]
+    #[error("the store returned a partial result (`isPartial`)")]
     Partial,
     /// Some samples may be missing.
     #[error("the store warns: {0}")]
     Warned(String),
-    #[error("the store answered with a `{0}` and not with a `matrix`")]
+    #[error("the store returned a `{0}` instead of a `matrix`")]
     Kind(String),
-    #[error("no sample of `{REQUESTS}` in time: is Envoy scraped, and does the selector fit?")]
+    #[error("no recent sample of `{REQUESTS}`: is Envoy scraped, and does the selector match?")]
     Empty,
 }
 
@@ -122,12 +122,12 @@ pub(super) fn parse(
     let data = match body.data {
         Some(data) if body.status == "success" => data,
         _ => {
-            let error = body.error.chars().take(300).collect();
+            let error = excerpt_of(body.error.as_bytes());
             return Err(AnswerError::Refused { status, error });
         }
     };
     if let Some(warning) = body.warnings.into_iter().find(|it| is_about_data(it)) {
-        return Err(AnswerError::Warned(warning));
+        return Err(AnswerError::Warned(excerpt_of(warning.as_bytes())));
     }
     if body.is_partial {
         return Err(AnswerError::Partial);
