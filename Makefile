@@ -18,7 +18,7 @@ test: ## run the tests that the CI runs: unit, property, HTTP, real Envoy, the c
 	@.ci/test
 
 test-unit: ## run the tests beside the code, which need only cargo
-	@PROPTEST_RNG_SEED=20261217 PROPTEST_CASES=64 cargo test --quiet --locked --workspace --lib -- --test-threads=4 $(addprefix --skip=,long:: postgres killed_at_any_write a_hundred_thousand among_100_000 many_commands_drive units_that_came has_a_quota)
+	@PROPTEST_RNG_SEED=20261217 PROPTEST_CASES=64 cargo test --quiet --locked --workspace --lib -- --test-threads=4 --skip=long:: --skip=postgres
 
 test-all: ## run every test: also the long ones, wasm in Node, and routing on every supported Envoy
 	@.ci/test all

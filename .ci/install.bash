@@ -55,3 +55,12 @@ unpack_package() {
     rm "$dir/$package"_*.deb
     touch "$dir/.unpacked"
 }
+
+# conda_tool NAME VERSION: puts a program on PATH, from conda-forge if it is missing. Fails without micromamba.
+conda_tool() {
+    PATH=$PATH:$PWD/.tools/$1/bin
+    command -v "$1" >/dev/null && return
+    command -v micromamba >/dev/null || return
+    say "installing $1 (conda-forge, once)"
+    micromamba create --quiet --yes --prefix "$PWD/.tools/$1" --override-channels --channel conda-forge "$1=$2" >&2
+}

@@ -34,11 +34,13 @@ impl Feed {
 }
 
 /// Makes three tests of each function `async fn(Feed) -> Result<()>`, one for each source.
+/// All but the first are long tests.
 #[macro_export]
 macro_rules! with_every_feed {
     ($($name:ident),+ $(,)?) => {
         $crate::with_feed!(file, File, $($name),+);
-        $crate::with_every_xds!($($name),+);
+        $crate::with_feed!(sotw::long, Sotw, $($name),+);
+        $crate::with_feed!(delta::long, Delta, $($name),+);
     };
 }
 
@@ -47,13 +49,19 @@ macro_rules! with_every_feed {
 macro_rules! with_every_xds {
     ($($name:ident),+ $(,)?) => {
         $crate::with_feed!(sotw, Sotw, $($name),+);
-        $crate::with_feed!(delta, Delta, $($name),+);
+        $crate::with_feed!(delta::long, Delta, $($name),+);
     };
 }
 
 /// The same for one source.
 #[macro_export]
 macro_rules! with_feed {
+    ($module:ident::long, $feed:ident, $($name:ident),+) => {
+        mod $module {
+            use super::{$($name),+};
+            $crate::with_feed!(long, $feed, $($name),+);
+        }
+    };
     ($module:ident, $feed:ident, $($name:ident),+) => {
         mod $module {
             $(

@@ -88,15 +88,9 @@ async fn init_moves_no_request() -> Result<()> {
     adopt_all(0..1, Form::Specifier).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn twins_move_no_request() -> Result<()> {
-    adopt_all(0..1, Form::Twins).await
-}
-
 mod long {
+    use super::*;
     use anyhow::{Context, Result};
-
-    use super::{Form, adopt_all};
 
     /// `OMBRE_SEEDS=40..80` tries other configurations.
     #[tokio::test(flavor = "multi_thread")]
@@ -109,5 +103,10 @@ mod long {
     #[tokio::test(flavor = "multi_thread")]
     async fn twins_move_no_request_of_many_tables() -> Result<()> {
         adopt_all(1..40, Form::Twins).await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn twins_move_no_request() -> Result<()> {
+        adopt_all(0..1, Form::Twins).await
     }
 }

@@ -166,92 +166,6 @@ async fn guardrail_store() -> Result<String> {
     Ok(store)
 }
 
-#[tokio::test]
-async fn metrics_and_docs_agree() -> Result<()> {
-    let store = guardrail_store().await?;
-    let groups = "[{ name: a, weight: 50 }, { name: b, weight: 50 }]";
-    let goals = "[{ name: views, route: pages }, { name: orders, event: order }]";
-    let policy = format!(
-        "{POLICY}    experiment: {{ experiment: look, groups: {groups}, goals: {goals} }}\n"
-    );
-    let setup = Setup::new(&policy).arguments(&[
-        "--webhook",
-        "http://127.0.0.1:1/hook",
-        "--guardrail-promql",
-        &store,
-    ]);
-    setup
-        .run(async |stack| {
-            hold(stack).await?;
-            let text = eventually(LONG, "one Envoy is current and sampled", async || {
-                let (_, text) = stack.controller.text("/metrics").await?;
-                for line in [
-                    "ombre_envoys 1",
-                    "ombre_envoys_behind{kind=\"policy\"} 0",
-                    "ombre_envoys_behind{kind=\"decisions\"} 0",
-                ] {
-                    ensure!(text.lines().any(|it| it == line), "no `{line}` in\n{text}");
-                }
-                let is_sampled = text.contains("ombre_evidence_age_seconds{");
-                ensure!(is_sampled, "no evidence yet");
-                let has_value = text.contains("ombre_guardrail_value{");
-                ensure!(has_value, "no guardrail yet");
-                ensure!(text.contains("ombre_group_units{"), "no analysis yet");
-                Ok(text)
-            })
-            .await?;
-            let controller = page(&text);
-            let url = format!("http://{}/stats/prometheus", stack.envoy.admin());
-            let filter = http::client()?.get(url).send().await?.text().await?;
-            let filter = page(&filter);
-            reference::check(
-                "metrics.md",
-                "Metrics reference",
-                &metrics_reference(&controller),
-            )?;
-            let documents = documents()?;
-            for (place, document) in &documents {
-                for name in names(document) {
-                    let pages = [&controller, &filter];
-                    let known = |page: &&Page| {
-                        page.families.contains(&name) || page.samples.contains(&name)
-                    };
-                    ensure!(
-                        pages.iter().any(known)
-                            || OTHERS.contains(&name.as_str())
-                            || name.starts_with(RescuePair::PREFIX),
-                        "{place}: `{name}` is no metric\n{text}"
-                    );
-                }
-            }
-            let documented: BTreeSet<String> =
-                documents.values().flat_map(|it| names(it)).collect();
-            ensure!(controller.help.len() > 30, "{text}");
-            for (family, help) in &controller.help {
-                let words = help.split_whitespace().count();
-                ensure!(words > 2 && help.ends_with('.'), "`{family}`: {help}");
-                let explained = [family.clone(), format!("{family}_total")];
-                ensure!(
-                    explained.iter().any(|name| documented.contains(name)),
-                    "`{family}` is not in the docs"
-                );
-            }
-            // Each metric has a sample, also before its first event.
-            for name in controller
-                .families
-                .iter()
-                .filter(|it| OF_REQUESTS.iter().all(|(name, _)| name != it))
-            {
-                let count = format!("{name}_count");
-                let samples = &controller.samples;
-                let sampled = samples.contains(name) || samples.contains(&count);
-                ensure!(sampled, "`{name}` has no sample\n{text}");
-            }
-            Ok(())
-        })
-        .await
-}
-
 #[test]
 fn alerts_are_tested_and_documented() -> Result<()> {
     let promtool = binaries::prometheus()?.with_file_name("promtool");
@@ -300,54 +214,6 @@ async fn alerts(prometheus: &Prometheus) -> Result<Vec<Value>> {
     serde_json::from_value(alerts.context("no alerts")?).context("no list of alerts")
 }
 
-#[tokio::test]
-async fn candidate_with_errors_raises_alert() -> Result<()> {
-    let prometheus = async |stack: &mut ombre_tests::stack::Stack| {
-        let port = Port::free()?;
-        let controller = stack.controller.address();
-        let envoys = [stack.envoy.admin()];
-        let mut prometheus = Prometheus::with_alerts(port, &envoys, controller, stack.dir())?;
-        prometheus.ready().await?;
-        hold(stack).await?;
-        let load = loaded(stack).await?;
-        eventually(LONG, "both are scraped", async || {
-            let targets = prometheus.json("/api/v1/targets?state=active").await?;
-            let up = |at| text(&targets, &format!("/data/activeTargets/{at}/health")) == "up";
-            ensure!(up(0) && up(1), "{targets:#}");
-            Ok(())
-        })
-        .await?;
-        eventually(LONG, "all is well", async || {
-            let alerts = alerts(&prometheus).await?;
-            ensure!(alerts.is_empty(), "{alerts:#?}");
-            Ok(())
-        })
-        .await?;
-        stack.v2.set_faults(Faults {
-            fail: 0.05,
-            ..Faults::default()
-        });
-        command(stack, json!("resume")).await?;
-        phase(stack, "failed_back").await?;
-        let tripped = Instant::now();
-        let alert = eventually(LONG, "the alert fires", async || {
-            let alerts = alerts(&prometheus).await?;
-            let mut found = alerts.iter();
-            let found = found.find(|it| text(it, "/labels/alertname") == "OmbreReleaseTripped");
-            let found = found.with_context(|| format!("{alerts:#?}"))?;
-            ensure!(text(found, "/state") == "firing", "{found:#}");
-            Ok(found.clone())
-        })
-        .await?;
-        println!("firing {:.1?} after the trip", tripped.elapsed());
-        ensure!(text(&alert, "/labels/service") == "shop", "{alert:#}");
-        ensure!(text(&alert, "/labels/trigger") == "sustained", "{alert:#}");
-        load.stop().await?;
-        Ok(())
-    };
-    Setup::new(POLICY).run(prometheus).await
-}
-
 /// The queries of all panels of the Grafana dashboards, with their variables filled in.
 fn panel_queries() -> Result<Vec<String>> {
     let mut queries = Vec::new();
@@ -371,42 +237,186 @@ fn panel_queries() -> Result<Vec<String>> {
     Ok(queries)
 }
 
-#[tokio::test]
-async fn every_grafana_panel_has_data() -> Result<()> {
-    let queries = panel_queries()?;
-    ensure!(queries.len() > 20, "{queries:?}");
-    let setup = Setup::new(POLICY).arguments(&["--guardrail-promql", &guardrail_store().await?]);
-    setup
-        .run(async |stack| {
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn candidate_with_errors_raises_alert() -> Result<()> {
+        let prometheus = async |stack: &mut ombre_tests::stack::Stack| {
             let port = Port::free()?;
-            let url = format!("{}/api/v1/query", Prometheus::url(&port));
-            let (envoys, controller) = ([stack.envoy.admin()], stack.controller.address());
+            let controller = stack.controller.address();
+            let envoys = [stack.envoy.admin()];
             let mut prometheus = Prometheus::with_alerts(port, &envoys, controller, stack.dir())?;
             prometheus.ready().await?;
-            // Some errors, and a release that keeps its share.
-            command(stack, json!({ "unguard": "1h" })).await?;
-            command(stack, json!({ "set_weight": 50 })).await?;
+            hold(stack).await?;
             let load = loaded(stack).await?;
+            eventually(LONG, "both are scraped", async || {
+                let targets = prometheus.json("/api/v1/targets?state=active").await?;
+                let up = |at| text(&targets, &format!("/data/activeTargets/{at}/health")) == "up";
+                ensure!(up(0) && up(1), "{targets:#}");
+                Ok(())
+            })
+            .await?;
+            eventually(LONG, "all is well", async || {
+                let alerts = alerts(&prometheus).await?;
+                ensure!(alerts.is_empty(), "{alerts:#?}");
+                Ok(())
+            })
+            .await?;
             stack.v2.set_faults(Faults {
                 fail: 0.05,
                 ..Faults::default()
             });
-            // What follows `or` only fills in zeros, and would hide a mistake before it.
-            let first_parts = queries
-                .iter()
-                .filter_map(|it| Some(it.split_once(" or ")?.0));
-            for query in queries.iter().map(String::as_str).chain(first_parts) {
-                eventually(LONG, query, async || {
-                    let request = http::client()?.get(&url).query(&[("query", query)]);
-                    let answer: Value = request.send().await?.json().await?;
-                    let value = text(&answer, "/data/result/0/value/1").parse();
-                    ensure!(value.is_ok_and(f64::is_finite), "{answer}");
-                    Ok(())
-                })
-                .await?;
-            }
+            command(stack, json!("resume")).await?;
+            phase(stack, "failed_back").await?;
+            let tripped = Instant::now();
+            let alert = eventually(LONG, "the alert fires", async || {
+                let alerts = alerts(&prometheus).await?;
+                let mut found = alerts.iter();
+                let found = found.find(|it| text(it, "/labels/alertname") == "OmbreReleaseTripped");
+                let found = found.with_context(|| format!("{alerts:#?}"))?;
+                ensure!(text(found, "/state") == "firing", "{found:#}");
+                Ok(found.clone())
+            })
+            .await?;
+            println!("firing {:.1?} after the trip", tripped.elapsed());
+            ensure!(text(&alert, "/labels/service") == "shop", "{alert:#}");
+            ensure!(text(&alert, "/labels/trigger") == "sustained", "{alert:#}");
             load.stop().await?;
             Ok(())
-        })
-        .await
+        };
+        Setup::new(POLICY).run(prometheus).await
+    }
+
+    #[tokio::test]
+    async fn every_grafana_panel_has_data() -> Result<()> {
+        let queries = panel_queries()?;
+        ensure!(queries.len() > 20, "{queries:?}");
+        let setup =
+            Setup::new(POLICY).arguments(&["--guardrail-promql", &guardrail_store().await?]);
+        setup
+            .run(async |stack| {
+                let port = Port::free()?;
+                let url = format!("{}/api/v1/query", Prometheus::url(&port));
+                let (envoys, controller) = ([stack.envoy.admin()], stack.controller.address());
+                let mut prometheus =
+                    Prometheus::with_alerts(port, &envoys, controller, stack.dir())?;
+                prometheus.ready().await?;
+                // Some errors, and a release that keeps its share.
+                command(stack, json!({ "unguard": "1h" })).await?;
+                command(stack, json!({ "set_weight": 50 })).await?;
+                let load = loaded(stack).await?;
+                stack.v2.set_faults(Faults {
+                    fail: 0.05,
+                    ..Faults::default()
+                });
+                // What follows `or` only fills in zeros, and would hide a mistake before it.
+                let first_parts = queries
+                    .iter()
+                    .filter_map(|it| Some(it.split_once(" or ")?.0));
+                for query in queries.iter().map(String::as_str).chain(first_parts) {
+                    eventually(LONG, query, async || {
+                        let request = http::client()?.get(&url).query(&[("query", query)]);
+                        let answer: Value = request.send().await?.json().await?;
+                        let value = text(&answer, "/data/result/0/value/1").parse();
+                        ensure!(value.is_ok_and(f64::is_finite), "{answer}");
+                        Ok(())
+                    })
+                    .await?;
+                }
+                load.stop().await?;
+                Ok(())
+            })
+            .await
+    }
+}
+
+mod wasm {
+    use super::*;
+
+    #[tokio::test]
+    async fn metrics_and_docs_agree() -> Result<()> {
+        let store = guardrail_store().await?;
+        let groups = "[{ name: a, weight: 50 }, { name: b, weight: 50 }]";
+        let goals = "[{ name: views, route: pages }, { name: orders, event: order }]";
+        let policy = format!(
+            "{POLICY}    experiment: {{ experiment: look, groups: {groups}, goals: {goals} }}\n"
+        );
+        let setup = Setup::new(&policy).arguments(&[
+            "--webhook",
+            "http://127.0.0.1:1/hook",
+            "--guardrail-promql",
+            &store,
+        ]);
+        setup
+            .run(async |stack| {
+                hold(stack).await?;
+                let text = eventually(LONG, "one Envoy is current and sampled", async || {
+                    let (_, text) = stack.controller.text("/metrics").await?;
+                    for line in [
+                        "ombre_envoys 1",
+                        "ombre_envoys_behind{kind=\"policy\"} 0",
+                        "ombre_envoys_behind{kind=\"decisions\"} 0",
+                    ] {
+                        ensure!(text.lines().any(|it| it == line), "no `{line}` in\n{text}");
+                    }
+                    let is_sampled = text.contains("ombre_evidence_age_seconds{");
+                    ensure!(is_sampled, "no evidence yet");
+                    let has_value = text.contains("ombre_guardrail_value{");
+                    ensure!(has_value, "no guardrail yet");
+                    ensure!(text.contains("ombre_group_units{"), "no analysis yet");
+                    Ok(text)
+                })
+                .await?;
+                let controller = page(&text);
+                let url = format!("http://{}/stats/prometheus", stack.envoy.admin());
+                let filter = http::client()?.get(url).send().await?.text().await?;
+                let filter = page(&filter);
+                reference::check(
+                    "metrics.md",
+                    "Metrics reference",
+                    &metrics_reference(&controller),
+                )?;
+                let documents = documents()?;
+                for (place, document) in &documents {
+                    for name in names(document) {
+                        let pages = [&controller, &filter];
+                        let known = |page: &&Page| {
+                            page.families.contains(&name) || page.samples.contains(&name)
+                        };
+                        ensure!(
+                            pages.iter().any(known)
+                                || OTHERS.contains(&name.as_str())
+                                || name.starts_with(RescuePair::PREFIX),
+                            "{place}: `{name}` is no metric\n{text}"
+                        );
+                    }
+                }
+                let documented: BTreeSet<String> =
+                    documents.values().flat_map(|it| names(it)).collect();
+                ensure!(controller.help.len() > 30, "{text}");
+                for (family, help) in &controller.help {
+                    let words = help.split_whitespace().count();
+                    ensure!(words > 2 && help.ends_with('.'), "`{family}`: {help}");
+                    let explained = [family.clone(), format!("{family}_total")];
+                    ensure!(
+                        explained.iter().any(|name| documented.contains(name)),
+                        "`{family}` is not in the docs"
+                    );
+                }
+                // Each metric has a sample, also before its first event.
+                for name in controller
+                    .families
+                    .iter()
+                    .filter(|it| OF_REQUESTS.iter().all(|(name, _)| name != it))
+                {
+                    let count = format!("{name}_count");
+                    let samples = &controller.samples;
+                    let sampled = samples.contains(name) || samples.contains(&count);
+                    ensure!(sampled, "`{name}` has no sample\n{text}");
+                }
+                Ok(())
+            })
+            .await
+    }
 }

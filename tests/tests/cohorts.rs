@@ -70,170 +70,6 @@ fn moves(before: &[String], after: &[String]) -> BTreeMap<(String, String), usiz
 const CONTROL: &str = "checkout-flow-v2=control";
 const TREATMENT: &str = "checkout-flow-v2=treatment";
 
-#[tokio::test]
-async fn strategy_file_decides_as_documented() -> Result<()> {
-    with_file()
-        .run(async |stack| {
-            let groups = each_user(stack, 2000, "x-ombre-group").await?;
-            let (control, treatment) = (share(&groups, CONTROL), share(&groups, TREATMENT));
-            ensure!((control + treatment - 1.0).abs() < 1e-9, "{groups:?}");
-            // Three standard deviations are 0.033.
-            ensure!((treatment - 0.4).abs() < 0.033, "{treatment}");
-            let features = each_user(stack, 2000, "x-ombre-features").await?;
-            for (group, features) in groups.iter().zip(&features) {
-                let features: serde_json::Value = serde_json::from_str(features)?;
-                let due = json!({ "enable_new_cart": group == TREATMENT });
-                ensure!(features == due, "{group}: {features}");
-            }
-            // The same on every worker, by header or cookie, with any other headers.
-            for mut worker in stack.envoy.worker_connections().await? {
-                for number in (0..2000).step_by(97) {
-                    let cookie = Ask::get("/shop/b?traffic_color=blue")
-                        .header("cookie", format!("a=b; uid=user-{number}; c=d"))
-                        .header("x-api-version", "2.0");
-                    for ask in [user(number), cookie] {
-                        let echo = worker.ask(&ask).await?.echo()?;
-                        ensure!(
-                            echo.header("x-ombre-group") == groups.get(number).map(String::as_str),
-                            "user {number} is in another group: {echo:?}"
-                        );
-                    }
-                }
-            }
-            // Without a unit: the features of the default group, but no group.
-            let answer = stack.ask(&Ask::get("/shop/a")).await?;
-            let echo = answer.echo()?;
-            ensure!(echo.header("x-ombre-group").is_none(), "{}", answer.seen());
-            ensure!(
-                echo.header("x-ombre-features") == Some(r#"{"enable_new_cart":false}"#),
-                "{}",
-                answer.seen()
-            );
-            ensure!(answer.header("set-cookie").is_none(), "{}", answer.seen());
-            ensure!(stack.envoy.sum("ombre_no_unit_total").await? == 1);
-            Ok(())
-        })
-        .await
-}
-
-#[tokio::test]
-async fn new_weights_move_fewest_users() -> Result<()> {
-    const USERS: usize = 2000;
-    with_file()
-        .run(async |stack| {
-            let before = each_user(stack, USERS, "x-ombre-group").await?;
-
-            // Only the experiment's file is edited. 40 -> 70 moves users only from control, half of the
-            // change.
-            let edited = EXPERIMENT
-                .replace("weight: 60", "weight: 30")
-                .replace("weight: 40", "weight: 70");
-            stack.write_file(FILE, &edited)?;
-            eventually(SOON, "the new weights decide", async || {
-                let now = each_user(stack, USERS, "x-ombre-group").await?;
-                ensure!(now != before, "no user moved");
-                Ok(())
-            })
-            .await?;
-            // Every worker has them before moved users are counted.
-            stack
-                .change_policy(&format!("{SHOP}    experiment: {FILE}\n"))
-                .await?;
-            let raised = each_user(stack, USERS, "x-ombre-group").await?;
-            let moved = moves(&before, &raised);
-            let only = (CONTROL.to_owned(), TREATMENT.to_owned());
-            ensure!(moved.keys().eq([&only]), "{moved:?}");
-            let share = moved.values().sum::<usize>() as f64 / USERS as f64;
-            ensure!((share - 0.3).abs() < 0.031, "{share} moved");
-
-            // A broken file is reported by name, and the last good weights stay active.
-            for (name, broken) in [
-                (
-                    "the weights are 105",
-                    EXPERIMENT.replace("weight: 60", "weight: 65"),
-                ),
-                (
-                    "two groups of one name",
-                    EXPERIMENT.replace("name: treatment", "name: control"),
-                ),
-                (
-                    "a feature is a number",
-                    EXPERIMENT.replace("enable_new_cart: true", "enable_new_cart: 7"),
-                ),
-                (
-                    "half of it",
-                    EXPERIMENT.split_at(EXPERIMENT.len() / 2).0.to_owned(),
-                ),
-            ] {
-                stack.write_file(FILE, &broken)?;
-                eventually(SOON, "the broken file is reported", async || {
-                    let refused = stack.controller.refused_files().await?;
-                    let refused = refused.first().context("it is not")?;
-                    let file = refused.pointer("/problems/0/file");
-                    ensure!(
-                        file.and_then(|file| file.as_str())
-                            .is_some_and(|file| file.ends_with(FILE)),
-                        "{name}: another file is: {refused}"
-                    );
-                    Ok(())
-                })
-                .await?;
-                let now = each_user(stack, 300, "x-ombre-group").await?;
-                ensure!(raised.starts_with(&now), "{name}: a user moved");
-                stack.write_file(FILE, &edited)?;
-                eventually(SOON, "the mended file is in force", async || {
-                    ensure!(stack.controller.refused_files().await?.is_empty(), "{name}");
-                    Ok(())
-                })
-                .await?;
-            }
-
-            // Back to the old weights: every user has the old group again.
-            stack.write_file(FILE, EXPERIMENT)?;
-            stack
-                .change_policy(&format!("{SHOP}    experiment: {FILE}\n"))
-                .await?;
-            let back = each_user(stack, USERS, "x-ombre-group").await?;
-            ensure!(back == before, "{:?}", moves(&before, &back));
-            Ok(())
-        })
-        .await
-}
-
-#[tokio::test]
-async fn groups_survive_a_restart() -> Result<()> {
-    const USERS: usize = 1500;
-    // A new plan would place the middle group elsewhere: only the previous table keeps its users.
-    let policy = |[a, b, c]: [u32; 3]| {
-        format!(
-            "{SHOP}    experiment: {{ experiment: cart, groups: [{{ name: a, weight: {a} }}, \
-             {{ name: b, weight: {b} }}, {{ name: c, weight: {c} }}] }}\n"
-        )
-    };
-    Stack::with(&policy([20, 20, 60]), async |stack| {
-        let before = each_user(stack, USERS, "x-ombre-group").await?;
-        stack.change_policy(&policy([40, 20, 40])).await?;
-        let after = each_user(stack, USERS, "x-ombre-group").await?;
-        let moved = moves(&before, &after);
-        let only = ("cart=c".to_owned(), "cart=a".to_owned());
-        ensure!(moved.keys().eq([&only]), "{moved:?}");
-        let share = moved.values().sum::<usize>() as f64 / USERS as f64;
-        ensure!((share - 0.2).abs() < 0.036, "{share} moved");
-
-        stack.controller.kill()?;
-        stack.controller.restart()?;
-        stack.controller.healthy().await?;
-        stack.change_policy(&policy([40, 20, 40])).await?;
-        let restarted = each_user(stack, USERS, "x-ombre-group").await?;
-        ensure!(restarted == after, "{:?}", moves(&after, &restarted));
-        stack.change_policy(&policy([20, 20, 60])).await?;
-        let back = each_user(stack, USERS, "x-ombre-group").await?;
-        ensure!(back == before, "{:?}", moves(&before, &back));
-        Ok(())
-    })
-    .await
-}
-
 /// The attributes of a `set-cookie`, without the cookie itself.
 fn attributes(cookie: &str) -> BTreeSet<&str> {
     cookie.split("; ").skip(1).collect()
@@ -350,53 +186,223 @@ async fn layers_are_independent_and_groups_choose_versions() -> Result<()> {
     .await
 }
 
-#[tokio::test]
-async fn rollout_is_sticky_and_independent_of_experiments() -> Result<()> {
-    const USERS: usize = 1500;
-    let policy = |weight: u32| {
-        format!(
-            "{SHOP}    rollout: {{ candidate: v2, weight: {weight} }}\n    experiment: {FILE}\n"
-        )
-    };
-    Setup::new(&policy(20))
-        .file(FILE, EXPERIMENT)
-        .run(async |stack| {
-            let cluster = "x-ombre-cluster";
-            let at_20 = each_user(stack, USERS, cluster).await?;
-            ensure!((share(&at_20, "demo_v2") - 0.2).abs() < 0.036);
-            let groups = each_user(stack, USERS, "x-ombre-group").await?;
-            let both = at_20.iter().zip(&groups);
-            let both = both.filter(|(cluster, group)| *cluster == "demo_v2" && *group == TREATMENT);
-            let both = both.count() as f64 / USERS as f64;
-            ensure!((both - 0.08).abs() < 0.025, "{both} are in both");
+mod long {
+    use super::*;
 
-            stack.change_policy(&policy(50)).await?;
-            follows_weight(stack, 50).await?;
-            let at_50 = each_user(stack, USERS, cluster).await?;
-            let only = ("demo_v1".to_owned(), "demo_v2".to_owned());
-            ensure!(moves(&at_20, &at_50).keys().eq([&only]));
-            ensure!((share(&at_50, "demo_v2") - 0.5).abs() < 0.045);
-            ensure!(each_user(stack, USERS, "x-ombre-group").await? == groups);
-            stack.change_policy(&policy(20)).await?;
-            follows_weight(stack, 20).await?;
-            ensure!(each_user(stack, USERS, cluster).await? == at_20);
+    #[tokio::test]
+    async fn groups_survive_a_restart() -> Result<()> {
+        const USERS: usize = 1500;
+        // A new plan would place the middle group elsewhere: only the previous table keeps its users.
+        let policy = |[a, b, c]: [u32; 3]| {
+            format!(
+                "{SHOP}    experiment: {{ experiment: cart, groups: [{{ name: a, weight: {a} }}, \
+             {{ name: b, weight: {b} }}, {{ name: c, weight: {c} }}] }}\n"
+            )
+        };
+        Stack::with(&policy([20, 20, 60]), async |stack| {
+            let before = each_user(stack, USERS, "x-ombre-group").await?;
+            stack.change_policy(&policy([40, 20, 40])).await?;
+            let after = each_user(stack, USERS, "x-ombre-group").await?;
+            let moved = moves(&before, &after);
+            let only = ("cart=c".to_owned(), "cart=a".to_owned());
+            ensure!(moved.keys().eq([&only]), "{moved:?}");
+            let share = moved.values().sum::<usize>() as f64 / USERS as f64;
+            ensure!((share - 0.2).abs() < 0.036, "{share} moved");
 
-            // With all of the traffic the candidate has requests without a unit too, but not those for another version.
-            stack.change_policy(&policy(100)).await?;
-            follows_weight(stack, 100).await?;
-            for (name, ask, due) in [
-                ("with a unit", user(1), "rollout"),
-                ("no unit", Ask::get("/shop/a"), "rollout"),
-                ("pinned", user(1).header("x-api-version", "1"), "header"),
-            ] {
-                let answer = stack.ask(&ask).await?;
-                ensure!(
-                    answer.decision("reason") == Some(due),
-                    "{name}: {}",
-                    answer.seen()
-                );
-            }
+            stack.controller.kill()?;
+            stack.controller.restart()?;
+            stack.controller.healthy().await?;
+            stack.change_policy(&policy([40, 20, 40])).await?;
+            let restarted = each_user(stack, USERS, "x-ombre-group").await?;
+            ensure!(restarted == after, "{:?}", moves(&after, &restarted));
+            stack.change_policy(&policy([20, 20, 60])).await?;
+            let back = each_user(stack, USERS, "x-ombre-group").await?;
+            ensure!(back == before, "{:?}", moves(&before, &back));
             Ok(())
         })
         .await
+    }
+
+    #[tokio::test]
+    async fn new_weights_move_fewest_users() -> Result<()> {
+        const USERS: usize = 2000;
+        with_file()
+            .run(async |stack| {
+                let before = each_user(stack, USERS, "x-ombre-group").await?;
+
+                // Only the experiment's file is edited. 40 -> 70 moves users only from control, half of the
+                // change.
+                let edited = EXPERIMENT
+                    .replace("weight: 60", "weight: 30")
+                    .replace("weight: 40", "weight: 70");
+                stack.write_file(FILE, &edited)?;
+                eventually(SOON, "the new weights decide", async || {
+                    let now = each_user(stack, USERS, "x-ombre-group").await?;
+                    ensure!(now != before, "no user moved");
+                    Ok(())
+                })
+                .await?;
+                // Every worker has them before moved users are counted.
+                stack
+                    .change_policy(&format!("{SHOP}    experiment: {FILE}\n"))
+                    .await?;
+                let raised = each_user(stack, USERS, "x-ombre-group").await?;
+                let moved = moves(&before, &raised);
+                let only = (CONTROL.to_owned(), TREATMENT.to_owned());
+                ensure!(moved.keys().eq([&only]), "{moved:?}");
+                let share = moved.values().sum::<usize>() as f64 / USERS as f64;
+                ensure!((share - 0.3).abs() < 0.031, "{share} moved");
+
+                // A broken file is reported by name, and the last good weights stay active.
+                for (name, broken) in [
+                    (
+                        "the weights are 105",
+                        EXPERIMENT.replace("weight: 60", "weight: 65"),
+                    ),
+                    (
+                        "two groups of one name",
+                        EXPERIMENT.replace("name: treatment", "name: control"),
+                    ),
+                    (
+                        "a feature is a number",
+                        EXPERIMENT.replace("enable_new_cart: true", "enable_new_cart: 7"),
+                    ),
+                    (
+                        "half of it",
+                        EXPERIMENT.split_at(EXPERIMENT.len() / 2).0.to_owned(),
+                    ),
+                ] {
+                    stack.write_file(FILE, &broken)?;
+                    eventually(SOON, "the broken file is reported", async || {
+                        let refused = stack.controller.refused_files().await?;
+                        let refused = refused.first().context("it is not")?;
+                        let file = refused.pointer("/problems/0/file");
+                        ensure!(
+                            file.and_then(|file| file.as_str())
+                                .is_some_and(|file| file.ends_with(FILE)),
+                            "{name}: another file is: {refused}"
+                        );
+                        Ok(())
+                    })
+                    .await?;
+                    let now = each_user(stack, 300, "x-ombre-group").await?;
+                    ensure!(raised.starts_with(&now), "{name}: a user moved");
+                    stack.write_file(FILE, &edited)?;
+                    eventually(SOON, "the mended file is in force", async || {
+                        ensure!(stack.controller.refused_files().await?.is_empty(), "{name}");
+                        Ok(())
+                    })
+                    .await?;
+                }
+
+                // Back to the old weights: every user has the old group again.
+                stack.write_file(FILE, EXPERIMENT)?;
+                stack
+                    .change_policy(&format!("{SHOP}    experiment: {FILE}\n"))
+                    .await?;
+                let back = each_user(stack, USERS, "x-ombre-group").await?;
+                ensure!(back == before, "{:?}", moves(&before, &back));
+                Ok(())
+            })
+            .await
+    }
+
+    #[tokio::test]
+    async fn rollout_is_sticky_and_independent_of_experiments() -> Result<()> {
+        const USERS: usize = 1500;
+        let policy = |weight: u32| {
+            format!(
+                "{SHOP}    rollout: {{ candidate: v2, weight: {weight} }}\n    experiment: {FILE}\n"
+            )
+        };
+        Setup::new(&policy(20))
+            .file(FILE, EXPERIMENT)
+            .run(async |stack| {
+                let cluster = "x-ombre-cluster";
+                let at_20 = each_user(stack, USERS, cluster).await?;
+                ensure!((share(&at_20, "demo_v2") - 0.2).abs() < 0.036);
+                let groups = each_user(stack, USERS, "x-ombre-group").await?;
+                let both = at_20.iter().zip(&groups);
+                let both =
+                    both.filter(|(cluster, group)| *cluster == "demo_v2" && *group == TREATMENT);
+                let both = both.count() as f64 / USERS as f64;
+                ensure!((both - 0.08).abs() < 0.025, "{both} are in both");
+
+                stack.change_policy(&policy(50)).await?;
+                follows_weight(stack, 50).await?;
+                let at_50 = each_user(stack, USERS, cluster).await?;
+                let only = ("demo_v1".to_owned(), "demo_v2".to_owned());
+                ensure!(moves(&at_20, &at_50).keys().eq([&only]));
+                ensure!((share(&at_50, "demo_v2") - 0.5).abs() < 0.045);
+                ensure!(each_user(stack, USERS, "x-ombre-group").await? == groups);
+                stack.change_policy(&policy(20)).await?;
+                follows_weight(stack, 20).await?;
+                ensure!(each_user(stack, USERS, cluster).await? == at_20);
+
+                // With all of the traffic the candidate has requests without a unit too, but not those for another version.
+                stack.change_policy(&policy(100)).await?;
+                follows_weight(stack, 100).await?;
+                for (name, ask, due) in [
+                    ("with a unit", user(1), "rollout"),
+                    ("no unit", Ask::get("/shop/a"), "rollout"),
+                    ("pinned", user(1).header("x-api-version", "1"), "header"),
+                ] {
+                    let answer = stack.ask(&ask).await?;
+                    ensure!(
+                        answer.decision("reason") == Some(due),
+                        "{name}: {}",
+                        answer.seen()
+                    );
+                }
+                Ok(())
+            })
+            .await
+    }
+
+    #[tokio::test]
+    async fn strategy_file_decides_as_documented() -> Result<()> {
+        with_file()
+            .run(async |stack| {
+                let groups = each_user(stack, 2000, "x-ombre-group").await?;
+                let (control, treatment) = (share(&groups, CONTROL), share(&groups, TREATMENT));
+                ensure!((control + treatment - 1.0).abs() < 1e-9, "{groups:?}");
+                // Three standard deviations are 0.033.
+                ensure!((treatment - 0.4).abs() < 0.033, "{treatment}");
+                let features = each_user(stack, 2000, "x-ombre-features").await?;
+                for (group, features) in groups.iter().zip(&features) {
+                    let features: serde_json::Value = serde_json::from_str(features)?;
+                    let due = json!({ "enable_new_cart": group == TREATMENT });
+                    ensure!(features == due, "{group}: {features}");
+                }
+                // The same on every worker, by header or cookie, with any other headers.
+                for mut worker in stack.envoy.worker_connections().await? {
+                    for number in (0..2000).step_by(97) {
+                        let cookie = Ask::get("/shop/b?traffic_color=blue")
+                            .header("cookie", format!("a=b; uid=user-{number}; c=d"))
+                            .header("x-api-version", "2.0");
+                        for ask in [user(number), cookie] {
+                            let echo = worker.ask(&ask).await?.echo()?;
+                            ensure!(
+                                echo.header("x-ombre-group")
+                                    == groups.get(number).map(String::as_str),
+                                "user {number} is in another group: {echo:?}"
+                            );
+                        }
+                    }
+                }
+                // Without a unit: the features of the default group, but no group.
+                let answer = stack.ask(&Ask::get("/shop/a")).await?;
+                let echo = answer.echo()?;
+                ensure!(echo.header("x-ombre-group").is_none(), "{}", answer.seen());
+                ensure!(
+                    echo.header("x-ombre-features") == Some(r#"{"enable_new_cart":false}"#),
+                    "{}",
+                    answer.seen()
+                );
+                ensure!(answer.header("set-cookie").is_none(), "{}", answer.seen());
+                ensure!(stack.envoy.sum("ombre_no_unit_total").await? == 1);
+                Ok(())
+            })
+            .await
+    }
 }

@@ -199,39 +199,6 @@ async fn treated(stack: &Stack) -> Result<u32> {
 }
 
 #[tokio::test]
-async fn experiment_file_is_followed_unless_invalid() -> Result<()> {
-    const FILE: &str = "ab-strategy.yaml";
-    let setup = Setup::new(&format!("{POLICY}    experiment: {FILE}\n"));
-    setup
-        .file(FILE, EXPERIMENT)
-        .run(async |stack| {
-            let before = treated(stack).await?;
-            ensure!((170..=230).contains(&before), "{before} of 500");
-            for (good, bad, problem) in [
-                ("weight: 40", "weight: 41", "101"),
-                ("name: treatment", "name: control", "`control`"),
-                ("cart: true", "cart: 7", "enable_new_cart"),
-            ] {
-                stack.write_file(FILE, &EXPERIMENT.replace(good, bad))?;
-                eventually(LONG, "the file is refused", async || {
-                    let refused = json!(stack.controller.refused_files().await?).to_string();
-                    ensure!(refused.contains(problem), "{refused}");
-                    Ok(())
-                })
-                .await?;
-            }
-            ensure!(treated(stack).await? == before);
-            stack.write_file(FILE, &EXPERIMENT.replace("60", "0").replace("40", "100"))?;
-            eventually(LONG, "all users are treated", async || {
-                ensure!(treated(stack).await? == 500);
-                Ok(())
-            })
-            .await
-        })
-        .await
-}
-
-#[tokio::test]
 async fn tag_from_ext_authz_routes_and_reaches_the_upstream() -> Result<()> {
     const KNOWN: &str = "Basic ZGVtbzpkZW1v";
     let tagging = Tagging::start("x-tester", "canary-v2").await?;
@@ -338,4 +305,41 @@ async fn score_follows_its_formula() -> Result<()> {
         .await?;
     }
     Ok(())
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn experiment_file_is_followed_unless_invalid() -> Result<()> {
+        const FILE: &str = "ab-strategy.yaml";
+        let setup = Setup::new(&format!("{POLICY}    experiment: {FILE}\n"));
+        setup
+            .file(FILE, EXPERIMENT)
+            .run(async |stack| {
+                let before = treated(stack).await?;
+                ensure!((170..=230).contains(&before), "{before} of 500");
+                for (good, bad, problem) in [
+                    ("weight: 40", "weight: 41", "101"),
+                    ("name: treatment", "name: control", "`control`"),
+                    ("cart: true", "cart: 7", "enable_new_cart"),
+                ] {
+                    stack.write_file(FILE, &EXPERIMENT.replace(good, bad))?;
+                    eventually(LONG, "the file is refused", async || {
+                        let refused = json!(stack.controller.refused_files().await?).to_string();
+                        ensure!(refused.contains(problem), "{refused}");
+                        Ok(())
+                    })
+                    .await?;
+                }
+                ensure!(treated(stack).await? == before);
+                stack.write_file(FILE, &EXPERIMENT.replace("60", "0").replace("40", "100"))?;
+                eventually(LONG, "all users are treated", async || {
+                    ensure!(treated(stack).await? == 500);
+                    Ok(())
+                })
+                .await
+            })
+            .await
+    }
 }

@@ -127,7 +127,7 @@ async fn step_waits_for_purchases(feed: Feed) -> Result<()> {
     setup(feed)?.run(waiting).await
 }
 
-with_every_feed!(failing_purchases_fail_back, step_waits_for_purchases);
+with_every_feed!(failing_purchases_fail_back);
 
 #[tokio::test]
 async fn envoy_that_does_not_count_a_critical_route_is_named() -> Result<()> {
@@ -167,4 +167,10 @@ async fn purchases_count_for_their_cohort_too() -> Result<()> {
             Ok(())
         })
         .await
+}
+
+mod long {
+    use super::*;
+
+    with_every_feed!(step_waits_for_purchases);
 }

@@ -338,52 +338,21 @@ macro_rules! rows {
         async fn $name() -> Result<()> {
             check(Feed::$feed, &$row).await
         })+
-        mod long {
-            use super::*;
-            $(#[tokio::test]
-            async fn $name() -> Result<()> {
-                for feed in [Feed::File, Feed::Sotw, Feed::Delta] {
-                    if feed != Feed::$feed {
-                        check(feed, &$row).await?;
+        mod other_feeds {
+            mod long {
+                use crate::cuts::*;
+                $(#[tokio::test]
+                async fn $name() -> Result<()> {
+                    for feed in [Feed::File, Feed::Sotw, Feed::Delta] {
+                        if feed != Feed::$feed {
+                            check(feed, &$row).await?;
+                        }
                     }
-                }
-                Ok(())
-            })+
-
-            /// The cut after which both versions take writes until a person ends it.
-            #[tokio::test]
-            async fn envoy_cut_off_for_a_minute_before_is_not_waited_for() -> Result<()> {
-                let row = Row {
-                    steps: &[Cut, Silent, Apply, Rollback, Phase("failed_back"), Writes(Near, "v1"), Writes(Far, "v2"), Mend, Writes(Far, "v1")],
-                    owners: &[],
-                    refuses: Some(TIMEOUT + 2),
-                };
-                let owners = run(Feed::File, &row).await?;
-                ensure!(owners.len() > 2, "{owners:?}");
-                Ok(())
+                    Ok(())
+                })+
             }
         }
     };
-}
-
-/// Both versions take writes until the new Envoy has a policy.
-#[tokio::test]
-async fn envoy_that_starts_without_the_controller_uses_its_default_cluster() -> Result<()> {
-    let row = Row {
-        steps: &[
-            Cut,
-            Restart,
-            Writes(Far, "v1"),
-            Writes(Near, "v2"),
-            Mend,
-            Writes(Far, "v2"),
-        ],
-        owners: &[],
-        refuses: Some(0),
-    };
-    let owners = run(Feed::File, &row).await?;
-    ensure!(owners.len() > 2, "{owners:?}");
-    Ok(())
 }
 
 /// Both versions may take writes for a moment, and no Envoy refuses any.
@@ -412,79 +381,129 @@ const OLD: &[&str] = &["v2"];
 const SWITCHED: &[&str] = &["v2", "v1"];
 
 rows! {
-    envoy_cut_off_before_the_freeze: File, Row {
-        steps: &[Cut, Rollback, Called("freeze_timeout"), Phase("aborted"), Writes(Near, "v2"), Mend],
-        owners: OLD,
-        refuses: Some(TIMEOUT + 2),
-    };
-    envoy_stopped_before_the_freeze: Delta, Row {
-        steps: &[Stop(Far), Rollback, Phase("aborted"), Called("freeze_timeout"), Continue(Far), Writes(Near, "v2"), Writes(Far, "v2")],
-        owners: OLD,
-        refuses: Some(TIMEOUT + 2),
-    };
     controller_killed_during_the_freeze: Sotw, Row {
         steps: &[Rollback, Phase("draining"), Kill(Control), Writes(Near, "v2"), Writes(Far, "v2"), Apply, Start, Phase("aborted"), Called("aborted")],
         owners: OLD,
         refuses: Some(LEASE),
     };
-    controller_stopped_during_the_freeze: File, Row {
-        steps: &[Rollback, Phase("draining"), Stop(Control), Writes(Near, "v2"), Writes(Far, "v2"), Apply, Continue(Control), Phase("aborted"), Called("aborted")],
-        owners: OLD,
-        refuses: Some(LEASE),
-    };
-    controller_restarted_during_the_freeze: Delta, Row {
-        steps: &[Rollback, Phase("draining"), Kill(Control), Apply, Start, Phase("failed_back"), Writes(Near, "v1"), Writes(Far, "v1")],
-        owners: SWITCHED,
-        refuses: Some(TIMEOUT + 2),
-    };
-    envoy_cut_off_during_the_freeze: File, Row {
-        steps: &[Rollback, Phase("draining"), Cut, Apply, Writes(Far, "v2"), Phase("aborted"), Called("prepare_timeout"), Writes(Near, "v2"), Mend],
-        owners: OLD,
-        refuses: Some(SWITCH),
-    };
-    envoy_stopped_during_the_freeze: Sotw, Row {
-        steps: &[Rollback, Phase("draining"), Stop(Far), Apply, Phase("aborted"), Called("prepare_timeout"), Writes(Near, "v2"), Continue(Far), Writes(Far, "v2")],
-        owners: OLD,
-        refuses: Some(SWITCH),
-    };
-    envoy_killed_during_the_freeze: File, Row {
-        steps: &[Rollback, Phase("draining"), Kill(Far), Apply, Phase("failed_back"), Writes(Near, "v1")],
-        owners: SWITCHED,
-        refuses: Some(TIMEOUT + 15 + 2),
-    };
-    controller_killed_while_the_switch_is_prepared: File, Row {
-        steps: &[Rollback, Phase("draining"), Cut, Apply, OnePrepared, Kill(Control), Writes(Far, "v2"), Writes(Near, "none"), Mend, Start, Phase("aborted"), Writes(Near, "v2")],
-        owners: OLD,
-        refuses: None,
-    };
-    controller_restarted_while_the_switch_is_prepared: Sotw, Row {
-        steps: &[Rollback, Phase("draining"), Stop(Far), Apply, OnePrepared, Kill(Control), Start, Continue(Far), Phase("failed_back"), Writes(Near, "v1"), Writes(Far, "v1")],
-        owners: SWITCHED,
-        refuses: Some(SWITCH),
-    };
-    envoy_cut_off_from_the_switch: Delta, Row {
-        steps: &[Rollback, Phase("draining"), Stop(Near), Apply, OnePrepared, Cut, Continue(Near), Phase("failed_back"), Writes(Near, "v1"), Called("unconfirmed"), Writes(Far, "none"), Mend, Writes(Far, "v1")],
-        owners: SWITCHED,
-        refuses: None,
-    };
-    controller_killed_after_the_switch: File, Row {
-        steps: &[Rollback, Phase("draining"), Stop(Near), Apply, OnePrepared, Cut, Continue(Near), Phase("failed_back"), Writes(Near, "v1"), Kill(Control), Writes(Far, "none"), Writes(Near, "v1"), Mend, Start, Writes(Far, "v1")],
-        owners: SWITCHED,
-        refuses: None,
-    };
-    clock_of_the_controller_set_forward: File, Row {
-        steps: &[Rollback, Phase("draining"), Step::Clock(3600), Apply, Phase("failed_back"), Writes(Near, "v1"), Writes(Far, "v1")],
-        owners: SWITCHED,
-        refuses: Some(TIMEOUT + 2),
-    };
-    clock_of_the_controller_set_back: Sotw, Row {
-        steps: &[Rollback, Phase("draining"), Step::Clock(-3600), Apply, Phase("failed_back"), Writes(Near, "v1"), Writes(Far, "v1")],
-        owners: SWITCHED,
-        refuses: Some(TIMEOUT + 2),
-    };
-    override_ends_without_the_controller: Delta, Row {
-        steps: &[Freeze(4), Writes(Near, "none"), Writes(Far, "none"), Kill(Control), Writes(Near, "v2"), Writes(Far, "v2"), Start],
-        owners: OLD,
-        refuses: Some(4 + 2),
-    };
+}
+
+mod long {
+    use super::*;
+
+    rows! {
+        envoy_cut_off_before_the_freeze: File, Row {
+            steps: &[Cut, Rollback, Called("freeze_timeout"), Phase("aborted"), Writes(Near, "v2"), Mend],
+            owners: OLD,
+            refuses: Some(TIMEOUT + 2),
+        };
+        envoy_stopped_before_the_freeze: Delta, Row {
+            steps: &[Stop(Far), Rollback, Phase("aborted"), Called("freeze_timeout"), Continue(Far), Writes(Near, "v2"), Writes(Far, "v2")],
+            owners: OLD,
+            refuses: Some(TIMEOUT + 2),
+        };
+        controller_stopped_during_the_freeze: File, Row {
+            steps: &[Rollback, Phase("draining"), Stop(Control), Writes(Near, "v2"), Writes(Far, "v2"), Apply, Continue(Control), Phase("aborted"), Called("aborted")],
+            owners: OLD,
+            refuses: Some(LEASE),
+        };
+        controller_restarted_during_the_freeze: Delta, Row {
+            steps: &[Rollback, Phase("draining"), Kill(Control), Apply, Start, Phase("failed_back"), Writes(Near, "v1"), Writes(Far, "v1")],
+            owners: SWITCHED,
+            refuses: Some(TIMEOUT + 2),
+        };
+        envoy_cut_off_during_the_freeze: File, Row {
+            steps: &[Rollback, Phase("draining"), Cut, Apply, Writes(Far, "v2"), Phase("aborted"), Called("prepare_timeout"), Writes(Near, "v2"), Mend],
+            owners: OLD,
+            refuses: Some(SWITCH),
+        };
+        envoy_stopped_during_the_freeze: Sotw, Row {
+            steps: &[Rollback, Phase("draining"), Stop(Far), Apply, Phase("aborted"), Called("prepare_timeout"), Writes(Near, "v2"), Continue(Far), Writes(Far, "v2")],
+            owners: OLD,
+            refuses: Some(SWITCH),
+        };
+        envoy_killed_during_the_freeze: File, Row {
+            steps: &[Rollback, Phase("draining"), Kill(Far), Apply, Phase("failed_back"), Writes(Near, "v1")],
+            owners: SWITCHED,
+            refuses: Some(TIMEOUT + 15 + 2),
+        };
+        controller_killed_while_the_switch_is_prepared: File, Row {
+            steps: &[Rollback, Phase("draining"), Cut, Apply, OnePrepared, Kill(Control), Writes(Far, "v2"), Writes(Near, "none"), Mend, Start, Phase("aborted"), Writes(Near, "v2")],
+            owners: OLD,
+            refuses: None,
+        };
+        controller_restarted_while_the_switch_is_prepared: Sotw, Row {
+            steps: &[Rollback, Phase("draining"), Stop(Far), Apply, OnePrepared, Kill(Control), Start, Continue(Far), Phase("failed_back"), Writes(Near, "v1"), Writes(Far, "v1")],
+            owners: SWITCHED,
+            refuses: Some(SWITCH),
+        };
+        envoy_cut_off_from_the_switch: Delta, Row {
+            steps: &[Rollback, Phase("draining"), Stop(Near), Apply, OnePrepared, Cut, Continue(Near), Phase("failed_back"), Writes(Near, "v1"), Called("unconfirmed"), Writes(Far, "none"), Mend, Writes(Far, "v1")],
+            owners: SWITCHED,
+            refuses: None,
+        };
+        controller_killed_after_the_switch: File, Row {
+            steps: &[Rollback, Phase("draining"), Stop(Near), Apply, OnePrepared, Cut, Continue(Near), Phase("failed_back"), Writes(Near, "v1"), Kill(Control), Writes(Far, "none"), Writes(Near, "v1"), Mend, Start, Writes(Far, "v1")],
+            owners: SWITCHED,
+            refuses: None,
+        };
+        clock_of_the_controller_set_forward: File, Row {
+            steps: &[Rollback, Phase("draining"), Step::Clock(3600), Apply, Phase("failed_back"), Writes(Near, "v1"), Writes(Far, "v1")],
+            owners: SWITCHED,
+            refuses: Some(TIMEOUT + 2),
+        };
+        clock_of_the_controller_set_back: Sotw, Row {
+            steps: &[Rollback, Phase("draining"), Step::Clock(-3600), Apply, Phase("failed_back"), Writes(Near, "v1"), Writes(Far, "v1")],
+            owners: SWITCHED,
+            refuses: Some(TIMEOUT + 2),
+        };
+        override_ends_without_the_controller: Delta, Row {
+            steps: &[Freeze(4), Writes(Near, "none"), Writes(Far, "none"), Kill(Control), Writes(Near, "v2"), Writes(Far, "v2"), Start],
+            owners: OLD,
+            refuses: Some(4 + 2),
+        };
+    }
+
+    /// The cut after which both versions take writes until a person ends it.
+    #[tokio::test]
+    async fn envoy_cut_off_for_a_minute_before_is_not_waited_for() -> Result<()> {
+        let row = Row {
+            steps: &[
+                Cut,
+                Silent,
+                Apply,
+                Rollback,
+                Phase("failed_back"),
+                Writes(Near, "v1"),
+                Writes(Far, "v2"),
+                Mend,
+                Writes(Far, "v1"),
+            ],
+            owners: &[],
+            refuses: Some(TIMEOUT + 2),
+        };
+        let owners = run(Feed::File, &row).await?;
+        ensure!(owners.len() > 2, "{owners:?}");
+        Ok(())
+    }
+
+    /// Both versions take writes until the new Envoy has a policy.
+    #[tokio::test]
+    async fn envoy_that_starts_without_the_controller_uses_its_default_cluster() -> Result<()> {
+        let row = Row {
+            steps: &[
+                Cut,
+                Restart,
+                Writes(Far, "v1"),
+                Writes(Near, "v2"),
+                Mend,
+                Writes(Far, "v2"),
+            ],
+            owners: &[],
+            refuses: Some(0),
+        };
+        let owners = run(Feed::File, &row).await?;
+        ensure!(owners.len() > 2, "{owners:?}");
+        Ok(())
+    }
 }

@@ -43,40 +43,6 @@ async fn candidates(stack: &Stack) -> Result<Vec<usize>> {
 }
 
 #[tokio::test]
-async fn set_weight_moves_as_few_users_as_it_must() -> Result<()> {
-    Stack::with(POLICY, async |stack| {
-        let at_10 = candidates(stack).await?;
-        ensure!((70..=130).contains(&at_10.len()), "{}", at_10.len());
-        let mut before = at_10.clone();
-        for (weight, least, most) in [(0.5, 0, 13), (25.0, 205, 295), (100.0, 1000, 1000)] {
-            set_weight(stack, weight).await?;
-            let now = candidates(stack).await?;
-            ensure!(
-                (least..=most).contains(&now.len()),
-                "{weight}: {} users",
-                now.len()
-            );
-            let (fewer, more) = if before.len() < now.len() {
-                (&before, &now)
-            } else {
-                (&now, &before)
-            };
-            ensure!(
-                fewer.iter().all(|user| more.contains(user)),
-                "{weight}: a user moved the other way"
-            );
-            before = now;
-        }
-        // The policy's weight again, for the same users.
-        command(stack, json!("follow_policy")).await?;
-        decisions_arrive(stack).await?;
-        ensure!(candidates(stack).await? == at_10, "not the users as before");
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
 async fn overrides_degrade_freeze_and_disable() -> Result<()> {
     Stack::with(POLICY, async |stack| {
         stack
@@ -345,4 +311,42 @@ async fn decisions_outlive_the_controller_and_an_edit() -> Result<()> {
             .await
     })
     .await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn set_weight_moves_as_few_users_as_it_must() -> Result<()> {
+        Stack::with(POLICY, async |stack| {
+            let at_10 = candidates(stack).await?;
+            ensure!((70..=130).contains(&at_10.len()), "{}", at_10.len());
+            let mut before = at_10.clone();
+            for (weight, least, most) in [(0.5, 0, 13), (25.0, 205, 295), (100.0, 1000, 1000)] {
+                set_weight(stack, weight).await?;
+                let now = candidates(stack).await?;
+                ensure!(
+                    (least..=most).contains(&now.len()),
+                    "{weight}: {} users",
+                    now.len()
+                );
+                let (fewer, more) = if before.len() < now.len() {
+                    (&before, &now)
+                } else {
+                    (&now, &before)
+                };
+                ensure!(
+                    fewer.iter().all(|user| more.contains(user)),
+                    "{weight}: a user moved the other way"
+                );
+                before = now;
+            }
+            // The policy's weight again, for the same users.
+            command(stack, json!("follow_policy")).await?;
+            decisions_arrive(stack).await?;
+            ensure!(candidates(stack).await? == at_10, "not the users as before");
+            Ok(())
+        })
+        .await
+    }
 }

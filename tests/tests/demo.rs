@@ -24,18 +24,8 @@ fn printed_curl_lines_show_what_they_claim() -> Result<()> {
 }
 
 #[test]
-fn printed_curl_lines_work_over_xds() -> Result<()> {
-    checked(&["--xds"])
-}
-
-#[test]
 fn printed_curl_lines_work_with_the_module() -> Result<()> {
     checked(&["--native"])
-}
-
-#[test]
-fn demo_with_several_controllers_loses_no_request() -> Result<()> {
-    checked(&["--controllers", "3"])
 }
 
 fn checked(more: &[&str]) -> Result<()> {
@@ -60,89 +50,103 @@ fn checked(more: &[&str]) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn sigterm_stops_the_demo_and_its_processes() -> Result<()> {
-    let dir = tempfile::tempdir()?;
-    let mut child = demo(&dir)?.stdout(Stdio::piped()).spawn()?;
-    let mut lines = BufReader::new(child.stdout.take().context("no output")?).lines();
-    let mut addresses = Vec::new();
-    for line in lines.by_ref() {
-        let line = line?;
-        addresses.extend(
-            line.split_once("  http://")
-                .map(|(_, address)| address.to_owned()),
-        );
-        if line.contains(" s   v1 ") {
-            break;
-        }
-    }
-    ensure!(addresses.len() == 6, "{addresses:?}");
-    let policy = dir.path().join("policy.yaml");
-    let good = std::fs::read_to_string(&policy)?;
-    for (text, expected) in [
-        (
-            good.replace("default: v1", "default: v7"),
-            "services[0].default: `v7`",
-        ),
-        (good, "the policy is active again"),
-    ] {
-        std::fs::write(&policy, text)?;
-        // One line is printed per second, which limits the wait.
-        let printed = lines.by_ref().take(10).collect::<Result<Vec<_>, _>>()?;
-        ensure!(
-            printed.iter().any(|line| line.contains(expected)),
-            "{printed:?}"
-        );
-    }
-    let pid = Pid::from_raw(i32::try_from(child.id())?).context("no pid")?;
-    kill_process(pid, Signal::TERM)?;
-    let status = child.wait()?;
-    ensure!(status.success(), "{status}");
-    for address in addresses {
-        let refused = std::net::TcpStream::connect(&address).is_err();
-        ensure!(refused, "{address} still listens");
-    }
-    Ok(())
-}
+mod long {
+    use super::*;
 
-#[tokio::test]
-async fn broken_candidate_shows_errors_only_without_protection() -> Result<()> {
-    let dir = tempfile::tempdir()?;
-    let mut child = demo(&dir)?
-        .args(["--seconds", "20"])
-        .stdout(Stdio::piped())
-        .spawn()?;
-    let mut lines = BufReader::new(child.stdout.take().context("no output")?)
-        .lines()
-        .map_while(Result::ok);
-    let page = lines
-        .find_map(|line| Some(line.strip_prefix("demo page")?.trim().to_owned()))
-        .context("no page")?;
-    let mut errors =
-        lines.filter_map(|line| line.rsplit_once(" errors ")?.1.trim().parse::<u64>().ok());
-    let mut seen = Vec::new();
-    for (button, seconds) in [
-        ("release", 3),
-        ("failing", 4),
-        ("protected_release", 4),
-        ("dead", 9),
-    ] {
-        let press = ombre_tests::http::client()?
-            .post(&page)
-            .header("content-type", "application/json");
-        press
-            .body(format!("{button:?}"))
-            .send()
-            .await?
-            .error_for_status()?;
-        seen.push(errors.by_ref().take(seconds).sum::<u64>());
+    #[test]
+    fn demo_with_several_controllers_loses_no_request() -> Result<()> {
+        checked(&["--controllers", "3"])
     }
-    ensure!(errors.count() == 0 && child.wait()?.success());
-    ensure!(
-        matches!(seen[..], [0, without, _, with] if without >= 5 && with < 3),
-        "{seen:?}"
-    );
-    let log = std::fs::read_to_string(dir.path().join("ombre.log"))?;
-    ensure!(log.contains("to=failed_back"), "{log}");
-    Ok(())
+
+    #[test]
+    fn printed_curl_lines_work_over_xds() -> Result<()> {
+        checked(&["--xds"])
+    }
+
+    #[test]
+    fn sigterm_stops_the_demo_and_its_processes() -> Result<()> {
+        let dir = tempfile::tempdir()?;
+        let mut child = demo(&dir)?.stdout(Stdio::piped()).spawn()?;
+        let mut lines = BufReader::new(child.stdout.take().context("no output")?).lines();
+        let mut addresses = Vec::new();
+        for line in lines.by_ref() {
+            let line = line?;
+            addresses.extend(
+                line.split_once("  http://")
+                    .map(|(_, address)| address.to_owned()),
+            );
+            if line.contains(" s   v1 ") {
+                break;
+            }
+        }
+        ensure!(addresses.len() == 6, "{addresses:?}");
+        let policy = dir.path().join("policy.yaml");
+        let good = std::fs::read_to_string(&policy)?;
+        for (text, expected) in [
+            (
+                good.replace("default: v1", "default: v7"),
+                "services[0].default: `v7`",
+            ),
+            (good, "the policy is active again"),
+        ] {
+            std::fs::write(&policy, text)?;
+            // One line is printed per second, which limits the wait.
+            let printed = lines.by_ref().take(10).collect::<Result<Vec<_>, _>>()?;
+            ensure!(
+                printed.iter().any(|line| line.contains(expected)),
+                "{printed:?}"
+            );
+        }
+        let pid = Pid::from_raw(i32::try_from(child.id())?).context("no pid")?;
+        kill_process(pid, Signal::TERM)?;
+        let status = child.wait()?;
+        ensure!(status.success(), "{status}");
+        for address in addresses {
+            let refused = std::net::TcpStream::connect(&address).is_err();
+            ensure!(refused, "{address} still listens");
+        }
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn broken_candidate_shows_errors_only_without_protection() -> Result<()> {
+        let dir = tempfile::tempdir()?;
+        let mut child = demo(&dir)?
+            .args(["--seconds", "20"])
+            .stdout(Stdio::piped())
+            .spawn()?;
+        let mut lines = BufReader::new(child.stdout.take().context("no output")?)
+            .lines()
+            .map_while(Result::ok);
+        let page = lines
+            .find_map(|line| Some(line.strip_prefix("demo page")?.trim().to_owned()))
+            .context("no page")?;
+        let mut errors =
+            lines.filter_map(|line| line.rsplit_once(" errors ")?.1.trim().parse::<u64>().ok());
+        let mut seen = Vec::new();
+        for (button, seconds) in [
+            ("release", 3),
+            ("failing", 4),
+            ("protected_release", 4),
+            ("dead", 9),
+        ] {
+            let press = ombre_tests::http::client()?
+                .post(&page)
+                .header("content-type", "application/json");
+            press
+                .body(format!("{button:?}"))
+                .send()
+                .await?
+                .error_for_status()?;
+            seen.push(errors.by_ref().take(seconds).sum::<u64>());
+        }
+        ensure!(errors.count() == 0 && child.wait()?.success());
+        ensure!(
+            matches!(seen[..], [0, without, _, with] if without >= 5 && with < 3),
+            "{seen:?}"
+        );
+        let log = std::fs::read_to_string(dir.path().join("ombre.log"))?;
+        ensure!(log.contains("to=failed_back"), "{log}");
+        Ok(())
+    }
 }

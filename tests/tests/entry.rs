@@ -214,31 +214,6 @@ async fn path_rewrites_are_refused() -> Result<()> {
 }
 
 #[tokio::test]
-async fn token_comes_from_the_environment() -> Result<()> {
-    let port = ombre_tests::ports::Port::free()?;
-    let setup = setup(&all_on_v2()).arguments(&["--delivery-listen", &port.address().to_string()]);
-    setup
-        .run(async |stack| {
-            let local = format!("pipe: {{ path: {} }}", stack.controller.local_socket().display());
-            let remote = format!("socket_address: {{ address: 127.0.0.1, port_value: {} }}", port.number());
-            let config = stack.envoy.config()?.replace(&local, &remote);
-            stack.envoy.restart_with(&config)?;
-            stack.envoy.ready().await?;
-            eventually(LONG, "a poll without a token is refused", async || {
-                ensure!(stack.envoy.sum(r"^cluster\.ombre_controller\.upstream_rq_401$").await? > 0);
-                Ok(())
-            })
-            .await?;
-            let keys = "vm_id: ombre\n                          environment_variables: { host_env_keys: [OMBRE_ENVOY_TOKEN] }";
-            stack.envoy.set_variable("OMBRE_ENVOY_TOKEN", &stack.controller.token());
-            stack.envoy.restart_with(&config.replace("vm_id: ombre", keys))?;
-            stack.envoy.ready().await?;
-            stack.in_force().await
-        })
-        .await
-}
-
-#[tokio::test]
 async fn module_routes_by_match_with_the_routing_header_alone() -> Result<()> {
     setup(&(all_on_v2() + "    headers: { send: routing }\n"))
         .run(async |stack| {
@@ -274,4 +249,34 @@ async fn module_routes_by_match_with_the_routing_header_alone() -> Result<()> {
             Ok(())
         })
         .await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn token_comes_from_the_environment() -> Result<()> {
+        let port = ombre_tests::ports::Port::free()?;
+        let setup =
+            setup(&all_on_v2()).arguments(&["--delivery-listen", &port.address().to_string()]);
+        setup
+            .run(async |stack| {
+                let local = format!("pipe: {{ path: {} }}", stack.controller.local_socket().display());
+                let remote = format!("socket_address: {{ address: 127.0.0.1, port_value: {} }}", port.number());
+                let config = stack.envoy.config()?.replace(&local, &remote);
+                stack.envoy.restart_with(&config)?;
+                stack.envoy.ready().await?;
+                eventually(LONG, "a poll without a token is refused", async || {
+                    ensure!(stack.envoy.sum(r"^cluster\.ombre_controller\.upstream_rq_401$").await? > 0);
+                    Ok(())
+                })
+                .await?;
+                let keys = "vm_id: ombre\n                          environment_variables: { host_env_keys: [OMBRE_ENVOY_TOKEN] }";
+                stack.envoy.set_variable("OMBRE_ENVOY_TOKEN", &stack.controller.token());
+                stack.envoy.restart_with(&config.replace("vm_id: ombre", keys))?;
+                stack.envoy.ready().await?;
+                stack.in_force().await
+            })
+            .await
+    }
 }

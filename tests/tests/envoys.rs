@@ -311,8 +311,13 @@ async fn envoy_far_ahead_is_recovered_without_a_restart() -> Result<()> {
     .await
 }
 
-with_every_xds!(
-    set_clock_hides_no_envoy,
-    stopped_envoy_is_waited_for_after_a_restart,
-    client_that_never_confirms_stops_no_fail_back,
-);
+with_every_xds!(client_that_never_confirms_stops_no_fail_back);
+
+mod long {
+    use super::*;
+
+    with_every_xds!(
+        set_clock_hides_no_envoy,
+        stopped_envoy_is_waited_for_after_a_restart
+    );
+}

@@ -65,12 +65,17 @@ async fn unwritable_disk_stops_releases_until_it_can_be_written() -> Result<()> 
         begun(stack).await?;
         let traffic = load(stack)?;
         stack.controller.process().limit_files(Some(0))?;
-        ready(stack, 503, "nothing can be stored, and nothing moves").await?;
+        ready(
+            stack,
+            503,
+            "the store is not writable, so releases are on hold",
+        )
+        .await?;
 
         let rollback = json!({ "rollback": { "force": false } });
         let (status, answer) = stack.controller.command("shop", rollback).await?;
         ensure!(
-            status == 503 && answer.contains("cannot be stored and is not carried out"),
+            status == 503 && answer.contains("not applied because it cannot be stored"),
             "{answer}"
         );
         let disabled = json!({ "shop": { "disabled_routes": { "pages": true } } });

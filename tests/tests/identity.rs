@@ -107,44 +107,6 @@ async fn programs_without_cookies_are_known_by_their_address() -> Result<()> {
         .await
 }
 
-/// The second Envoy is the upstream of the first.
-#[tokio::test]
-async fn two_hops_with_cookies_of_their_own_are_stable() -> Result<()> {
-    let policy = recipes::policy("Several services that make cookies", "")?;
-    Stack::with(&policy, async |second| {
-        let cluster = format!(
-            "  clusters:\n    - name: second\n      type: STATIC\n      load_assignment:\n        cluster_name: second\n        endpoints: [{{ lb_endpoints: [{{ endpoint: {{ address: {{ socket_address: {{ address: 127.0.0.1, port_value: {} }} }} }} }}] }}]\n",
-            second.envoy.address().port()
-        );
-        let edge = policy.replace("shop_visitor", "edge_visitor");
-        let setup = Setup::new(&edge)
-            .edit("cluster_header: x-ombre-cluster", "cluster: second")
-            .edit("  clusters:\n", &cluster);
-        setup
-            .run(async |first| {
-                // The second Envoy may have answered for the first one until now.
-                first.change_policy(&edge).await?;
-                for visitor in 0..VISITORS {
-                    let answer = first.ask(&Ask::get("/")).await?;
-                    let cookies = answer.all("set-cookie");
-                    let cookies = cookies.filter_map(|cookie| cookie.split(';').next());
-                    let cookies: Vec<_> = cookies.collect();
-                    ensure!(cookies.len() == 2, "{}", answer.seen());
-                    let served = answer.echo()?.version;
-                    let again = Ask::get("/").header("cookie", cookies.join("; "));
-                    for _ in 0..3 {
-                        let answer = first.ask(&again).await?;
-                        ensure!(answer.header("set-cookie").is_none(), "{}", answer.seen());
-                        ensure!(answer.echo()?.version == served, "visitor {visitor}");
-                    }
-                }
-                Ok(())
-            })
-            .await
-    })
-    .await
-}
-
 #[tokio::test]
 async fn first_of_two_cookies_of_one_name_counts() -> Result<()> {
     Stack::with(
@@ -178,4 +140,46 @@ async fn only_pages_get_a_cookie_if_the_policy_says_so() -> Result<()> {
         Ok(())
     })
     .await
+}
+
+mod long {
+    use super::*;
+
+    /// The second Envoy is the upstream of the first.
+    #[tokio::test]
+    async fn two_hops_with_cookies_of_their_own_are_stable() -> Result<()> {
+        let policy = recipes::policy("Several services that make cookies", "")?;
+        Stack::with(&policy, async |second| {
+            let cluster = format!(
+                "  clusters:\n    - name: second\n      type: STATIC\n      load_assignment:\n        cluster_name: second\n        endpoints: [{{ lb_endpoints: [{{ endpoint: {{ address: {{ socket_address: {{ address: 127.0.0.1, port_value: {} }} }} }} }}] }}]\n",
+                second.envoy.address().port()
+            );
+            let edge = policy.replace("shop_visitor", "edge_visitor");
+            let setup = Setup::new(&edge)
+                .edit("cluster_header: x-ombre-cluster", "cluster: second")
+                .edit("  clusters:\n", &cluster);
+            setup
+                .run(async |first| {
+                    // The second Envoy may have answered for the first one until now.
+                    first.change_policy(&edge).await?;
+                    for visitor in 0..VISITORS {
+                        let answer = first.ask(&Ask::get("/")).await?;
+                        let cookies = answer.all("set-cookie");
+                        let cookies = cookies.filter_map(|cookie| cookie.split(';').next());
+                        let cookies: Vec<_> = cookies.collect();
+                        ensure!(cookies.len() == 2, "{}", answer.seen());
+                        let served = answer.echo()?.version;
+                        let again = Ask::get("/").header("cookie", cookies.join("; "));
+                        for _ in 0..3 {
+                            let answer = first.ask(&again).await?;
+                            ensure!(answer.header("set-cookie").is_none(), "{}", answer.seen());
+                            ensure!(answer.echo()?.version == served, "visitor {visitor}");
+                        }
+                    }
+                    Ok(())
+                })
+                .await
+        })
+        .await
+    }
 }

@@ -173,9 +173,13 @@ async fn broken_file_holds_back_only_its_own_edits() -> Result<()> {
     broken_file_holds_back("independent", &["theirs.yaml"], ["v2", "v1"]).await
 }
 
-#[tokio::test]
-async fn broken_file_holds_back_the_whole_atomic_set() -> Result<()> {
-    broken_file_holds_back("atomic", &["theirs.yaml", "policy.yaml"], ["v1", "v1"]).await
-}
-
 with_every_feed!(broken_policy_and_its_release_survive_a_restart);
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn broken_file_holds_back_the_whole_atomic_set() -> Result<()> {
+        broken_file_holds_back("atomic", &["theirs.yaml", "policy.yaml"], ["v1", "v1"]).await
+    }
+}

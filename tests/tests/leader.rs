@@ -27,41 +27,6 @@ async fn move_all(stack: &Stack, controller: &Controller, share: u32) -> Result<
         .await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn envoy_follows_the_next_leader() -> Result<()> {
-    let database = database()?;
-    let url = database.url();
-    let policy = format!("{SHOP}    rollout: {{ candidate: v2, weight: 10 }}\n");
-    let setup = Setup::new(&policy).arguments(&["--store", &url]);
-    setup
-        .run(async |stack| {
-            let second = another_controller(stack, "second", &["--store", &database.url()]).await?;
-            add_to_envoy(
-                &mut stack.envoy,
-                &stack.controller,
-                std::iter::once(&second),
-            )
-            .await?;
-            move_all(stack, &stack.controller, 100).await?;
-            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-            stack.controller.kill()?;
-            eventually(LONG, "the second controller leads", async || {
-                ensure!(leads(&second).await, "it follows");
-                second.json("/v1/services/shop").await
-            })
-            .await?;
-            move_all(stack, &second, 0).await?;
-            move_all(stack, &second, 100).await?;
-
-            // The first one follows now, and gives Envoy nothing old.
-            stack.controller.restart()?;
-            stack.controller.healthy().await?;
-            move_all(stack, &second, 0).await?;
-            load.stop().await?.check()
-        })
-        .await
-}
-
 /// Both Envoys are known, serve, and run the newest decisions.
 async fn knows_both(controller: &Controller) -> Result<()> {
     eventually(LONG, "both Envoys are up to date", async || {
@@ -123,4 +88,44 @@ async fn envoys_of_another_controller_count() -> Result<()> {
             load.stop().await.map(drop)
         })
         .await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn envoy_follows_the_next_leader() -> Result<()> {
+        let database = database()?;
+        let url = database.url();
+        let policy = format!("{SHOP}    rollout: {{ candidate: v2, weight: 10 }}\n");
+        let setup = Setup::new(&policy).arguments(&["--store", &url]);
+        setup
+            .run(async |stack| {
+                let second =
+                    another_controller(stack, "second", &["--store", &database.url()]).await?;
+                add_to_envoy(
+                    &mut stack.envoy,
+                    &stack.controller,
+                    std::iter::once(&second),
+                )
+                .await?;
+                move_all(stack, &stack.controller, 100).await?;
+                let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+                stack.controller.kill()?;
+                eventually(LONG, "the second controller leads", async || {
+                    ensure!(leads(&second).await, "it follows");
+                    second.json("/v1/services/shop").await
+                })
+                .await?;
+                move_all(stack, &second, 0).await?;
+                move_all(stack, &second, 100).await?;
+
+                // The first one follows now, and gives Envoy nothing old.
+                stack.controller.restart()?;
+                stack.controller.healthy().await?;
+                move_all(stack, &second, 0).await?;
+                load.stop().await?.check()
+            })
+            .await
+    }
 }

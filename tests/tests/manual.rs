@@ -23,7 +23,7 @@ const GENERATED: [&str; 3] = [
 ];
 
 /// The most words in all hand-written pages.
-const MOST_WORDS: usize = 45_000;
+const MOST_WORDS: usize = 36_000;
 
 fn pages() -> Result<Vec<PathBuf>> {
     let mut pages = Vec::from(OTHERS.map(|name| workspace().join(name)));

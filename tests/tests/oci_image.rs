@@ -98,86 +98,91 @@ for volume in var/lib/ombre run/ombre; do mount --bind "$0/$volume" "$0/$volume"
 mount -o remount,bind,ro "$0"
 exec "$@""#;
 
-#[tokio::test]
-async fn controller_runs_as_its_user_on_a_read_only_root() -> Result<()> {
-    let (dir, port) = (tempfile::tempdir()?, Port::free()?);
-    let [archive, layer, root] = ["oci.tar", "layer.gz", "root"].map(|name| dir.path().join(name));
-    output(
-        Command::new(binaries::workspace().join("deploy/oci-image"))
-            .arg(binaries::ombre()?)
-            .arg("1.2.3")
-            .arg(&archive),
-    )?;
-    let json = |bytes: Vec<u8>| serde_json::from_slice::<Value>(&bytes);
-    let manifest = json(blob(
-        &archive,
-        &json(member(&archive, "index.json")?)?["manifests"][0],
-        "manifest.v1+json",
-    )?)?;
-    let config = &json(blob(&archive, &manifest["config"], "config.v1+json")?)?["config"];
-    fs::write(
-        &layer,
-        blob(&archive, &manifest["layers"][0], "layer.v1.tar+gzip")?,
-    )?;
-    fs::create_dir(&root)?;
-    output(
-        Command::new("tar")
-            .arg("-xf")
-            .arg(layer)
-            .arg("-C")
-            .arg(&root),
-    )?;
-    fs::write(root.join("etc/policy.yaml"), ombre_tests::release::SHOP)?;
+mod long {
+    use super::*;
 
-    let words = |field: &str| serde_json::from_value::<Vec<String>>(config[field].clone());
-    let (user, group) = config["User"]
-        .as_str()
-        .and_then(|ids| ids.split_once(':'))
-        .context("no user")?;
-    assert_ne!(user, "0");
-    // Without root, the user exists only in a namespace, and owns all files.
-    let (outer, inner) = if rustix::process::geteuid().is_root() {
-        ("-m", ["--setuid", user, "--setgid", group])
-    } else {
-        ("-rm", ["--map-user", user, "--map-group", group])
-    };
-    let script = format!(
-        "echo 2>&1 >/tmp/file; export {}; exec \"$@\"",
-        words("Env")?.join(" ")
-    );
-    let mut command = Command::new("unshare");
-    command
-        .env_clear()
-        .envs(std::env::vars().filter(|(name, _)| name == "PATH"));
-    command
-        .args([outer, "sh", "-c", CONTAINER])
-        .arg(&root)
-        .arg("unshare")
-        .args(inner)
-        .arg("--root")
-        .arg(&root);
-    command
-        .args(["/bin/sh", "-c", &script, "sh"])
-        .args(words("Entrypoint")?)
-        .args(words("Cmd")?);
-    command.args([
-        "--policy=/etc/policy.yaml",
-        &format!("--listen={}", port.address()),
-    ]);
-    let log = dir.path().join("log");
-    let _running = Process::start("ombre", command, &log, Group::Shared)?;
-    let ready = eventually(SOON, "it is ready", async || {
-        Ok(ombre_tests::http::client()?
-            .get(format!("http://{}/readyz", port.address()))
-            .send()
-            .await?
-            .error_for_status()?)
-    })
-    .await;
-    let log = fs::read_to_string(log)?;
-    ensure!(
-        ready.is_ok() && log.contains("/tmp/file: Read-only file system"),
-        "{ready:?} {log}"
-    );
-    Ok(())
+    #[tokio::test]
+    async fn controller_runs_as_its_user_on_a_read_only_root() -> Result<()> {
+        let (dir, port) = (tempfile::tempdir()?, Port::free()?);
+        let [archive, layer, root] =
+            ["oci.tar", "layer.gz", "root"].map(|name| dir.path().join(name));
+        output(
+            Command::new(binaries::workspace().join("deploy/oci-image"))
+                .arg(binaries::ombre()?)
+                .arg("1.2.3")
+                .arg(&archive),
+        )?;
+        let json = |bytes: Vec<u8>| serde_json::from_slice::<Value>(&bytes);
+        let manifest = json(blob(
+            &archive,
+            &json(member(&archive, "index.json")?)?["manifests"][0],
+            "manifest.v1+json",
+        )?)?;
+        let config = &json(blob(&archive, &manifest["config"], "config.v1+json")?)?["config"];
+        fs::write(
+            &layer,
+            blob(&archive, &manifest["layers"][0], "layer.v1.tar+gzip")?,
+        )?;
+        fs::create_dir(&root)?;
+        output(
+            Command::new("tar")
+                .arg("-xf")
+                .arg(layer)
+                .arg("-C")
+                .arg(&root),
+        )?;
+        fs::write(root.join("etc/policy.yaml"), ombre_tests::release::SHOP)?;
+
+        let words = |field: &str| serde_json::from_value::<Vec<String>>(config[field].clone());
+        let (user, group) = config["User"]
+            .as_str()
+            .and_then(|ids| ids.split_once(':'))
+            .context("no user")?;
+        assert_ne!(user, "0");
+        // Without root, the user exists only in a namespace, and owns all files.
+        let (outer, inner) = if rustix::process::geteuid().is_root() {
+            ("-m", ["--setuid", user, "--setgid", group])
+        } else {
+            ("-rm", ["--map-user", user, "--map-group", group])
+        };
+        let script = format!(
+            "echo 2>&1 >/tmp/file; export {}; exec \"$@\"",
+            words("Env")?.join(" ")
+        );
+        let mut command = Command::new("unshare");
+        command
+            .env_clear()
+            .envs(std::env::vars().filter(|(name, _)| name == "PATH"));
+        command
+            .args([outer, "sh", "-c", CONTAINER])
+            .arg(&root)
+            .arg("unshare")
+            .args(inner)
+            .arg("--root")
+            .arg(&root);
+        command
+            .args(["/bin/sh", "-c", &script, "sh"])
+            .args(words("Entrypoint")?)
+            .args(words("Cmd")?);
+        command.args([
+            "--policy=/etc/policy.yaml",
+            &format!("--listen={}", port.address()),
+        ]);
+        let log = dir.path().join("log");
+        let _running = Process::start("ombre", command, &log, Group::Shared)?;
+        let ready = eventually(SOON, "it is ready", async || {
+            Ok(ombre_tests::http::client()?
+                .get(format!("http://{}/readyz", port.address()))
+                .send()
+                .await?
+                .error_for_status()?)
+        })
+        .await;
+        let log = fs::read_to_string(log)?;
+        ensure!(
+            ready.is_ok() && log.contains("/tmp/file: Read-only file system"),
+            "{ready:?} {log}"
+        );
+        Ok(())
+    }
 }

@@ -227,26 +227,26 @@ async fn upstream_sees_what_the_reference_says() -> Result<()> {
     check(6).await
 }
 
-/// Without this the comparison could be one that never fails.
-#[tokio::test]
-async fn small_difference_to_the_reference_is_found() -> Result<()> {
-    let other_minor = |model: &mut Model| {
-        for service in &mut model.services {
-            for color in service.colors.values_mut() {
-                *color = (*color + 1) % service.versions.len();
-            }
-        }
-    };
-    let found = run(8, other_minor).await?;
-    ensure!(found.differed > 0, "{} were compared", found.compared);
-    Ok(())
-}
-
 mod long {
     use super::*;
 
     #[tokio::test]
     async fn upstream_sees_what_the_reference_says_100_000_times() -> Result<()> {
         check(500).await
+    }
+
+    /// Without this the comparison could be one that never fails.
+    #[tokio::test]
+    async fn small_difference_to_the_reference_is_found() -> Result<()> {
+        let other_minor = |model: &mut Model| {
+            for service in &mut model.services {
+                for color in service.colors.values_mut() {
+                    *color = (*color + 1) % service.versions.len();
+                }
+            }
+        };
+        let found = run(8, other_minor).await?;
+        ensure!(found.differed > 0, "{} were compared", found.compared);
+        Ok(())
     }
 }

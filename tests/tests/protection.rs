@@ -29,6 +29,11 @@ with_every_feed!(
     open_breaker_is_shown_and_the_release_fails_back
 );
 
+#[tokio::test]
+async fn reads_are_rescued_over_xds() -> Result<()> {
+    stable_version_answers_failed_reads(Feed::Sotw).await
+}
+
 fn by_user(method: &str, path: &str) -> Ask {
     Ask::new(method, path).header("x-user-id", "7")
 }

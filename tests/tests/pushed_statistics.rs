@@ -82,11 +82,6 @@ async fn failing_candidate_is_taken_back() -> Result<()> {
     failing_candidate(setup()).await
 }
 
-#[tokio::test]
-async fn failing_candidate_is_taken_back_over_xds() -> Result<()> {
-    failing_candidate(setup().feed(Feed::Delta)).await
-}
-
 /// Waits until exactly these Envoys are seen, and none is unseen.
 async fn all_seen(stack: &Stack, names: &[&str]) -> Result<()> {
     eventually(LONG, "every Envoy is seen", async || {
@@ -122,59 +117,9 @@ async fn unseen(stack: &Stack, name: &str) -> Result<()> {
     .await
 }
 
-#[tokio::test]
-async fn envoy_that_pushes_nothing_holds_the_ramp_until_it_has_left() -> Result<()> {
-    setup()
-        .run(async |stack| {
-            let mut silent = stack.another_envoy("envoy-2", &[NO_PUSHES]).await?;
-            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-            unseen(stack, "envoy-2").await?;
-            eventually(LONG, "the evidence is clear", async || {
-                let now = release(stack).await?;
-                let quiet = now.pointer("/judgement/assessment/quiet");
-                ensure!(quiet == Some(&json!("clear")), "{now:#}");
-                Ok(())
-            })
-            .await?;
-            let now = release(stack).await?;
-            ensure!(now.pointer("/share") == Some(&json!(50)), "{now:#}");
-            silent.kill()?;
-            only_first_is_left(stack).await?;
-            phase(stack, "stable").await?;
-            load.stop().await?.check()
-        })
-        .await
-}
-
 /// Sends requests through another Envoy too.
 fn load(envoy: &Envoy) -> Result<Load> {
     Load::start(envoy.address(), CONNECTIONS, PACE, users())
-}
-
-#[tokio::test]
-async fn restarts_and_departures_hold_nothing() -> Result<()> {
-    setup()
-        .run(async |stack| {
-            hold(stack).await?;
-            let first = loaded(stack).await?;
-            let mut other = stack.another_envoy("envoy-2", &[]).await?;
-            let second = load(&other)?;
-            all_seen(stack, &["envoy-1", "envoy-2"]).await?;
-            // Counters that fall are no requests, and no errors.
-            second.stop().await?.check()?;
-            other.restart()?;
-            other.ready().await?;
-            let second = load(&other)?;
-            all_seen(stack, &["envoy-1", "envoy-2"]).await?;
-            second.stop().await?.check()?;
-            other.kill()?;
-            only_first_is_left(stack).await?;
-            let moved = transitions(stack).await?;
-            ensure!(moved.is_empty(), "{moved:#?}");
-            fails(stack).await?;
-            first.stop().await.map(drop)
-        })
-        .await
 }
 
 /// Envoys that come and go.
@@ -201,77 +146,136 @@ async fn steps(controller: &Controller) -> Result<(Vec<u64>, bool)> {
     Ok((steps.collect(), is_over))
 }
 
-#[tokio::test]
-async fn envoys_that_come_and_go_leave_no_ramp_blind_and_hold_none() -> Result<()> {
-    let dir = tempfile::tempdir()?;
-    let path = dir.path().join("policy.yaml");
-    let steps_to_all = policy().replace("steps: [50, 100]", "steps: [50, 60, 70, 80, 90, 100]");
-    std::fs::write(&path, steps_to_all)?;
-    let mut controller = Controller::start(controller::Settings {
-        policy: path,
-        dir: dir.path().to_owned(),
-        program: None,
-        envoy_admin: String::new(),
-        arguments: Vec::new(),
-        environment: Vec::new(),
-        group: Group::Shared,
-    })?;
-    controller.healthy().await?;
-    let socket = controller.local_socket();
-    let seen = Simulation {
-        clusters: ["demo_v1", "demo_v2"]
-            .map(|name| (name.to_owned(), 100, 0))
-            .to_vec(),
-        flush: Some(Duration::from_secs(1)),
-    };
-    let blind = Simulation {
-        flush: None,
-        ..seen.clone()
-    };
-    let start = |name: &str, simulation| SimulatedEnvoy::start(&socket, name, simulation);
-    let _steady = ["a", "b", "c", "d", "e"].map(|name| start(name, &seen));
-    // When an Envoy served that nobody saw.
-    let mut blind_times = Vec::new();
-    for turn in 0.. {
-        ensure!(
-            turn < 20,
-            "the ramp does not end: {:#}",
-            controller.json("/v1/services").await?
-        );
-        let envoys = [start("seen", &seen), start("blind", &blind)];
-        let come = unix_millis()?;
-        sleep(TURN).await;
-        let now = controller.json("/v1/services").await?;
-        ensure!(now.get("unseen") == Some(&json!(["blind"])), "{now:#}");
-        drop(envoys);
-        let left = Instant::now();
-        blind_times.push(come..unix_millis()?);
-        loop {
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn envoys_that_come_and_go_leave_no_ramp_blind_and_hold_none() -> Result<()> {
+        let dir = tempfile::tempdir()?;
+        let path = dir.path().join("policy.yaml");
+        let steps_to_all = policy().replace("steps: [50, 100]", "steps: [50, 60, 70, 80, 90, 100]");
+        std::fs::write(&path, steps_to_all)?;
+        let mut controller = Controller::start(controller::Settings {
+            policy: path,
+            dir: dir.path().to_owned(),
+            program: None,
+            envoy_admin: String::new(),
+            arguments: Vec::new(),
+            environment: Vec::new(),
+            group: Group::Shared,
+        })?;
+        controller.healthy().await?;
+        let socket = controller.local_socket();
+        let seen = Simulation {
+            clusters: ["demo_v1", "demo_v2"]
+                .map(|name| (name.to_owned(), 100, 0))
+                .to_vec(),
+            flush: Some(Duration::from_secs(1)),
+        };
+        let blind = Simulation {
+            flush: None,
+            ..seen.clone()
+        };
+        let start = |name: &str, simulation| SimulatedEnvoy::start(&socket, name, simulation);
+        let _steady = ["a", "b", "c", "d", "e"].map(|name| start(name, &seen));
+        // When an Envoy served that nobody saw.
+        let mut blind_times = Vec::new();
+        for turn in 0.. {
+            ensure!(
+                turn < 20,
+                "the ramp does not end: {:#}",
+                controller.json("/v1/services").await?
+            );
+            let envoys = [start("seen", &seen), start("blind", &blind)];
+            let come = unix_millis()?;
+            sleep(TURN).await;
             let now = controller.json("/v1/services").await?;
-            if now.get("unseen") == Some(&json!([])) {
+            ensure!(now.get("unseen") == Some(&json!(["blind"])), "{now:#}");
+            drop(envoys);
+            let left = Instant::now();
+            blind_times.push(come..unix_millis()?);
+            loop {
+                let now = controller.json("/v1/services").await?;
+                if now.get("unseen") == Some(&json!([])) {
+                    break;
+                }
+                ensure!(
+                    left.elapsed() < benchmark_limit(HELD),
+                    "still held: {now:#}"
+                );
+                sleep(Duration::from_millis(50)).await;
+            }
+            sleep(TURN.saturating_sub(left.elapsed())).await;
+            if steps(&controller).await?.1 {
                 break;
             }
-            ensure!(
-                left.elapsed() < benchmark_limit(HELD),
-                "still held: {now:#}"
-            );
-            sleep(Duration::from_millis(50)).await;
         }
-        sleep(TURN.saturating_sub(left.elapsed())).await;
-        if steps(&controller).await?.1 {
-            break;
-        }
+        let (steps, _) = steps(&controller).await?;
+        // A step may be under way when an Envoy connects.
+        let under_way = 200;
+        let blind_step = steps.iter().find(|at| {
+            let mut blind = blind_times.iter();
+            blind.any(|time| (time.start + under_way..time.end).contains(at))
+        });
+        ensure!(
+            blind_step.is_none(),
+            "{blind_step:?} of {steps:?} in {blind_times:?}"
+        );
+        Ok(())
     }
-    let (steps, _) = steps(&controller).await?;
-    // A step may be under way when an Envoy connects.
-    let under_way = 200;
-    let blind_step = steps.iter().find(|at| {
-        let mut blind = blind_times.iter();
-        blind.any(|time| (time.start + under_way..time.end).contains(at))
-    });
-    ensure!(
-        blind_step.is_none(),
-        "{blind_step:?} of {steps:?} in {blind_times:?}"
-    );
-    Ok(())
+
+    #[tokio::test]
+    async fn failing_candidate_is_taken_back_over_xds() -> Result<()> {
+        failing_candidate(setup().feed(Feed::Delta)).await
+    }
+
+    #[tokio::test]
+    async fn restarts_and_departures_hold_nothing() -> Result<()> {
+        setup()
+            .run(async |stack| {
+                hold(stack).await?;
+                let first = loaded(stack).await?;
+                let mut other = stack.another_envoy("envoy-2", &[]).await?;
+                let second = load(&other)?;
+                all_seen(stack, &["envoy-1", "envoy-2"]).await?;
+                // Counters that fall are no requests, and no errors.
+                second.stop().await?.check()?;
+                other.restart()?;
+                other.ready().await?;
+                let second = load(&other)?;
+                all_seen(stack, &["envoy-1", "envoy-2"]).await?;
+                second.stop().await?.check()?;
+                other.kill()?;
+                only_first_is_left(stack).await?;
+                let moved = transitions(stack).await?;
+                ensure!(moved.is_empty(), "{moved:#?}");
+                fails(stack).await?;
+                first.stop().await.map(drop)
+            })
+            .await
+    }
+
+    #[tokio::test]
+    async fn envoy_that_pushes_nothing_holds_the_ramp_until_it_has_left() -> Result<()> {
+        setup()
+            .run(async |stack| {
+                let mut silent = stack.another_envoy("envoy-2", &[NO_PUSHES]).await?;
+                let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+                unseen(stack, "envoy-2").await?;
+                eventually(LONG, "the evidence is clear", async || {
+                    let now = release(stack).await?;
+                    let quiet = now.pointer("/judgement/assessment/quiet");
+                    ensure!(quiet == Some(&json!("clear")), "{now:#}");
+                    Ok(())
+                })
+                .await?;
+                let now = release(stack).await?;
+                ensure!(now.pointer("/share") == Some(&json!(50)), "{now:#}");
+                silent.kill()?;
+                only_first_is_left(stack).await?;
+                phase(stack, "stable").await?;
+                load.stop().await?.check()
+            })
+            .await
+    }
 }

@@ -312,9 +312,21 @@ async fn recovered_candidate_is_verified_and_ramps_up(feed: Feed) -> Result<()> 
 with_every_feed!(
     outage_of_candidate_fails_back,
     five_percent_errors_of_candidate_fail_back,
-    slow_candidate_fails_back,
-    hanging_candidate_fails_back,
     fault_of_both_versions_moves_nothing,
-    nothing_moves_without_traffic_or_evidence,
-    recovered_candidate_is_verified_and_ramps_up,
+    recovered_candidate_is_verified_and_ramps_up
 );
+
+#[tokio::test]
+async fn outage_over_xds_rolls_back() -> Result<()> {
+    outage_of_candidate_fails_back(Feed::Delta).await
+}
+
+mod long {
+    use super::*;
+
+    with_every_feed!(
+        slow_candidate_fails_back,
+        hanging_candidate_fails_back,
+        nothing_moves_without_traffic_or_evidence
+    );
+}

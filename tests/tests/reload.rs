@@ -39,91 +39,6 @@ services:
     )
 }
 
-#[tokio::test]
-async fn policy_changes_under_load_lose_no_request() -> Result<()> {
-    Stack::with(&policy(0), async |stack| {
-        // A bound service also takes the requests that match none of its routes.
-        let unmatched = (Example::of_environment() != Example::Specifier).then_some("v1");
-        let shots = vec![
-            Shot::new(
-                "accept-v1",
-                Ask::get("/shop/a").header("accept", "application/vnd.api+v1"),
-                Some("v1"),
-            ),
-            Shot::new(
-                "accept-v2",
-                Ask::get("/shop/a").header("accept", "application/vnd.api+v2"),
-                Some("v2"),
-            ),
-            Shot::new("path-v1", Ask::get("/api/v1/a"), Some("v1")),
-            Shot::new("path-v2", Ask::get("/api/v2/a"), Some("v2")),
-            Shot::new(
-                "color-v2",
-                Ask::get("/shop/a").header("x-envoy-traffic-color", "canary-v2"),
-                Some("v2"),
-            ),
-            Shot::new("no-route", Ask::get("/elsewhere"), unmatched),
-            Shot::new("default", Ask::get("/shop/a"), None),
-            Shot::new(
-                "moving",
-                Ask::get("/shop/a").header("x-envoy-traffic-color", "moving"),
-                None,
-            ),
-        ];
-        let mut workers = stack.envoy.worker_connections().await?;
-        let load = Load::start(
-            stack.envoy.address(),
-            CONNECTIONS,
-            Duration::from_millis(10),
-            shots,
-        )?;
-        let start = Instant::now();
-        for edit in 1..=CHANGES {
-            // Every change is active on every worker before the next one is saved.
-            stack.change_policy_on(&policy(edit), &mut workers).await?;
-            sleep_until(start + LASTING * edit / CHANGES).await;
-        }
-        let took = start.elapsed();
-        let report = load.stop().await?;
-        println!("{CHANGES} changes in {took:.1?}: {}", report.line());
-        report.check()?;
-        ensure!(took >= LASTING, "the load lasted {took:?} only");
-        ensure!(report.sent > 5000, "too little load: {}", report.line());
-
-        // The counters of the upstreams agree.
-        let counted = [&stack.v1, &stack.v2].map(|upstream| upstream.counts().headers);
-        for (label, sent) in &report.labels {
-            let [v1, v2] = counted
-                .each_ref()
-                .map(|counts| counts.get(label).copied().unwrap_or(0));
-            ensure!(
-                v1 + v2 == *sent,
-                "{label}: {sent} sent, {v1} and {v2} arrived"
-            );
-            let version = label.rsplit_once('-').map(|(_, version)| version);
-            match if label == "no-route" {
-                unmatched
-            } else {
-                version
-            } {
-                Some("v1") => ensure!(v2 == 0, "{label}: {v2} arrived at v2"),
-                Some("v2") => ensure!(v1 == 0, "{label}: {v1} arrived at v1"),
-                _ => ensure!(
-                    v1 > 0 && v2 > 0,
-                    "{label}: the changes changed nothing: {v1}, {v2}"
-                ),
-            }
-        }
-        let failed = stack
-            .envoy
-            .sum(r"^cluster\.demo_v[12]\.upstream_(rq_5xx|cx_connect_fail|rq_timeout)$")
-            .await?;
-        ensure!(failed == 0, "Envoy counts {failed} failures");
-        Ok(())
-    })
-    .await
-}
-
 /// Waits until the new default, which changes with every edit, answers.
 async fn serves(stack: &Stack, version: &str) -> Result<()> {
     eventually(SOON, "the saved policy decides", async || {
@@ -186,4 +101,93 @@ async fn policy_is_applied_however_it_is_saved() -> Result<()> {
         Ok(())
     })
     .await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn policy_changes_under_load_lose_no_request() -> Result<()> {
+        Stack::with(&policy(0), async |stack| {
+            // A bound service also takes the requests that match none of its routes.
+            let unmatched = (Example::of_environment() != Example::Specifier).then_some("v1");
+            let shots = vec![
+                Shot::new(
+                    "accept-v1",
+                    Ask::get("/shop/a").header("accept", "application/vnd.api+v1"),
+                    Some("v1"),
+                ),
+                Shot::new(
+                    "accept-v2",
+                    Ask::get("/shop/a").header("accept", "application/vnd.api+v2"),
+                    Some("v2"),
+                ),
+                Shot::new("path-v1", Ask::get("/api/v1/a"), Some("v1")),
+                Shot::new("path-v2", Ask::get("/api/v2/a"), Some("v2")),
+                Shot::new(
+                    "color-v2",
+                    Ask::get("/shop/a").header("x-envoy-traffic-color", "canary-v2"),
+                    Some("v2"),
+                ),
+                Shot::new("no-route", Ask::get("/elsewhere"), unmatched),
+                Shot::new("default", Ask::get("/shop/a"), None),
+                Shot::new(
+                    "moving",
+                    Ask::get("/shop/a").header("x-envoy-traffic-color", "moving"),
+                    None,
+                ),
+            ];
+            let mut workers = stack.envoy.worker_connections().await?;
+            let load = Load::start(
+                stack.envoy.address(),
+                CONNECTIONS,
+                Duration::from_millis(10),
+                shots,
+            )?;
+            let start = Instant::now();
+            for edit in 1..=CHANGES {
+                // Every change is active on every worker before the next one is saved.
+                stack.change_policy_on(&policy(edit), &mut workers).await?;
+                sleep_until(start + LASTING * edit / CHANGES).await;
+            }
+            let took = start.elapsed();
+            let report = load.stop().await?;
+            println!("{CHANGES} changes in {took:.1?}: {}", report.line());
+            report.check()?;
+            ensure!(took >= LASTING, "the load lasted {took:?} only");
+            ensure!(report.sent > 5000, "too little load: {}", report.line());
+
+            // The counters of the upstreams agree.
+            let counted = [&stack.v1, &stack.v2].map(|upstream| upstream.counts().headers);
+            for (label, sent) in &report.labels {
+                let [v1, v2] = counted
+                    .each_ref()
+                    .map(|counts| counts.get(label).copied().unwrap_or(0));
+                ensure!(
+                    v1 + v2 == *sent,
+                    "{label}: {sent} sent, {v1} and {v2} arrived"
+                );
+                let version = label.rsplit_once('-').map(|(_, version)| version);
+                match if label == "no-route" {
+                    unmatched
+                } else {
+                    version
+                } {
+                    Some("v1") => ensure!(v2 == 0, "{label}: {v2} arrived at v2"),
+                    Some("v2") => ensure!(v1 == 0, "{label}: {v1} arrived at v1"),
+                    _ => ensure!(
+                        v1 > 0 && v2 > 0,
+                        "{label}: the changes changed nothing: {v1}, {v2}"
+                    ),
+                }
+            }
+            let failed = stack
+                .envoy
+                .sum(r"^cluster\.demo_v[12]\.upstream_(rq_5xx|cx_connect_fail|rq_timeout)$")
+                .await?;
+            ensure!(failed == 0, "Envoy counts {failed} failures");
+            Ok(())
+        })
+        .await
+    }
 }

@@ -578,8 +578,15 @@ with_every_feed!(
     version_can_be_requested_in_four_ways,
     unknown_version_is_refused_if_policy_says_so,
     colors_decide_and_invalid_colors_are_dropped,
-    decision_is_sent_to_upstream_and_client,
     most_specific_route_decides,
-    upstream_gets_the_path_as_it_was_sent,
-    rollout_adds_users_and_removes_none,
+    rollout_adds_users_and_removes_none
 );
+
+mod cluster_header {
+    use super::*;
+
+    with_every_feed!(
+        decision_is_sent_to_upstream_and_client,
+        upstream_gets_the_path_as_it_was_sent
+    );
+}

@@ -86,16 +86,6 @@ async fn outage_that_begins_with_the_end_of_the_leader_is_taken_out() -> Result<
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn requests_need_no_database() -> Result<()> {
-    restarts(4).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn leader_may_end_at_any_moment_of_a_fail_back() -> Result<()> {
-    rounds(FAULTS.len(), LONG).await
-}
-
 mod long {
     use super::*;
 
@@ -143,5 +133,15 @@ mod long {
     #[tokio::test(flavor = "multi_thread")]
     async fn requests_need_no_database_for_long() -> Result<()> {
         restarts(20).await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn leader_may_end_at_any_moment_of_a_fail_back() -> Result<()> {
+        rounds(FAULTS.len(), LONG).await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn requests_need_no_database() -> Result<()> {
+        restarts(4).await
     }
 }

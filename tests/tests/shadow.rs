@@ -58,7 +58,10 @@ async fn over_xds_envoy_copies_requests_by_itself() -> Result<()> {
 
 #[tokio::test]
 async fn candidate_that_serves_in_the_shadow_gets_users() -> Result<()> {
-    let setup = Setup::new(&policy()).edit(ROUTE, COPYING);
+    // Envoy has no statistics of this route.
+    let critical = policy().replace("name: pages,", "name: pages, critical: true,");
+    ensure!(critical != policy());
+    let setup = Setup::new(&critical).edit(ROUTE, COPYING);
     setup
         .run(async |stack| {
             phase(stack, "verifying").await?;

@@ -61,136 +61,6 @@ async fn version(stack: &Stack, path: &str, user: u32) -> Result<String> {
 }
 
 #[tokio::test]
-async fn job_that_runs_again_gets_the_same_result() -> Result<()> {
-    let setup = Setup::new(&format!("{SHOP}{ROLLOUT}"))
-        .example(Example::Specifier)
-        .feed(Feed::File);
-    setup
-        .run(async |stack| {
-            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-            run(stack, "release shop --idle --build good", 0, "v2\n").await?;
-            run(
-                stack,
-                "release shop --idle --build other",
-                1,
-                "v2 is reserved",
-            )
-            .await?;
-            run(
-                stack,
-                "release shop --idle --build other --wait --timeout 1s",
-                3,
-                "v2 is reserved",
-            )
-            .await?;
-            let first = start(stack, "release shop --build good --wait")?;
-            run(
-                stack,
-                "release shop --build good --wait",
-                0,
-                "build good is promoted",
-            )
-            .await?;
-            ends(first, 0, "build good is promoted").await?;
-            run(
-                stack,
-                "release shop --idle --build good",
-                0,
-                "needs no deployment",
-            )
-            .await?;
-            run(
-                stack,
-                "wait shop --build-id good --for promoted",
-                0,
-                "is promoted",
-            )
-            .await?;
-            let doctor = start(
-                stack,
-                &format!("doctor --envoy-admin http://{}", stack.envoy.admin()),
-            )?
-            .wait_with_output()?;
-            let findings = String::from_utf8(doctor.stdout)?;
-            ensure!(
-                findings.contains("fall back to `demo_v1`, a slot"),
-                "{findings}"
-            );
-
-            run(stack, "release shop --idle", 0, "v1\n").await?;
-            load.stop().await?.check()?;
-            stack.v1.set_faults(Faults {
-                fail: 1.0,
-                ..Faults::default()
-            });
-            let job = start(stack, "release shop --build bad --wait")?;
-            prints(
-                stack,
-                &["status", "shop"],
-                "build bad on v1 is the candidate",
-            )
-            .await?;
-            run(stack, "release shop --idle", 1, "v2 is its rollback target").await?;
-            stack.controller.restart()?;
-            let _load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-            ends(job, 2, "failed: GET /shop/a -> 500").await?;
-
-            stack.v1.set_faults(Faults::default());
-            run(
-                stack,
-                "release shop --build fixed",
-                0,
-                "is the candidate on v1",
-            )
-            .await?;
-            run(
-                stack,
-                "set-weight shop 100 --reason urgent",
-                0,
-                "mark the build as stable",
-            )
-            .await?;
-            run(
-                stack,
-                "release shop --build fixed --wait",
-                0,
-                "stable on v1",
-            )
-            .await?;
-            run(
-                stack,
-                "release shop --build bad --wait",
-                2,
-                "failed: GET /shop/a -> 500",
-            )
-            .await?;
-            run(
-                stack,
-                "release shop --undo",
-                0,
-                "build good on v2 is stable",
-            )
-            .await?;
-            eventually(LONG, "v2 serves", async || {
-                (version(stack, "/shop/a", 1).await? == "v2")
-                    .then_some(())
-                    .context("v1 does")
-            })
-            .await?;
-            run(stack, "release shop --build fixed --wait", 2, "was undone").await?;
-            run(stack, "audit", 0, "undo").await?;
-
-            // Envoy's own fallback is v1.
-            stack.controller.kill()?;
-            stack.envoy.restart()?;
-            stack.envoy.ready().await?;
-            ensure!(version(stack, "/shop/a", 1).await? == "v2");
-            Ok(())
-        })
-        .await
-}
-
-#[tokio::test]
 async fn slot_without_a_healthy_host_is_refused() -> Result<()> {
     let check = "    - name: demo_v2\n      health_checks: [{ timeout: 1s, interval: 0.2s, no_traffic_interval: 0.2s, unhealthy_threshold: 1, healthy_threshold: 1, tcp_health_check: {} }]\n";
     let setup = Setup::new(&format!("{SHOP}{ROLLOUT}"))
@@ -298,58 +168,192 @@ async fn no_user_has_the_new_ui_with_the_old_api() -> Result<()> {
         .await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn next_leader_finishes_the_release() -> Result<()> {
-    let database = database()?;
-    let store = ["--store", &database.url()];
-    let check = async |stack: &mut Stack| {
-        let mut other = another_controller(stack, "second", &store).await?;
-        add_to_envoy(&mut stack.envoy, &stack.controller, [&other].into_iter()).await?;
-        run(
-            stack,
-            "release shop --build one",
-            0,
-            "is the candidate on v2",
-        )
-        .await?;
-        stack.controller.kill()?;
-        std::mem::swap(&mut stack.controller, &mut other);
-        let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-        prints(
-            stack,
-            &["status", "shop"],
-            "build one on v2 is the candidate",
-        )
-        .await?;
-        // A new leader observes for a minute before it takes a step by itself.
-        set_weight(stack, 100.0).await?;
-        run(stack, "release shop --build one --wait", 0, "stable on v2").await?;
-        run(stack, "release shop --idle --wait", 0, "v1\n").await?;
-        load.stop().await?.check()
-    };
-    Setup::new(&format!("{SHOP}{ROLLOUT}"))
-        .feed(Feed::File)
-        .arguments(&store)
-        .run(check)
-        .await
-}
+mod long {
+    use super::*;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn slots_alternate_over_xds() -> Result<()> {
-    Stack::fed(Feed::Delta, &format!("{SHOP}{ROLLOUT}"), async |stack| {
-        let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-        for slot in ["v2", "v1"] {
-            run(stack, "release shop --idle", 0, slot).await?;
+    #[tokio::test(flavor = "multi_thread")]
+    async fn next_leader_finishes_the_release() -> Result<()> {
+        let database = database()?;
+        let store = ["--store", &database.url()];
+        let check = async |stack: &mut Stack| {
+            let mut other = another_controller(stack, "second", &store).await?;
+            add_to_envoy(&mut stack.envoy, &stack.controller, [&other].into_iter()).await?;
             run(
                 stack,
-                &format!("release shop --build on-{slot} --wait"),
+                "release shop --build one",
                 0,
-                "is promoted",
+                "is the candidate on v2",
             )
             .await?;
-            ensure!(version(stack, "/shop/a", 1).await? == slot);
-        }
-        load.stop().await?.check()
-    })
-    .await
+            stack.controller.kill()?;
+            std::mem::swap(&mut stack.controller, &mut other);
+            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+            prints(
+                stack,
+                &["status", "shop"],
+                "build one on v2 is the candidate",
+            )
+            .await?;
+            // A new leader observes for a minute before it takes a step by itself.
+            set_weight(stack, 100.0).await?;
+            run(stack, "release shop --build one --wait", 0, "stable on v2").await?;
+            run(stack, "release shop --idle --wait", 0, "v1\n").await?;
+            load.stop().await?.check()
+        };
+        Setup::new(&format!("{SHOP}{ROLLOUT}"))
+            .feed(Feed::File)
+            .arguments(&store)
+            .run(check)
+            .await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn slots_alternate_over_xds() -> Result<()> {
+        Stack::fed(Feed::Delta, &format!("{SHOP}{ROLLOUT}"), async |stack| {
+            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+            for slot in ["v2", "v1"] {
+                run(stack, "release shop --idle", 0, slot).await?;
+                run(
+                    stack,
+                    &format!("release shop --build on-{slot} --wait"),
+                    0,
+                    "is promoted",
+                )
+                .await?;
+                ensure!(version(stack, "/shop/a", 1).await? == slot);
+            }
+            load.stop().await?.check()
+        })
+        .await
+    }
+
+    #[tokio::test]
+    async fn job_that_runs_again_gets_the_same_result() -> Result<()> {
+        let setup = Setup::new(&format!("{SHOP}{ROLLOUT}"))
+            .example(Example::Specifier)
+            .feed(Feed::File);
+        setup
+            .run(async |stack| {
+                let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+                run(stack, "release shop --idle --build good", 0, "v2\n").await?;
+                run(
+                    stack,
+                    "release shop --idle --build other",
+                    1,
+                    "v2 is reserved",
+                )
+                .await?;
+                run(
+                    stack,
+                    "release shop --idle --build other --wait --timeout 1s",
+                    3,
+                    "v2 is reserved",
+                )
+                .await?;
+                let first = start(stack, "release shop --build good --wait")?;
+                run(
+                    stack,
+                    "release shop --build good --wait",
+                    0,
+                    "build good is promoted",
+                )
+                .await?;
+                ends(first, 0, "build good is promoted").await?;
+                run(
+                    stack,
+                    "release shop --idle --build good",
+                    0,
+                    "needs no deployment",
+                )
+                .await?;
+                run(
+                    stack,
+                    "wait shop --build-id good --for promoted",
+                    0,
+                    "is promoted",
+                )
+                .await?;
+                let doctor = start(
+                    stack,
+                    &format!("doctor --envoy-admin http://{}", stack.envoy.admin()),
+                )?
+                .wait_with_output()?;
+                let findings = String::from_utf8(doctor.stdout)?;
+                ensure!(
+                    findings.contains("fall back to `demo_v1`, a slot"),
+                    "{findings}"
+                );
+
+                run(stack, "release shop --idle", 0, "v1\n").await?;
+                load.stop().await?.check()?;
+                stack.v1.set_faults(Faults {
+                    fail: 1.0,
+                    ..Faults::default()
+                });
+                let job = start(stack, "release shop --build bad --wait")?;
+                prints(
+                    stack,
+                    &["status", "shop"],
+                    "build bad on v1 is the candidate",
+                )
+                .await?;
+                run(stack, "release shop --idle", 1, "v2 is its rollback target").await?;
+                stack.controller.restart()?;
+                let _load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+                ends(job, 2, "failed: GET /shop/a -> 500").await?;
+
+                stack.v1.set_faults(Faults::default());
+                run(
+                    stack,
+                    "release shop --build fixed",
+                    0,
+                    "is the candidate on v1",
+                )
+                .await?;
+                run(
+                    stack,
+                    "set-weight shop 100 --reason urgent",
+                    0,
+                    "mark the build as stable",
+                )
+                .await?;
+                run(
+                    stack,
+                    "release shop --build fixed --wait",
+                    0,
+                    "stable on v1",
+                )
+                .await?;
+                run(
+                    stack,
+                    "release shop --build bad --wait",
+                    2,
+                    "failed: GET /shop/a -> 500",
+                )
+                .await?;
+                run(
+                    stack,
+                    "release shop --undo",
+                    0,
+                    "build good on v2 is stable",
+                )
+                .await?;
+                eventually(LONG, "v2 serves", async || {
+                    (version(stack, "/shop/a", 1).await? == "v2")
+                        .then_some(())
+                        .context("v1 does")
+                })
+                .await?;
+                run(stack, "release shop --build fixed --wait", 2, "was undone").await?;
+                run(stack, "audit", 0, "undo").await?;
+
+                // Envoy's own fallback is v1.
+                stack.controller.kill()?;
+                stack.envoy.restart()?;
+                stack.envoy.ready().await?;
+                ensure!(version(stack, "/shop/a", 1).await? == "v2");
+                Ok(())
+            })
+            .await
+    }
 }

@@ -82,47 +82,51 @@ async fn read_by(stack: &Stack, version: &str, folder: &str) -> Result<Vec<Strin
     Ok(found)
 }
 
-#[tokio::test]
-async fn disabled_files_cannot_be_read_by_another_spelling() -> Result<()> {
-    let dir = tempfile::tempdir()?;
-    let files = dir.path().join("files");
-    for folder in ["admin", "private", "open"] {
-        std::fs::create_dir_all(files.join(folder))?;
-        std::fs::write(files.join(folder).join("secret"), SECRET)?;
-    }
-    let mut tomcat = FileServer::tomcat(&files, dir.path())?;
-    let mut nginx = FileServer::nginx(&files, dir.path())?;
-    for server in [&mut tomcat, &mut nginx] {
-        server.ready("/open/secret").await?;
-    }
-    let controller = "    - name: ombre_controller\n";
-    let clusters = clusters([("tomcat", &tomcat), ("nginx", &nginx)]) + controller;
-    Setup::new(POLICY)
-        .edit(controller, &clusters)
-        .environment("DISABLE_ROUTES", "/admin")
-        .run(async |stack| {
-            stack
-                .override_shop(json!({ "disabled_routes": { "private": true } }))
-                .await?;
-            stack
-                .on_every_worker(&Ask::get("/private/secret"), |answer| {
-                    ensure!(answer.status == 404, "the route is not disabled");
-                    Ok(())
-                })
-                .await?;
-            for (server, version, least) in [("tomcat", "1", 15), ("nginx", "2", 10)] {
-                let open = read_by(stack, version, "open").await?;
-                ensure!(open.len() >= least, "{server} reads only {open:?}");
-                for folder in ["admin", "private"] {
-                    let read = read_by(stack, version, folder).await?;
-                    ensure!(read.is_empty(), "{server} serves {read:?}");
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn disabled_files_cannot_be_read_by_another_spelling() -> Result<()> {
+        let dir = tempfile::tempdir()?;
+        let files = dir.path().join("files");
+        for folder in ["admin", "private", "open"] {
+            std::fs::create_dir_all(files.join(folder))?;
+            std::fs::write(files.join(folder).join("secret"), SECRET)?;
+        }
+        let mut tomcat = FileServer::tomcat(&files, dir.path())?;
+        let mut nginx = FileServer::nginx(&files, dir.path())?;
+        for server in [&mut tomcat, &mut nginx] {
+            server.ready("/open/secret").await?;
+        }
+        let controller = "    - name: ombre_controller\n";
+        let clusters = clusters([("tomcat", &tomcat), ("nginx", &nginx)]) + controller;
+        Setup::new(POLICY)
+            .edit(controller, &clusters)
+            .environment("DISABLE_ROUTES", "/admin")
+            .run(async |stack| {
+                stack
+                    .override_shop(json!({ "disabled_routes": { "private": true } }))
+                    .await?;
+                stack
+                    .on_every_worker(&Ask::get("/private/secret"), |answer| {
+                        ensure!(answer.status == 404, "the route is not disabled");
+                        Ok(())
+                    })
+                    .await?;
+                for (server, version, least) in [("tomcat", "1", 15), ("nginx", "2", 10)] {
+                    let open = read_by(stack, version, "open").await?;
+                    ensure!(open.len() >= least, "{server} reads only {open:?}");
+                    for folder in ["admin", "private"] {
+                        let read = read_by(stack, version, folder).await?;
+                        ensure!(read.is_empty(), "{server} serves {read:?}");
+                    }
                 }
-            }
-            // An escaped slash goes on, and nginx decodes it.
-            let ask = Ask::get("/open%2Fsecret").header("x-api-version", "2.0");
-            let answer = stack.ask(&ask).await.context("nginx")?;
-            ensure!(answer.status == 200, "{}", answer.seen());
-            Ok(())
-        })
-        .await
+                // An escaped slash goes on, and nginx decodes it.
+                let ask = Ask::get("/open%2Fsecret").header("x-api-version", "2.0");
+                let answer = stack.ask(&ask).await.context("nginx")?;
+                ensure!(answer.status == 200, "{}", answer.seen());
+                Ok(())
+            })
+            .await
+    }
 }

@@ -33,38 +33,6 @@ const TWO: &str = "{ name: v1, cluster: demo_v1 }, { name: v2, cluster: demo_v2 
 const THREE: &str = "{ name: v1, cluster: demo_v1 }, { name: v2, cluster: demo_v2 }, { name: v3, cluster: ombre_controller }";
 
 #[tokio::test]
-async fn nothing_fails_back_onto_a_stable_version_that_is_gone() -> Result<()> {
-    let policy = policy(TWO, "v1", "candidate: v2, weight: 100");
-    Stack::with(&policy, async |stack| {
-        stack.v1.close();
-        let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-        eventually(LONG, "v2 is judged", async || {
-            let now = release(stack).await?;
-            let seen = now.pointer("/judgement/candidate/requests");
-            ensure!(seen.and_then(Value::as_u64) > Some(1000), "{now:#}");
-            Ok(())
-        })
-        .await?;
-        stack.v2.set_faults(Faults {
-            fail: 0.1,
-            ..Faults::default()
-        });
-        eventually(LONG, "the stable version was probed", async || {
-            let now = release(stack).await?;
-            ensure!(held(&now, "stable version failed"), "{now:#}");
-            ensure!(now.pointer("/share") == Some(&json!(100)), "{now:#}");
-            Ok(())
-        })
-        .await?;
-        let report = load.stop().await?;
-        let good = report.statuses.get(&200).copied().unwrap_or(0);
-        ensure!(good * 100 > report.sent * 85, "{}", report.line());
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
 async fn next_candidate_takes_nothing_from_the_last_one() -> Result<()> {
     let first = policy(TWO, "v1", "candidate: v2, weight: 10, ramp: manual");
     Stack::with(&first, async |stack| {
@@ -109,29 +77,66 @@ async fn next_candidate_takes_nothing_from_the_last_one() -> Result<()> {
     .await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pipeline_learns_how_a_release_ended() -> Result<()> {
-    let policy = policy(
-        TWO,
-        "v1",
-        "candidate: v2, weight: 50, steps: [50, 100], hold: 1s",
-    );
-    Stack::with(&policy, async |stack| {
-        let wait = |what: &str, timeout: &str| -> Result<Option<i32>> {
-            let arguments = ["wait", "shop", "--for", what, "--timeout", timeout];
-            Ok(stack.controller.cli(&arguments)?.output()?.status.code())
-        };
-        let early = tokio::task::block_in_place(|| wait("stable", "1s"))?;
-        ensure!(early == Some(3), "it still ramps: {early:?}");
-        let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-        let done = tokio::task::block_in_place(|| wait("stable", "1m"))?;
-        ensure!(done == Some(0), "{done:?}");
-        command(stack, json!({ "rollback": { "force": false } })).await?;
-        phase(stack, "failed_back").await?;
-        let ends = ["stable", "failed-back"];
-        let ends = tokio::task::block_in_place(|| ends.map(|end| wait(end, "1s").ok().flatten()));
-        ensure!(ends == [Some(2), Some(0)], "{ends:?}");
-        load.stop().await.map(drop)
-    })
-    .await
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn nothing_fails_back_onto_a_stable_version_that_is_gone() -> Result<()> {
+        let policy = policy(TWO, "v1", "candidate: v2, weight: 100");
+        Stack::with(&policy, async |stack| {
+            stack.v1.close();
+            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+            eventually(LONG, "v2 is judged", async || {
+                let now = release(stack).await?;
+                let seen = now.pointer("/judgement/candidate/requests");
+                ensure!(seen.and_then(Value::as_u64) > Some(1000), "{now:#}");
+                Ok(())
+            })
+            .await?;
+            stack.v2.set_faults(Faults {
+                fail: 0.1,
+                ..Faults::default()
+            });
+            eventually(LONG, "the stable version was probed", async || {
+                let now = release(stack).await?;
+                ensure!(held(&now, "stable version failed"), "{now:#}");
+                ensure!(now.pointer("/share") == Some(&json!(100)), "{now:#}");
+                Ok(())
+            })
+            .await?;
+            let report = load.stop().await?;
+            let good = report.statuses.get(&200).copied().unwrap_or(0);
+            ensure!(good * 100 > report.sent * 85, "{}", report.line());
+            Ok(())
+        })
+        .await
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn pipeline_learns_how_a_release_ended() -> Result<()> {
+        let policy = policy(
+            TWO,
+            "v1",
+            "candidate: v2, weight: 50, steps: [50, 100], hold: 1s",
+        );
+        Stack::with(&policy, async |stack| {
+            let wait = |what: &str, timeout: &str| -> Result<Option<i32>> {
+                let arguments = ["wait", "shop", "--for", what, "--timeout", timeout];
+                Ok(stack.controller.cli(&arguments)?.output()?.status.code())
+            };
+            let early = tokio::task::block_in_place(|| wait("stable", "1s"))?;
+            ensure!(early == Some(3), "it still ramps: {early:?}");
+            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+            let done = tokio::task::block_in_place(|| wait("stable", "1m"))?;
+            ensure!(done == Some(0), "{done:?}");
+            command(stack, json!({ "rollback": { "force": false } })).await?;
+            phase(stack, "failed_back").await?;
+            let ends = ["stable", "failed-back"];
+            let ends =
+                tokio::task::block_in_place(|| ends.map(|end| wait(end, "1s").ok().flatten()));
+            ensure!(ends == [Some(2), Some(0)], "{ends:?}");
+            load.stop().await.map(drop)
+        })
+        .await
+    }
 }

@@ -235,6 +235,11 @@ async fn released_envoy_loses_no_request_in_an_upgrade() -> Result<()> {
 
 with_every_feed!(
     commands_and_overrides_reach_an_old_filter,
-    failing_candidate_loses_the_traffic_of_an_old_filter,
-    old_filter_confirms_a_coordinated_fail_back,
+    old_filter_confirms_a_coordinated_fail_back
 );
+
+mod long {
+    use super::*;
+
+    with_every_feed!(failing_candidate_loses_the_traffic_of_an_old_filter);
+}

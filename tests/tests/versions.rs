@@ -184,7 +184,7 @@ async fn lane_falls_back_and_returns(feed: Feed) -> Result<()> {
 
 // With a file the cluster has no health check, so only refused connections show it. Over xDS it has one.
 ombre_tests::with_feed!(file, File, lane_falls_back_and_returns);
-ombre_tests::with_feed!(sotw, Sotw, lane_falls_back_and_returns);
+ombre_tests::with_feed!(sotw::long, Sotw, lane_falls_back_and_returns);
 
 #[tokio::test]
 async fn lane_without_endpoints_falls_back_without_a_failed_request() -> Result<()> {

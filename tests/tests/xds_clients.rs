@@ -146,7 +146,10 @@ async fn thousand_clients_reconnect_at_once(feed: Feed) -> Result<()> {
         .await
 }
 
-with_every_xds!(
-    ramp_waits_for_silent_envoy,
-    thousand_clients_reconnect_at_once,
-);
+with_every_xds!(ramp_waits_for_silent_envoy);
+
+mod long {
+    use super::*;
+
+    with_every_xds!(thousand_clients_reconnect_at_once);
+}

@@ -404,10 +404,17 @@ async fn certificates_limit_node_ids(feed: Feed) -> Result<()> {
 }
 
 with_every_xds!(
-    controller_killed_during_version_swap_loses_nothing,
     rejected_resource_is_reported_and_traffic_continues,
-    missing_filter_code_keeps_previous_filter,
     versions_are_added_moved_and_removed,
-    envoys_of_two_clusters_get_different_listeners,
-    certificates_limit_node_ids,
+    certificates_limit_node_ids
 );
+
+mod long {
+    use super::*;
+
+    with_every_xds!(
+        controller_killed_during_version_swap_loses_nothing,
+        missing_filter_code_keeps_previous_filter,
+        envoys_of_two_clusters_get_different_listeners
+    );
+}

@@ -115,25 +115,6 @@ fn heavy_users() {
 }
 
 #[test]
-fn heavy_users_in_an_uneven_split() {
-    World {
-        strata: &[&[0.9, 0.1]],
-        ..HEAVY
-    }
-    .check();
-}
-
-#[test]
-fn weights_change_under_a_trend() {
-    SHIFTING.check();
-}
-
-#[test]
-fn weights_change_with_heavy_users() {
-    BOTH.check();
-}
-
-#[test]
 fn three_groups_and_two_goals() {
     World {
         goals: &[CONVERSION, MEAN],
@@ -185,4 +166,27 @@ fn totals_that_grow_between_looks() {
     let winners = (0..100).filter(|_| is_fooled()).count();
     println!("of 100 runs, {winners} name a winner");
     assert!(winners <= 5);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn heavy_users_in_an_uneven_split() {
+        World {
+            strata: &[&[0.9, 0.1]],
+            ..HEAVY
+        }
+        .check();
+    }
+
+    #[test]
+    fn weights_change_under_a_trend() {
+        SHIFTING.check();
+    }
+
+    #[test]
+    fn weights_change_with_heavy_users() {
+        BOTH.check();
+    }
 }

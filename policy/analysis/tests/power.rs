@@ -67,15 +67,6 @@ fn check_forecast(rates: [f64; 2], median: u64) {
 }
 
 #[test]
-fn twelve_percent_beat_ten_as_forecast() {
-    let rates = [0.1, 0.12];
-    check_forecast(
-        rates,
-        median_units(1000, rates, 0.5, Verdict::Winner { group: 1 }),
-    );
-}
-
-#[test]
 fn equal_rates_tie_as_forecast() {
     let rates = [0.3, 0.3];
     check_forecast(rates, median_units(200, rates, 0.5, Verdict::NoDifference));
@@ -113,4 +104,17 @@ fn forecast_time_follows_the_recent_rate() {
         panic!("no forecast");
     };
     assert_eq!(more_ms, Some(units * 10));
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn twelve_percent_beat_ten_as_forecast() {
+        let rates = [0.1, 0.12];
+        check_forecast(
+            rates,
+            median_units(1000, rates, 0.5, Verdict::Winner { group: 1 }),
+        );
+    }
 }

@@ -310,45 +310,6 @@ fn input_is_accepted_at_each_limit_and_refused_past_it() {
 }
 
 #[test]
-fn lists_are_limited_and_shared() {
-    let ids = |count, width| String::from_iter((0..count).map(|id| format!("{id:0width$}\n")));
-    let in_file = |path| rule(&format!("{{ unit: {{ in_file: {path} }} }}"));
-    refused(
-        &in_file("a.txt"),
-        &ids(250_001, 1),
-        "has more than 250000 entries",
-    );
-
-    // 5.7 MB as a list, so that a third one does not fit.
-    let list = ids(20_000, 256);
-    let services = |paths: [&'static str; 3]| {
-        String::from_iter(
-            (0..)
-                .zip(paths)
-                .map(|(at, path)| service(&format!("s{at}"), &in_file(path))),
-        )
-    };
-    let problems = loaded(&services(["a.txt", "b.txt", "c.txt"]), &list)
-        .err()
-        .unwrap_or_default();
-    assert!(
-        problems.contains("services[2].rules[0].audience.unit.in_file: `c.txt`: does not fit"),
-        "{problems}"
-    );
-    let small = service("later", &rule("{ unit: [ann] }"));
-    let problems = loaded(&(services(["a.txt", "b.txt", "c.txt"]) + &small), &list).err();
-    assert_eq!(
-        problems.map(|it| it.lines().count()),
-        Some(1),
-        "a refused list takes no room"
-    );
-    let shared = plan(&services(["a.txt"; 3]), &list);
-    let document = shared.encode(&DecisionTable::default());
-    assert!(document.len() < 6_000_000, "{}", document.len());
-    assert!(Plan::decode(&document).is_ok_and(|(read, _)| read == shared));
-}
-
-#[test]
 fn file_stops_compiling_after_eight_failed_regexes() {
     let regexes = (0..500).map(|at| format!("{{ header: a, regex: '{at}.*a.{{40}}' }}"));
     let any = rule(&format!(
@@ -673,5 +634,48 @@ fn answers_stay_private_while_a_fallback_splits_users() {
             is_private,
             "{fallback}"
         );
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn lists_are_limited_and_shared() {
+        let ids = |count, width| String::from_iter((0..count).map(|id| format!("{id:0width$}\n")));
+        let in_file = |path| rule(&format!("{{ unit: {{ in_file: {path} }} }}"));
+        refused(
+            &in_file("a.txt"),
+            &ids(250_001, 1),
+            "has more than 250000 entries",
+        );
+
+        // 5.7 MB as a list, so that a third one does not fit.
+        let list = ids(20_000, 256);
+        let services = |paths: [&'static str; 3]| {
+            String::from_iter(
+                (0..)
+                    .zip(paths)
+                    .map(|(at, path)| service(&format!("s{at}"), &in_file(path))),
+            )
+        };
+        let problems = loaded(&services(["a.txt", "b.txt", "c.txt"]), &list)
+            .err()
+            .unwrap_or_default();
+        assert!(
+            problems.contains("services[2].rules[0].audience.unit.in_file: `c.txt`: does not fit"),
+            "{problems}"
+        );
+        let small = service("later", &rule("{ unit: [ann] }"));
+        let problems = loaded(&(services(["a.txt", "b.txt", "c.txt"]) + &small), &list).err();
+        assert_eq!(
+            problems.map(|it| it.lines().count()),
+            Some(1),
+            "a refused list takes no room"
+        );
+        let shared = plan(&services(["a.txt"; 3]), &list);
+        let document = shared.encode(&DecisionTable::default());
+        assert!(document.len() < 6_000_000, "{}", document.len());
+        assert!(Plan::decode(&document).is_ok_and(|(read, _)| read == shared));
     }
 }

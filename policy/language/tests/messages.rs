@@ -90,70 +90,74 @@ fn leaves(value: &Value, at: String, found: &mut Vec<String>) {
     }
 }
 
-#[test]
-fn messages_name_the_value_and_the_right_form() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/good");
-    let mut places = 0;
-    let mut faults = Vec::new();
-    for file in ["everything.yaml", "clusters.yaml"] {
-        let text = fs::read_to_string(folder.join(file)).expect("a policy");
-        let policy: Value = serde_saphyr::from_str(&text).expect("YAML");
-        let mut all = Vec::new();
-        leaves(&policy, String::new(), &mut all);
-        all.retain(|place| {
-            let is_cluster = place.starts_with("/clusters") && place.ends_with("/name");
-            !is_cluster && !SHARED.iter().any(|part| place.contains(part))
-        });
-        for place in all {
-            for wrong in [
-                json!("wrong value"),
-                json!(-7.5),
-                json!(true),
-                json!([1]),
-                json!({ "x": 1 }),
-            ] {
-                let mut changed = policy.clone();
-                *changed.pointer_mut(&place).expect("a leaf") = wrong.clone();
-                let source = SourceFile {
-                    name: "policy.yaml".to_owned(),
-                    text: changed.to_string(),
-                };
-                let Err(problems) = load(&[source], &Beside) else {
-                    continue;
-                };
-                places += 1;
-                let first = problems.iter().next().expect("a problem");
-                let message = &first.message;
-                let is_secret = ["verification", "debug", "token", "url"];
-                let is_secret = is_secret.iter().any(|name| place.contains(name));
-                let value = match &wrong {
-                    Value::String(text) => text.clone(),
-                    Value::Array(_) => "a list".to_owned(),
-                    Value::Object(_) => "a map".to_owned(),
-                    other => other.to_string(),
-                };
-                let is_key = wrong.is_object() && message.contains("`x`");
-                let names_value = is_secret || is_key || message.contains(&value);
-                let is_plain = !CODE.iter().any(|word| message.contains(word));
-                let has_fix = FIXES.iter().any(|word| message.contains(word));
-                let path = first.path.replace(['[', '.'], "/").replace(']', "");
-                let path = format!("/{path}");
-                let is_there =
-                    !path.is_empty() && (place.starts_with(&path) || path.starts_with(&place));
-                // `true` is a valid name for a version, so the problem is at a reference to the old name.
-                let is_renamed = place.ends_with("/name")
-                    && message.contains("is not a version of this service");
-                if !(names_value && is_plain && has_fix && (is_there || is_renamed)) {
-                    faults.push(format!("{place} = {wrong}: {}: {message}", first.path));
+mod long {
+    use super::*;
+
+    #[test]
+    fn messages_name_the_value_and_the_right_form() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/good");
+        let mut places = 0;
+        let mut faults = Vec::new();
+        for file in ["everything.yaml", "clusters.yaml"] {
+            let text = fs::read_to_string(folder.join(file)).expect("a policy");
+            let policy: Value = serde_saphyr::from_str(&text).expect("YAML");
+            let mut all = Vec::new();
+            leaves(&policy, String::new(), &mut all);
+            all.retain(|place| {
+                let is_cluster = place.starts_with("/clusters") && place.ends_with("/name");
+                !is_cluster && !SHARED.iter().any(|part| place.contains(part))
+            });
+            for place in all {
+                for wrong in [
+                    json!("wrong value"),
+                    json!(-7.5),
+                    json!(true),
+                    json!([1]),
+                    json!({ "x": 1 }),
+                ] {
+                    let mut changed = policy.clone();
+                    *changed.pointer_mut(&place).expect("a leaf") = wrong.clone();
+                    let source = SourceFile {
+                        name: "policy.yaml".to_owned(),
+                        text: changed.to_string(),
+                    };
+                    let Err(problems) = load(&[source], &Beside) else {
+                        continue;
+                    };
+                    places += 1;
+                    let first = problems.iter().next().expect("a problem");
+                    let message = &first.message;
+                    let is_secret = ["verification", "debug", "token", "url"];
+                    let is_secret = is_secret.iter().any(|name| place.contains(name));
+                    let value = match &wrong {
+                        Value::String(text) => text.clone(),
+                        Value::Array(_) => "a list".to_owned(),
+                        Value::Object(_) => "a map".to_owned(),
+                        other => other.to_string(),
+                    };
+                    let is_key = wrong.is_object() && message.contains("`x`");
+                    let names_value = is_secret || is_key || message.contains(&value);
+                    let is_plain = !CODE.iter().any(|word| message.contains(word));
+                    let has_fix = FIXES.iter().any(|word| message.contains(word));
+                    let path = first.path.replace(['[', '.'], "/").replace(']', "");
+                    let path = format!("/{path}");
+                    let is_there =
+                        !path.is_empty() && (place.starts_with(&path) || path.starts_with(&place));
+                    // `true` is a valid name for a version, so the problem is at a reference to the old name.
+                    let is_renamed = place.ends_with("/name")
+                        && message.contains("is not a version of this service");
+                    if !(names_value && is_plain && has_fix && (is_there || is_renamed)) {
+                        faults.push(format!("{place} = {wrong}: {}: {message}", first.path));
+                    }
                 }
             }
         }
+        assert!(places > 500, "{places}");
+        assert!(
+            faults.is_empty(),
+            "{} faults:\n{}",
+            faults.len(),
+            faults.join("\n")
+        );
     }
-    assert!(places > 500, "{places}");
-    assert!(
-        faults.is_empty(),
-        "{} faults:\n{}",
-        faults.len(),
-        faults.join("\n")
-    );
 }

@@ -122,94 +122,6 @@ fn groups(policy: &Policy, slots: &SlotTables, ids: &[String]) -> Vec<String> {
 }
 
 #[test]
-fn changed_weights_move_as_few_units_as_possible() {
-    let ids = one_for_each_slot(Purpose::Arm, "shop/e");
-    let steps: [Weights; 7] = [
-        &[("a", 100)],
-        &[("a", 99), ("b", 1)],
-        &[("b", 40), ("a", 60)],
-        &[("a", 33), ("b", 33), ("c", 34)],
-        &[("c", 50), ("a", 20), ("b", 20), ("d", 10)],
-        &[("a", 40), ("d", 60)],
-        &[("new", 100)],
-    ];
-    let mut slots = SlotTables::default();
-    let mut before: Option<(BTreeMap<String, u32>, Vec<String>)> = None;
-    for weights in steps {
-        let policy = experiment(weights);
-        // As after a restart: the tables come back from the store.
-        let stored = serde_json::to_string(&slots).expect("tables are data");
-        slots = policy.slots(&serde_json::from_str(&stored).expect("what was stored"));
-        let after = groups(&policy, &slots, &ids);
-        let sizes: BTreeMap<String, u32> = weights
-            .iter()
-            .map(|(name, weight)| (format!("e={name}"), weight * 1000))
-            .collect();
-        for (group, size) in &sizes {
-            let units = after.iter().filter(|known| *known == group).count();
-            assert_eq!(units, *size as usize, "{group} at {weights:?}");
-        }
-        if let Some((old_sizes, old)) = before {
-            let size = |sizes: &BTreeMap<String, u32>, group: &String| {
-                sizes.get(group).copied().unwrap_or(0)
-            };
-            let lost: u32 = old_sizes
-                .iter()
-                .map(|(group, old)| old.saturating_sub(size(&sizes, group)))
-                .sum();
-            let moved = old.iter().zip(&after).filter(|(from, to)| from != to);
-            let mut count = 0;
-            for (from, to) in moved {
-                count += 1;
-                assert!(
-                    size(&sizes, from) < size(&old_sizes, from),
-                    "{from} lost a unit at {weights:?}"
-                );
-                assert!(
-                    size(&sizes, to) > size(&old_sizes, to),
-                    "{to} got a unit at {weights:?}"
-                );
-            }
-            assert_eq!(count, lost, "at {weights:?}");
-        }
-        before = Some((sizes, after));
-    }
-}
-
-#[test]
-fn lower_weight_removes_the_newest_units_first() {
-    let ids = one_for_each_slot(Purpose::Arm, "shop/e");
-    let up: [Weights; 3] = [
-        &[("a", 80), ("b", 10), ("c", 10)],
-        &[("a", 50), ("b", 35), ("c", 15)],
-        &[("a", 10), ("b", 60), ("c", 30)],
-    ];
-    let mut slots = SlotTables::default();
-    let mut seen = Vec::new();
-    for weights in up {
-        let policy = experiment(weights);
-        slots = policy.slots(&slots);
-        seen.push(groups(&policy, &slots, &ids));
-    }
-    let mut before = seen.last().cloned().expect("the top");
-    for (weights, there) in up.iter().zip(&seen).rev().skip(1) {
-        let policy = experiment(weights);
-        slots = policy.slots(&slots);
-        let back = groups(&policy, &slots, &ids);
-        for group in ["e=b", "e=c"] {
-            let members = |all: &[String]| -> Vec<usize> {
-                (0..all.len()).filter(|at| all[*at] == group).collect()
-            };
-            assert_eq!(members(&back), members(there), "{group} at {weights:?}");
-        }
-        // Only `a` grows on the way down. A table without its past would also move units to `b`.
-        let mut moved = before.iter().zip(&back).filter(|(from, to)| from != to);
-        assert!(moved.all(|(_, to)| to == "e=a"), "at {weights:?}");
-        before = back;
-    }
-}
-
-#[test]
 fn restart_moves_no_unit() {
     let policy = experiment(&[("a", 33), ("b", 33), ("c", 34)]);
     let slots = experiment(&[("b", 70), ("c", 30)]).slots(&SlotTables::default());
@@ -303,80 +215,6 @@ fn rollout_adds_units_and_removes_the_newest_first() {
     }
 }
 
-#[test]
-fn experiments_layers_and_rollout_are_independent() {
-    let tenths = |name: &str| {
-        let groups = (0..10).map(|n| format!("{{ name: g{n}, weight: 10 }}"));
-        let groups = groups.collect::<Vec<_>>().join(", ");
-        format!("experiment: {name}, groups: [{groups}]")
-    };
-    let (one, two) = (tenths("one"), tenths("two"));
-    let (left, right) = (tenths("left"), tenths("right"));
-    let policy = policy(&format!(
-        "    rollout: {{ candidate: v2, weight: 50 }}
-    experiments:
-      - {{ {one} }}
-      - {{ {two} }}
-      - {{ layer: page, share: 50, {left} }}
-      - {{ layer: page, share: 30, {right} }}
-"
-    ));
-    let slots = policy.slots(&SlotTables::default());
-    let ids: Vec<String> = (0..100_000).map(|n| format!("user-{n:010}")).collect();
-    let mut tables: BTreeMap<(&str, &str), Counts> = BTreeMap::new();
-    let mut in_layer: BTreeMap<&str, f64> = BTreeMap::new();
-    for [groups, version] in decide(&policy, &slots, DecisionTable::default(), &ids) {
-        let mut cohorts: BTreeMap<&str, &str> = groups
-            .split(',')
-            .filter_map(|pair| pair.split_once('='))
-            .collect();
-        cohorts.insert("rollout", &version);
-        assert!(
-            !(cohorts.contains_key("left") && cohorts.contains_key("right")),
-            "{groups}"
-        );
-        let place = ["left", "right"]
-            .into_iter()
-            .find(|name| cohorts.contains_key(name));
-        *in_layer.entry(place.unwrap_or("none")).or_insert(0.0) += 1.0;
-        cohorts.insert("place", place.unwrap_or("none"));
-        let pairs = [
-            ("one", "two"),
-            ("one", "rollout"),
-            ("two", "rollout"),
-            ("one", "left"),
-            ("two", "right"),
-            ("one", "place"),
-            ("rollout", "left"),
-            ("rollout", "place"),
-        ];
-        for (first, second) in pairs {
-            if let (Some(x), Some(y)) = (cohorts.get(first), cohorts.get(second)) {
-                let table = tables.entry((first, second)).or_default();
-                *table
-                    .entry(((*x).to_owned(), (*y).to_owned()))
-                    .or_insert(0.0) += 1.0;
-            }
-        }
-    }
-    for (place, share) in [("left", 0.5), ("right", 0.3), ("none", 0.2)] {
-        // Five standard deviations of 100,000 draws are below 0.8 percent.
-        assert!(
-            (in_layer[place] / 100_000.0 - share).abs() < 0.008,
-            "{in_layer:?}"
-        );
-    }
-    assert_eq!(tables.len(), 8);
-    for (pair, table) in tables {
-        let (chi2, freedom) = chi_square(&table);
-        let limit = if freedom > 20 { CHI2_81 } else { CHI2_18 };
-        assert!(
-            chi2 < limit,
-            "{pair:?}: chi-square {chi2} with {freedom} degrees of freedom"
-        );
-    }
-}
-
 /// Pearson's statistic of a table of counts, and its degrees of freedom.
 fn chi_square(table: &Counts) -> (f64, usize) {
     let (mut rows, mut columns) = (BTreeMap::new(), BTreeMap::new());
@@ -394,4 +232,170 @@ fn chi_square(table: &Counts) -> (f64, usize) {
         (table.get(&key).copied().unwrap_or(0.0) - expected).powi(2) / expected
     });
     (chi2.sum(), (rows.len() - 1) * (columns.len() - 1))
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn changed_weights_move_as_few_units_as_possible() {
+        let ids = one_for_each_slot(Purpose::Arm, "shop/e");
+        let steps: [Weights; 7] = [
+            &[("a", 100)],
+            &[("a", 99), ("b", 1)],
+            &[("b", 40), ("a", 60)],
+            &[("a", 33), ("b", 33), ("c", 34)],
+            &[("c", 50), ("a", 20), ("b", 20), ("d", 10)],
+            &[("a", 40), ("d", 60)],
+            &[("new", 100)],
+        ];
+        let mut slots = SlotTables::default();
+        let mut before: Option<(BTreeMap<String, u32>, Vec<String>)> = None;
+        for weights in steps {
+            let policy = experiment(weights);
+            // As after a restart: the tables come back from the store.
+            let stored = serde_json::to_string(&slots).expect("tables are data");
+            slots = policy.slots(&serde_json::from_str(&stored).expect("what was stored"));
+            let after = groups(&policy, &slots, &ids);
+            let sizes: BTreeMap<String, u32> = weights
+                .iter()
+                .map(|(name, weight)| (format!("e={name}"), weight * 1000))
+                .collect();
+            for (group, size) in &sizes {
+                let units = after.iter().filter(|known| *known == group).count();
+                assert_eq!(units, *size as usize, "{group} at {weights:?}");
+            }
+            if let Some((old_sizes, old)) = before {
+                let size = |sizes: &BTreeMap<String, u32>, group: &String| {
+                    sizes.get(group).copied().unwrap_or(0)
+                };
+                let lost: u32 = old_sizes
+                    .iter()
+                    .map(|(group, old)| old.saturating_sub(size(&sizes, group)))
+                    .sum();
+                let moved = old.iter().zip(&after).filter(|(from, to)| from != to);
+                let mut count = 0;
+                for (from, to) in moved {
+                    count += 1;
+                    assert!(
+                        size(&sizes, from) < size(&old_sizes, from),
+                        "{from} lost a unit at {weights:?}"
+                    );
+                    assert!(
+                        size(&sizes, to) > size(&old_sizes, to),
+                        "{to} got a unit at {weights:?}"
+                    );
+                }
+                assert_eq!(count, lost, "at {weights:?}");
+            }
+            before = Some((sizes, after));
+        }
+    }
+
+    #[test]
+    fn experiments_layers_and_rollout_are_independent() {
+        let tenths = |name: &str| {
+            let groups = (0..10).map(|n| format!("{{ name: g{n}, weight: 10 }}"));
+            let groups = groups.collect::<Vec<_>>().join(", ");
+            format!("experiment: {name}, groups: [{groups}]")
+        };
+        let (one, two) = (tenths("one"), tenths("two"));
+        let (left, right) = (tenths("left"), tenths("right"));
+        let policy = policy(&format!(
+            "    rollout: {{ candidate: v2, weight: 50 }}
+    experiments:
+      - {{ {one} }}
+      - {{ {two} }}
+      - {{ layer: page, share: 50, {left} }}
+      - {{ layer: page, share: 30, {right} }}
+"
+        ));
+        let slots = policy.slots(&SlotTables::default());
+        let ids: Vec<String> = (0..100_000).map(|n| format!("user-{n:010}")).collect();
+        let mut tables: BTreeMap<(&str, &str), Counts> = BTreeMap::new();
+        let mut in_layer: BTreeMap<&str, f64> = BTreeMap::new();
+        for [groups, version] in decide(&policy, &slots, DecisionTable::default(), &ids) {
+            let mut cohorts: BTreeMap<&str, &str> = groups
+                .split(',')
+                .filter_map(|pair| pair.split_once('='))
+                .collect();
+            cohorts.insert("rollout", &version);
+            assert!(
+                !(cohorts.contains_key("left") && cohorts.contains_key("right")),
+                "{groups}"
+            );
+            let place = ["left", "right"]
+                .into_iter()
+                .find(|name| cohorts.contains_key(name));
+            *in_layer.entry(place.unwrap_or("none")).or_insert(0.0) += 1.0;
+            cohorts.insert("place", place.unwrap_or("none"));
+            let pairs = [
+                ("one", "two"),
+                ("one", "rollout"),
+                ("two", "rollout"),
+                ("one", "left"),
+                ("two", "right"),
+                ("one", "place"),
+                ("rollout", "left"),
+                ("rollout", "place"),
+            ];
+            for (first, second) in pairs {
+                if let (Some(x), Some(y)) = (cohorts.get(first), cohorts.get(second)) {
+                    let table = tables.entry((first, second)).or_default();
+                    *table
+                        .entry(((*x).to_owned(), (*y).to_owned()))
+                        .or_insert(0.0) += 1.0;
+                }
+            }
+        }
+        for (place, share) in [("left", 0.5), ("right", 0.3), ("none", 0.2)] {
+            // Five standard deviations of 100,000 draws are below 0.8 percent.
+            assert!(
+                (in_layer[place] / 100_000.0 - share).abs() < 0.008,
+                "{in_layer:?}"
+            );
+        }
+        assert_eq!(tables.len(), 8);
+        for (pair, table) in tables {
+            let (chi2, freedom) = chi_square(&table);
+            let limit = if freedom > 20 { CHI2_81 } else { CHI2_18 };
+            assert!(
+                chi2 < limit,
+                "{pair:?}: chi-square {chi2} with {freedom} degrees of freedom"
+            );
+        }
+    }
+
+    #[test]
+    fn lower_weight_removes_the_newest_units_first() {
+        let ids = one_for_each_slot(Purpose::Arm, "shop/e");
+        let up: [Weights; 3] = [
+            &[("a", 80), ("b", 10), ("c", 10)],
+            &[("a", 50), ("b", 35), ("c", 15)],
+            &[("a", 10), ("b", 60), ("c", 30)],
+        ];
+        let mut slots = SlotTables::default();
+        let mut seen = Vec::new();
+        for weights in up {
+            let policy = experiment(weights);
+            slots = policy.slots(&slots);
+            seen.push(groups(&policy, &slots, &ids));
+        }
+        let mut before = seen.last().cloned().expect("the top");
+        for (weights, there) in up.iter().zip(&seen).rev().skip(1) {
+            let policy = experiment(weights);
+            slots = policy.slots(&slots);
+            let back = groups(&policy, &slots, &ids);
+            for group in ["e=b", "e=c"] {
+                let members = |all: &[String]| -> Vec<usize> {
+                    (0..all.len()).filter(|at| all[*at] == group).collect()
+                };
+                assert_eq!(members(&back), members(there), "{group} at {weights:?}");
+            }
+            // Only `a` grows on the way down. A table without its past would also move units to `b`.
+            let mut moved = before.iter().zip(&back).filter(|(from, to)| from != to);
+            assert!(moved.all(|(_, to)| to == "e=a"), "at {weights:?}");
+            before = back;
+        }
+    }
 }

@@ -16,44 +16,6 @@ use ombre_plan::verdict::{Edit, Verdict};
 const SERVICES: u32 = 1_000;
 const ROUTES_PER_SERVICE: u32 = 100;
 
-#[test]
-fn plan_finds_routes_among_100_000() {
-    let text = yaml();
-    let loaded = match load_text(&text) {
-        Ok(loaded) => loaded,
-        Err(problems) => panic!("{problems}"),
-    };
-    let routes = SERVICES * ROUTES_PER_SERVICE;
-    assert_eq!(loaded.policy.size(), (1_000, 2_000, 100_000));
-    let slots = loaded.policy.slots(&SlotTables::default());
-    let body = compile(&loaded.policy, &slots).encode(&DecisionTable::default());
-    let (plan, decisions) = Plan::decode(&body).expect("what was encoded");
-    let mut worker = ActivePlan::default();
-    worker.replace(plan, Revision::new(1), decisions);
-
-    // This stride reaches every kind of route in every part of the policy.
-    for number in (0..routes).step_by(997) {
-        let headers = HeaderMap::encode(&[
-            (":method", "GET".to_owned()),
-            (":authority", host(number)),
-            (":path", path(number, "7", "x/y")),
-        ]);
-        let Verdict::Route(mut routed) = worker.decide(HeaderMap::new(&headers), || [0; 16]) else {
-            panic!("route {number} is not found");
-        };
-        let mut decision = String::new();
-        routed.write(|edit| {
-            if let Edit::Set("x-ombre-decision", value) = edit {
-                decision = String::from_utf8_lossy(value).into_owned();
-            }
-        });
-        assert_eq!(
-            decision,
-            format!("route=r{number};version=v1;reason=default")
-        );
-    }
-}
-
 fn yaml() -> String {
     let mut out = String::from("apiVersion: ombre/v1\nservices:\n");
     for service in 0..SERVICES {
@@ -84,5 +46,48 @@ fn path(number: u32, id: &str, rest: &str) -> String {
         0 => format!("/api/s{service}/things{number}"),
         1 => format!("/api/s{service}/items{number}/{id}/detail"),
         _ => format!("/s{service}/files{number}/{rest}"),
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn plan_finds_routes_among_100_000() {
+        let text = yaml();
+        let loaded = match load_text(&text) {
+            Ok(loaded) => loaded,
+            Err(problems) => panic!("{problems}"),
+        };
+        let routes = SERVICES * ROUTES_PER_SERVICE;
+        assert_eq!(loaded.policy.size(), (1_000, 2_000, 100_000));
+        let slots = loaded.policy.slots(&SlotTables::default());
+        let body = compile(&loaded.policy, &slots).encode(&DecisionTable::default());
+        let (plan, decisions) = Plan::decode(&body).expect("what was encoded");
+        let mut worker = ActivePlan::default();
+        worker.replace(plan, Revision::new(1), decisions);
+
+        // This stride reaches every kind of route in every part of the policy.
+        for number in (0..routes).step_by(997) {
+            let headers = HeaderMap::encode(&[
+                (":method", "GET".to_owned()),
+                (":authority", host(number)),
+                (":path", path(number, "7", "x/y")),
+            ]);
+            let Verdict::Route(mut routed) = worker.decide(HeaderMap::new(&headers), || [0; 16])
+            else {
+                panic!("route {number} is not found");
+            };
+            let mut decision = String::new();
+            routed.write(|edit| {
+                if let Edit::Set("x-ombre-decision", value) = edit {
+                    decision = String::from_utf8_lossy(value).into_owned();
+                }
+            });
+            assert_eq!(
+                decision,
+                format!("route=r{number};version=v1;reason=default")
+            );
+        }
     }
 }

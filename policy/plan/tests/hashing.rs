@@ -142,34 +142,6 @@ fn experiments_are_independent_of_each_other() {
 }
 
 #[test]
-fn layer_arm_and_rollout_of_one_experiment_are_independent() {
-    let (mut rare, mut all) = (0, 0);
-    for (name, shape) in SHAPES {
-        let ids = ids(shape);
-        let groups = |purpose| -> Vec<_> {
-            seeds(purpose)
-                .into_iter()
-                .map(|seed| parts(seed, &ids, GROUPS))
-                .collect()
-        };
-        let (layer, arm, rollout) = (
-            groups(Purpose::Layer),
-            groups(Purpose::Arm),
-            groups(Purpose::Rollout),
-        );
-        let pairs = layer
-            .iter()
-            .zip(&arm)
-            .chain(arm.iter().zip(&rollout))
-            .chain(rollout.iter().zip(&layer));
-        let of_shape = rare_pairs(name, pairs);
-        (rare, all) = (rare + of_shape.0, all + of_shape.1);
-    }
-    assert_eq!(all, 240);
-    assert!(rare * 100 <= all, "{rare} of {all} pairs below p = 0.001");
-}
-
-#[test]
 fn independence_test_detects_a_shared_salt() {
     let ids = ids(|n| n.to_string());
     let seed = Seed::new(Purpose::Arm, "exp-0");
@@ -183,33 +155,6 @@ fn independence_test_detects_a_shared_salt() {
         .map(|(n, (own, leaked))| if n % 20 == 0 { *leaked } else { *own })
         .collect();
     assert!(dependence(&leaking, &groups) > CHI2_81_NEVER);
-}
-
-#[test]
-fn slots_are_uniform() {
-    let mut p_values = Vec::new();
-    for (name, shape) in SHAPES {
-        let ids: Vec<_> = (0..UNIFORM_IDS).map(shape).collect();
-        for seed in seeds(Purpose::Arm) {
-            let mut counts = vec![0_u32; UNIFORM_PARTS];
-            for part in parts(seed, &ids, UNIFORM_PARTS) {
-                counts[part] += 1;
-            }
-            let z = normal_of_chi_square(chi_square(&counts), (UNIFORM_PARTS - 1) as f64);
-            // p > 1e-6 at both ends: counts that are too even are as wrong as counts that are too uneven.
-            assert!(z.abs() < 4.753, "{name}: z = {z}");
-            p_values.push(normal_below(z));
-        }
-    }
-    // All of them together must look like chance (Kolmogorov-Smirnov, p > 1e-4 for 80 values).
-    p_values.sort_by(f64::total_cmp);
-    let n = p_values.len() as f64;
-    let distance = p_values
-        .iter()
-        .enumerate()
-        .map(|(rank, p)| (p - rank as f64 / n).max((rank + 1) as f64 / n - p))
-        .fold(0.0, f64::max);
-    assert!(distance < KS_80, "Kolmogorov-Smirnov distance {distance}");
 }
 
 /// Critical distance of Kolmogorov and Smirnov for 80 values at p = 1e-4.
@@ -272,4 +217,63 @@ fn normal_below(z: f64) -> f64 {
         .fold(0.0, |sum, factor| (sum + factor) * t);
     let above = sum * (-z * z / 2.0).exp() / (2.0 * std::f64::consts::PI).sqrt();
     if z > 0.0 { 1.0 - above } else { above }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn layer_arm_and_rollout_of_one_experiment_are_independent() {
+        let (mut rare, mut all) = (0, 0);
+        for (name, shape) in SHAPES {
+            let ids = ids(shape);
+            let groups = |purpose| -> Vec<_> {
+                seeds(purpose)
+                    .into_iter()
+                    .map(|seed| parts(seed, &ids, GROUPS))
+                    .collect()
+            };
+            let (layer, arm, rollout) = (
+                groups(Purpose::Layer),
+                groups(Purpose::Arm),
+                groups(Purpose::Rollout),
+            );
+            let pairs = layer
+                .iter()
+                .zip(&arm)
+                .chain(arm.iter().zip(&rollout))
+                .chain(rollout.iter().zip(&layer));
+            let of_shape = rare_pairs(name, pairs);
+            (rare, all) = (rare + of_shape.0, all + of_shape.1);
+        }
+        assert_eq!(all, 240);
+        assert!(rare * 100 <= all, "{rare} of {all} pairs below p = 0.001");
+    }
+
+    #[test]
+    fn slots_are_uniform() {
+        let mut p_values = Vec::new();
+        for (name, shape) in SHAPES {
+            let ids: Vec<_> = (0..UNIFORM_IDS).map(shape).collect();
+            for seed in seeds(Purpose::Arm) {
+                let mut counts = vec![0_u32; UNIFORM_PARTS];
+                for part in parts(seed, &ids, UNIFORM_PARTS) {
+                    counts[part] += 1;
+                }
+                let z = normal_of_chi_square(chi_square(&counts), (UNIFORM_PARTS - 1) as f64);
+                // p > 1e-6 at both ends: counts that are too even are as wrong as counts that are too uneven.
+                assert!(z.abs() < 4.753, "{name}: z = {z}");
+                p_values.push(normal_below(z));
+            }
+        }
+        // All of them together must look like chance (Kolmogorov-Smirnov, p > 1e-4 for 80 values).
+        p_values.sort_by(f64::total_cmp);
+        let n = p_values.len() as f64;
+        let distance = p_values
+            .iter()
+            .enumerate()
+            .map(|(rank, p)| (p - rank as f64 / n).max((rank + 1) as f64 / n - p))
+            .fold(0.0, f64::max);
+        assert!(distance < KS_80, "Kolmogorov-Smirnov distance {distance}");
+    }
 }

@@ -169,17 +169,6 @@ fn failures_are_counted_by_kind() {
 }
 
 #[test]
-fn equal_impatience_survives_lower_shares_and_restarts() {
-    for fraction in [0.3, 1.0] {
-        let gone = ending(Abandoned, fraction);
-        let mut world = World::new(1, 90, &[Clients::crowd(1000.0, [gone; 2])]).manual();
-        assert_eq!(world.run(60).set_weight(5).run(120).share(), 5.0);
-        world.set_weight(100).run(400).start();
-        assert_eq!((world.run(200).share(), &*world.alerts), (100.0, &[][..]));
-    }
-}
-
-#[test]
 fn latency_is_judged_against_the_stable_version() {
     let streams = |streams| Answers { streams, ..WELL };
     let sockets = Answers {
@@ -912,5 +901,16 @@ mod long {
             ("100% slow", slow(1.0)),
         ];
         rows_delay_no_detection(&faults, &[5.0, 20.0, 100.0, 1000.0], 41);
+    }
+
+    #[test]
+    fn equal_impatience_survives_lower_shares_and_restarts() {
+        for fraction in [0.3, 1.0] {
+            let gone = ending(Abandoned, fraction);
+            let mut world = World::new(1, 90, &[Clients::crowd(1000.0, [gone; 2])]).manual();
+            assert_eq!(world.run(60).set_weight(5).run(120).share(), 5.0);
+            world.set_weight(100).run(400).start();
+            assert_eq!((world.run(200).share(), &*world.alerts), (100.0, &[][..]));
+        }
     }
 }

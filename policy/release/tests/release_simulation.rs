@@ -224,65 +224,6 @@ struct Row {
 }
 
 #[test]
-fn faults_are_detected_in_time() {
-    let errors = |errors| Faults { errors, ..HEALTHY };
-    let slow = |slow| Faults { slow, ..HEALTHY };
-    let row = |name, fault, limits| Row {
-        name,
-        fault,
-        limits,
-    };
-    let rows = [
-        row("2% errors", errors(0.02), [88, 42, 34, 30]),
-        row("5% errors", errors(0.05), [43, 29, 27, 26]),
-        row("20% errors", errors(0.2), [27, 24, 24, 23]),
-        row("60% errors", errors(0.6), [24, 23, 2, 2]),
-        row("100% errors", errors(1.0), [22, 23, 2, 2]),
-        row("5% slow", slow(0.05), [52, 32, 29, 27]),
-        row("20% slow", slow(0.2), [29, 25, 24, 24]),
-        row("100% slow", slow(1.0), [24, 23, 23, 23]),
-    ];
-    println!("median seconds to the trigger (limit), 201 runs per cell");
-    println!(
-        "{:>12} {:>20} {:>20} {:>20} {:>20}",
-        "", "5 requests/s", "20", "100", "1000"
-    );
-    let mut late = Vec::new();
-    for Row {
-        name,
-        fault,
-        limits,
-    } in rows
-    {
-        print!("{name:>12}");
-        for (rate, limit) in [5.0, 20.0, 100.0, 1000.0].into_iter().zip(limits) {
-            let runs = (0..201).map(|seed| detect(seed * 977 + 1, rate, fault, 600));
-            let found = median(runs.collect());
-            let shown = found.map_or_else(
-                || "never".to_owned(),
-                |(seconds, trigger)| format!("{trigger} {seconds}"),
-            );
-            print!(" {:>20}", format!("{shown} ({limit})"));
-            if found.is_none_or(|(seconds, _)| seconds > limit) {
-                late.push(format!("{name} at {rate}: {shown}"));
-            }
-        }
-        println!();
-    }
-    for (name, fault) in [("100% errors", errors(1.0)), ("5% errors", errors(0.05))] {
-        let runs: Vec<_> = (0..60)
-            .map(|seed| detect(seed * 31 + 5, 1.0, fault, 600))
-            .collect();
-        let found = runs.iter().flatten().count();
-        println!(
-            "1 request/s, {name}: {found} of 60 within 600 s, median {:?}",
-            median(runs)
-        );
-    }
-    assert!(late.is_empty(), "{late:?}");
-}
-
-#[test]
 fn intermittent_fault_locks_automatic_moves() {
     for rate in [20.0, 1000.0] {
         let mut service = Service::new(11, Share::FULL);
@@ -408,13 +349,9 @@ fn ramps_end_or_ask(seconds: u64, seeds: std::ops::Range<u64>) {
     assert!(late.is_empty(), "slower than promised: {late:?}");
 }
 
-#[test]
-fn every_ramp_ends_or_asks() {
-    ramps_end_or_ask(6 * 3600, 0..5);
-}
-
 /// Seven days of each rate, with seeds that no rule was tuned with.
 mod long {
+    use super::*;
     macro_rules! healthy_weeks {
         ($($name:ident: $rate:expr),+) => {
             $(
@@ -438,6 +375,70 @@ mod long {
     #[test]
     fn every_ramp_ends_or_asks_with_other_seeds() {
         super::ramps_end_or_ask(7 * 86_400, 1_000..1_020);
+    }
+
+    #[test]
+    fn faults_are_detected_in_time() {
+        let errors = |errors| Faults { errors, ..HEALTHY };
+        let slow = |slow| Faults { slow, ..HEALTHY };
+        let row = |name, fault, limits| Row {
+            name,
+            fault,
+            limits,
+        };
+        let rows = [
+            row("2% errors", errors(0.02), [88, 42, 34, 30]),
+            row("5% errors", errors(0.05), [43, 29, 27, 26]),
+            row("20% errors", errors(0.2), [27, 24, 24, 23]),
+            row("60% errors", errors(0.6), [24, 23, 2, 2]),
+            row("100% errors", errors(1.0), [22, 23, 2, 2]),
+            row("5% slow", slow(0.05), [52, 32, 29, 27]),
+            row("20% slow", slow(0.2), [29, 25, 24, 24]),
+            row("100% slow", slow(1.0), [24, 23, 23, 23]),
+        ];
+        println!("median seconds to the trigger (limit), 201 runs per cell");
+        println!(
+            "{:>12} {:>20} {:>20} {:>20} {:>20}",
+            "", "5 requests/s", "20", "100", "1000"
+        );
+        let mut late = Vec::new();
+        for Row {
+            name,
+            fault,
+            limits,
+        } in rows
+        {
+            print!("{name:>12}");
+            for (rate, limit) in [5.0, 20.0, 100.0, 1000.0].into_iter().zip(limits) {
+                let runs = (0..201).map(|seed| detect(seed * 977 + 1, rate, fault, 600));
+                let found = median(runs.collect());
+                let shown = found.map_or_else(
+                    || "never".to_owned(),
+                    |(seconds, trigger)| format!("{trigger} {seconds}"),
+                );
+                print!(" {:>20}", format!("{shown} ({limit})"));
+                if found.is_none_or(|(seconds, _)| seconds > limit) {
+                    late.push(format!("{name} at {rate}: {shown}"));
+                }
+            }
+            println!();
+        }
+        for (name, fault) in [("100% errors", errors(1.0)), ("5% errors", errors(0.05))] {
+            let runs: Vec<_> = (0..60)
+                .map(|seed| detect(seed * 31 + 5, 1.0, fault, 600))
+                .collect();
+            let found = runs.iter().flatten().count();
+            println!(
+                "1 request/s, {name}: {found} of 60 within 600 s, median {:?}",
+                median(runs)
+            );
+        }
+        assert!(late.is_empty(), "{late:?}");
+    }
+
+    #[test]
+    fn every_ramp_ends_or_asks() {
+        ramps_end_or_ask(6 * 3600, 0..5);
     }
 }
 

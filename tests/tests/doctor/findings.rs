@@ -221,48 +221,6 @@ async fn twin_differences_and_weighted_fallbacks_are_named() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn forgeable_addresses_and_unknown_payloads_are_named() -> Result<()> {
-    let rules = "    rules:
-      - { audience: { address: [203.0.113.0/24] }, version: v2 }
-      - { audience: { claim: tenant, is: bank }, never: v2 }
-";
-    let policy = format!("{}{rules}", SHOP.replace("weight: 10", "weight: 0"));
-    let run = Setup::new(&policy).example(Example::Specifier).run(async |stack| {
-        let sound = parsed(stack)?;
-        let xff = json!([{ "name": "xff", "typed_config": {
-            "@type": "type.googleapis.com/envoy.extensions.http.original_ip_detection.xff.v3.XffConfig",
-            "xff_num_trusted_hops": 1,
-        } }]);
-        // The client has sent the first entry, and one load balancer has appended the second.
-        let forged = Ask::get("/shop/a").header("x-forwarded-for", "203.0.113.9, 198.51.100.1");
-        for (settings, payload, is_wrong) in [
-            (json!({ "xff_num_trusted_hops": 1 }), "jwt_payload", true),
-            (json!({ "original_ip_detection_extensions": xff }), "jwt_payload", true),
-            (json!({ "xff_num_trusted_hops": 1, "use_remote_address": true }), "payload", false),
-        ] {
-            let mut config = sound.clone();
-            for (name, value) in settings.as_object().expect("fields") {
-                manager(&mut config)[name] = value.clone();
-            }
-            let jwks = json!({ "keys": [{ "kty": "oct", "alg": "HS256", "k": "c2VjcmV0" }] }).to_string();
-            let provider = json!({ "local_jwks": { "inline_string": jwks }, "payload_in_metadata": payload });
-            let jwt = filter("jwt", "jwt_authn.v3.JwtAuthentication", json!({ "providers": { "idp": provider } }));
-            prepend(&mut manager(&mut config)["http_filters"], jwt);
-            let faults: [&[&str]; 2] = [
-                &["clients can choose their address"],
-                &["no request has `payload.tenant`", "`jwt_payload`"],
-            ];
-            Report::after(stack, &config).await?.fails_with(if is_wrong { &faults } else { &[] })?;
-            stack.in_force().await?;
-            let version = stack.ask(&forged).await?.echo()?.version;
-            ensure!((version == "v2") == is_wrong, "{settings}: {version}");
-        }
-        Ok(())
-    });
-    run.await
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn statistics_are_demanded_only_where_a_release_uses_them() -> Result<()> {
     let policy = format!(
         "{}    degrade: {{}}\n",
@@ -302,4 +260,50 @@ async fn envoy_that_the_controller_configures_has_no_fault() -> Result<()> {
         report.notes("it has no listeners until the controller returns")
     });
     run.await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn forgeable_addresses_and_unknown_payloads_are_named() -> Result<()> {
+        let rules = "    rules:
+      - { audience: { address: [203.0.113.0/24] }, version: v2 }
+      - { audience: { claim: tenant, is: bank }, never: v2 }
+";
+        let policy = format!("{}{rules}", SHOP.replace("weight: 10", "weight: 0"));
+        let run = Setup::new(&policy).example(Example::Specifier).run(async |stack| {
+            let sound = parsed(stack)?;
+            let xff = json!([{ "name": "xff", "typed_config": {
+                "@type": "type.googleapis.com/envoy.extensions.http.original_ip_detection.xff.v3.XffConfig",
+                "xff_num_trusted_hops": 1,
+            } }]);
+            // The client has sent the first entry, and one load balancer has appended the second.
+            let forged = Ask::get("/shop/a").header("x-forwarded-for", "203.0.113.9, 198.51.100.1");
+            for (settings, payload, is_wrong) in [
+                (json!({ "xff_num_trusted_hops": 1 }), "jwt_payload", true),
+                (json!({ "original_ip_detection_extensions": xff }), "jwt_payload", true),
+                (json!({ "xff_num_trusted_hops": 1, "use_remote_address": true }), "payload", false),
+            ] {
+                let mut config = sound.clone();
+                for (name, value) in settings.as_object().expect("fields") {
+                    manager(&mut config)[name] = value.clone();
+                }
+                let jwks = json!({ "keys": [{ "kty": "oct", "alg": "HS256", "k": "c2VjcmV0" }] }).to_string();
+                let provider = json!({ "local_jwks": { "inline_string": jwks }, "payload_in_metadata": payload });
+                let jwt = filter("jwt", "jwt_authn.v3.JwtAuthentication", json!({ "providers": { "idp": provider } }));
+                prepend(&mut manager(&mut config)["http_filters"], jwt);
+                let faults: [&[&str]; 2] = [
+                    &["clients can choose their address"],
+                    &["no request has `payload.tenant`", "`jwt_payload`"],
+                ];
+                Report::after(stack, &config).await?.fails_with(if is_wrong { &faults } else { &[] })?;
+                stack.in_force().await?;
+                let version = stack.ask(&forged).await?.echo()?.version;
+                ensure!((version == "v2") == is_wrong, "{settings}: {version}");
+            }
+            Ok(())
+        });
+        run.await
+    }
 }

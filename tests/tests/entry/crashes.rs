@@ -75,31 +75,36 @@ async fn bypassed_worker_holds_the_ramp_until_envoy_restarts() -> Result<()> {
         .await
 }
 
-#[tokio::test]
-async fn freeze_waits_only_if_the_original_route_may_reach_the_candidate() -> Result<()> {
-    for (originals, waits) in [(r#""originals": ["demo_v1"], "#, false), ("", true)] {
-        let applier =
-            ombre_tests::upstream::Upstream::start("applier", ([127, 0, 0, 1], 0).into()).await?;
-        let setup = setup(&synced_policy(
-            applier.address(),
-            "timeout: 2m, settle: 100ms",
-        ));
-        let setup = setup.edit(r#""secret":"#, &format!(r#"{originals}"secret":"#));
-        setup
-            .run(async |stack| {
-                crash(stack).await?;
-                command(stack, json!({ "rollback": { "force": false } })).await?;
-                if waits {
-                    prints(stack, &["status", "shop"], "a restart of envoy-1").await?;
-                    // The other worker has confirmed by then.
-                    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
-                    let now = release(stack).await?;
-                    ensure!(text(&now, "/phase") == "freezing", "{now:#}");
-                    stack.envoy.restart()?;
-                }
-                phase(stack, "failed_back").await.map(drop)
-            })
-            .await?;
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn freeze_waits_only_if_the_original_route_may_reach_the_candidate() -> Result<()> {
+        for (originals, waits) in [(r#""originals": ["demo_v1"], "#, false), ("", true)] {
+            let applier =
+                ombre_tests::upstream::Upstream::start("applier", ([127, 0, 0, 1], 0).into())
+                    .await?;
+            let setup = setup(&synced_policy(
+                applier.address(),
+                "timeout: 2m, settle: 100ms",
+            ));
+            let setup = setup.edit(r#""secret":"#, &format!(r#"{originals}"secret":"#));
+            setup
+                .run(async |stack| {
+                    crash(stack).await?;
+                    command(stack, json!({ "rollback": { "force": false } })).await?;
+                    if waits {
+                        prints(stack, &["status", "shop"], "a restart of envoy-1").await?;
+                        // The other worker has confirmed by then.
+                        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+                        let now = release(stack).await?;
+                        ensure!(text(&now, "/phase") == "freezing", "{now:#}");
+                        stack.envoy.restart()?;
+                    }
+                    phase(stack, "failed_back").await.map(drop)
+                })
+                .await?;
+        }
+        Ok(())
     }
-    Ok(())
 }

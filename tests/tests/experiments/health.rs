@@ -11,7 +11,7 @@ use ombre_tests::stack::Stack;
 use ombre_tests::upstream::Faults;
 use serde_json::json;
 
-use super::{as_user, ombre, page, policy, visit};
+use super::{as_user, ombre, page, policy, results_with, visit};
 
 /// Lets 30 % of the green users' requests fail on both versions: they write, and only writes fail.
 async fn break_green(stack: &Stack) -> Result<Load> {
@@ -47,40 +47,11 @@ async fn prints(stack: &Stack, arguments: &[&str], parts: &[&str]) -> Result<Str
 }
 
 #[tokio::test]
-async fn harmful_group_is_named_instead_of_the_versions() -> Result<()> {
-    let release = "    rollout: { candidate: v2, weight: 50, hold: 1h }
-    degrade:
-      sustained: { for: 3s, errors: 0.05 }
-      evidence: { judge: 1s, short: 3s, window: 5s, longest: 30s, enough: 100 }
-";
-    Stack::with(&policy(release), async |stack| {
-        let _load = break_green(stack).await?;
-        let named = [
-            "group green of experiment button is harmful: ",
-            "`ombre experiment stop shop button green --reason WHY`",
-            "group green of experiment button fails on v2 and on v1",
-        ];
-        let status = prints(stack, &["status", "shop"], &named).await?;
-        ensure!(status.contains("v1 50%, v2 50%") && !status.contains("a shared cause"), "{status}");
-        prints(stack, &["history"], &["group green of experiment button is harmful"]).await?;
-        let (_, metrics) = stack.controller.text("/metrics").await?;
-        for (name, group, value) in [("harmful", "green", 1), ("harmful", "control", 0), ("failed_requests_total", "control", 0)] {
-            let line = format!(r#"ombre_group_{name}{{service="shop",experiment="button",group="{group}"}} {value}"#);
-            ensure!(metrics.lines().any(|it| it == line), "{line}\n{metrics}");
-        }
-        let list = stack.controller.json("/v1/fleet").await?;
-        ensure!(list.pointer("/experiments/0/state") == Some(&json!("running")), "{list}");
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
 async fn harmful_group_is_stopped_if_the_experiment_asks() -> Result<()> {
     Stack::with(&policy("      on_harm: stop\n"), async |stack| {
         let load = break_green(stack).await?;
         let stopped = [
-            "needs a person",
+            "needs attention",
             "group green of experiment button was stopped (ombre at",
             "% of its requests fail",
         ];
@@ -114,4 +85,74 @@ async fn harmful_group_is_stopped_if_the_experiment_asks() -> Result<()> {
         Ok(())
     })
     .await
+}
+
+#[tokio::test]
+async fn harmful_group_is_stopped_without_the_experiment_store() -> Result<()> {
+    Stack::with(
+        &policy("      on_harm: stop\n      goals: [{ name: views, route: pages }]\n"),
+        async |stack| {
+            let file = stack.controller.state_dir().join("experiments.db");
+            stack.controller.kill()?;
+            let _ = std::fs::remove_file(file.with_extension("db-wal"));
+            std::fs::write(&file, [b'x'; 8192])?;
+            stack.controller.restart()?;
+            let green = visit(stack, 0..601)
+                .await?
+                .into_iter()
+                .filter(|is_green| *is_green)
+                .count();
+            let _load = break_green(stack).await?;
+            let shown = [
+                "group green of experiment button was stopped",
+                "the experiment store is unavailable",
+            ];
+            prints(stack, &["status"], &shown).await?;
+            // The held reports are stored when the store works again.
+            std::fs::remove_file(file)?;
+            results_with(
+                stack,
+                &[
+                    ("/goals/0/groups/1/units", json!(green)),
+                    ("/lost", json!(0)),
+                ],
+            )
+            .await?;
+            Ok(())
+        },
+    )
+    .await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn harmful_group_is_named_instead_of_the_versions() -> Result<()> {
+        let release = "    rollout: { candidate: v2, weight: 50, hold: 1h }
+    degrade:
+      sustained: { for: 3s, errors: 0.05 }
+      evidence: { judge: 1s, short: 3s, window: 5s, longest: 30s, enough: 100 }
+";
+        Stack::with(&policy(release), async |stack| {
+            let _load = break_green(stack).await?;
+            let named = [
+                "group green of experiment button is harmful: ",
+                "`ombre experiment stop shop button green --reason WHY`",
+                "group green of experiment button fails on v2 and on v1",
+            ];
+            let status = prints(stack, &["status", "shop"], &named).await?;
+            ensure!(status.contains("v1 50%, v2 50%") && !status.contains("a shared cause"), "{status}");
+            prints(stack, &["history"], &["group green of experiment button is harmful"]).await?;
+            let (_, metrics) = stack.controller.text("/metrics").await?;
+            for (name, group, value) in [("harmful", "green", 1), ("harmful", "control", 0), ("failed_requests_total", "control", 0)] {
+                let line = format!(r#"ombre_group_{name}{{service="shop",experiment="button",group="{group}"}} {value}"#);
+                ensure!(metrics.lines().any(|it| it == line), "{line}\n{metrics}");
+            }
+            let list = stack.controller.json("/v1/fleet").await?;
+            ensure!(list.pointer("/experiments/0/state") == Some(&json!("running")), "{list}");
+            Ok(())
+        })
+        .await
+    }
 }

@@ -18,6 +18,11 @@ use super::{RESULTS, as_user, ask_all, is_green, ombre, page, policy, results_wi
 
 with_every_feed!(only_what_exposed_users_do_counts);
 
+#[tokio::test]
+async fn exposures_arrive_over_xds() -> Result<()> {
+    only_what_exposed_users_do_counts(Feed::Sotw).await
+}
+
 const GOALS: &str = "      goals:
         - { name: purchase, route: checkout, status: 2xx }
         - { name: revenue, event: order, value: sum }
@@ -73,72 +78,6 @@ impl Shoppers {
         }
         ask_all(stack.envoy.address(), requests).await.map(drop)
     }
-}
-
-#[tokio::test]
-async fn twelve_percent_beat_ten_across_a_restart() -> Result<()> {
-    Stack::with(&policy(GOALS), async |stack| {
-        let mut shoppers = Shoppers::default();
-        shoppers.send(stack, 4000).await?;
-        let stored = shoppers.orders.len();
-        ensure!(post(stack, &shoppers.orders).await?["accepted"] == stored);
-        // Reports and events are under way, or were just acknowledged.
-        stack.controller.kill()?;
-        shoppers.send(stack, 6000).await?;
-        stack.controller.restart()?;
-        shoppers.send(stack, 6000).await?;
-        stack.controller.healthy().await?;
-        let receipt = post(stack, &shoppers.orders).await?;
-        ensure!(
-            receipt["duplicates"] == stored
-                && receipt["accepted"] == shoppers.orders.len() - stored,
-            "{receipt}"
-        );
-
-        let mut expected = vec![
-            ("/lost".to_owned(), json!(0)),
-            ("/experiment/verdict/winner".to_owned(), json!("green")),
-        ];
-        for group in 0..2 {
-            let at = |goal, field| format!("/goals/{goal}/groups/{group}/{field}");
-            expected.extend([
-                (at(0, "units"), json!(shoppers.units[group])),
-                (at(0, "converted"), json!(shoppers.buyers[group])),
-                (at(1, "converted"), json!(shoppers.buyers[group])),
-                (at(1, "total"), json!(shoppers.revenue[group] as f64)),
-                (at(2, "total"), json!(shoppers.views[group] as f64)),
-            ]);
-        }
-        results_with(
-            stack,
-            &Vec::from_iter(expected.iter().map(|(at, it)| (&**at, it.clone()))),
-        )
-        .await?;
-        let text = ombre(stack, &["experiment", "results", "shop", "button"]).await?;
-        ensure!(text.contains("green wins: purchase +"), "{text}");
-        for file in fs::read_dir(stack.controller.state_dir())?.flatten() {
-            let bytes = fs::read(file.path()).unwrap_or_default();
-            ensure!(
-                !bytes.windows(7).any(|it| it == b"user-10"),
-                "{file:?} has an id"
-            );
-        }
-        let shipped = ombre(
-            stack,
-            &[
-                "experiment",
-                "ship",
-                "shop",
-                "button",
-                "--reason",
-                "it wins",
-            ],
-        )
-        .await?;
-        ensure!(shipped.contains("all its units get green"), "{shipped}");
-        Ok(())
-    })
-    .await
 }
 
 async fn only_what_exposed_users_do_counts(feed: Feed) -> Result<()> {
@@ -256,4 +195,74 @@ async fn moved_users_count_for_their_first_group() -> Result<()> {
         Ok(())
     })
     .await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn twelve_percent_beat_ten_across_a_restart() -> Result<()> {
+        Stack::with(&policy(GOALS), async |stack| {
+            let mut shoppers = Shoppers::default();
+            shoppers.send(stack, 4000).await?;
+            let stored = shoppers.orders.len();
+            ensure!(post(stack, &shoppers.orders).await?["accepted"] == stored);
+            // Reports and events are under way, or were just acknowledged.
+            stack.controller.kill()?;
+            shoppers.send(stack, 6000).await?;
+            stack.controller.restart()?;
+            shoppers.send(stack, 6000).await?;
+            stack.controller.healthy().await?;
+            let receipt = post(stack, &shoppers.orders).await?;
+            ensure!(
+                receipt["duplicates"] == stored
+                    && receipt["accepted"] == shoppers.orders.len() - stored,
+                "{receipt}"
+            );
+
+            let mut expected = vec![
+                ("/lost".to_owned(), json!(0)),
+                ("/experiment/verdict/winner".to_owned(), json!("green")),
+            ];
+            for group in 0..2 {
+                let at = |goal, field| format!("/goals/{goal}/groups/{group}/{field}");
+                expected.extend([
+                    (at(0, "units"), json!(shoppers.units[group])),
+                    (at(0, "converted"), json!(shoppers.buyers[group])),
+                    (at(1, "converted"), json!(shoppers.buyers[group])),
+                    (at(1, "total"), json!(shoppers.revenue[group] as f64)),
+                    (at(2, "total"), json!(shoppers.views[group] as f64)),
+                ]);
+            }
+            results_with(
+                stack,
+                &Vec::from_iter(expected.iter().map(|(at, it)| (&**at, it.clone()))),
+            )
+            .await?;
+            let text = ombre(stack, &["experiment", "results", "shop", "button"]).await?;
+            ensure!(text.contains("green wins: purchase +"), "{text}");
+            for file in fs::read_dir(stack.controller.state_dir())?.flatten() {
+                let bytes = fs::read(file.path()).unwrap_or_default();
+                ensure!(
+                    !bytes.windows(7).any(|it| it == b"user-10"),
+                    "{file:?} has an id"
+                );
+            }
+            let shipped = ombre(
+                stack,
+                &[
+                    "experiment",
+                    "ship",
+                    "shop",
+                    "button",
+                    "--reason",
+                    "it wins",
+                ],
+            )
+            .await?;
+            ensure!(shipped.contains("all its units get green"), "{shipped}");
+            Ok(())
+        })
+        .await
+    }
 }

@@ -1,4 +1,4 @@
-//! The access log and the query of `docs/reference/events.md` give the groups that users got.
+//! The access log and the query of `docs/events.md` give the groups that users got.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -43,49 +43,54 @@ fn first_groups(log: &str, query: &str) -> Result<BTreeMap<String, bool>> {
     Ok(rows.collect::<Result<_, _>>()?)
 }
 
-#[tokio::test]
-async fn access_log_gives_first_exposures() -> Result<()> {
-    let docs = fs::read_to_string(binaries::workspace().join("docs/reference/events.md"))?;
-    let (_, section) = docs
-        .split_once("## With a warehouse")
-        .context("no section")?;
-    let dir = tempfile::tempdir()?;
-    let log = dir.path().join("exposures.log");
-    let config = block(section, "yaml envoy")?
-        .replace("/var/log/envoy/exposures.log", &log.display().to_string());
-    let config = String::from_iter(
-        config
-            .lines()
-            .map(|line| format!("                {line}\n")),
-    );
-    let setup = Setup::new(&policy(""))
-        .feed(Feed::File)
-        .example(Example::Entry);
-    setup
-        .edit(PLACE, &format!("{PLACE}{config}"))
-        .run(async |stack| {
-            stack
-                .ask(&page(1000).header("x-stage", "button=green"))
-                .await?;
-            stack
-                .ask(&as_user(Ask::new("OPTIONS", "/checkout"), 1001))
-                .await?;
-            let first = visit(stack, 0..200).await?;
-            let moved = policy("").replacen("weight: 50", "weight: 90", 1).replacen(
-                "weight: 50",
-                "weight: 10",
-                1,
-            );
-            stack.change_policy(&moved).await?;
-            ensure!(visit(stack, 0..200).await? != first);
-            let expected = BTreeMap::from_iter((0..).map(|user| format!("user-{user}")).zip(first));
-            eventually(SOON, "Envoy has flushed its log", async || {
-                let log = fs::read_to_string(&log)?;
-                ensure!(log.lines().count() == 401, "{} lines", log.lines().count());
-                ensure!(first_groups(&log, block(section, "sql")?)? == expected);
-                Ok(())
+mod wasm {
+    use super::*;
+
+    #[tokio::test]
+    async fn access_log_gives_first_exposures() -> Result<()> {
+        let docs = fs::read_to_string(binaries::workspace().join("docs/events.md"))?;
+        let (_, section) = docs
+            .split_once("## With a warehouse")
+            .context("no section")?;
+        let dir = tempfile::tempdir()?;
+        let log = dir.path().join("exposures.log");
+        let config = block(section, "yaml envoy")?
+            .replace("/var/log/envoy/exposures.log", &log.display().to_string());
+        let config = String::from_iter(
+            config
+                .lines()
+                .map(|line| format!("                {line}\n")),
+        );
+        let setup = Setup::new(&policy(""))
+            .feed(Feed::File)
+            .example(Example::Entry);
+        setup
+            .edit(PLACE, &format!("{PLACE}{config}"))
+            .run(async |stack| {
+                stack
+                    .ask(&page(1000).header("x-stage", "button=green"))
+                    .await?;
+                stack
+                    .ask(&as_user(Ask::new("OPTIONS", "/checkout"), 1001))
+                    .await?;
+                let first = visit(stack, 0..200).await?;
+                let moved = policy("").replacen("weight: 50", "weight: 90", 1).replacen(
+                    "weight: 50",
+                    "weight: 10",
+                    1,
+                );
+                stack.change_policy(&moved).await?;
+                ensure!(visit(stack, 0..200).await? != first);
+                let expected =
+                    BTreeMap::from_iter((0..).map(|user| format!("user-{user}")).zip(first));
+                eventually(SOON, "Envoy has flushed its log", async || {
+                    let log = fs::read_to_string(&log)?;
+                    ensure!(log.lines().count() == 401, "{} lines", log.lines().count());
+                    ensure!(first_groups(&log, block(section, "sql")?)? == expected);
+                    Ok(())
+                })
+                .await
             })
             .await
-        })
-        .await
+    }
 }

@@ -73,11 +73,6 @@ async fn cluster_header_is_converted() -> Result<()> {
     converts(Example::EightPlaces, "").await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn twins_of_some_paths_are_converted() -> Result<()> {
-    converts(Example::Entry, "/api").await
-}
-
 mod long {
     use super::*;
 
@@ -85,5 +80,10 @@ mod long {
     async fn other_setups_are_converted() -> Result<()> {
         converts(Example::Entry, "").await?;
         converts(Example::Full, "/api").await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn twins_of_some_paths_are_converted() -> Result<()> {
+        converts(Example::Entry, "/api").await
     }
 }

@@ -92,57 +92,6 @@ async fn has_rights(cluster: &Cluster, token: &str, expected: &[(&str, &str)]) -
 }
 
 #[tokio::test]
-async fn pods_and_roles_have_the_least_rights() -> Result<()> {
-    let cluster = Cluster::start(Options::default()).await?;
-    let values = json!({
-        "tls": { "existingSecret": "ombre-tls" }, "replicas": 2,
-        "postgresql": { "url": "postgres://ombre@db/ombre", "passwordSecret": "db", "caSecret": "db" },
-        "gateway": { "enabled": true, "defaultCluster": { "dns": "web.shop.svc:80" } },
-    });
-    let installation = Installation::install(&cluster, &values).await?;
-    pods_are_restricted(&cluster).await?;
-
-    let api = &cluster.api;
-    api.namespace("shop").await?;
-    let viewer = api.account("shop", "viewer", "ombre-viewer").await?;
-    has_rights(&cluster, &viewer, &[("releases", "get list watch")]).await?;
-    let operator = api.account("shop", "operator", "ombre-operator").await?;
-    let verbs = "get list watch promote approve accept pause unguard resume rollback set-weight follow-policy unlock override experiment";
-    has_rights(&cluster, &operator, &[("releases", verbs)]).await?;
-    has_rights(&cluster, &api.token(NAMESPACE, "ombre-gateway").await?, &[]).await?;
-
-    let controller = api.token(NAMESPACE, "ombre").await?;
-    let rights = [
-        ("services", "list watch"),
-        ("releases", "list watch"),
-        ("releases/status", "patch"),
-        ("deployments", "list watch"),
-        ("events", "create patch"),
-        ("tokenreviews", "create"),
-        ("subjectaccessreviews", "create"),
-    ];
-    has_rights(&cluster, &controller, &rights).await?;
-    // In a mesh it reads more, and writes nothing more.
-    for (proxy, own) in [
-        (
-            "istio",
-            "virtualservices destinationrules envoyfilters wasmplugins pods",
-        ),
-        (
-            "envoy-gateway",
-            "envoyextensionpolicies envoyproxies clienttrafficpolicies",
-        ),
-    ] {
-        let mesh = json!({ "tls": { "insecure": true }, "proxy": proxy });
-        installation.upgrade(&cluster, &mesh).await?;
-        let kinds = format!("endpointslices gatewayclasses gateways httproutes grpcroutes {own}");
-        let read = kinds.split(' ').map(|kind| (kind, "list watch"));
-        has_rights(&cluster, &controller, &Vec::from_iter(read.chain(rights))).await?;
-    }
-    Ok(())
-}
-
-#[tokio::test]
 async fn controller_feeds_the_gateway_over_upgrades() -> Result<()> {
     let cluster = Cluster::start(Options::default()).await?;
     let (old, new) = (upstream("old").await?, upstream("new").await?);
@@ -240,6 +189,58 @@ mod long {
         follower.pod.sync_volumes().await?;
         serves(&envoy, "new").await?;
         assert!(leads(&follower).await?);
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn pods_and_roles_have_the_least_rights() -> Result<()> {
+        let cluster = Cluster::start(Options::default()).await?;
+        let values = json!({
+            "tls": { "existingSecret": "ombre-tls" }, "replicas": 2,
+            "postgresql": { "url": "postgres://ombre@db/ombre", "passwordSecret": "db", "caSecret": "db" },
+            "gateway": { "enabled": true, "defaultCluster": { "dns": "web.shop.svc:80" } },
+        });
+        let installation = Installation::install(&cluster, &values).await?;
+        pods_are_restricted(&cluster).await?;
+
+        let api = &cluster.api;
+        api.namespace("shop").await?;
+        let viewer = api.account("shop", "viewer", "ombre-viewer").await?;
+        has_rights(&cluster, &viewer, &[("releases", "get list watch")]).await?;
+        let operator = api.account("shop", "operator", "ombre-operator").await?;
+        let verbs = "get list watch promote approve accept pause unguard resume rollback set-weight follow-policy unlock override experiment";
+        has_rights(&cluster, &operator, &[("releases", verbs)]).await?;
+        has_rights(&cluster, &api.token(NAMESPACE, "ombre-gateway").await?, &[]).await?;
+
+        let controller = api.token(NAMESPACE, "ombre").await?;
+        let rights = [
+            ("services", "list watch"),
+            ("releases", "list watch"),
+            ("releases/status", "patch"),
+            ("deployments", "list watch"),
+            ("events", "create patch"),
+            ("tokenreviews", "create"),
+            ("subjectaccessreviews", "create"),
+        ];
+        has_rights(&cluster, &controller, &rights).await?;
+        // In a mesh it reads more, and writes nothing more.
+        for (proxy, own) in [
+            (
+                "istio",
+                "virtualservices destinationrules envoyfilters wasmplugins pods",
+            ),
+            (
+                "envoy-gateway",
+                "envoyextensionpolicies envoyproxies clienttrafficpolicies",
+            ),
+        ] {
+            let mesh = json!({ "tls": { "insecure": true }, "proxy": proxy });
+            installation.upgrade(&cluster, &mesh).await?;
+            let kinds =
+                format!("endpointslices gatewayclasses gateways httproutes grpcroutes {own}");
+            let read = kinds.split(' ').map(|kind| (kind, "list watch"));
+            has_rights(&cluster, &controller, &Vec::from_iter(read.chain(rights))).await?;
+        }
         Ok(())
     }
 }

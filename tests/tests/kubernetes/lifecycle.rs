@@ -57,96 +57,6 @@ impl Shop {
     }
 }
 
-#[tokio::test]
-async fn new_image_fails_back_and_its_fix_is_promoted_and_finished() -> Result<()> {
-    let shop = Shop::start(WORKLOADS, json!({})).await?;
-    shop.roll_out("stable", "shop:1").await?;
-    shop.roll_out("candidate", "shop:1").await?;
-    shop.apply(&format!("{DEPLOYMENTS}, {AUTOMATIC}")).await?;
-    shop.wait("condition=Ready", "30s").await?;
-    shop.serves_only("stable").await?;
-
-    // No user meets a build until every pod runs it.
-    let load = shop.load()?;
-    shop.candidate.set_faults(Faults {
-        fail: 1.0,
-        ..Faults::default()
-    });
-    shop.set_image("candidate", "shop:2").await?;
-    shop.shows(CHECKOUT, "Waiting Waiting").await?;
-    mark_pods_ready(&shop.cluster.api, "shop", "candidate").await?;
-    ensure!(shop.wait("condition=Ready", "1s").await.is_err());
-    assert_eq!(shop.candidate.counts().total, 0);
-
-    finish_rollout(&shop.cluster.api, "shop", "candidate").await?;
-    let status = shop.shows(CHECKOUT, "FailedBack FailedBack").await?;
-    let images = ["candidate", "promoted"].map(|it| status[it]["image"].clone());
-    assert_eq!(images, ["shop:2", "shop:1"]);
-    assert!(message(&status).contains("fail"), "{status}");
-    shop.wait("condition=Stalled", "0s").await?;
-    assert_eq!(shop.ombre_wait("60s").await?.0, 2);
-    shop.serves_only("stable").await?;
-    load.stop().await?;
-
-    let load = shop.load()?;
-    shop.candidate.set_faults(Faults::default());
-    shop.roll_out("candidate", "shop:3").await?;
-    shop.wait("jsonpath={.status.promoted.image}=shop:3", "90s")
-        .await?;
-    let status = shop.shows(CHECKOUT, "Promoted Promoted").await?;
-    assert!(message(&status).contains("containers[0].image"), "{status}");
-    assert_eq!(shop.ombre_wait("60s").await?.0, 0);
-    let advice = run(shop.controller.cli(&["status", "shop.checkout"])?).await?
-        + &run(shop.controller.cli(&["history"])?).await?;
-    assert!(
-        advice.contains("give the stable Deployment") && !advice.contains("`default"),
-        "{advice}"
-    );
-    let table = shop.cluster.kubectl(&["get", "releases", "-A"]).await?;
-    assert!(table.contains("Promoted   100"), "{table}");
-
-    shop.set_image("stable", "shop:3").await?;
-    shop.shows(CHECKOUT, "Finishing Finishing").await?;
-    shop.serves_only("candidate").await?;
-    finish_rollout(&shop.cluster.api, "shop", "stable").await?;
-    let status = shop.shows(CHECKOUT, "Stable Stable").await?;
-    assert_eq!(
-        (&status["promoted"]["image"], &status["candidate"]),
-        (&json!("shop:3"), &Value::Null)
-    );
-    assert!(shop.versions().await?.iter().all(|it| it == "stable"));
-    let report = load.stop().await?;
-    assert_eq!(report.statuses, [(200, report.sent)].into());
-
-    let selector = json!({ "spec": { "selector": { "track": null, "app": "checkout" } } });
-    shop.cluster
-        .api
-        .patch(Kind::SERVICE, "shop", "stable", &selector)
-        .await?;
-    assert!(
-        message(&shop.shows(CHECKOUT, "Stable NotIsolated").await?)
-            .contains("also selects the candidate's pods")
-    );
-
-    let events = shop
-        .cluster
-        .kubectl(&["events", "-n", "shop", "--for", "release/checkout"])
-        .await?;
-    for expected in [
-        "Warning   FailedBack",
-        "the candidate is at 50%",
-        "Promoted",
-        "Finishing",
-    ] {
-        assert!(events.contains(expected), "{expected}: {events}");
-    }
-    shop.cluster
-        .api
-        .delete(Kind::RELEASE, "shop", "checkout")
-        .await?;
-    shop.serves_only("fallback").await
-}
-
 mod long {
     use super::*;
 
@@ -239,5 +149,95 @@ mod long {
             assert_eq!(upgraded.is_ok(), fail == 0.0, "{upgraded:?}");
         }
         Ok(())
+    }
+
+    #[tokio::test]
+    async fn new_image_fails_back_and_its_fix_is_promoted_and_finished() -> Result<()> {
+        let shop = Shop::start(WORKLOADS, json!({})).await?;
+        shop.roll_out("stable", "shop:1").await?;
+        shop.roll_out("candidate", "shop:1").await?;
+        shop.apply(&format!("{DEPLOYMENTS}, {AUTOMATIC}")).await?;
+        shop.wait("condition=Ready", "30s").await?;
+        shop.serves_only("stable").await?;
+
+        // No user meets a build until every pod runs it.
+        let load = shop.load()?;
+        shop.candidate.set_faults(Faults {
+            fail: 1.0,
+            ..Faults::default()
+        });
+        shop.set_image("candidate", "shop:2").await?;
+        shop.shows(CHECKOUT, "Waiting Waiting").await?;
+        mark_pods_ready(&shop.cluster.api, "shop", "candidate").await?;
+        ensure!(shop.wait("condition=Ready", "1s").await.is_err());
+        assert_eq!(shop.candidate.counts().total, 0);
+
+        finish_rollout(&shop.cluster.api, "shop", "candidate").await?;
+        let status = shop.shows(CHECKOUT, "FailedBack FailedBack").await?;
+        let images = ["candidate", "promoted"].map(|it| status[it]["image"].clone());
+        assert_eq!(images, ["shop:2", "shop:1"]);
+        assert!(message(&status).contains("fail"), "{status}");
+        shop.wait("condition=Stalled", "0s").await?;
+        assert_eq!(shop.ombre_wait("60s").await?.0, 2);
+        shop.serves_only("stable").await?;
+        load.stop().await?;
+
+        let load = shop.load()?;
+        shop.candidate.set_faults(Faults::default());
+        shop.roll_out("candidate", "shop:3").await?;
+        shop.wait("jsonpath={.status.promoted.image}=shop:3", "90s")
+            .await?;
+        let status = shop.shows(CHECKOUT, "Promoted Promoted").await?;
+        assert!(message(&status).contains("containers[0].image"), "{status}");
+        assert_eq!(shop.ombre_wait("60s").await?.0, 0);
+        let advice = run(shop.controller.cli(&["status", "shop.checkout"])?).await?
+            + &run(shop.controller.cli(&["history"])?).await?;
+        assert!(
+            advice.contains("give the stable Deployment") && !advice.contains("`default"),
+            "{advice}"
+        );
+        let table = shop.cluster.kubectl(&["get", "releases", "-A"]).await?;
+        assert!(table.contains("Promoted   100"), "{table}");
+
+        shop.set_image("stable", "shop:3").await?;
+        shop.shows(CHECKOUT, "Finishing Finishing").await?;
+        shop.serves_only("candidate").await?;
+        finish_rollout(&shop.cluster.api, "shop", "stable").await?;
+        let status = shop.shows(CHECKOUT, "Stable Stable").await?;
+        assert_eq!(
+            (&status["promoted"]["image"], &status["candidate"]),
+            (&json!("shop:3"), &Value::Null)
+        );
+        assert!(shop.versions().await?.iter().all(|it| it == "stable"));
+        let report = load.stop().await?;
+        assert_eq!(report.statuses, [(200, report.sent)].into());
+
+        let selector = json!({ "spec": { "selector": { "track": null, "app": "checkout" } } });
+        shop.cluster
+            .api
+            .patch(Kind::SERVICE, "shop", "stable", &selector)
+            .await?;
+        assert!(
+            message(&shop.shows(CHECKOUT, "Stable NotIsolated").await?)
+                .contains("also selects the candidate's pods")
+        );
+
+        let events = shop
+            .cluster
+            .kubectl(&["events", "-n", "shop", "--for", "release/checkout"])
+            .await?;
+        for expected in [
+            "Warning   FailedBack",
+            "the candidate is at 50%",
+            "Promoted",
+            "Finishing",
+        ] {
+            assert!(events.contains(expected), "{expected}: {events}");
+        }
+        shop.cluster
+            .api
+            .delete(Kind::RELEASE, "shop", "checkout")
+            .await?;
+        shop.serves_only("fallback").await
     }
 }

@@ -25,60 +25,6 @@ impl Shop {
     }
 }
 
-#[tokio::test]
-async fn api_server_restart_and_expired_watch_move_no_traffic() -> Result<()> {
-    let mut shop = Shop::start(Options::default(), json!({})).await?;
-    shop.apply(&weight(30)).await?;
-    shop.shows(CHECKOUT, "Progressing AtShare").await?;
-    let versions = shop.versions().await?;
-    assert!(versions.contains(&"candidate".to_owned()) && versions.contains(&"stable".to_owned()));
-    let history = shop.controller.json("/v1/history").await?;
-    let before = shop
-        .cluster
-        .api
-        .get(Kind::RELEASE, "shop", "checkout")
-        .await?;
-
-    shop.cluster.stop_api_server()?;
-    shop.names_the_outage(true).await?;
-    shop.controller.pod.restart().await?;
-    shop.names_the_outage(true).await?;
-    assert_eq!(shop.versions().await?, versions);
-    shop.cluster.restart_api_server().await?;
-    shop.names_the_outage(false).await?;
-
-    // The controller learns of this Release only from a new list.
-    shop.cluster.disconnect_pods();
-    let mut other = shop.release("routes: [{ name: a, hosts: [other.shop.svc], path: / }]")?;
-    other["metadata"]["name"] = json!("other");
-    shop.cluster.api.apply(&other).await?;
-    shop.cluster.expire_watches().await?;
-    shop.shows("shop/other", "Stable Stable").await?;
-    assert_eq!(shop.versions().await?, versions);
-    assert_eq!(
-        shop.controller
-            .json("/v1/history?service=shop.checkout")
-            .await?,
-        history
-    );
-    assert_eq!(
-        shop.cluster
-            .api
-            .get(Kind::RELEASE, "shop", "checkout")
-            .await?,
-        before
-    );
-
-    shop.cluster.disconnect_pods();
-    shop.cluster
-        .api
-        .delete(Kind::RELEASE, "shop", "checkout")
-        .await?;
-    shop.cluster.expire_watches().await?;
-    shop.names_the_outage(false).await?;
-    shop.serves_only("fallback").await
-}
-
 mod long {
     use ombre_tests::postgres::Postgres;
 
@@ -142,6 +88,62 @@ mod long {
             .api
             .delete(Kind::RELEASE, "shop", "checkout")
             .await?;
+        shop.serves_only("fallback").await
+    }
+
+    #[tokio::test]
+    async fn api_server_restart_and_expired_watch_move_no_traffic() -> Result<()> {
+        let mut shop = Shop::start(Options::default(), json!({})).await?;
+        shop.apply(&weight(30)).await?;
+        shop.shows(CHECKOUT, "Progressing AtShare").await?;
+        let versions = shop.versions().await?;
+        assert!(
+            versions.contains(&"candidate".to_owned()) && versions.contains(&"stable".to_owned())
+        );
+        let history = shop.controller.json("/v1/history").await?;
+        let before = shop
+            .cluster
+            .api
+            .get(Kind::RELEASE, "shop", "checkout")
+            .await?;
+
+        shop.cluster.stop_api_server()?;
+        shop.names_the_outage(true).await?;
+        shop.controller.pod.restart().await?;
+        shop.names_the_outage(true).await?;
+        assert_eq!(shop.versions().await?, versions);
+        shop.cluster.restart_api_server().await?;
+        shop.names_the_outage(false).await?;
+
+        // The controller learns of this Release only from a new list.
+        shop.cluster.disconnect_pods();
+        let mut other = shop.release("routes: [{ name: a, hosts: [other.shop.svc], path: / }]")?;
+        other["metadata"]["name"] = json!("other");
+        shop.cluster.api.apply(&other).await?;
+        shop.cluster.expire_watches().await?;
+        shop.shows("shop/other", "Stable Stable").await?;
+        assert_eq!(shop.versions().await?, versions);
+        assert_eq!(
+            shop.controller
+                .json("/v1/history?service=shop.checkout")
+                .await?,
+            history
+        );
+        assert_eq!(
+            shop.cluster
+                .api
+                .get(Kind::RELEASE, "shop", "checkout")
+                .await?,
+            before
+        );
+
+        shop.cluster.disconnect_pods();
+        shop.cluster
+            .api
+            .delete(Kind::RELEASE, "shop", "checkout")
+            .await?;
+        shop.cluster.expire_watches().await?;
+        shop.names_the_outage(false).await?;
         shop.serves_only("fallback").await
     }
 }

@@ -303,11 +303,6 @@ async fn counts_equal_the_clients(feed: Feed, requests: u64) -> Result<()> {
     Setup::new(&policy).feed(feed).run(test).await
 }
 
-#[tokio::test]
-async fn counts_equal_the_clients_across_policy_changes() -> Result<()> {
-    counts_equal_the_clients(Feed::Sotw, 4000).await
-}
-
 mod long {
     use super::*;
 
@@ -316,64 +311,11 @@ mod long {
     async fn a_hundred_thousand_requests_are_counted_exactly(feed: Feed) -> Result<()> {
         counts_equal_the_clients(feed, 100_000).await
     }
-}
 
-#[tokio::test]
-async fn mixed_fleet_counts_each_request_once() -> Result<()> {
-    let test = async |stack: &mut Stack| {
-        let (old, new) = (stack.dir().join("old.wasm"), binaries::wasm()?);
-        gunzip(
-            &binaries::workspace().join("tests/compat/2144a06/ombre.wasm.gz"),
-            &old,
-        )?;
-        let edit = (&*new.to_string_lossy(), &*old.to_string_lossy());
-        let old = stack.another_envoy("envoy-2", &[edit]).await?;
-        let recording = Recording::start(stack, 1).await?;
-        // The Envoy that only pushes statistics counts from its second message on.
-        let is_whole = async || {
-            let last = recording
-                .ticks()?
-                .pop()
-                .and_then(|mut it| it.releases.remove("shop"));
-            let services = stack.controller.json("/v1/services").await?;
-            ensure!(
-                services.to_string().contains(r#"["envoy-2"]"#),
-                "{services}"
-            );
-            ensure!(
-                last.as_ref().is_some_and(|it| it.stable == Sample::Idle),
-                "{last:?}"
-            );
-            Ok(())
-        };
-        eventually(LONG, "both Envoys are seen", is_whole).await?;
-        for (address, requests) in [(stack.envoy.address(), 30), (old.address(), 7)] {
-            for number in 0..requests {
-                ask(address, &user("/shop/a", number)).await?;
-            }
-        }
-        recording
-            .has(&[(("pages".to_owned(), Ending::Ok), 30)].into())
-            .await?;
-        eventually(LONG, "the totals have both", async || {
-            let ticks = recording.ticks()?;
-            let requests =
-                ticks.iter().map(
-                    |tick| match tick.releases.get("shop").map(|it| &it.stable) {
-                        Some(Sample::Counted(counts)) => counts.requests,
-                        _ => 0,
-                    },
-                );
-            let requests: u64 = requests.sum();
-            ensure!(requests == 37, "{requests} requests");
-            Ok(())
-        })
-        .await
-    };
-    let policy = format!(
-        "{SHOP}    rollout: {{ candidate: v2, weight: 0 }}\n    degrade: {{ evidence: {{ interval: 2s }} }}\n"
-    );
-    Stack::with(&policy, test).await
+    #[tokio::test]
+    async fn counts_equal_the_clients_across_policy_changes() -> Result<()> {
+        counts_equal_the_clients(Feed::Sotw, 4000).await
+    }
 }
 
 #[tokio::test]
@@ -408,4 +350,66 @@ async fn reports_over_xds_have_the_token_of_the_bootstrap() -> Result<()> {
             .await
     };
     setup.run(test).await
+}
+
+mod wasm {
+    use super::*;
+
+    #[tokio::test]
+    async fn mixed_fleet_counts_each_request_once() -> Result<()> {
+        let test = async |stack: &mut Stack| {
+            let (old, new) = (stack.dir().join("old.wasm"), binaries::wasm()?);
+            gunzip(
+                &binaries::workspace().join("tests/compat/2144a06/ombre.wasm.gz"),
+                &old,
+            )?;
+            let edit = (&*new.to_string_lossy(), &*old.to_string_lossy());
+            let old = stack.another_envoy("envoy-2", &[edit]).await?;
+            let recording = Recording::start(stack, 1).await?;
+            // The Envoy that only pushes statistics counts from its second message on.
+            let is_whole = async || {
+                let last = recording
+                    .ticks()?
+                    .pop()
+                    .and_then(|mut it| it.releases.remove("shop"));
+                let services = stack.controller.json("/v1/services").await?;
+                ensure!(
+                    services.to_string().contains(r#"["envoy-2"]"#),
+                    "{services}"
+                );
+                ensure!(
+                    last.as_ref().is_some_and(|it| it.stable == Sample::Idle),
+                    "{last:?}"
+                );
+                Ok(())
+            };
+            eventually(LONG, "both Envoys are seen", is_whole).await?;
+            for (address, requests) in [(stack.envoy.address(), 30), (old.address(), 7)] {
+                for number in 0..requests {
+                    ask(address, &user("/shop/a", number)).await?;
+                }
+            }
+            recording
+                .has(&[(("pages".to_owned(), Ending::Ok), 30)].into())
+                .await?;
+            eventually(LONG, "the totals have both", async || {
+                let ticks = recording.ticks()?;
+                let requests =
+                    ticks.iter().map(
+                        |tick| match tick.releases.get("shop").map(|it| &it.stable) {
+                            Some(Sample::Counted(counts)) => counts.requests,
+                            _ => 0,
+                        },
+                    );
+                let requests: u64 = requests.sum();
+                ensure!(requests == 37, "{requests} requests");
+                Ok(())
+            })
+            .await
+        };
+        let policy = format!(
+            "{SHOP}    rollout: {{ candidate: v2, weight: 0 }}\n    degrade: {{ evidence: {{ interval: 2s }} }}\n"
+        );
+        Stack::with(&policy, test).await
+    }
 }

@@ -71,11 +71,6 @@ async fn candidate_that_clients_give_up_on_fails_back() -> Result<()> {
 }
 
 #[tokio::test]
-async fn equal_impatience_lets_the_candidate_ramp() -> Result<()> {
-    ends_in("stable", "2s", Conduct::Hang, Conduct::Hang).await
-}
-
-#[tokio::test]
 async fn services_with_the_same_clusters_are_judged_apart() -> Result<()> {
     let shop = policy(50, "1h");
     let (_, service) = shop.split_once("services:\n").unwrap_or_default();
@@ -138,4 +133,13 @@ async fn user_who_asks_for_a_missing_page_decides_nothing() -> Result<()> {
         Ok(())
     };
     without_statistics(&policy(50, "5s")).run(test).await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn equal_impatience_lets_the_candidate_ramp() -> Result<()> {
+        ends_in("stable", "2s", Conduct::Hang, Conduct::Hang).await
+    }
 }

@@ -349,7 +349,11 @@ async fn candidate_with_errors_in_its_bodies_fails_back() -> Result<()> {
     ends_in("failed_back", "1h", GOOD_QUERY, FAILED_QUERY).await
 }
 
-#[tokio::test]
-async fn equal_watch_streams_let_the_candidate_ramp() -> Result<()> {
-    ends_in("stable", "2s", WATCH, WATCH).await
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn equal_watch_streams_let_the_candidate_ramp() -> Result<()> {
+        ends_in("stable", "2s", WATCH, WATCH).await
+    }
 }

@@ -128,11 +128,6 @@ fn twins(v1: &str, source: &str) -> Setup {
     with_cluster(&policy(v1, source), Example::Entry)
 }
 
-#[tokio::test]
-async fn missing_twin_with_a_retired_original() -> Result<()> {
-    without_twin(twins("", ""), true).await
-}
-
 async fn without_key(policy: &str) -> Result<()> {
     let test = async |stack: &mut Stack| {
         is_withdrawn(stack).await?;
@@ -157,21 +152,6 @@ async fn missing_cluster_of_the_cluster_header() -> Result<()> {
     };
     let setup = super::without_statistics(&policy(V1, ""));
     setup.example(Example::Full).run(test).await
-}
-
-#[tokio::test]
-async fn routes_of_envoy_withdraw_nothing() -> Result<()> {
-    let test = async |stack: &mut Stack| {
-        add_twin(stack).await?;
-        for route in [
-            "{ match: { path: /shop/own }, route: { cluster: demo_v1 } }",
-            "{ match: { path: /shop/denied }, direct_response: { status: 403 } }",
-        ] {
-            add_route(stack, route).await?;
-        }
-        is_left_alone(stack, &["/shop/own", "/shop/denied"]).await
-    };
-    twins("", "").run(test).await
 }
 
 #[tokio::test]
@@ -252,5 +232,25 @@ mod long {
             is_withdrawn(stack).await
         };
         twins("", "").run(test).await
+    }
+
+    #[tokio::test]
+    async fn routes_of_envoy_withdraw_nothing() -> Result<()> {
+        let test = async |stack: &mut Stack| {
+            add_twin(stack).await?;
+            for route in [
+                "{ match: { path: /shop/own }, route: { cluster: demo_v1 } }",
+                "{ match: { path: /shop/denied }, direct_response: { status: 403 } }",
+            ] {
+                add_route(stack, route).await?;
+            }
+            is_left_alone(stack, &["/shop/own", "/shop/denied"]).await
+        };
+        twins("", "").run(test).await
+    }
+
+    #[tokio::test]
+    async fn missing_twin_with_a_retired_original() -> Result<()> {
+        without_twin(twins("", ""), true).await
     }
 }

@@ -88,71 +88,75 @@ fn reign(periods: &[Period], version: &str) -> Result<(Instant, Instant)> {
     Ok((period.from, period.to))
 }
 
-#[tokio::test]
-async fn freeze_waits_for_both_processes_of_a_hot_restart() -> Result<()> {
-    let applier = Upstream::start("applier", ([127, 0, 0, 1], 0).into()).await?;
-    let release = format!(
-        r#"    rollout: {{ candidate: v2, weight: 100 }}
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn freeze_waits_for_both_processes_of_a_hot_restart() -> Result<()> {
+        let applier = Upstream::start("applier", ([127, 0, 0, 1], 0).into()).await?;
+        let release = format!(
+            r#"    rollout: {{ candidate: v2, weight: 100 }}
     degrade:
       sync_log: {{ apply_url: "http://{}/apply" }}
       drain: {{ settle: 500ms }}
       evidence: {{ interval: 250ms, judge: 500ms }}
 "#,
-        applier.address()
-    );
-    Setup::new(&shop("v1", &release))
-        .run(async |stack| {
-            phase(stack, "stable").await?;
-            stack.envoy.kill()?;
-            let id_file = stack.dir().join("base-id");
-            let path = id_file.display().to_string();
-            let mut old = envoy(stack, &["--use-dynamic-base-id", "--base-id-path", &path])?;
-            eventually(LONG, "it serves", async || stack.in_force().await).await?;
-            let id = fs::read_to_string(&id_file)?.trim().to_owned();
-            let of_old = Writer::start(stack.envoy.address()).await?;
-            let pace = Duration::from_millis(20);
-            let load = Load::start(stack.envoy.address(), CONNECTIONS, pace, users())?;
+            applier.address()
+        );
+        Setup::new(&shop("v1", &release))
+            .run(async |stack| {
+                phase(stack, "stable").await?;
+                stack.envoy.kill()?;
+                let id_file = stack.dir().join("base-id");
+                let path = id_file.display().to_string();
+                let mut old = envoy(stack, &["--use-dynamic-base-id", "--base-id-path", &path])?;
+                eventually(LONG, "it serves", async || stack.in_force().await).await?;
+                let id = fs::read_to_string(&id_file)?.trim().to_owned();
+                let of_old = Writer::start(stack.envoy.address()).await?;
+                let pace = Duration::from_millis(20);
+                let load = Load::start(stack.envoy.address(), CONNECTIONS, pace, users())?;
 
-            let arriving = arrive(stack.envoy.address());
-            let new = envoy(stack, &["--restart-epoch", "1", "--base-id", &id])?;
-            tokio::select! {
-                lost = arriving => lost?,
-                taken_over = taken_over(stack, &old) => taken_over?,
-            }
-            // Until then the old process may accept the writer's connection.
-            eventually(LONG, "the old process closes its listeners", async || {
-                let log = old.log();
-                ensure!(log.contains("closing and draining listeners"), "{log}");
+                let arriving = arrive(stack.envoy.address());
+                let new = envoy(stack, &["--restart-epoch", "1", "--base-id", &id])?;
+                tokio::select! {
+                    lost = arriving => lost?,
+                    taken_over = taken_over(stack, &old) => taken_over?,
+                }
+                // Until then the old process may accept the writer's connection.
+                eventually(LONG, "the old process closes its listeners", async || {
+                    let log = old.log();
+                    ensure!(log.contains("closing and draining listeners"), "{log}");
+                    Ok(())
+                })
+                .await?;
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                let of_new = Writer::start(stack.envoy.address()).await?;
+                command(stack, json!({ "rollback": { "force": false } })).await?;
+                phase(stack, "failed_back").await?;
+                serving(stack, 2).await?;
+                tokio::time::sleep(Duration::from_millis(50)).await;
+
+                let report = load.stop().await?;
+                println!("{}", report.line());
+                report.check()?;
+                let of_old = of_old.stop().await?;
+                // The connection of the other writer is the new process's, and outlives the old one.
+                old.kill()?;
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                let of_new = of_new.stop().await?;
+                for periods in [&of_old, &of_new] {
+                    ensure!(owners(periods) == ["v2", "none", "v1"], "{periods:?}");
+                }
+                let last = reign(&of_old, "v2")?.1.max(reign(&of_new, "v2")?.1);
+                let first = reign(&of_old, "v1")?.0.min(reign(&of_new, "v1")?.0);
+                ensure!(last < first, "both versions took writes");
+
+                drop(new);
+                // Envoy leaves it there when it is killed.
+                let id: u64 = id.parse()?;
+                fs::remove_file(format!("/dev/shm/envoy_shared_memory_{}", id * 10)).ok();
                 Ok(())
             })
-            .await?;
-            tokio::time::sleep(Duration::from_millis(50)).await;
-            let of_new = Writer::start(stack.envoy.address()).await?;
-            command(stack, json!({ "rollback": { "force": false } })).await?;
-            phase(stack, "failed_back").await?;
-            serving(stack, 2).await?;
-            tokio::time::sleep(Duration::from_millis(50)).await;
-
-            let report = load.stop().await?;
-            println!("{}", report.line());
-            report.check()?;
-            let of_old = of_old.stop().await?;
-            // The connection of the other writer is the new process's, and outlives the old one.
-            old.kill()?;
-            tokio::time::sleep(Duration::from_millis(50)).await;
-            let of_new = of_new.stop().await?;
-            for periods in [&of_old, &of_new] {
-                ensure!(owners(periods) == ["v2", "none", "v1"], "{periods:?}");
-            }
-            let last = reign(&of_old, "v2")?.1.max(reign(&of_new, "v2")?.1);
-            let first = reign(&of_old, "v1")?.0.min(reign(&of_new, "v1")?.0);
-            ensure!(last < first, "both versions took writes");
-
-            drop(new);
-            // Envoy leaves it there when it is killed.
-            let id: u64 = id.parse()?;
-            fs::remove_file(format!("/dev/shm/envoy_shared_memory_{}", id * 10)).ok();
-            Ok(())
-        })
-        .await
+            .await
+    }
 }

@@ -138,12 +138,6 @@ fn ramps_finish(rate: f64, background: f64, seeds: Range<u64>) {
 }
 
 #[test]
-fn shared_faults_never_trip_a_healthy_release() {
-    never_trips(Life::troubled(1.0, DAY / 4), seeds(0..4));
-    never_trips(Life::troubled(20.0, DAY / 4), seeds(0..4));
-}
-
-#[test]
 fn healthy_ramps_finish_without_an_operator() {
     ramps_finish(1000.0, 0.0, seeds(0..4));
     ramps_finish(1000.0, 0.03, seeds(0..4));
@@ -178,5 +172,11 @@ mod long {
     #[test]
     fn weeks_at_1000_requests_a_second() {
         never_trips(Life::week(1000.0), seeds(5_001..5_003));
+    }
+
+    #[test]
+    fn shared_faults_never_trip_a_healthy_release() {
+        never_trips(Life::troubled(1.0, DAY / 4), seeds(0..4));
+        never_trips(Life::troubled(20.0, DAY / 4), seeds(0..4));
     }
 }
