@@ -59,6 +59,8 @@ pub(crate) enum Part {
         #[arg(long)]
         against: Option<PathBuf>,
     },
+    /// Memory of the controller over edits of a long list of ids.
+    Edits,
     /// Time until a decision reaches many waiting filters, and what they cost the controller.
     Fanout,
     /// Time from an xDS push, or a saved file, to Envoy's ACK and the first request decided by it.

@@ -60,7 +60,7 @@ pub(crate) async fn measure(effort: Effort, import: Option<u64>) -> Result<()> {
     }
     let [idle, loaded] = setup
         .clone()
-        .run(async |stack| fail_backs(stack, effort.of(16, 4) as u64).await)
+        .run(async |stack| fail_backs(stack, effort.of(8, 4) as u64).await)
         .await?;
     table.add_ratio("fail-back, 5,000 events/s / none", &loaded, &idle);
     table.add("fail-back, no events".to_owned(), idle);

@@ -68,28 +68,28 @@ pub(crate) async fn measure(effort: Effort) -> Result<()> {
             &[BREAKER][..],
             1.0,
             End::FailBack,
-            effort.of(20, 8),
+            effort.of(12, 4),
         ),
         case(
             "all fail, breaker and rescue",
             &[RESCUE, BREAKER],
             1.0,
             End::FailBack,
-            effort.of(20, 8),
+            effort.of(12, 4),
         ),
         case(
             "all fail, breaker, controller down",
             &[BREAKER],
             1.0,
             End::Time,
-            effort.of(3, 1),
+            1,
         ),
         case(
             "a fifth fails, rescue",
             &[RESCUE],
             0.2,
             End::FailBack,
-            effort.of(10, 3),
+            effort.of(4, 2),
         ),
     ];
     let (mut markdown, mut rows) = (HEAD.to_owned(), Vec::new());

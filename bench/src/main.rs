@@ -4,6 +4,7 @@ mod args;
 mod changes;
 mod counts;
 mod cpu;
+mod edits;
 mod evidence;
 mod experiments;
 mod failback;

@@ -13,8 +13,8 @@ use crate::requests::{self, Effort};
 use crate::table::Table;
 use crate::xds::pushes::What as Pushed;
 use crate::{
-    changes, counts, evidence, experiments, failback, fanout, harm, kubernetes, plans, report,
-    takeover, workloads, xds,
+    changes, counts, edits, evidence, experiments, failback, fanout, harm, kubernetes, plans,
+    report, takeover, workloads, xds,
 };
 
 /// Numbers of clients, and of routes in their policy.
@@ -42,7 +42,7 @@ pub(crate) async fn all(effort: Effort) -> Result<()> {
 
 impl Part {
     /// All benchmarks with their names.
-    fn all() -> [(&'static str, Self); 16] {
+    fn all() -> [(&'static str, Self); 17] {
         let (build, selection) = (Vec::new(), requests::Selection::default());
         let (clients, routes) = (None, None);
         [
@@ -51,6 +51,7 @@ impl Part {
             ("counts", Self::Counts),
             ("memory", Self::Memory),
             ("changes", Self::Changes { against: None }),
+            ("edits", Self::Edits),
             ("fanout", Self::Fanout),
             ("xds", Self::Xds),
             ("crowd", Self::Crowd { clients, routes }),
@@ -73,6 +74,7 @@ impl Part {
             Self::Changes { against } => {
                 changes(effort, &against.map_or(Pair::Filters, Pair::Controllers)).await
             }
+            Self::Edits => edits::measure().await,
             Self::Fanout => fanout::measure(effort.of(20, 5)).await,
             Self::Xds => xds(effort).await,
             Self::Crowd { clients, routes } => {
@@ -93,7 +95,7 @@ impl Part {
             }
             Self::Experiments { import } => experiments::measure(effort, import).await,
             Self::Workloads => workloads::measure().await,
-            Self::Kubernetes => kubernetes::measure(effort.of(60, 15)).await,
+            Self::Kubernetes => kubernetes::measure(effort.of(30, 15)).await,
             Self::Plans => plans(effort),
             Self::Counts => counts::measure(),
         }
@@ -103,7 +105,7 @@ impl Part {
 async fn changes(effort: Effort, pair: &Pair) -> Result<()> {
     let mut table = Table::default();
     for routes in [3, 2000] {
-        changes::measure(pair, Feed::File, routes, effort.of(300, 40), &mut table).await?;
+        changes::measure(pair, Feed::File, routes, effort.of(100, 40), &mut table).await?;
     }
     print!("{table}");
     report::write("changes", &table.markdown(), &table.json())
@@ -113,7 +115,7 @@ async fn xds(effort: Effort) -> Result<()> {
     let mut table = Table::default();
     for feed in [Feed::Sotw, Feed::Delta] {
         // Each push is timed in one of two ways.
-        let pushes = effort.of(300, 60);
+        let pushes = effort.of(100, 60);
         for what in [
             Pushed::Routes,
             Pushed::Decisions(3),
@@ -122,7 +124,7 @@ async fn xds(effort: Effort) -> Result<()> {
             xds::pushes::measure(feed, what, pushes, &mut table).await?;
         }
         for routes in [3, 2000] {
-            changes::measure(&Pair::Filters, feed, routes, effort.of(120, 20), &mut table).await?;
+            changes::measure(&Pair::Filters, feed, routes, effort.of(40, 20), &mut table).await?;
         }
     }
     print!("{table}");
@@ -145,7 +147,7 @@ async fn many_clients(effort: Effort, sizes: &[(usize, usize)]) -> Result<()> {
 async fn failback(effort: Effort) -> Result<()> {
     let mut table = Table::default();
     for way in [Way::Filter, Way::Admin, Way::Pushed] {
-        failback::measure(way, effort.of(50, 8) as u64, &mut table).await?;
+        failback::measure(way, effort.of(12, 4) as u64, &mut table).await?;
     }
     print!("{table}");
     report::write("failback", &table.markdown(), &table.json())

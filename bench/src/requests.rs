@@ -35,6 +35,13 @@ const BURST: usize = 1000;
 /// Requests of a case before the first burst, so that all code is compiled and all memory is allocated.
 const WARM_UP: usize = 2400;
 
+/// The cases of the overview, which all count outcomes, each with a name that needs no explanation.
+const OVERVIEW: [(&str, &str); 3] = [
+    (targets::MODULE_BOUND, "ombre as a dynamic module"),
+    (targets::BOUND, "ombre as wasm (the default)"),
+    (cases::LUA_COUNTED, "a Lua script"),
+];
+
 /// How much time may be spent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Effort {
@@ -86,7 +93,7 @@ impl Effort {
     }
 }
 
-/// Measures the selected cases, with a local upstream and without one.
+/// Measures the selected cases.
 pub(crate) fn run(effort: Effort, builds: &[Build], selection: &Selection) -> Result<()> {
     let Selection { only, targets } = selection;
     let (mut cases, setups, rounds) = if *targets {
@@ -104,11 +111,13 @@ pub(crate) fn run(effort: Effort, builds: &[Build], selection: &Selection) -> Re
                 .into_iter()
                 .filter(|case| !is_shared(case)),
         );
-        (
-            cases,
-            &[Answers::Envoy, Answers::Upstream][..],
-            effort.of(20, 12),
-        )
+        // Without an upstream, small differences between builds stand out.
+        let setups = if builds.is_empty() && only.is_empty() {
+            &[Answers::Upstream][..]
+        } else {
+            &[Answers::Envoy, Answers::Upstream]
+        };
+        (cases, setups, 12)
     };
     cases.retain(|case| only.is_empty() || only.iter().any(|part| case.name.contains(part)));
     let (mut text, mut all) = (String::new(), serde_json::Map::new());
@@ -159,7 +168,7 @@ pub(crate) fn run(effort: Effort, builds: &[Build], selection: &Selection) -> Re
 /// The chart with which `docs/performance.md` begins.
 fn overview(measured: &[Measured<'_>]) -> String {
     let bar = |(name, label)| Some((label, added(measured, name)?));
-    let bars: Vec<_> = cases::OVERVIEW.into_iter().filter_map(bar).collect();
+    let bars: Vec<_> = OVERVIEW.into_iter().filter_map(bar).collect();
     let plain = find(measured, cases::NONE).map_or(0.0, |row| median(row.rounds()));
     let title = format!("CPU time that choosing a version adds to a request of {plain:.0} µs");
     plot::bars(&title, "µs, shorter is better", &bars)

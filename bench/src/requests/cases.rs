@@ -68,15 +68,6 @@ pub(crate) const COMPARED: [(&str, &str); 26] = [
     (SDK, RAW),
 ];
 
-/// The cases of the overview, each with a name that needs no explanation.
-pub(crate) const OVERVIEW: [(&str, &str); 5] = [
-    (NATIVE, "Envoy's own routes (they can do less)"),
-    (MODULE, "ombre as a dynamic module"),
-    (DEMO, "ombre as wasm (the default)"),
-    (LUA, "a Lua script"),
-    (EXT_PROC, "an external processor (Envoy's part)"),
-];
-
 /// One case.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
