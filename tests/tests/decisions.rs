@@ -202,7 +202,7 @@ async fn invalid_overrides_are_refused_and_change_nothing() -> Result<()> {
                 "other",
             ),
             ("unknown field", shop(json!({ "weight": 5 })), "weight"),
-            ("list", json!([1]), "overrides"),
+            ("list", json!([1]), "override change"),
         ] {
             let (status, text) = stack.controller.patch_overrides(services).await?;
             ensure!(

@@ -109,18 +109,6 @@ ombre release checkout --build unpaid --wait --timeout 30s || echo "exit $?" # p
 ombre history checkout -o yaml # prints: route: purchases
 "#;
 
-#[tokio::test]
-async fn shadow_and_critical_recipes_work_after_init() -> Result<()> {
-    let start = code("sh", &["first-canary.md#Start a service"])?;
-    let mirror = quoted(&code("yaml", &["analysis.md#The shadow"])?);
-    let critical = quoted(&code("yaml service", &["analysis.md#Critical routes"])?);
-    follow(
-        format!("{start}mirror={mirror} critical={critical}{RECIPES}"),
-        1,
-    )
-    .await
-}
-
 /// Runs commands of the manual, which check the answers to so many requests. ombre must print no warning.
 async fn follow(mut page: String, requests: usize) -> Result<()> {
     let (dir, bin) = (tempfile::tempdir()?, tempfile::tempdir()?);
@@ -310,4 +298,20 @@ fn program_writes_the_filter_of_its_build() -> Result<()> {
         "another filter"
     );
     Ok(())
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn shadow_and_critical_recipes_work_after_init() -> Result<()> {
+        let start = code("sh", &["first-canary.md#Start a service"])?;
+        let mirror = quoted(&code("yaml", &["analysis.md#The shadow"])?);
+        let critical = quoted(&code("yaml service", &["analysis.md#Critical routes"])?);
+        follow(
+            format!("{start}mirror={mirror} critical={critical}{RECIPES}"),
+            1,
+        )
+        .await
+    }
 }

@@ -63,6 +63,7 @@ pub fn run(args: &HistoryArgs, output: OutputFormat) -> anyhow::Result<()> {
     {
         found.push(entry);
     }
+    // Across pages too.
     sort_by_time(&mut found);
     let answer = json!({ "entries": found });
     output.print(&answer, history_text(&found, args.since))
@@ -94,6 +95,7 @@ impl<'c> Entries<'c> {
             self.page = page.entries.into();
             self.is_over = self.page.len() < PAGE;
             self.last = self.page.back().map(|entry| entry.id);
+            sort_by_time(self.page.make_contiguous());
         }
         Ok(self.page.pop_front())
     }
@@ -101,7 +103,7 @@ impl<'c> Entries<'c> {
 
 /// The API lists entries in the order of storage. A policy edit is stored in the background, often after the transitions
 /// that it caused.
-pub(super) fn sort_by_time(entries: &mut [Whole<HistoryEntry>]) {
+fn sort_by_time(entries: &mut [Whole<HistoryEntry>]) {
     entries.sort_by_key(|entry| Reverse((entry.at, entry.id)));
 }
 

@@ -6,7 +6,7 @@ use ombre_api::views::{Release, Whole};
 use serde_json::json;
 
 use super::controller_client::{ControllerArgs, ControllerClient, is_not_found};
-use super::history::{Entries, sort_by_time};
+use super::history::Entries;
 use super::output::OutputFormat;
 use super::status::service::window;
 use crate::terminal::{escaped, exemplar};
@@ -50,7 +50,6 @@ pub fn run(args: &WhyArgs, output: OutputFormat) -> anyhow::Result<()> {
             moves.push(entry);
         }
     }
-    sort_by_time(&mut moves);
     let answer = json!({ "moves": moves, "release": release });
     output.print(&answer, why(&moves, release.as_deref()))
 }

@@ -211,7 +211,7 @@ impl Writer<'_> {
 
     fn split(&self, Shortfall { group, share }: Shortfall) -> String {
         format!(
-            "the split is doubtful: {} has {:.1}% fewer units than its weight implies",
+            "the split may be skewed: {} has {:.1}% fewer units than its weight implies",
             self.name(group),
             share * 100.0
         )

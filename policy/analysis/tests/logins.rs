@@ -98,26 +98,6 @@ impl Shop {
 }
 
 #[test]
-fn more_logins_name_no_winner() {
-    for (name, shop) in [
-        ("capped", SHOP),
-        ("uncapped", Shop { cap: None, ..SHOP }),
-        (
-            "group kept",
-            Shop {
-                keeps_group: true,
-                ..SHOP
-            },
-        ),
-    ] {
-        let winners =
-            shop.runs_with(|look| matches!(look.analysis.verdict, Verdict::Winner { .. }));
-        println!("{name}: of {RUNS} runs, {winners} name a winner");
-        assert!(winners <= RUNS / 20, "{name}");
-    }
-}
-
-#[test]
 fn true_lift_is_covered_at_every_look() {
     let shop = Shop {
         buyers: [0.2, 0.3],
@@ -131,4 +111,28 @@ fn true_lift_is_covered_at_every_look() {
     let found = shop.runs_with(|look| look.analysis.verdict == Verdict::Winner { group: 1 });
     println!("of {RUNS} runs, {missed} miss the lift at some look, and {found} find the winner");
     assert!(missed <= RUNS * 7 / 100 && found >= RUNS * 8 / 10);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn more_logins_name_no_winner() {
+        for (name, shop) in [
+            ("capped", SHOP),
+            ("uncapped", Shop { cap: None, ..SHOP }),
+            (
+                "group kept",
+                Shop {
+                    keeps_group: true,
+                    ..SHOP
+                },
+            ),
+        ] {
+            let winners =
+                shop.runs_with(|look| matches!(look.analysis.verdict, Verdict::Winner { .. }));
+            println!("{name}: of {RUNS} runs, {winners} name a winner");
+            assert!(winners <= RUNS / 20, "{name}");
+        }
+    }
 }

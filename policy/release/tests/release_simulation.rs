@@ -184,13 +184,6 @@ fn healthy_for(days: u64, seeds: std::ops::Range<u64>, rate: f64) {
     assert!(tripped.is_empty(), "{tripped:#?}");
 }
 
-#[test]
-fn healthy_candidate_is_never_failed_back() {
-    for rate in [0.2, 1.0, 5.0, 20.0, 100.0, 1000.0] {
-        healthy_for(1, 0..2, rate);
-    }
-}
-
 /// Both versions fail alike, for example by a database that they share: no candidate is worse by chance.
 #[test]
 fn versions_that_fail_alike_stay() {
@@ -439,6 +432,13 @@ mod long {
     #[test]
     fn every_ramp_ends_or_asks() {
         ramps_end_or_ask(6 * 3600, 0..5);
+    }
+
+    #[test]
+    fn healthy_candidate_is_never_failed_back() {
+        for rate in [0.2, 1.0, 5.0, 20.0, 100.0, 1000.0] {
+            healthy_for(1, 0..2, rate);
+        }
     }
 }
 

@@ -170,54 +170,6 @@ async fn every_ending_is_counted_as_what_it_is(feed: Feed) -> Result<()> {
     setup.run(test).await
 }
 
-#[tokio::test]
-async fn routes_of_envoy_are_seen_as_they_turn_out() -> Result<()> {
-    let route = |name: &str, action: &str| {
-        format!("- {{ match: {{ path: /shop/{name} }}, {action} }}\n                        ")
-    };
-    let chosen = "route: { cluster_header: x-ombre-cluster";
-    let own = [
-        route("direct", "direct_response: { status: 503 }"),
-        route("other", "route: { cluster: demo_v2 }"),
-        route(
-            "retry",
-            &format!("{chosen}, retry_policy: {{ retry_on: 5xx }} }}"),
-        ),
-        route(
-            "socket",
-            &format!("{chosen}, upgrade_configs: [{{ upgrade_type: websocket }}] }}"),
-        ),
-        "- match: { prefix: / }".to_owned(),
-    ];
-    let setup = without_statistics(&format!("{SHOP}{JUDGED}"));
-    let test = async |stack: &mut Stack| {
-        let conduct = |path: &str, number| match (path, number) {
-            ("/shop/socket", _) => Conduct::Upgrade,
-            (_, 0) => Conduct::Status(500),
-            _ => Conduct::Status(200),
-        };
-        let _v1 = Misbehaving::in_place_of(&stack.v1, conduct).await?;
-        let recording = Recording::start(stack, 1).await?;
-        for (name, status) in [("direct", 503), ("other", 200), ("retry", 200)] {
-            let answer = stack.ask(&user(&format!("/shop/{name}"), 1)).await?;
-            ensure!(answer.status == status, "{name}: {}", answer.seen());
-        }
-        let upgrade = user("/shop/socket", 1).header("connection", "upgrade");
-        let mut socket = Connection::open(stack.envoy.address()).await?;
-        let answer = socket.ask(&upgrade.header("upgrade", "websocket")).await?;
-        ensure!(answer.status == 101, "{}", answer.seen());
-        // The socket is still open.
-        let endings = [Ending::Misrouted, Ending::Retried, Ending::Ok];
-        recording
-            .has(&endings.map(|it| (("pages".to_owned(), it), 1)).into())
-            .await
-    };
-    setup
-        .edit("- match: { prefix: / }", &own.concat())
-        .run(test)
-        .await
-}
-
 /// Answers each call on the first connection with a head, and then with the status INTERNAL in the trailers.
 async fn fail_calls(listener: TcpListener) -> Result<()> {
     let mut connection = h2::server::handshake(listener.accept().await?.0).await?;
@@ -315,6 +267,54 @@ mod long {
     #[tokio::test]
     async fn counts_equal_the_clients_across_policy_changes() -> Result<()> {
         counts_equal_the_clients(Feed::Sotw, 4000).await
+    }
+
+    #[tokio::test]
+    async fn routes_of_envoy_are_seen_as_they_turn_out() -> Result<()> {
+        let route = |name: &str, action: &str| {
+            format!("- {{ match: {{ path: /shop/{name} }}, {action} }}\n                        ")
+        };
+        let chosen = "route: { cluster_header: x-ombre-cluster";
+        let own = [
+            route("direct", "direct_response: { status: 503 }"),
+            route("other", "route: { cluster: demo_v2 }"),
+            route(
+                "retry",
+                &format!("{chosen}, retry_policy: {{ retry_on: 5xx }} }}"),
+            ),
+            route(
+                "socket",
+                &format!("{chosen}, upgrade_configs: [{{ upgrade_type: websocket }}] }}"),
+            ),
+            "- match: { prefix: / }".to_owned(),
+        ];
+        let setup = without_statistics(&format!("{SHOP}{JUDGED}"));
+        let test = async |stack: &mut Stack| {
+            let conduct = |path: &str, number| match (path, number) {
+                ("/shop/socket", _) => Conduct::Upgrade,
+                (_, 0) => Conduct::Status(500),
+                _ => Conduct::Status(200),
+            };
+            let _v1 = Misbehaving::in_place_of(&stack.v1, conduct).await?;
+            let recording = Recording::start(stack, 1).await?;
+            for (name, status) in [("direct", 503), ("other", 200), ("retry", 200)] {
+                let answer = stack.ask(&user(&format!("/shop/{name}"), 1)).await?;
+                ensure!(answer.status == status, "{name}: {}", answer.seen());
+            }
+            let upgrade = user("/shop/socket", 1).header("connection", "upgrade");
+            let mut socket = Connection::open(stack.envoy.address()).await?;
+            let answer = socket.ask(&upgrade.header("upgrade", "websocket")).await?;
+            ensure!(answer.status == 101, "{}", answer.seen());
+            // The socket is still open.
+            let endings = [Ending::Misrouted, Ending::Retried, Ending::Ok];
+            recording
+                .has(&endings.map(|it| (("pages".to_owned(), it), 1)).into())
+                .await
+        };
+        setup
+            .edit("- match: { prefix: / }", &own.concat())
+            .run(test)
+            .await
     }
 }
 

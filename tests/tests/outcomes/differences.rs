@@ -52,7 +52,7 @@ async fn empty_responses_fail_back(policy: &str) -> Result<()> {
         prints(
             stack,
             &["why", "shop"],
-            "got an empty response, of v1 none of",
+            "got an empty response (v1: none of",
         )
         .await
         .map(drop)

@@ -42,7 +42,9 @@ async fn failed_requests_outlast_their_build() -> Result<()> {
         let waited = printed(stack, &["wait", "shop", "--timeout", "1s"])?;
         let next = policy.replace("cluster: demo_v2", "cluster: demo_v2, build_id: next");
         stack.change_policy(&next).await?;
-        prints(stack, &["why", "shop", "--limit", "1"], "began").await?;
+        // The edit is often stored after the release that it starts.
+        prints(stack, &["history", "shop"], "was edited").await?;
+        prints(stack, &["why", "shop", "--limit", "1"], "started at").await?;
         for text in [waited, printed(stack, &["why", "shop"])?] {
             for part in ["failed: GET /shop/pay/", " -> 500", ", request id "] {
                 ensure!(text.contains(part), "{part} in {text}");

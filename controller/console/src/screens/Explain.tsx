@@ -96,6 +96,8 @@ export function Explain() {
 function Decision({ asked, mayHaveBackticks, explanation: { summary, steps, headers, decision } }: Result) {
   // The explanation repeats parts of the request without quoting them.
   const Text = mayHaveBackticks ? Verbatim : Diagnostic;
+  // Most routes never send this one upstream.
+  const sent = headers.filter(([name]) => name !== "x-ombre-cluster");
   return (
     <div class="charts">
       <Card title="Decision" aside={<small>{asked}</small>}>
@@ -115,11 +117,11 @@ function Decision({ asked, mayHaveBackticks, explanation: { summary, steps, head
           ))}
         </ol>
       </Card>
-      {headers.length > 0 && (
+      {sent.length > 0 && (
         <Card title="Headers set by ombre">
           <div class="records headers">
             <Table label="Headers" columns={["Name", "Value"]}>
-              {headers.map(([name, value]) => (
+              {sent.map(([name, value]) => (
                 <tr>
                   <th scope="row">{String(name)}</th>
                   <td class="wide">

@@ -252,7 +252,7 @@ async fn doubtful_split_stands_beside_a_winner() {
     post(&fixture, "", &rows("order", [100, 300], ago(0))).await;
     says(
         &verdict(&fixture).await,
-        "against control, but possible sample ratio mismatch: green has 10.7% fewer",
+        "against control, but the split may be skewed: green has 10.7% fewer",
     );
 }
 
