@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
-
 use serde_json::json;
 
 use super::actor::ActorArgs;
@@ -57,10 +56,13 @@ pub struct RestoreArgs {
 pub fn backup(args: &BackupArgs, output: OutputFormat) -> anyhow::Result<()> {
     let server = args.server.server(&args.trust.clients()?)?;
     let from = target(server.as_ref(), &args.state.state_dir);
+    let file = args.file.display().to_string();
     Store::backup_all(from, &args.file).map_err(|(store, error)| match store {
         StoreKind::Releases => error.into(),
-        StoreKind::Experiments => anyhow!("the backup is incomplete: `{}.partial` has everything but the results of experiments: {error}", args.file.display()),})?;
-    let file = args.file.display().to_string();
+        StoreKind::Experiments => anyhow!(
+            "the backup is incomplete: `{file}.partial` has everything but the results of experiments: {error}"
+        ),
+    })?;
     output.print(&json!({ "file": file }), format_args!("wrote `{file}`"))
 }
 

@@ -21,14 +21,17 @@ impl Store {
     pub fn backup_all(from: RestoreTarget<'_>, to: &Path) -> Result<(), (StoreKind, StoreError)> {
         let of_file = |error| (StoreKind::Releases, StoreError::of_file(to, FIX)(error));
         create_private(to).map_err(of_file)?;
-        let partial = beside(to, ".partial");
-        let _ = fs::remove_file(&partial);
+        let unfinished = beside(to, ".unfinished");
+        // A backup that was killed may have left it.
+        let _ = fs::remove_file(&unfinished);
         let copied = StoreKind::VARIANTS.iter().try_for_each(|store| {
-            copy_store(from, *store, &partial).map_err(|error| (*store, error))
+            copy_store(from, *store, &unfinished).map_err(|error| (*store, error))
         });
-        copied
-            .and_then(|()| fs::rename(&partial, to).map_err(of_file))
-            .inspect_err(|_| drop(fs::remove_file(to)))
+        let named = copied.and_then(|()| fs::rename(&unfinished, to).map_err(of_file));
+        named.inspect_err(|_| {
+            let _ = fs::remove_file(to);
+            let _ = fs::rename(&unfinished, beside(to, ".partial"));
+        })
     }
 
     /// Copies the database of a state directory into a new file.

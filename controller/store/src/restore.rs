@@ -10,7 +10,7 @@ use strum::VariantArray;
 
 use crate::catalog::Treatment;
 use crate::directory::{beside, create, put_aside};
-use crate::sql::{Db, SqlResult, Transaction};
+use crate::sql::{Db, SqlError, SqlResult, Transaction};
 use crate::sqlite::{FILE, Sqlite};
 use crate::sqlite::{connection, schema};
 use crate::tables::{audit, history, policies, published, revisions};
@@ -118,7 +118,12 @@ impl<'a> Restore<'a> {
         for store in &self.stores {
             match self.inventory(*store) {
                 // A server that does not answer still has its records.
-                Err(error @ StoreError::Postgres { .. }) => return Err(error),
+                Err(
+                    error @ StoreError::Postgres {
+                        source: SqlError::NoAnswer(_),
+                        ..
+                    },
+                ) => return Err(error),
                 found => current.extend(found.unwrap_or_default()),
             }
             restored.extend(backup.read(match store {
