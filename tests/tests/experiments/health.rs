@@ -131,6 +131,8 @@ mod long {
     async fn harmful_group_is_named_instead_of_the_versions() -> Result<()> {
         let release = "    rollout: { candidate: v2, weight: 50, hold: 1h }
     degrade:
+      # Errors that both versions have from the start would count as the usual rate.
+      disable: [errors]
       sustained: { for: 3s, errors: 0.05 }
       evidence: { judge: 1s, short: 3s, window: 5s, longest: 30s, enough: 100 }
 ";
