@@ -35,10 +35,10 @@ soak: ## five minutes of changes under load: no request is lost, and memory stay
 check: ## formatting, lints for host and wasm, docs, licences, stray files
 	@.ci/check
 
-bench: ## run all benchmarks with a real Envoy, about half an hour: bench/results/
+bench: ## run all benchmarks with a real Envoy, about an hour: bench/results/
 	@bench/run
 
-bench-quick: ## the same in a few minutes, with wider intervals
+bench-quick: ## the same with fewer rounds and wider intervals
 	@bench/run --quick
 
 build: wasm ## build the filter and the programs for production
