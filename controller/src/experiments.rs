@@ -197,15 +197,18 @@ impl Experiments {
         })
     }
 
-    /// The health of an experiment's groups, also while the store is unavailable. Blocks.
-    fn health(&self, spec: &ExperimentSpec, run: u64) -> Vec<health::Health> {
-        let mut known = self
-            .storage
-            .with(|store| store.run(run))
-            .unwrap_or_default();
+    /// Updates the health of an experiment's groups, also while the store is unavailable. Blocks.
+    fn refresh_health(&self, spec: &ExperimentSpec, run: u64) {
+        let stored = self.storage.with(|store| store.run(run));
+        let mut all = self.findings.write();
+        let findings = all.entry(run).or_default();
+        if let Ok(stored) = stored {
+            findings.strata = stored.strata;
+        }
         // In front, because harm is judged by the first stratum with the current weights.
-        known.strata.splice(..0, self.intake.held_health(run));
-        health::of(spec, &known, wall())
+        let mut strata = self.intake.held_health(run);
+        strata.extend_from_slice(&findings.strata);
+        findings.health = health::of(spec, &strata, wall());
     }
 
     fn analyze(&self, spec: &ExperimentSpec) -> Result<ExperimentResults, StoreUnavailable> {
@@ -224,7 +227,7 @@ impl Experiments {
             )
             .1);
         };
-        let (mut findings, results) = self.storage.with(|store| {
+        let (findings, results) = self.storage.with(|store| {
             let (mut study, mut ledger) = self.read(store, run, spec)?;
             for step in Pruning::STEPS {
                 if step.apply(store, run, &ledger, (self.settings.units, study.now))? {
@@ -233,9 +236,13 @@ impl Experiments {
             }
             Ok(results::of(&study, &ledger, &Unstored::read(store, run)?))
         })?;
-        findings.health = self.health(spec, run);
-        findings.fresh_until = Some(Instant::now() + begun.elapsed() * REST);
-        self.findings.write().insert(run, findings);
+
+        // The analysis has neither the reports that came during it nor those that are held.
+        self.refresh_health(spec, run);
+        if let Some(known) = self.findings.write().get_mut(&run) {
+            (known.analyzed, known.events) = (findings.analyzed, findings.events);
+            known.fresh_until = Some(Instant::now() + begun.elapsed() * REST);
+        }
         Ok(results)
     }
 

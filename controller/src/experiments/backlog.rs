@@ -78,10 +78,20 @@ impl Backlog {
         self.health.clear();
     }
 
-    pub(super) fn put_back(&mut self, mut taken: Vec<Delivery>) {
+    /// Takes back what a failed commit had taken. The first reports that are `refused` wait too, although filters repeat them:
+    /// if only some tables fail, other writes would succeed without them, and seem to end the outage.
+    pub(super) fn put_back(&mut self, mut taken: Vec<Delivery>, refused: Vec<Delivery>) {
         while let Some(Delivery::Observed(lost)) = taken.last() {
             lost.iter().for_each(|lost| self.lose(lost));
             taken.pop();
+        }
+        if taken.is_empty() {
+            taken.extend(
+                refused
+                    .into_iter()
+                    .filter(|it| matches!(it, Delivery::Report(_))),
+            );
+            self.rows += taken.iter().map(Delivery::size).sum::<usize>();
         }
         self.reports.splice(..0, taken);
     }
@@ -143,7 +153,7 @@ mod tests {
             // Each arrives during a failing commit.
             let taken = backlog.take();
             backlog.hold(report(sequence), Moment::default());
-            backlog.put_back(taken);
+            backlog.put_back(taken, Vec::new());
         }
         assert_eq!(backlog.health(7)[0].health[0].requests, 4 * 32);
         let [
@@ -164,5 +174,19 @@ mod tests {
         );
         backlog.stored();
         assert!(backlog.is_empty() && backlog.health(7).is_empty());
+    }
+
+    #[test]
+    fn refused_report_waits_once_and_refused_events_do_not() {
+        let mut backlog = Backlog::default();
+        for _ in 0..3 {
+            let taken = backlog.take();
+            backlog.put_back(
+                taken,
+                vec![Delivery::Events(Vec::new()), Delivery::Report(report(1))],
+            );
+        }
+        assert!(backlog.health(7).is_empty());
+        assert!(matches!(backlog.take()[..], [Delivery::Report(_)]));
     }
 }

@@ -5,7 +5,7 @@ use ombre_language::experiments::ExperimentSpec;
 use ombre_plan::outcomes::Latency;
 use ombre_release::duration::Moment;
 
-use crate::store::{GroupHealth, Run, StoredStratum};
+use crate::store::{GroupHealth, StoredStratum};
 
 /// The health of one group.
 #[derive(Clone, Debug, Default)]
@@ -16,17 +16,17 @@ pub(super) struct Health {
 }
 
 /// In the order of the groups.
-pub(super) fn of(spec: &ExperimentSpec, run: &Run, now: Moment) -> Vec<Health> {
+pub(super) fn of(spec: &ExperimentSpec, strata: &[StoredStratum], now: Moment) -> Vec<Health> {
     let current = spec
         .measured
         .as_ref()
         .filter(|_| spec.interventions.end.is_none());
     let current = current.map(|it| StoredStratum::id_of(&it.stratum));
     // Only requests of the same time are compared, and a resumed group starts afresh.
-    let current = run.strata.iter().find(|it| Some(it.id) == current);
+    let current = strata.iter().find(|it| Some(it.id) == current);
     let groups = spec.groups.iter().enumerate().map(|(at, group)| {
         let mut totals = GroupHealth::default();
-        for stratum in &run.strata {
+        for stratum in strata {
             let mut stored = stratum.groups.iter().zip(&stratum.health);
             if let Some((_, health)) = stored.find(|((name, _), _)| *name == group.name) {
                 totals.add_totals(health);

@@ -160,8 +160,8 @@ impl Intake {
             queue.backlog.stored();
         } else {
             queue.failing_since.get_or_insert_with(Instant::now);
-            all.truncate(held);
-            queue.backlog.put_back(all);
+            let refused = all.split_off(held);
+            queue.backlog.put_back(all, refused);
         }
         Ok(stored?.into_iter().skip(held).collect())
     }

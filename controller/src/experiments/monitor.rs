@@ -130,13 +130,7 @@ impl Monitor {
         self.alerted.lock().retain(|_, at| at.elapsed() < QUIET);
         let suspects = std::mem::take(&mut *self.suspects.lock());
         for (spec, run) in all.iter().filter_map(|spec| Some((spec, run_of(spec)?))) {
-            let health = self.experiments.health(spec, run);
-            self.experiments
-                .findings
-                .write()
-                .entry(run)
-                .or_default()
-                .health = health;
+            self.experiments.refresh_health(spec, run);
             let groups = self
                 .experiments
                 .summary(spec)

@@ -105,7 +105,8 @@ pub(super) fn of(
         })
         .collect();
     let findings = Findings {
-        health: health::of(spec, run, study.now),
+        health: health::of(spec, &run.strata, study.now),
+        strata: Vec::new(),
         fresh_until: None,
         analyzed: (!goals.is_empty()).then(|| {
             (

@@ -10,12 +10,15 @@ use ombre_language::experiments::ExperimentSpec;
 
 use super::health::Health;
 use super::sentences;
+use crate::store::StoredStratum;
 
 /// What was last read from the store.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Findings {
     /// In the order of the groups.
     pub(super) health: Vec<Health>,
+    /// The stored part of the health, which keeps its totals while the store is unreadable.
+    pub(super) strata: Vec<StoredStratum>,
     /// The units of each group, and the verdict.
     pub(super) analyzed: Option<(Vec<u64>, ExperimentVerdict)>,
     /// By the name of the goal.

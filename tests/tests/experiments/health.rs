@@ -7,7 +7,8 @@ use ombre_tests::client::Ask;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::eventually;
 use ombre_tests::release::LONG;
-use ombre_tests::stack::Stack;
+use ombre_tests::several;
+use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::Faults;
 use serde_json::json;
 
@@ -124,8 +125,63 @@ async fn harmful_group_is_stopped_without_the_experiment_store() -> Result<()> {
     .await
 }
 
+/// Waits until the metrics count this many requests of all groups.
+async fn counts_requests(stack: &Stack, expected: u64) -> Result<()> {
+    eventually(LONG, "the metrics count every request", async || {
+        let (_, metrics) = stack.controller.text("/metrics").await?;
+        let lines = metrics
+            .lines()
+            .filter(|it| it.starts_with("ombre_group_requests_total"));
+        let total: u64 = lines
+            .filter_map(|it| it.rsplit(' ').next()?.parse::<u64>().ok())
+            .sum();
+        ensure!(total == expected, "{total} requests, not {expected}");
+        Ok(())
+    })
+    .await
+}
+
+/// Takes one table of the experiment store away, while releases and the other tables work.
+async fn harmful_group_is_stopped_without(table: &str) -> Result<()> {
+    let database = several::database()?;
+    let policy = policy("      on_harm: stop\n      goals: [{ name: views, route: pages }]\n");
+    let setup = Setup::new(&policy).arguments(&["--store", &database.url()]);
+    setup
+        .run(async |stack| {
+            let mut groups = visit(stack, 0..200).await?;
+            counts_requests(stack, 200).await?;
+            database.execute(&format!("ALTER TABLE {table} RENAME TO missing"))?;
+            groups.extend(visit(stack, 200..601).await?);
+            counts_requests(stack, 601).await?;
+            let _load = break_green(stack).await?;
+            let shown = [
+                "group green of experiment button was stopped",
+                "the experiment store is unavailable",
+            ];
+            prints(stack, &["status"], &shown).await?;
+            database.execute(&format!("ALTER TABLE missing RENAME TO {table}"))?;
+            let green = groups.iter().filter(|is_green| **is_green).count();
+            let whole = [
+                ("/goals/0/groups/1/units", json!(green)),
+                ("/lost", json!(0)),
+            ];
+            results_with(stack, &whole).await.map(drop)
+        })
+        .await
+}
+
+#[tokio::test]
+async fn harmful_group_is_stopped_while_postgres_cannot_read_health() -> Result<()> {
+    harmful_group_is_stopped_without("experiment_strata").await
+}
+
 mod long {
     use super::*;
+
+    #[tokio::test]
+    async fn harmful_group_is_stopped_while_postgres_cannot_store_units() -> Result<()> {
+        harmful_group_is_stopped_without("experiment_facts").await
+    }
 
     #[tokio::test]
     async fn harmful_group_is_named_instead_of_the_versions() -> Result<()> {
