@@ -173,3 +173,19 @@ fn full_registry_replaces_disconnected_node() {
         .unwrap_err();
     assert_eq!(full, RegistryFull::Nodes(2));
 }
+
+#[test]
+fn node_may_run_its_policy_and_while_connected_any_later_one() {
+    let registry = Arc::new(Registry::new(4, 4));
+    let may_run = || [4, 5, 6].map(|policy| registry.may_run(Revision::new(policy)));
+    let slot = registry
+        .reserve(&node("e1"), Flavor::Sotw, Hangup::default())
+        .unwrap();
+    let mut session = Session::new(Flavor::Sotw, 10);
+    session.request(request("", None)).unwrap();
+    push(&mut session, 5, None);
+    slot.note(&session, None);
+    assert_eq!(may_run(), [false, true, true]);
+    drop(slot);
+    assert_eq!(may_run(), [false, true, false]);
+}
