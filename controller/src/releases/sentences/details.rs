@@ -248,6 +248,6 @@ fn undecided(breakdown: &Breakdown, attempt: &Attempt) -> Option<String> {
         (part >= NOTABLE).then(|| fraction(part))
     })?;
     Some(format!(
-        "requests without a unit, or pinned to a version. {parts}"
+        "requests after a rollback, without a unit, or pinned to a version. {parts}"
     ))
 }
