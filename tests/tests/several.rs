@@ -1,5 +1,5 @@
 //! Three controllers with one PostgreSQL, of which the leader is killed, stopped or cut off: another one leads, no command
-//! is lost, and never do two versions take writes. The long tests also check how soon, and need an idle machine.
+//! is lost, and never do two versions take writes. With `OMBRE_BENCH_FAILOVER`, the long tests also check how soon.
 
 mod restarts;
 mod rounds;
@@ -119,7 +119,8 @@ mod long {
                     dir.path(),
                 )
                 .await?;
-            let _writer = Writer::start(&refused);
+            let writer = Writer::start(&refused);
+            writer.reaches("v1").await?;
             let found = round(three, log, 0)
                 .await
                 .err()

@@ -61,6 +61,10 @@ pub(crate) async fn round(three: &mut Three<'_>, log: &Upstream, round: usize) -
 async fn fail_back(three: &mut Three<'_>, writers: &[Writer], round: usize) -> Result<Duration> {
     let fault = *FAULTS.iter().cycle().nth(round).context("no fault")?;
     let (number, leader) = three.leader(None).await?;
+    // A freeze can arrive between two writes, so let the count see some before it.
+    for writer in writers {
+        writer.reaches("v2").await?;
+    }
     let rollback = json!({ "rollback": { "force": false } });
     command(&three.controllers, round, &rollback).await?;
     let at = transition(leader, round % TRANSITIONS).await?;
