@@ -4,7 +4,8 @@ export default defineConfig({
   testDir: "tests",
   outputDir: "../../target/console-tests",
   reporter: "list",
-  workers: 1,
+  // The long tests mostly wait.
+  workers: 2,
   expect: { timeout: 40_000 },
   use: {
     viewport: { width: 1360, height: 800 },
@@ -18,7 +19,7 @@ export default defineConfig({
   },
   // As the profiles in .config/nextest.toml.
   projects: [
-    { name: "default", testIgnore: "long/**", timeout: 180_000 },
+    { name: "default", testIgnore: "long/**", timeout: 180_000, workers: 1 },
     { name: "all", timeout: 900_000 },
   ],
 });
