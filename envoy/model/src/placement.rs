@@ -13,7 +13,7 @@ use crate::document::Part;
 use crate::filters::{Chain, Filter, SELECT_ROUTE};
 use crate::model::Table;
 pub(crate) use effects::may_clear;
-use effects::{READ_ONLY, SELECT_FIRST, Settings};
+use effects::{READ_ONLY, SELECT_FIRST, Settings, strips_claims};
 use inputs::Input;
 
 /// The request headers that the filter edits beside its own, unless the policy has `headers: { send: routing }`.
@@ -50,12 +50,12 @@ impl Placement {
             maps.iter()
                 .flat_map(|map| map.entries("typed_per_filter_config")),
         );
-        let own = Vec::from_iter(chain.own_filters().map(|filter| filter.name));
+        let own_names = Vec::from_iter(chain.own_filters().map(|filter| filter.name));
         let others = chain
             .filters
             .iter()
             .enumerate()
-            .filter(|(_, filter)| !own.contains(&filter.name));
+            .filter(|(_, filter)| !own_names.contains(&filter.name));
         let mut others = Vec::from_iter(others);
         let mut before = others.pop().map_or(0, |(at, _)| at);
         // It counts calls under the cluster that the route has at that time.
@@ -111,7 +111,7 @@ impl Placement {
                     continue;
                 }
             };
-            let earlier = earlier_place(chain, before);
+            let earlier = earlier_place(chain, before, &own_names);
             let reason = match chain.filters.get(earlier).filter(|_| earlier < before) {
                 Some(first) => format!(
                     "{reason}, and that edit counts for the route if `{}` has cleared the cache",
@@ -135,14 +135,18 @@ impl Placement {
 
 /// The latest position up to `at` where selecting the route changes nothing. After a filter has cleared the cache, Envoy
 /// selects the route only when the next one asks for it, with all edits made until then.
-fn earlier_place(chain: &Chain<'_>, at: usize) -> usize {
+fn earlier_place(chain: &Chain<'_>, at: usize, own_names: &[&str]) -> usize {
     let selects = |filter: &Filter<'_>| SELECT_FIRST.contains(&filter.kind);
     let mut place = at;
-    if chain.filters.get(at).is_some_and(selects) {
+    if chain
+        .filters
+        .get(at)
+        .is_some_and(|filter| selects(filter) && !strips_claims(filter))
+    {
         return place;
     }
     let earlier = chain.filters.iter().enumerate().take(at).rev();
-    for (position, filter) in earlier.filter(|(_, filter)| filter.ombre.is_none()) {
+    for (position, filter) in earlier.filter(|(_, filter)| !own_names.contains(&filter.name)) {
         if may_clear(filter) {
             place = position;
         }

@@ -47,7 +47,8 @@ const KEEP_ROUTE: [&str; 15] = [
     "set_metadata",
 ];
 
-/// Filters that look up their settings for the route before they do anything else, and so select it.
+/// Filters that look up their settings for the route before they do anything else, and so select it. The exception is
+/// [`strips_claims`].
 pub(super) const SELECT_FIRST: [&str; 8] = [
     "cors",
     "ext_authz",
@@ -58,6 +59,13 @@ pub(super) const SELECT_FIRST: [&str; 8] = [
     "lua",
     "rbac",
 ];
+
+/// Whether this is a JWT filter that writes headers. It removes the client's copies of them before it selects the route.
+pub(super) fn strips_claims(filter: &Filter<'_>) -> bool {
+    let mut parts = filter.config.iter().flat_map(Part::descendants);
+    filter.kind == "jwt_authn"
+        && parts.any(|part| part.has("claim_to_headers") || part.has("forward_payload_header"))
+}
 
 /// Whether a filter may leave a request without a selected route.
 pub(crate) fn may_clear(filter: &Filter<'_>) -> bool {

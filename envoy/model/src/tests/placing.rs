@@ -362,6 +362,32 @@ fn route_that_is_selected_after_an_edit_keeps_it() {
 }
 
 #[test]
+fn route_is_not_selected_by_a_forged_claim_header() {
+    let by_header = |name: &str| with(route("/", "a"), "match.headers", json!([{ "name": name }]));
+    let earlier = [filter("lua", json!({})), jwt(json!({}))];
+    let table = json!([by_header("x-role"), route("/", "b")]);
+    let text = envoy_of(&[], &[manager(&earlier, &table)]);
+    let expected = "ombre select_route lua jwt_authn router";
+    assert_eq!(filters(&adopt(&text).envoy), expected);
+
+    // Without claim headers the filter stands between the two, and `init` moves it once there are some.
+    let table = json!([
+        by_header("authorization"),
+        by_header("x-role"),
+        route("/", "b")
+    ]);
+    let text = envoy_of(&[], &[manager(&earlier, &table)]);
+    let found = adopt(&text.replace("claim_to_headers", "unused"));
+    assert_eq!(
+        filters(&found.envoy),
+        "lua select_route ombre select_route jwt_authn router"
+    );
+    let edited = found.envoy.replace("unused", "claim_to_headers");
+    let moved = run(Command::Update, &edited, &found.policy).unwrap();
+    assert_eq!(filters(&moved.envoy), expected);
+}
+
+#[test]
 fn rewrite_from_a_route_without_the_filter_is_named() {
     let plain = json!([route("/", "a")]);
     let disabled = json!({ "ombre": { "disabled": true } });
