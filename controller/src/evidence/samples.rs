@@ -57,21 +57,25 @@ impl ReleaseCounters {
             .and_then(|_| self.tallies.details(spec));
         all.details
             .extend(details.map(|details| (service.to_owned(), details)));
-        let (mut samples, outcomes) = if all.early && member.is_judged() {
-            self.clone().since_last(spec, collected, judged.is_some())
-        } else if !all.early && is_due {
-            self.due = now.after(evidence.interval);
-            let (samples, outcomes) = self.since_last(spec, collected, judged.is_some());
-            self.statistics
-                .count_copies(shadow, &samples, &collected.scrapes);
+        let mut take = |counters: &mut Self| {
+            let taken = counters.since_last(spec, collected, judged.is_some());
             if reported.is_some() && judged.is_none() {
-                let unjudged = std::mem::take(&mut self.tallies).into_outcomes(spec);
+                let unjudged = std::mem::take(&mut counters.tallies).into_outcomes(spec);
                 all.unjudged.insert(service.to_owned(), unjudged);
             }
-            let elsewhere = std::mem::take(&mut self.elsewhere).into_outcomes(spec);
+            let elsewhere = std::mem::take(&mut counters.elsewhere).into_outcomes(spec);
             if elsewhere != Outcomes::default() {
                 all.elsewhere.insert(service.to_owned(), elsewhere);
             }
+            taken
+        };
+        let (mut samples, outcomes) = if all.early && member.is_judged() {
+            take(&mut self.clone())
+        } else if !all.early && is_due {
+            self.due = now.after(evidence.interval);
+            let (samples, outcomes) = take(self);
+            self.statistics
+                .count_copies(shadow, &samples, &collected.scrapes);
             let diverted = std::mem::take(&mut self.diverted).into_outcomes(spec);
             if !diverted.stable.is_empty() {
                 all.diverted.insert(service.to_owned(), diverted.stable);

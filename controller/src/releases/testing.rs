@@ -61,42 +61,59 @@ impl Story {
 
     /// Lets seconds pass in which both versions have requests: all, failed and slow ones in each second.
     pub(crate) fn pass(&mut self, seconds: u64, candidate: [u64; 3], stable: [u64; 3]) {
-        self.tick(seconds, [candidate, stable].map(sample), None);
+        for _ in 0..seconds {
+            self.tick(1000, [candidate, stable].map(sample), |_| {});
+        }
     }
 
     /// Lets seconds pass in each of which filters report these requests.
     pub(crate) fn report(&mut self, seconds: u64, outcomes: &Outcomes) {
-        let rows = [&outcomes.candidate, &outcomes.stable];
-        let totals = rows.map(|rows| Sample::fresh(rows.iter().collect()));
-        self.tick(seconds, totals, Some(outcomes));
+        for _ in 0..seconds {
+            self.report_once(1000, outcomes, |_| {});
+        }
     }
 
-    fn tick(&mut self, seconds: u64, [candidate, stable]: [Sample; 2], rows: Option<&Outcomes>) {
-        for _ in 0..seconds {
-            self.now = self.now.after(Millis::from_secs(1));
-            let samples = ReleaseSamples {
-                candidate: candidate.clone(),
-                stable: stable.clone(),
-                critical: BTreeMap::new(),
-            };
-            let samples = Samples {
-                interval: Millis::from_secs(1),
-                releases: [("shop".to_owned(), samples)].into(),
-                outcomes: rows
-                    .map(|it| ("shop".to_owned(), it.clone()))
-                    .into_iter()
-                    .collect(),
-                hosts: self
-                    .hosts
-                    .map(|it| ("shop".to_owned(), it))
-                    .into_iter()
-                    .collect(),
-                outside: self.circumstances().outside,
-                ..Samples::default()
-            };
-            let ticked = self.fleet.tick(&samples, self.now);
-            self.tell(ticked.proposals);
-        }
+    /// One tick or early look after `millis`, with these requests and what `edit` adds.
+    pub(crate) fn report_once(
+        &mut self,
+        millis: u64,
+        outcomes: &Outcomes,
+        edit: impl FnOnce(&mut Samples),
+    ) {
+        let rows = [&outcomes.candidate, &outcomes.stable];
+        let totals = rows.map(|rows| Sample::fresh(rows.iter().collect()));
+        self.tick(millis, totals, |samples| {
+            samples.outcomes.insert("shop".to_owned(), outcomes.clone());
+            edit(samples);
+        });
+    }
+
+    fn tick(
+        &mut self,
+        millis: u64,
+        [candidate, stable]: [Sample; 2],
+        edit: impl FnOnce(&mut Samples),
+    ) {
+        self.now = self.now.after(Millis::new(millis));
+        let samples = ReleaseSamples {
+            candidate,
+            stable,
+            critical: BTreeMap::new(),
+        };
+        let mut samples = Samples {
+            interval: Millis::from_secs(1),
+            releases: [("shop".to_owned(), samples)].into(),
+            hosts: self
+                .hosts
+                .map(|it| ("shop".to_owned(), it))
+                .into_iter()
+                .collect(),
+            outside: self.circumstances().outside,
+            ..Samples::default()
+        };
+        edit(&mut samples);
+        let ticked = self.fleet.tick(&samples, self.now);
+        self.tell(ticked.proposals);
     }
 
     /// Ann gives a command.

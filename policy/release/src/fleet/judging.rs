@@ -27,16 +27,19 @@ impl Member {
             stable: it.stable.as_slice(),
         });
         let rows = rows.unwrap_or_default();
-        let judgement = if all.early {
-            self.judge_early(totals(samples), rows, now)?
+        let (judgement, misrouted) = if all.early {
+            let judgement = self.judge_early(totals(samples), rows, now)?;
+            let (release, spec) = (&self.release, &self.spec);
+            let misrouted = self.routing.preview(service, all, release, spec, now);
+            (judgement, misrouted)
         } else {
             self.routing
                 .observe(service, all, &self.release, &self.spec, now);
             let judgement = self.judge_tick(samples, rows, all.details.get(service), all, now);
             self.watch_test(all.diverted.get(service).map_or(&[], Vec::as_slice), now);
-            judgement?
+            (judgement?, self.routing.misrouted())
         };
-        let judgement = self.explain(judgement);
+        let judgement = self.explain(judgement, misrouted);
         let assessment = judgement.assessment;
         // Between two judging ticks only outages are checked: that must not replace a whole judgement.
         if judgement.is_whole() {
@@ -150,11 +153,10 @@ impl Member {
     }
 
     /// Adds what the stage knows.
-    fn explain(&mut self, mut judgement: Judgement) -> Judgement {
+    fn explain(&mut self, mut judgement: Judgement, misrouted: BTreeMap<String, u64>) -> Judgement {
         let (at, settings) = (self.ticked, &self.spec.settings);
         let route = judgement.route.as_deref();
         judgement.breakdown = self.stage.breakdown(route, (at, judgement.span), settings);
-        let misrouted = self.routing.misrouted();
         if !misrouted.is_empty() {
             judgement.breakdown.get_or_insert_default().misrouted = misrouted;
         }

@@ -107,6 +107,24 @@ impl RoutingWatch {
         self.fires = is_new && self.severe_since.is_some() && now.since(since) >= LASTING;
     }
 
+    /// The misrouted requests including those of an early look, which can cause a rollback before its tick is whole.
+    /// Counts nothing, because that tick has the same requests.
+    pub(super) fn preview(
+        &mut self,
+        service: &str,
+        samples: &Samples,
+        release: &Release,
+        spec: &ReleaseSpec,
+        now: Moment,
+    ) -> BTreeMap<String, u64> {
+        let mut ahead = self.clone();
+        ahead.observe(service, samples, release, spec, now);
+        if ahead.routing == Some(Routing::Misrouted) {
+            self.routing = ahead.routing;
+        }
+        ahead.misrouted()
+    }
+
     /// What the last tick showed; `None` if nothing.
     pub(super) const fn routing(&self) -> Option<Routing> {
         self.routing

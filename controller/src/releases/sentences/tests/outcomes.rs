@@ -136,6 +136,35 @@ fn fault_that_follows_its_user_is_told() {
 }
 
 #[test]
+fn rollback_between_ticks_names_the_missing_cluster() {
+    let mut story = Story::new("    degrade: {}\n");
+    // The first tick has too few requests to show misrouting.
+    for (millis, count, early) in [(1000, 6, false), (900, 30, true)] {
+        let elsewhere = Outcomes {
+            candidate: vec![row(Ending::Unreachable, count, 0)],
+            stable: Vec::new(),
+        };
+        let outcomes = Outcomes {
+            stable: vec![row(Ending::Ok, 100, 20)],
+            ..elsewhere.clone()
+        };
+        story.report_once(millis, &outcomes, |samples| {
+            samples.early = early;
+            samples.elsewhere.insert("shop".to_owned(), elsewhere);
+        });
+    }
+    let parts = [
+        "v2 rolled back",
+        "misrouted to another cluster: 36 on the route pages",
+    ];
+    assert_has(&story.sentences.join("\n"), &parts);
+    assert_has(
+        &told(&story),
+        &["needs: Envoy does not route the requests for v2"],
+    );
+}
+
+#[test]
 fn routes_are_named_and_stay_text_in_metrics() {
     let on = |route: &str, ending| Row {
         route: route.to_owned(),
