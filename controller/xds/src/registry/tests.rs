@@ -42,6 +42,18 @@ fn push(session: &mut Session, revision: u64, error: Option<&str>) {
     session.responses();
 }
 
+/// Connects a node that accepts this revision.
+fn running(registry: &Arc<Registry>, revision: u64) -> (StreamSlot, Session) {
+    let slot = registry
+        .reserve(&node("e1"), Flavor::Sotw, Hangup::default())
+        .unwrap();
+    let mut session = Session::new(Flavor::Sotw, 10);
+    session.request(request("", None)).unwrap();
+    push(&mut session, revision, None);
+    slot.note(&session, None);
+    (slot, session)
+}
+
 fn applied(registry: &Registry) -> Option<u64> {
     let list = registry.list();
     let applied = list.first().expect("a node").applied;
@@ -51,13 +63,7 @@ fn applied(registry: &Registry) -> Option<u64> {
 #[test]
 fn node_runs_last_accepted_and_reports_rejection() {
     let registry = Arc::new(Registry::new(4, 4));
-    let slot = registry
-        .reserve(&node("e1"), Flavor::Sotw, Hangup::default())
-        .unwrap();
-    let mut session = Session::new(Flavor::Sotw, 10);
-    session.request(request("", None)).unwrap();
-    push(&mut session, 5, None);
-    slot.note(&session, None);
+    let (slot, mut session) = running(&registry, 5);
     assert_eq!(applied(&registry), Some(5));
     push(&mut session, 6, Some("broken"));
     slot.note(&session, None);
@@ -178,13 +184,7 @@ fn full_registry_replaces_disconnected_node() {
 fn node_may_run_its_policy_and_while_connected_any_later_one() {
     let registry = Arc::new(Registry::new(4, 4));
     let may_run = || [4, 5, 6].map(|policy| registry.may_run(Revision::new(policy)));
-    let slot = registry
-        .reserve(&node("e1"), Flavor::Sotw, Hangup::default())
-        .unwrap();
-    let mut session = Session::new(Flavor::Sotw, 10);
-    session.request(request("", None)).unwrap();
-    push(&mut session, 5, None);
-    slot.note(&session, None);
+    let (slot, _) = running(&registry, 5);
     assert_eq!(may_run(), [false, true, true]);
     drop(slot);
     assert_eq!(may_run(), [false, true, false]);
