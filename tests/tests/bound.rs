@@ -205,23 +205,29 @@ async fn service_follows_a_rewrite_by_an_earlier_filter() -> Result<()> {
         .await
 }
 
-#[tokio::test]
-async fn request_that_ends_at_another_cluster_is_misrouted() -> Result<()> {
-    let policy = format!("{SHOP}    rollout: {{ candidate: v2, weight: 50 }}\n    degrade: {{}}\n");
-    // A filter after ombre moves the request.
-    let lua = json!({ "name": "move", "typed_config": {
-        "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua",
-        "default_source_code": { "inline_string": "function envoy_on_request(r) r:headers():add('x-moved', '1') end" },
-    }});
-    let route = "{ match: { prefix: /, headers: [{ name: x-moved, present_match: true }] }, route: { cluster: other } }";
-    let router = "- name: envoy.filters.http.router";
-    let setup = setup(&policy, &[route]).edit(router, &format!("- {lua}\n{:18}{router}", ""));
-    setup
-        .run(async |stack| {
-            let _load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-            prints(stack, &["status", "shop"], "misrouted")
-                .await
-                .map(drop)
-        })
-        .await
+/// These need outcomes, which the module reports only since Envoy 1.39.
+mod outcomes {
+    use super::*;
+
+    #[tokio::test]
+    async fn request_that_ends_at_another_cluster_is_misrouted() -> Result<()> {
+        let policy =
+            format!("{SHOP}    rollout: {{ candidate: v2, weight: 50 }}\n    degrade: {{}}\n");
+        // A filter after ombre moves the request.
+        let lua = json!({ "name": "move", "typed_config": {
+            "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua",
+            "default_source_code": { "inline_string": "function envoy_on_request(r) r:headers():add('x-moved', '1') end" },
+        }});
+        let route = "{ match: { prefix: /, headers: [{ name: x-moved, present_match: true }] }, route: { cluster: other } }";
+        let router = "- name: envoy.filters.http.router";
+        let setup = setup(&policy, &[route]).edit(router, &format!("- {lua}\n{:18}{router}", ""));
+        setup
+            .run(async |stack| {
+                let _load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+                prints(stack, &["status", "shop"], "misrouted")
+                    .await
+                    .map(drop)
+            })
+            .await
+    }
 }
