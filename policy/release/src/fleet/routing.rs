@@ -11,7 +11,7 @@ use ombre_plan::share::Share;
 
 use super::{ReleaseSpec, Samples};
 use crate::duration::{Millis, Moment};
-use crate::machine::{Contact, Release, Routing};
+use crate::machine::{Contact, Phase, Release, Routing};
 use crate::samples::{Ending, Outcomes, Row, Sample};
 use crate::wilson;
 use strays::{CONFIRMING, Count, FEWEST_OF_ALL, OwnRoute, Strays, Suspicion};
@@ -85,14 +85,23 @@ impl RoutingWatch {
 
         let mut routes = self.strays.values();
         let is_new = routes.any(|strays| strays.last(Suspicion::Probable) == now);
+        // After a rollback, the last reports may all come from the Envoys that route well. They show no fix.
+        let confirming = if matches!(release.phase, Phase::FailedBack { .. }) {
+            total(
+                reports.candidate.iter().filter(|row| !row.decided),
+                is_served,
+            )
+        } else {
+            reached
+        };
         self.calm = if is_new {
             0
         } else {
-            self.calm.saturating_add(reached)
+            self.calm.saturating_add(confirming)
         };
         self.routing = if self.strays.values().any(Strays::persists) {
             Some(Routing::Misrouted)
-        } else if reached > 0 && self.calm >= CONFIRMING {
+        } else if confirming > 0 && self.calm >= CONFIRMING {
             Some(Routing::Follows)
         } else {
             // The share of an audience does not say how many requests it should bring.
@@ -254,8 +263,8 @@ fn entry<'m, T: Default>(routes: &'m mut BTreeMap<String, T>, name: &str) -> Opt
     routes.get_mut(name)
 }
 
-fn total(rows: &[Row], is_counted: fn(Ending) -> bool) -> u64 {
-    let counts = rows.iter().map(|row| row.count(is_counted));
+fn total<'r>(rows: impl IntoIterator<Item = &'r Row>, is_counted: fn(Ending) -> bool) -> u64 {
+    let counts = rows.into_iter().map(|row| row.count(is_counted));
     counts.fold(0, u64::saturating_add)
 }
 

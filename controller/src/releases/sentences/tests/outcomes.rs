@@ -165,6 +165,26 @@ fn rollback_between_ticks_names_the_missing_cluster() {
 }
 
 #[test]
+fn late_reports_after_a_rollback_confirm_no_fix_of_the_routes() {
+    let outcomes = |ending, decided| Outcomes {
+        candidate: vec![Row {
+            decided,
+            ..row(ending, 50, 20)
+        }],
+        stable: vec![row(Ending::Ok, 100, 20)],
+    };
+    let is_unrouted = |story: &Story| told(story).contains("needs: Envoy does not route");
+    let mut story = Story::new("    degrade: {}\n");
+    story.report(4, &outcomes(Ending::Misrouted, true));
+    assert_has(&told(&story), &["v2 rolled back"]);
+    story.report(1, &outcomes(Ending::Ok, true));
+    assert!(is_unrouted(&story));
+    // Clients that choose the candidate still reach it, and so can show a fix.
+    story.report(1, &outcomes(Ending::Ok, false));
+    assert!(!is_unrouted(&story));
+}
+
+#[test]
 fn routes_are_named_and_stay_text_in_metrics() {
     let on = |route: &str, ending| Row {
         route: route.to_owned(),
