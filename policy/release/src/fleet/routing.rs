@@ -18,6 +18,8 @@ use strays::{CONFIRMING, Count, FEWEST_OF_ALL, OwnRoute, Strays, Suspicion};
 
 /// Misrouting takes the share when it has lasted this long. Envoy's routes may arrive a moment after the policy.
 const LASTING: Millis = Millis::from_secs(2);
+/// Misrouting is fixed only after this long without it. A tick may lack the report of the one Envoy that misroutes.
+const QUIET: Millis = Millis::from_secs(3);
 /// A candidate that requests have reached loses its share after this many misrouted ones, of [`FEWEST_USERS`], if they
 /// are surely a [`PART`] of its requests.
 const FEWEST: f64 = 20.0;
@@ -101,7 +103,7 @@ impl RoutingWatch {
         };
         self.routing = if self.strays.values().any(Strays::persists) {
             Some(Routing::Misrouted)
-        } else if confirming > 0 && self.calm >= CONFIRMING {
+        } else if confirming > 0 && self.calm >= CONFIRMING && self.is_quiet(now) {
             Some(Routing::Follows)
         } else {
             // The share of an audience does not say how many requests it should bring.
@@ -222,6 +224,11 @@ impl RoutingWatch {
                 strays.reached_since_last = 0;
             }
         }
+    }
+
+    fn is_quiet(&self, now: Moment) -> bool {
+        let mut routes = self.strays.values().filter(|strays| strays.count() > 0);
+        routes.all(|strays| now.since(strays.last(Suspicion::Probable)) >= QUIET)
     }
 
     fn fade(&mut self) {

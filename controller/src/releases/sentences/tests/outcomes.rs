@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ombre_release::machine::Routing::{Follows, Misrouted};
 use ombre_release::samples::{Bin, Ending, Outcomes, Row};
 
 use crate::api::metrics_page::MetricsPage;
@@ -177,11 +178,27 @@ fn late_reports_after_a_rollback_confirm_no_fix_of_the_routes() {
     let mut story = Story::new("    degrade: {}\n");
     story.report(4, &outcomes(Ending::Misrouted, true));
     assert_has(&told(&story), &["v2 rolled back"]);
-    story.report(1, &outcomes(Ending::Ok, true));
+    story.report(3, &outcomes(Ending::Ok, true));
     assert!(is_unrouted(&story));
     // Clients that choose the candidate still reach it, and so can show a fix.
     story.report(1, &outcomes(Ending::Ok, false));
     assert!(!is_unrouted(&story));
+}
+
+#[test]
+fn delayed_report_of_a_misrouting_envoy_confirms_no_fix() {
+    let well_routed = Outcomes {
+        candidate: vec![row(Ending::Ok, 50, 20)],
+        stable: vec![row(Ending::Ok, 100, 20)],
+    };
+    let mut both = well_routed.clone();
+    both.candidate.push(row(Ending::Misrouted, 50, 0));
+    let mut story = Story::new("    degrade: {}\n");
+    let routing = [&both, &well_routed, &well_routed, &well_routed].map(|outcomes| {
+        story.report(1, outcomes);
+        story.fleet.member("shop").unwrap().release.reach.routing
+    });
+    assert_eq!(routing, [Misrouted, Misrouted, Misrouted, Follows]);
 }
 
 #[test]
