@@ -9,6 +9,7 @@ mod recorder;
 mod reporter;
 mod response;
 mod shared;
+mod stall;
 mod uplink;
 mod uploader;
 

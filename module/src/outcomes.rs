@@ -46,8 +46,9 @@ pub(crate) fn record(call: impl FnOnce(&mut Recorder)) {
 }
 
 /// Moves what all threads have counted into `sum`.
-pub(crate) fn collect(sum: &mut Batch, now_us: u64) {
+pub(crate) fn collect(sum: &mut Batch, now_us: u64, is_ticking: bool) {
     for recorder in lock(&RECORDERS).iter() {
+        lock(recorder).heartbeat(is_ticking.then_some(now_us));
         // The lock ends before the merge, so that no request waits for that.
         let counted = lock(recorder).take(now_us);
         sum.merge(&counted);

@@ -1,22 +1,27 @@
 //! A counted request that has not ended, and what the report, the experiments and the protector learn from it.
 
 use ombre_plan::experiments::{Observer, Participation};
-use ombre_plan::outcomes::{Batch, CountedRequest, Ending};
+use ombre_plan::outcomes::{Batch, CountedRequest, Ending, Sampler};
 use ombre_plan::protection::{Ended, Passage, Protector};
 
 use super::destination::ClusterNaming;
 use super::ending::{Body, Destination, Head, ending, flag_names};
 use super::response::Response;
+use super::stall::StallWatch;
 use crate::host::{Exchange, ExchangeNumber};
 
 /// A stream that is open for this long counts as a success if it has had data, else as stalled: some stay open for days.
 const OPEN_STREAM_US: u64 = 5_000_000;
 /// Any other request that is open for this long counts as abandoned. Envoy's default timeout is 15 s.
 const WAITING_US: u64 = 20_000_000;
+/// A stall of Envoy has not distorted a response that took less than this.
+const PROMPT_US: u64 = 100_000;
 
-/// Those who learn from a request.
+/// Consumers of a request's outcome.
 pub(super) struct Sinks<'s> {
     pub(super) batch: &'s mut Batch,
+    pub(super) sampler: &'s mut Sampler,
+    pub(super) stalls: &'s StallWatch,
     pub(super) observer: &'s mut Observer,
     pub(super) protector: Option<&'s mut Protector>,
 }
@@ -178,18 +183,27 @@ impl InFlight {
         let response = self.response.as_ref();
         let until = response.and_then(Response::answered_us).unwrap_or(now_us);
         let latency = until.saturating_sub(self.started_us);
+        let may_be_distorted =
+            latency >= PROMPT_US || ending.is_failure() || ending.is_unfinished();
+        if may_be_distorted && sinks.stalls.has_delayed(self.started_us, now_us) {
+            return;
+        }
         let Some(ending) = self.covered(sinks, ending, latency, now_us) else {
             return;
         };
-        self.request.count_shaped(
-            sinks.batch,
-            ending,
-            latency,
-            response.and_then(Response::shape),
-        );
-        let status = response.map_or(0, Response::http_status);
-        self.request
-            .offer_exemplar(sinks.batch, ending, status, || flag_names(flags));
+        if !self
+            .request
+            .is_expected(ending, response.map_or(0, Response::code))
+        {
+            let shape = response.and_then(Response::shape);
+            self.request
+                .count_shaped(sinks.batch, ending, latency, shape);
+            self.request
+                .sample(sinks.batch, sinks.sampler, ending, latency, shape);
+            let status = response.map_or(0, Response::http_status);
+            self.request
+                .offer_exemplar(sinks.batch, ending, status, || flag_names(flags));
+        }
         sinks
             .observer
             .on_end(self.experiments(), ending, latency, now_us / 1000);

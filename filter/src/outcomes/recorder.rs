@@ -1,11 +1,12 @@
 //! Follows the counted requests of one thread from their start to their end.
 
 use ombre_plan::experiments::Observer;
-use ombre_plan::outcomes::{Batch, CountedRequest};
+use ombre_plan::outcomes::{Batch, CountedRequest, Sampler};
 use ombre_plan::protection::{Passage, Protection, Protector, StateStore};
 
 use super::destination::ClusterNaming;
 use super::in_flight::{InFlight, Sinks};
+use super::stall::StallWatch;
 use crate::host::{Clock, Exchange, ExchangeText, HttpResponse};
 use crate::request_table::RequestTable;
 
@@ -19,6 +20,8 @@ pub struct Recorder {
     protector: Option<Protector>,
     in_flight: RequestTable<InFlight>,
     ended: Batch,
+    sampler: Sampler,
+    stalls: StallWatch,
     /// The `x-ombre-decision` of the current response, if that is a rescue.
     rescued: Option<String>,
     swept_us: u64,
@@ -126,6 +129,11 @@ impl Recorder {
         }
     }
 
+    /// Notes that Envoy is running. Call it at every [`TICK`](super::TICK), and with `None` before the ticks stop.
+    pub fn heartbeat(&mut self, now_us: Option<u64>) {
+        self.stalls.tick(now_us);
+    }
+
     /// The requests that have ended since the last call, and those that have been open for too long to wait for.
     pub fn take(&mut self, now_us: u64) -> Batch {
         if now_us.abs_diff(self.swept_us) >= SWEEP_US {
@@ -141,6 +149,8 @@ impl Recorder {
     const fn parts(&mut self) -> (&mut RequestTable<InFlight>, &mut Vec<u8>, Sinks<'_>) {
         let sinks = Sinks {
             batch: &mut self.ended,
+            sampler: &mut self.sampler,
+            stalls: &self.stalls,
             observer: &mut self.observer,
             protector: self.protector.as_mut(),
         };

@@ -110,6 +110,10 @@ impl Response {
         }
     }
 
+    pub(super) const fn code(&self) -> u16 {
+        self.head.code
+    }
+
     pub(super) const fn http_status(&self) -> u16 {
         if self.head.has_grpc_status {
             200

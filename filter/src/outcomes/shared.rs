@@ -69,6 +69,7 @@ impl SharedOutcomes {
     /// without one nothing is counted any more.
     pub fn on_tick(&mut self, host: &(impl SharedMemory + Uploads), period: Option<Duration>) {
         let now_us = host.now_us();
+        self.recorder.heartbeat(period.and(Some(now_us)));
         let counted = self.recorder.take(now_us);
         let observer = &mut self.recorder.observer;
         if self.uploader.is_due(now_us / 1000, !observer.is_empty())

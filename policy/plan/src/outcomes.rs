@@ -4,12 +4,15 @@
 mod batch;
 mod counted;
 mod ending;
+mod endpoint;
 mod error_rule;
 mod exemplar;
+mod expected;
 mod json_start;
 mod latency;
 mod outcome;
 mod report;
+mod sample;
 mod shape;
 mod summary;
 mod tally;
@@ -22,11 +25,14 @@ pub use counted::{
     elsewhere_of,
 };
 pub use ending::Ending;
+pub use endpoint::Endpoint;
 pub use error_rule::ErrorRule;
 pub use exemplar::Exemplar;
+pub use expected::{ExpectedChange, ExpectedChangeError};
 pub use latency::Latency;
 pub use outcome::{Fingerprint, Origin, Outcome, OutcomeDetails};
 pub use report::{Report, ReportError, ReportHead};
+pub use sample::{SAMPLED_USERS, SampleLabel, Sampler, sample_of};
 pub use shape::{Content, Shape};
 pub use tally::{NamedUnits, Tally};
 pub use users::UserSketch;

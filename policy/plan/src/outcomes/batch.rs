@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::sample::is_sample;
 use super::{NamedUnits, Outcome, OutcomeDetails, Tally};
 
 const LONGEST_ZONE: usize = 128;
@@ -41,6 +42,7 @@ impl VersionTally {
         if format == Format::Detailed {
             (version.tally.details, rest) = postcard::take_from_bytes(rest).ok()?;
         }
+        version.tally.is_sample = is_sample(&version.version);
         Some((version, rest))
     }
 
@@ -88,14 +90,19 @@ impl Batch {
     /// Forgets what those controllers refuse. It keeps every request.
     pub fn make_plain(&mut self) {
         self.zone.clear();
+        self.drop_samples();
         self.versions
             .iter_mut()
             .for_each(|version| version.tally.make_plain());
     }
 
+    pub(super) fn drop_samples(&mut self) {
+        self.versions.retain(|version| !version.tally.is_sample);
+    }
+
     /// As [`Tally::merge_totals`], for every version.
     pub fn merge_totals(&mut self, other: &Self, named: NamedUnits) {
-        for version in &other.versions {
+        for version in other.versions.iter().filter(|it| !it.tally.is_sample) {
             if let Some(tally) = self.tally(version.id()) {
                 tally.merge_totals(&version.tally, named);
             }
@@ -177,12 +184,13 @@ impl Batch {
         let found = self.versions.binary_search_by(|it| it.id().cmp(&id));
         let at = found.unwrap_or_else(|at| {
             let (service, version, build) = id;
-            let new = VersionTally {
+            let mut new = VersionTally {
                 service: service.to_owned(),
                 version: version.to_owned(),
                 build,
                 tally: Tally::default(),
             };
+            new.tally.is_sample = is_sample(version);
             self.versions.insert(at, new);
             at
         });

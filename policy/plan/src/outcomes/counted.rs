@@ -8,7 +8,8 @@ use xxhash_rust::xxh64::xxh64;
 
 use super::summary::RequestSummary;
 use super::{
-    Batch, Ending, ErrorRule, Exemplar, Fingerprint, Latency, Outcome, OutcomeDetails, Shape,
+    Batch, Ending, ErrorRule, Exemplar, ExpectedChange, Fingerprint, Latency, Outcome,
+    OutcomeDetails, Sampler, Shape, sample_of,
 };
 use crate::headers::HeaderMap;
 use crate::measuring::Participation;
@@ -25,6 +26,9 @@ pub(crate) struct CountingPlan {
     /// format 2.
     #[serde(skip)]
     pub(crate) options: Vec<CountingOptions>,
+    /// In the order of `services`, and a later section too.
+    #[serde(skip)]
+    pub(crate) expected: Vec<Option<Arc<Vec<ExpectedChange>>>>,
 }
 
 /// How the requests of a service are counted.
@@ -82,8 +86,8 @@ pub(crate) struct RequestDetails {
     /// `None` if the controller reads only format 1.
     options: Option<CountingOptions>,
     minted: bool,
-    is_head: bool,
-    summary: Option<RequestSummary>,
+    summary: RequestSummary,
+    expected: Option<Arc<Vec<ExpectedChange>>>,
 }
 
 /// Tells the builds of a version apart, so that the failures of one do not count for the next. A build id may be secret.
@@ -139,8 +143,8 @@ impl CountingPlan {
         RequestDetails {
             options: Some(options.clone()),
             minted,
-            is_head: headers.all(b":method").next() == Some(b"HEAD"),
-            summary: options.exemplars.then(|| RequestSummary::new(headers)),
+            summary: RequestSummary::new(headers),
+            expected: self.expected.get(service as usize).cloned().flatten(),
         }
     }
 
@@ -244,12 +248,12 @@ impl CountedRequest {
     ) {
         if Exemplar::rank(ending).is_some()
             && !self.is_diverted
-            && let Some(summary) = &self.details.summary
+            && self.may_report_path()
             && let Some((service, version)) = self.service.as_ref().zip(self.version())
             && let Some(tally) = batch.tally((&service.name, &version.name, version.build))
         {
             tally.offer(ending, Exemplar::REPORTED, || {
-                summary.exemplar(ending, status, flags())
+                self.details.summary.exemplar(ending, status, flags())
             });
         }
     }
@@ -265,14 +269,7 @@ impl CountedRequest {
         let Some((service, version)) = self.service.as_ref().zip(self.blamed()) else {
             return;
         };
-        let is_answer = ending.is_success() || ending.is_client_error();
-        let outcome = Outcome {
-            route: &self.route,
-            decided: self.decided,
-            unit: self.unit,
-            ending,
-            latency: is_answer.then(|| Latency::new(micros, service.limit)),
-        };
+        let (outcome, details) = self.outcome(ending, Latency::new(micros, service.limit), shape);
         let diverted = self.is_diverted.then(|| diverted_to(&version.name));
         let name = diverted.as_deref().unwrap_or(&version.name);
         let id = (&*service.name, name, version.build);
@@ -280,11 +277,77 @@ impl CountedRequest {
             let ending = ending.plain();
             return batch.add(id, &Outcome { ending, ..outcome });
         }
+        batch.add_detailed(id, &outcome, details);
+    }
+
+    /// Adds it to its version's sample, if the rollout decided that version. Call it after [`Self::count_shaped`].
+    pub fn sample(
+        &self,
+        batch: &mut Batch,
+        sampler: &mut Sampler,
+        ending: Ending,
+        micros: u64,
+        shape: Option<Shape>,
+    ) {
+        let Some((service, version)) = self.service.as_ref().zip(self.version()) else {
+            return;
+        };
+        if !self.decided
+            || self.is_diverted
+            || self.details.options.is_none()
+            || ending == Ending::Misrouted
+        {
+            return;
+        }
+        let [method, path] = self.details.summary.request_line();
+        sampler.locate(method, path, self.details.summary.is_grpc);
+        if !self.may_report_path() {
+            sampler.mask();
+        }
+        let (mut outcome, mut details) =
+            self.outcome(ending, Latency::new(micros, service.limit), shape);
+        details.minted |= self.unit.is_none();
+        outcome.unit.get_or_insert_with(|| sampler.stranger(micros));
+        outcome.route = sampler.label(&self.route, ending);
+        batch.add_detailed(
+            (&service.name, &sample_of(&version.name), version.build),
+            &outcome,
+            details,
+        );
+    }
+
+    /// Whether the release has declared such a response beforehand. For a gRPC call, `status` stands for its result.
+    pub fn is_expected(&self, ending: Ending, status: u16) -> bool {
+        self.details.expected.as_ref().is_some_and(|changes| {
+            let [method, path] = self.details.summary.request_line();
+            changes
+                .iter()
+                .any(|change| change.covers(method, path, ending, status))
+        })
+    }
+
+    fn may_report_path(&self) -> bool {
+        self.details.options.as_ref().is_some_and(|it| it.exemplars)
+    }
+
+    fn outcome(
+        &self,
+        ending: Ending,
+        latency: Latency,
+        shape: Option<Shape>,
+    ) -> (Outcome<'_>, OutcomeDetails) {
+        let outcome = Outcome {
+            route: &self.route,
+            decided: self.decided,
+            unit: self.unit,
+            ending,
+            latency: (ending.is_success() || ending.is_client_error()).then_some(latency),
+        };
         let details = OutcomeDetails {
             minted: self.details.minted,
-            shape: shape.filter(|_| ending == Ending::Ok && !self.details.is_head),
+            shape: shape.filter(|_| ending == Ending::Ok && !self.details.summary.is_head()),
         };
-        batch.add_detailed(id, &outcome, details);
+        (outcome, details)
     }
 
     /// Notes that Envoy routed it to a cluster of no version, apart from the version's requests. `ending` is how it

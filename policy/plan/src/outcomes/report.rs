@@ -83,6 +83,7 @@ impl Report {
         let head = bytes.len();
         self.batch.encode_as(format, &mut bytes);
         if bytes.len() > Self::LARGEST {
+            self.batch.drop_samples();
             let versions = self.batch.versions.iter_mut();
             versions.for_each(|it| it.tally.coarsen());
             bytes.truncate(head);

@@ -1,20 +1,25 @@
-//! What an exemplar says of a request. It is copied when the request begins, without a call of the host: Envoy no longer
+//! What exemplars and samples need of a request. It is copied when the request begins, without a call of the host: Envoy no longer
 //! shows a wasm filter the request when it ends.
 
 use super::{Ending, Exemplar};
 use crate::headers::HeaderMap;
 
-/// The method, the path, the request id and the trace id, each cut to its limit and followed by a zero.
-#[derive(Debug)]
-pub(super) struct RequestSummary(Vec<u8>);
+#[derive(Debug, Default)]
+pub(super) struct RequestSummary {
+    /// The method, the path, the request id and the trace id, each cut to its limit and followed by a zero.
+    parts: Vec<u8>,
+    pub(super) is_grpc: bool,
+}
 
 impl RequestSummary {
     pub(super) fn new(headers: HeaderMap<'_>) -> Self {
         let [mut method, mut path, mut request_id, mut trace_id] = [&[][..]; 4];
+        let mut is_grpc = false;
         for (name, value) in headers.iter() {
             match name {
                 b":method" => method = value,
                 b":path" => path = value,
+                b"content-type" => is_grpc = value.starts_with(b"application/grpc"),
                 b"x-request-id" => request_id = value,
                 b"traceparent" => trace_id = value.get(3..35).unwrap_or_default(),
                 b"x-b3-traceid" | b"b3" if trace_id.is_empty() => trace_id = value,
@@ -28,11 +33,24 @@ impl RequestSummary {
             cut(trace_id, Exemplar::LONGEST_WORD),
             &[],
         ];
-        Self(parts.join(&0))
+        Self {
+            parts: parts.join(&0),
+            is_grpc,
+        }
+    }
+
+    pub(super) fn is_head(&self) -> bool {
+        self.parts.starts_with(b"HEAD\0")
+    }
+
+    /// The method and the path.
+    pub(super) fn request_line(&self) -> [&[u8]; 2] {
+        let mut parts = self.parts.split(|byte| *byte == 0);
+        [(); 2].map(|()| parts.next().unwrap_or_default())
     }
 
     pub(super) fn exemplar(&self, ending: Ending, status: u16, flags: String) -> Exemplar {
-        let mut parts = self.0.split(|byte| *byte == 0);
+        let mut parts = self.parts.split(|byte| *byte == 0);
         let mut next = |ends: &[u8]| -> String {
             let bytes = parts.next().unwrap_or_default().iter();
             let bytes = bytes.take_while(|byte| !ends.contains(byte));

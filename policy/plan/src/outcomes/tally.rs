@@ -1,9 +1,10 @@
 //! The requests of one version, counted by outcome. A tally stays small by forgetting details, never requests: first
-//! the units that do not stand out, then routes.
+//! the units that do not stand out, then routes. A [sample](super::sample) drops whole users instead.
 
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Key;
+use super::sample::{SAMPLED_USERS, UNPROVEN};
 use super::{Ending, Exemplar, Origin, Outcome, OutcomeDetails, Shape, UserSketch};
 
 /// Further routes count as one without a name.
@@ -21,6 +22,8 @@ pub struct Tally {
     cells: Vec<(u64, u64)>,
     #[serde(skip)]
     pub(super) details: TallyDetails,
+    #[serde(skip)]
+    pub(super) is_sample: bool,
 }
 
 /// What follows a tally in format 2.
@@ -86,6 +89,7 @@ impl Tally {
 
     /// Adds all requests of another tally.
     pub fn merge(&mut self, other: &Self) {
+        self.is_sample |= other.is_sample;
         let routes: Vec<u8> = other.routes.iter().map(|name| self.route(name)).collect();
         let own = |key| {
             let at = usize::from(Key(key).route()).checked_sub(1);
@@ -152,6 +156,9 @@ impl Tally {
     /// Forgets all units but the named ones, and more if that is not enough.
     pub fn trim(&mut self, named: NamedUnits) {
         self.compact(|key| key);
+        if self.is_sample {
+            return self.thin();
+        }
         let kept = self.outstanding(named);
         self.compact(|key| match kept.contains(&key.unit()) {
             true => key,
@@ -164,6 +171,34 @@ impl Tally {
             if cells.len() > MOST_CELLS {
                 compact(cells, |key| key.with_route(0));
             }
+        }
+    }
+
+    /// Keeps the users with the lowest fingerprints at each endpoint, and fewer if there is no room. The cells are sorted.
+    fn thin(&mut self) {
+        let mut most = SAMPLED_USERS;
+        loop {
+            // By route: how many users are kept, and the last one.
+            let mut kept = [(0, 0); MOST_ROUTES + 1];
+            for key in self.cells.iter().map(|&(key, _)| Key(key)) {
+                if let Some((users, last)) = kept.get_mut(usize::from(key.route()))
+                    && *users < most
+                    && key.unit() != *last
+                {
+                    *users += 1;
+                    *last = key.unit();
+                }
+            }
+            let is_kept = |&(key, _): &(u64, u64)| {
+                let route = kept.get(usize::from(Key(key).route()));
+                most > 0 && route.is_some_and(|(_, last)| Key(key).unit() <= *last)
+            };
+            self.cells.retain(is_kept);
+            self.details.shapes.retain(is_kept);
+            if self.cells.len().max(self.details.shapes.len()) <= MOST_CELLS {
+                return;
+            }
+            most /= 2;
         }
     }
 
@@ -190,7 +225,7 @@ impl Tally {
         let failed = count(&self.cells, |key| {
             key.ending().is_some_and(Ending::is_failure)
         });
-        failed >= 2 && failed >= count(&self.cells, |_| true) / 10
+        !self.is_sample && failed >= 2 && failed >= count(&self.cells, |_| true) / 10
     }
 
     /// Forgets all units and routes.
@@ -225,7 +260,13 @@ impl Tally {
     fn route(&mut self, name: &str) -> u8 {
         let known = self.routes.iter().position(|known| known == name);
         let at = known.or_else(|| {
-            (self.routes.len() < MOST_ROUTES && !name.is_empty()).then(|| {
+            // Half of the room is reserved for established endpoints.
+            let room = if name.starts_with(UNPROVEN) {
+                MOST_ROUTES / 2
+            } else {
+                MOST_ROUTES
+            };
+            (self.routes.len() < room && !name.is_empty()).then(|| {
                 self.routes.push(name.to_owned());
                 self.routes.len() - 1
             })

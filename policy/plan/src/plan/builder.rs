@@ -9,7 +9,7 @@ use super::paths::{End, FOLDED, PatternEdge, Tree};
 use super::table::{LabelTable, TextSpan};
 use super::{Plan, RouteOptions, RoutePlan, ServicePlan};
 use crate::measuring::{MeasuredExperiment, Tracking};
-use crate::outcomes::{CountedService, CountingOptions};
+use crate::outcomes::{CountedService, CountingOptions, ExpectedChange};
 use crate::path::folded;
 use crate::pattern::Pattern;
 use crate::token::TokenPlan;
@@ -109,6 +109,15 @@ impl PlanBuilder {
         let all = &mut self.plan.counting.options;
         all.resize(self.plan.services.len(), CountingOptions::default());
         all.push(options);
+    }
+
+    /// Lets filters leave these responses out, for the counted service that is added next.
+    pub fn expect_changes(&mut self, changes: &[ExpectedChange]) {
+        if !changes.is_empty() {
+            let all = &mut self.plan.counting.expected;
+            all.resize(self.plan.services.len(), None);
+            all.push(Some(Arc::new(changes.to_vec())));
+        }
     }
 
     /// Lets filters measure the experiment at these positions of service, layer and experiment.

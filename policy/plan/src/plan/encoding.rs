@@ -58,6 +58,10 @@ impl Plan {
                 !self.measuring.tracking.is_empty(),
                 encoded(&self.measuring.tracking),
             ),
+            (
+                !self.counting.expected.is_empty(),
+                encoded(&self.counting.expected),
+            ),
         ];
         let last = sections.iter().rposition(|(is_needed, _)| *is_needed);
         let sections = sections.into_iter().take(last.unwrap_or_default() + 1);
@@ -101,7 +105,10 @@ impl Plan {
             }
             rest = decisions.take_diversions(rest)?;
             if !rest.is_empty() {
-                (plan.measuring.tracking, _) = postcard::take_from_bytes(rest)?;
+                (plan.measuring.tracking, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.counting.expected, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

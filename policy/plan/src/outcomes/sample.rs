@@ -1,0 +1,102 @@
+//! A bounded sample of each endpoint's users. It keeps the users with the lowest fingerprints, so that neither their
+//! version nor their outcome decides who is in it. A report carries it as one more tally, whose routes are labels.
+
+use xxhash_rust::xxh64::xxh64;
+
+use super::endpoint::{Endpoint, write_name};
+use super::{Ending, Fingerprint};
+
+/// The most users of one endpoint in a sample.
+pub const SAMPLED_USERS: usize = 64;
+const SUFFIX: &str = " sampled";
+/// Starts the label of an endpoint that is not established.
+pub(super) const UNPROVEN: char = '?';
+const SLOTS: usize = 4096;
+
+/// Where a sampled request went.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SampleLabel<'a> {
+    /// Its endpoint.
+    pub endpoint: Endpoint<'a>,
+    /// The name of its route.
+    pub route: &'a str,
+    /// Whether the endpoint has succeeded repeatedly. The paths of a scanner have not, even where every path gets a page.
+    pub is_established: bool,
+}
+
+/// Labels the requests of one thread, in constant memory.
+#[derive(Debug, Default)]
+pub struct Sampler {
+    /// A direct-mapped cache of endpoints, by hash.
+    slots: Vec<Slot>,
+    name: String,
+    label: String,
+    strangers: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Slot {
+    last_success: u32,
+    established: u32,
+}
+
+/// The name under which a report has the sample of a version, as for [`super::elsewhere_of`].
+pub fn sample_of(version: &str) -> String {
+    [version, SUFFIX].concat()
+}
+
+pub(super) fn is_sample(version: &str) -> bool {
+    version.ends_with(SUFFIX)
+}
+
+impl<'a> SampleLabel<'a> {
+    /// `None` for the requests whose label did not fit into the sample.
+    pub fn parse(label: &'a str) -> Option<Self> {
+        let (route, endpoint) = label.trim_start_matches(UNPROVEN).split_once(' ')?;
+        Some(Self {
+            endpoint: Endpoint::parse(endpoint)?,
+            route,
+            is_established: !label.starts_with(UNPROVEN),
+        })
+    }
+}
+
+impl Sampler {
+    /// Derives the endpoint for the next [`Sampler::label`].
+    pub fn locate(&mut self, method: &[u8], target: &[u8], is_grpc: bool) {
+        self.name.clear();
+        write_name(&mut self.name, method, target, is_grpc);
+    }
+
+    /// Replaces the words of that endpoint's path by hashes.
+    pub(super) fn mask(&mut self) {
+        if let Some(endpoint) = Endpoint::parse(&self.name).filter(|endpoint| !endpoint.is_grpc()) {
+            self.name = endpoint.masked();
+        }
+    }
+
+    /// The text of a request's [`SampleLabel`]. Its ending affects only later labels.
+    pub fn label(&mut self, route: &str, ending: Ending) -> &str {
+        let hash = xxh64(self.name.as_bytes(), 0);
+        let tag = (hash >> 32) as u32;
+        self.slots.resize(SLOTS, Slot::default());
+        self.label.clear();
+        if let Some(slot) = self.slots.get_mut(hash as usize % SLOTS)
+            && slot.established != tag
+        {
+            self.label.push(UNPROVEN);
+            if ending.is_success() && std::mem::replace(&mut slot.last_success, tag) == tag {
+                slot.established = tag;
+            }
+        }
+        self.label.extend([route, " ", &self.name]);
+        &self.label
+    }
+
+    /// A fingerprint for a request without a unit: a share of 100 % mints none.
+    pub(super) fn stranger(&mut self, entropy: u64) -> Fingerprint {
+        self.strangers = xxh64(&entropy.to_le_bytes(), self.strangers);
+        Fingerprint::new(self.strangers)
+    }
+}
