@@ -11,6 +11,7 @@ mod request;
 use std::fmt;
 
 use ombre_plan::document::Revision;
+use ombre_plan::outcomes::ExpectedChange;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -37,6 +38,8 @@ pub struct Slots {
     /// The builds whose release has ended, newest first.
     ended: Vec<Build>,
     serial: Serial,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    expected: Vec<ExpectedChange>,
 }
 
 /// A version that builds are deployed to.
@@ -116,7 +119,20 @@ impl Slots {
             swapped: None,
             ended: Vec::new(),
             serial: Serial::default(),
+            expected: Vec::new(),
         }
+    }
+
+    /// The changes that the candidate's pipeline has declared.
+    #[must_use]
+    pub fn expected(&self) -> &[ExpectedChange] {
+        &self.expected
+    }
+
+    /// These slots with the declared changes of the command that led to them.
+    #[must_use]
+    pub fn expecting(self, expected: Vec<ExpectedChange>) -> Self {
+        Self { expected, ..self }
     }
 
     /// The serial of the candidate's release. `None` without a candidate.

@@ -17,18 +17,19 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
-use crate::checks::{Parts, Profile};
 use crate::duration::{Millis, Moment};
 use crate::finding::{self, Check, Finding, Level, Measure, MeasureKind};
 use crate::samples::{Counts, Ending, Exemplar, Row, Sample, Sum};
 use crate::settings::Settings;
+pub use crate::table::Seen;
+use crate::table::Table;
 pub(crate) use crate::tick::TickRows;
 pub use crate::tick::{Side, Sides};
 pub use hits::Symptom;
 use hits::{Hits, fading};
 pub use outlier::Precedent;
 pub use routes::RouteCheck;
-use routes::Routes;
+
 use scope::Scope;
 pub use units::Outlier;
 use units::Units;
@@ -80,8 +81,7 @@ pub(crate) struct EvidenceStage {
     units: Units,
     service: Scope,
     critical: BTreeMap<String, Scope>,
-    routes: Routes,
-    parts: Parts,
+    pub(crate) table: Table,
     /// The newest first.
     exemplars: VecDeque<(Moment, Exemplar)>,
     /// The recent requests that are not compared, and all.
@@ -184,7 +184,11 @@ impl EvidenceStage {
         self.keep_exemplars(tick);
         let mut retractions = Vec::new();
         let is_unknown = |side: Side| matches!(totals[side], Sample::Unknown(_));
-        if !self.has_rows() || Side::BOTH.into_iter().any(is_unknown) {
+        if Side::BOTH.into_iter().any(is_unknown) {
+            return retractions;
+        }
+        if !self.has_rows() {
+            self.table.observe(totals, tick, |_, _| true);
             return retractions;
         }
         for side in Side::BOTH {
@@ -194,15 +198,18 @@ impl EvidenceStage {
         }
         let Self { units, service, .. } = self;
         service.observe(totals, tick, units);
-        let is_compared = |side, row: &Row| {
-            service.is_settled(side, tick.now)
-                && service.has(side, row)
-                && !units.is_set_aside(side, row)
-        };
-        self.routes.observe(tick, is_compared);
+
         let is_compared =
             |side, row: &Row| service.has(side, row) && !units.is_set_aside(side, row);
-        self.parts.observe(tick, is_compared);
+        let is_settled = service.is_settled(Side::Candidate, tick.now);
+        self.table.observe(
+            totals,
+            &TickRows {
+                is_settled,
+                ..*tick
+            },
+            is_compared,
+        );
         let [_, left, _] = fading(&tick.settings.evidence, tick.settings.evidence.interval);
         for side in Side::BOTH {
             let (others, all) = self.undecided[side];
@@ -238,24 +245,14 @@ impl EvidenceStage {
         }
     }
 
-    pub(crate) const fn parts(&self) -> &Parts {
-        &self.parts
-    }
-
-    /// See [`Parts::begin_step`].
-    pub(crate) fn begin_step(&mut self, baseline: Option<&Profile>) {
-        self.parts.begin_step(baseline);
-    }
-
     /// When the candidate last had a request like those of a finding about a route or a user.
-    pub(crate) fn last_hit(&self, finding: &Finding) -> Moment {
-        match &finding.scope {
-            finding::Scope::Route(route) => {
-                self.routes.last_hit(route, finding.measure.kind().into())
-            }
-            finding::Scope::User(unit) => self.units.last_hit(*unit),
-            _ => Moment::default(),
+    pub(crate) fn last_hit(&self, finding: &Finding, settings: &Settings) -> Moment {
+        if let finding::Scope::User(unit) = finding.scope {
+            return self.units.last_hit(unit);
         }
+        let cell = self.table.cell_of(finding, settings);
+        cell.map(|(.., episode)| episode.last_hit())
+            .unwrap_or_default()
     }
 
     /// The requests of one of the candidate's users in the window that a measure applies to.
@@ -275,7 +272,7 @@ impl EvidenceStage {
     fn retract(&mut self, side: Side, at: Moment, row: &Row) -> impl Iterator<Item = Retraction> {
         let of_service = self.service.retract(side, at, row);
         if of_service.is_some() {
-            self.routes.retract(side, row);
+            self.table.retract(side, row);
         }
         let critical = self.critical.get_mut(&row.route);
         let of_route = critical.and_then(|scope| scope.retract(side, at, row));
@@ -342,8 +339,8 @@ impl EvidenceStage {
     pub(crate) fn breakdown(
         &self,
         route: Option<&str>,
-        (now, span): (Moment, Millis),
-        settings: &Settings,
+        now: Moment,
+        span: Millis,
     ) -> Option<Breakdown> {
         let scope = self.scope(route).filter(|_| self.has_rows())?;
         Some(Breakdown {
@@ -353,11 +350,7 @@ impl EvidenceStage {
                 let (others, all) = self.undecided[side];
                 others.requests / all.requests.max(1.0)
             }),
-            routes: self.routes.checks(
-                self.parts.budget(),
-                settings,
-                self.service.is_settled(Side::Candidate, now),
-            ),
+
             outliers: self.units.outliers(),
             exemplars: self
                 .exemplars
@@ -385,8 +378,7 @@ impl EvidenceStage {
     /// Lets the candidate start again without its past.
     pub(crate) fn forget_candidate(&mut self) {
         self.units.forget_candidate();
-        self.routes.forget_candidate();
-        self.parts = Parts::default();
+        self.table = Table::default();
         self.exemplars.clear();
         self.service.forget_candidate();
         self.critical.values_mut().for_each(Scope::forget_candidate);

@@ -3,6 +3,7 @@
 
 mod measure;
 
+use ombre_plan::outcomes::Endpoint;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -61,7 +62,7 @@ pub struct Subject {
 pub enum Scope {
     /// All compared requests.
     All,
-    /// Those on the route with this name.
+    /// Those on the route with this name, or at a learned endpoint such as `POST /login`.
     Route(String),
     /// Those of the unit with this fingerprint.
     User(u32),
@@ -150,7 +151,9 @@ impl Finding {
     /// Whether `ombre accept` settles it. A breach of the policy's limits stays.
     #[must_use]
     pub fn is_acceptable(&self) -> bool {
-        let has_fired = self.comparison.is_some() && self.check != Check::Shape;
+        let has_fired = self.comparison.is_some()
+            && self.check != Check::Shape
+            && (self.check != Check::Route || self.measure == Measure::Failed);
         self.level > Level::Clear
             && !has_fired
             && (self.check.is_optional() || self.check == Check::Drift)
@@ -163,19 +166,44 @@ impl Finding {
             measure: self.measure.kind(),
         }
     }
-}
 
-impl Check {
-    /// The trigger that a fail-back by this check is recorded under.
-    pub(crate) const fn trigger(self) -> Trigger {
-        match self {
-            Self::Outage => Trigger::Outage,
-            Self::Sustained | Self::Latency => Trigger::Sustained,
-            Self::Score => Trigger::Score,
-            Self::Guardrail => Trigger::Guardrail,
-            Self::Misrouted => Trigger::Misrouted,
+    /// The trigger that a fail-back for it is recorded under.
+    pub(crate) const fn trigger(&self) -> Trigger {
+        match (self.check, self.measure) {
+            (Check::Outage, _) => Trigger::Outage,
+            (Check::Score, _) => Trigger::Score,
+            (Check::Guardrail, _) => Trigger::Guardrail,
+            (Check::Misrouted, _) => Trigger::Misrouted,
+            (Check::Sustained | Check::Latency, _) | (_, Measure::Failed) => Trigger::Sustained,
             _ => Trigger::Drift,
         }
+    }
+}
+
+impl Scope {
+    /// The learned endpoint that it names.
+    #[must_use]
+    pub fn endpoint(&self) -> Option<Endpoint<'_>> {
+        match self {
+            Self::Route(name) => Endpoint::parse(name),
+            _ => None,
+        }
+    }
+
+    /// The route of the policy, or of Envoy, that it names.
+    pub(crate) fn route(&self) -> Option<&str> {
+        match self {
+            Self::Route(name) if self.endpoint().is_none() => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Whether its name shows that it has all requests of `other`.
+    pub(crate) fn contains(&self, other: &Self) -> bool {
+        let endpoints = self.endpoint().zip(other.endpoint());
+        *self == Self::All
+            || self == other
+            || endpoints.is_some_and(|(own, other)| own.contains(other))
     }
 }
 

@@ -11,6 +11,7 @@ mod groups;
 mod hosts;
 mod judging;
 mod member;
+mod pace;
 mod permits;
 mod reconcile;
 mod routing;
@@ -27,10 +28,10 @@ use crate::breaker::{BreakerChange, BreakerSet, Watched};
 use crate::duration::Moment;
 use crate::judge::Assessment;
 use crate::machine::{
-    Action, Circuits, Context, Event, HostStatus, Jitter, MovePolicy, Outside, Permit, Release,
-    step_by,
+    Action, Circuits, Context, Event, HoldContext, HostStatus, Jitter, MovePolicy, Outside, Permit,
+    Release, step_by,
 };
-use crate::settings::Settings;
+use crate::settings::{Settings, Terms};
 pub use critical::CriticalRoute;
 use hosts::HostWatch;
 pub use member::Member;
@@ -159,6 +160,13 @@ impl Fleet {
         self.hosts = hosts;
     }
 
+    /// Takes each service's terms, such as its deadline. Call it after [`Fleet::reconcile`].
+    pub fn know_terms(&mut self, terms: impl Fn(&str) -> Terms) {
+        for (service, member) in &mut self.members {
+            member.terms = terms(service);
+        }
+    }
+
     /// The largest share for which a candidate has ready pods, if ombre scales it.
     #[must_use]
     pub fn capacity(&self, service: &str, member: &Member) -> Option<Share> {
@@ -184,8 +192,11 @@ impl Fleet {
             member.observe(samples.guardrails.get(name), now);
             member.judge(name, samples, now)
         });
-        let judged: Vec<_> = judged.collect();
+        let mut judged: Vec<_> = judged.collect();
         self.watch_hosts(samples, &judged, now);
+        if !samples.early {
+            self.pace(samples, &mut judged, now);
+        }
         let permits = self.permits(&judged, now);
         let common = Circumstances {
             now,
@@ -244,7 +255,12 @@ impl Fleet {
         if before.test() != member.release.test() {
             member.test = Default::default();
         }
-        if before.accepted != member.release.accepted {
+        if before.record != member.release.record {
+            member.recorded = member.ticked;
+        }
+        if before.accepted != member.release.accepted
+            || before.record.accepted != member.release.record.accepted
+        {
             member.settle();
         }
         member.attempt = proposal.attempt.clone();
@@ -340,7 +356,29 @@ impl Fleet {
             actions,
         };
         member.note_baseline(&mut proposal, circumstances.now);
+        member.note_evidence(&mut proposal, circumstances.now);
         proposal
+    }
+
+    fn pace(&mut self, samples: &Samples, judged: &mut [Option<Assessment>], now: Moment) {
+        let holds = Vec::from_iter(self.members.iter().map(|(service, member)| {
+            member.time_left()?;
+            Some(member.release.holds(&HoldContext {
+                policy: &member.spec.rules,
+                now,
+                circuits: self.circuits(member),
+                unseen: samples.unseen,
+                outside: Outside {
+                    capacity: self.capacity(service, member),
+                    ..member.outside(samples.outside, now)
+                },
+                permit: None,
+                confidence: None,
+            }))
+        }));
+        for ((member, assessment), holds) in self.members.values_mut().zip(judged).zip(holds) {
+            *assessment = member.pace(*assessment, &holds.unwrap_or_default(), now);
+        }
     }
 
     fn watch_hosts(&mut self, samples: &Samples, judged: &[Option<Assessment>], now: Moment) {

@@ -30,6 +30,7 @@ pub use judgement::{Assessment, Confidence, Judgement};
 pub use latency::{LatencyCheck, Percentiles};
 use memory::Memory;
 pub use recent::Recent;
+pub(crate) use trial::missing;
 use trial::{Allowed, Trial};
 pub use trial::{StepEvidence, TrialCheck, TrialSpan};
 pub use votes::Tally;

@@ -19,6 +19,7 @@ pub mod ppm;
 pub mod samples;
 pub mod schema;
 pub mod settings;
+mod table;
 mod tick;
 pub mod triggers;
 mod unbounded;

@@ -9,6 +9,7 @@
 //! FailedBack -> Returning -> Suspect, when the stable version fails later and the candidate does better
 //! ```
 
+mod accept;
 mod acquittal;
 mod action;
 mod after_fail_back;
@@ -31,6 +32,7 @@ mod phase;
 mod probe;
 mod reach;
 mod receiver;
+mod record;
 mod restart;
 mod rules;
 mod state;
@@ -52,6 +54,7 @@ pub use phase::{
     AbortReason, Cause, FailBack, Origin, Phase, PhaseName, ResumeTo, Turn, WriteOwner,
 };
 pub use reach::{Blame, Contact, HostEvidence, HostStatus, MissingHosts, Reach, Routing};
+pub use record::BuildRecord;
 pub(crate) use restart::OLDEST_EVIDENCE;
 pub use rules::{MovePolicy, Ramp, Retry, RolloutQuorum, ShadowStep};
 pub use state::{Pause, PendingEdit, Release, StableFailed, StepTime, Unconfirmed};
@@ -77,6 +80,10 @@ pub(crate) struct Evidence<'a> {
     pub(crate) since_move: Sides<Sum>,
     /// Whether the candidate has been clearly slower since then.
     pub(crate) is_slower: bool,
+    /// Whether the deadline has passed, and the build cannot be promoted.
+    pub(crate) is_overdue: bool,
+    /// Whether requests of the newest tick found no host, at a build that none has reached.
+    pub(crate) is_unready: bool,
 }
 
 /// A step under way.
@@ -131,6 +138,7 @@ pub(crate) fn step_by(
     step.check_quorum();
     step.watch_hosts();
     if let Event::Clock | Event::Judged { .. } = event {
+        step.watch_readiness();
         step.begin_in_time();
         step.watch_guardrails();
         step.watch_gates();
@@ -146,6 +154,7 @@ pub(crate) fn step_by(
     match event {
         Event::Restarted => step.restart(),
         Event::Clock => {}
+        Event::Judged { .. } if evidence.is_overdue => step.withdraw(),
         Event::Judged { assessment, permit } => step.judged(*assessment, *permit),
         Event::Frozen {
             decision_id,
@@ -211,6 +220,7 @@ impl Step<'_> {
         let decision = self.release.decision();
         if decision.share > before.decision().share {
             self.release.raised = Some(self.context.now);
+            self.release.record.inconclusive = false;
         }
         // What waits or waited for its time is still the policy's.
         let by_policy = before.waits != self.release.waits

@@ -5,6 +5,7 @@ mod coverage;
 mod histogram;
 mod outcomes;
 mod statuses;
+mod tally;
 mod window;
 
 use schemars::JsonSchema;
@@ -17,6 +18,7 @@ pub use outcomes::{
     Content, Details, Ending, EnvoyOutcomes, Exemplar, Outcomes, Row, Shape, UserSketch,
 };
 pub use statuses::Statuses;
+pub use tally::rows_of;
 pub use window::{Sum, Window};
 
 /// What is known of one version in one tick.

@@ -47,6 +47,20 @@ impl Settings {
     }
 }
 
+/// What a policy says about a release beside its [`Settings`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Terms {
+    /// The deadline: the time in which a build is promoted or withdrawn.
+    pub within: Option<Millis>,
+    /// Whether a build that no request has reached is promoted by then.
+    pub promotes_unreached: bool,
+    /// `sustained.for`, if the policy sets it. Its default does not bind the test on users.
+    pub lasting: Millis,
+    /// The same for `guards.min_requests`.
+    pub min_requests: u64,
+}
+
 /// The weighted score. Each part is `min(value / full, 1) * weight`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Score {

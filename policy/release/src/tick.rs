@@ -4,11 +4,11 @@ use std::ops::{Index, IndexMut};
 
 use ombre_plan::share::Share;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-use crate::duration::Moment;
-use crate::samples::{Details, Row, Sum};
+use crate::duration::{Millis, Moment};
+use crate::samples::{Details, Outcomes, Row, Sum};
 use crate::settings::Settings;
 
 /// The part that a version plays in a release.
@@ -23,7 +23,7 @@ pub enum Side {
 }
 
 /// A value for each version.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Sides<T> {
     /// The candidate's.
     pub candidate: T,
@@ -36,12 +36,16 @@ pub struct Sides<T> {
 pub(crate) struct TickRows<'a> {
     pub(crate) now: Moment,
     pub(crate) rows: Sides<&'a [Row]>,
+    /// The same requests of some users, by endpoint.
+    pub(crate) sample: Sides<&'a [Row]>,
     pub(crate) details: Option<&'a Details>,
     pub(crate) settings: &'a Settings,
     /// The candidate's share.
     pub(crate) share: Share,
     /// Whether the candidate may still be slow.
     pub(crate) is_warmup: bool,
+    /// Whether the candidate's abandoned requests are those of its present share.
+    pub(crate) is_settled: bool,
     /// What the stable version did while it last had traffic.
     pub(crate) stable_before: Option<Sum>,
 }
@@ -89,7 +93,18 @@ impl<T> IndexMut<Side> for Sides<T> {
     }
 }
 
+impl<'a> From<&'a Outcomes> for Sides<&'a [Row]> {
+    fn from(Outcomes { candidate, stable }: &'a Outcomes) -> Self {
+        Self { candidate, stable }
+    }
+}
+
 impl TickRows<'_> {
+    /// The latency from which requests are slow; `None` while latencies do not count.
+    pub(crate) fn latency_limit(&self, side: Side) -> Option<Millis> {
+        (!self.is_warming(side)).then_some(self.settings.limits.latency)
+    }
+
     pub(crate) fn is_warming(&self, side: Side) -> bool {
         self.is_warmup && side == Side::Candidate
     }

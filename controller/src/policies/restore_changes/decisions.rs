@@ -130,7 +130,7 @@ fn of_release(record: &StoredRelease, now: Moment) -> Vec<Decision> {
         // Evidence and bookkeeping, which the controller rebuilds.
         decision_id: _, moved_by: _, waits: _, untried: _, reach: _, acquitted: _, stable_failed: _, lowered_from: _,
         raised: _, step: _, shared_fault: _, unknown: _, unknown_alerted: _, unconfirmed: _, evidence: _,
-        stable_before: _, baseline: _, tests: _, probe: _, observe_until: _,
+        stable_before: _, baseline: _, tests: _, probe: _, observe_until: _, record: _,
     } = release;
     let build = attempt
         .build_id

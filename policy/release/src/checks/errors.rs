@@ -8,15 +8,15 @@ const OVER_BACKGROUND: f64 = 1.15;
 
 pub(super) fn check(part: &Part<'_>) -> Option<Finding> {
     let (own, usual) = (part.candidate.failed(), part.reference.failed());
-    let limit = part.settings.limits.errors;
+    let limit = part.release.settings.limits.errors;
     let times = match part.scope {
         // Without a background, `sustained` judges the whole. Routes have a check of their own.
         Scope::All if usual.ratio() > limit => OVER_BACKGROUND,
         Scope::All | Scope::Route(_) => return None,
-        _ => part.settings.guards.relative.times,
+        _ => part.release.settings.guards.relative.times,
     };
     let is_worse = own.ratio() > (times * usual.ratio()).max(usual.ratio() + limit);
     let level = part.budget.level(own, usual)?;
-    (is_worse && part.stands_out(own, part.whole.failed()))
+    (is_worse && part.stands_out(own, part.all.profile.candidate.failed()))
         .then(|| Finding::new(Check::Errors, level, Measure::Failed).counting(own, usual))
 }

@@ -1,8 +1,8 @@
 //! The candidate redirects several users again and again. A loop on a rare page hardly shows in the totals.
 
-use super::profile::count;
 use super::{Part, Profile};
-use crate::finding::{Check, Finding, Level, Measure, Scope};
+use crate::finding::{Check, Finding, Level, Measure};
+use crate::table::profile::count;
 use crate::wilson;
 
 /// Fewer users in a loop may be broken clients.
@@ -11,7 +11,7 @@ const FEWEST: usize = 3;
 const LIKELY: f64 = 5.0;
 
 pub(super) fn check(part: &Part<'_>) -> Option<Finding> {
-    if !matches!(part.scope, Scope::Route(_)) || part.candidate.counts.looping.len() < FEWEST {
+    if part.scope.route().is_none() || part.candidate.counts.looping.len() < FEWEST {
         return None;
     }
     let users = |profile: &Profile| {

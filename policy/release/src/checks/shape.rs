@@ -2,10 +2,10 @@
 //! compared by the Kullback-Leibler divergence of both versions' counts.
 
 use super::Part;
-use super::parts::FEW_USERS;
-use super::profile::count;
 use crate::finding::{Check, Finding, Level, Measure};
 use crate::samples::Shape;
+use crate::table::FEW_USERS;
+use crate::table::profile::count;
 
 /// A smaller difference of two fractions holds nothing.
 const NOTICEABLE: f64 = 0.1;
@@ -18,64 +18,77 @@ const SMALL: u8 = 10;
 /// One user's responses resemble each other, so they are at most this many observations.
 const PER_USER: f64 = 3.0;
 
-pub(super) fn check(part: &Part<'_>) -> Option<Finding> {
-    if part.candidate.shapes.is_empty() || part.reference.shapes.is_empty() {
-        return None;
-    }
-    let has_few_users = (0.5..FEW_USERS).contains(&part.users.candidate);
-    let is_empty = |shape: &Shape| shape.size == 0;
+pub(super) fn empty(part: &Part<'_>) -> Option<Finding> {
     // Dropping a body such as `OK` loses nothing.
-    let empty = differs(part, Measure::Empty, &is_empty, &|shape| {
-        shape.size <= TINY / 2
-    });
-    if let Some(mut finding) = empty {
-        let small = part.reference.shaped(|shape| shape.size <= SMALL);
-        let difference = finding.candidate.ratio() - small / part.reference.shaped(|_| true);
-        let limit = part
-            .settings
-            .drift
-            .map_or(f64::INFINITY, |drift| drift.difference);
-        if finding.level == Level::Hold && difference > limit {
-            // A few users may simply ask for other things.
-            finding.level = if has_few_users {
-                Level::Test
-            } else {
-                Level::FailBack
-            };
-        }
-        return Some(finding);
+    let is_trivial = |shape: &Shape| shape.size <= TINY / 2;
+    let mut finding = differs(part, Measure::Empty, &|shape| shape.size == 0, &is_trivial)?;
+    let small = part.reference.shaped(|shape| shape.size <= SMALL);
+    let difference = finding.candidate.ratio() - small / part.reference.shaped(|_| true);
+    // At a learned endpoint, it only holds the ramp like other differences.
+    let drift = part
+        .scope
+        .endpoint()
+        .map_or(part.release.settings.drift, |_| None);
+    if finding.level == Level::Hold && drift.is_some_and(|drift| difference > drift.difference) {
+        finding.level = if has_few_users(part) {
+            Level::Test
+        } else {
+            Level::FailBack
+        };
     }
-    let shapes = part
-        .candidate
-        .shapes
-        .keys()
-        .filter(|shape| !is_empty(shape) && !has_few_users);
-    let findings = shapes.flat_map(|own| {
+    Some(finding)
+}
+
+pub(super) fn content(part: &Part<'_>) -> Option<Finding> {
+    largest(part, |own| {
+        let is_type = |shape: &Shape| shape.content == own.content && shape.size > 0;
+        let is_near = |shape: &Shape| is_type(shape) || shape.size == 0;
+        [differs(
+            part,
+            Measure::Content(own.content),
+            &is_type,
+            &is_near,
+        )]
+    })
+}
+
+pub(super) fn size(part: &Part<'_>) -> Option<Finding> {
+    largest(part, |own| {
         let bytes = 1u64.checked_shl(own.size.into()).unwrap_or(u64::MAX);
-        let is_type = |shape: &Shape| shape.content == own.content && !is_empty(shape);
         // Sizes are compared only with those of the same encoding; others may be either.
         let is_alike = |shape: &Shape| shape.is_encoded == own.is_encoded;
-        let size = own.size.max(TINY);
+        let reach = |shape: &Shape| shape.size.max(TINY).saturating_add(OCTAVES);
         [
-            differs(part, Measure::Content(own.content), &is_type, &|shape| {
-                is_type(shape) || is_empty(shape)
-            }),
             differs(
                 part,
                 Measure::Smaller(bytes),
-                &|shape| is_alike(shape) && shape.size <= own.size,
-                &|shape| !is_alike(shape) || shape.size <= size.saturating_add(OCTAVES),
+                &|shape| is_alike(shape) && (1..=own.size).contains(&shape.size),
+                &|shape| !is_alike(shape) || shape.size <= reach(own),
             ),
             differs(
                 part,
                 Measure::Larger(bytes / 2),
                 &|shape| is_alike(shape) && shape.size >= own.size,
-                &|shape| {
-                    !is_alike(shape) || shape.size.max(TINY).saturating_add(OCTAVES) >= own.size
-                },
+                &|shape| !is_alike(shape) || reach(shape) >= own.size,
             ),
         ]
-    });
+    })
+}
+
+/// A few users may simply ask for other things.
+fn has_few_users(part: &Part<'_>) -> bool {
+    (0.5..FEW_USERS).contains(&part.users.candidate)
+}
+
+/// The largest difference that one of the candidate's shapes shows.
+fn largest<const N: usize>(
+    part: &Part<'_>,
+    compare: impl Fn(&Shape) -> [Option<Finding>; N],
+) -> Option<Finding> {
+    let shapes = part.candidate.shapes.keys();
+    let findings = shapes
+        .filter(|shape| shape.size > 0 && !has_few_users(part))
+        .flat_map(compare);
     let excess = |finding: &Finding| {
         ((finding.candidate.ratio() - finding.reference.ratio()) * 100.0) as u64
     };
@@ -99,7 +112,11 @@ fn differs(
         part.candidate.shaped(matches),
         part.reference.shaped(is_near),
     );
-    if own / all - usual / others < NOTICEABLE || usual / others * 1.5 > own / all {
+    if own == 0.0
+        || others == 0.0
+        || own / all - usual / others < NOTICEABLE
+        || usual / others * 1.5 > own / all
+    {
         return None;
     }
     let independent = |hits: f64, trials: f64, users: f64| {

@@ -2,8 +2,8 @@
 //! repeat themselves.
 
 use super::Part;
-use super::profile::count;
 use crate::finding::{Check, Finding, Level, Measure, Scope};
+use crate::table::profile::count;
 use crate::tick::Side;
 use crate::wilson;
 
@@ -14,9 +14,12 @@ const MORE: f64 = 3.0;
 /// add no false alarms. Less is needed if each user's rate differs too.
 const BY_USERS: f64 = 9.0;
 const BY_RATES: f64 = 4.0;
+/// Users' rates differ so widely that the mean of fewer says little.
+const TYPICAL: f64 = 20.0;
 
 pub(super) fn check(part: &Part<'_>) -> Option<Finding> {
-    let (requests, share) = part.volume.filter(|_| *part.scope == Scope::All)?;
+    let requests = part.volume.filter(|_| *part.scope == Scope::All)?;
+    let share = part.release.share.fraction();
     let all = requests.candidate + requests.stable;
     let users = (part.users.candidate + part.users.stable).min(all);
     let lacks = |side: Side, expected: f64, times: f64| {
@@ -28,13 +31,13 @@ pub(super) fn check(part: &Part<'_>) -> Option<Finding> {
             )
         };
         let per_user = |side: Side| requests[side] / part.users[side].max(1.0);
-        let needed = if per_user(other) > 1.5 * per_user(side) {
+        let needed = if per_user(other) > 1.5 * per_user(side) && part.users[side] >= TYPICAL {
             BY_RATES
         } else {
             BY_USERS
         };
         requests[other] / (1.0 - expected) > times * requests[side] / expected
-            && evidence(all) > part.budget.0
+            && evidence(all) > part.budget.requests
             && evidence(users) > needed
     };
     (lacks(Side::Candidate, share, FEWER) || lacks(Side::Stable, 1.0 - share, MORE)).then(|| {

@@ -52,6 +52,19 @@ impl Measure {
     pub(crate) fn kind(self) -> MeasureKind {
         self.into()
     }
+
+    /// Whether both count the same thing, whatever their thresholds.
+    pub(crate) fn is_like(self, other: Self) -> bool {
+        self == other || self.kind() == other.kind() && self.threshold().is_some()
+    }
+
+    pub(crate) const fn threshold(self) -> Option<u64> {
+        match self {
+            Self::Above(latency) => Some(latency.get()),
+            Self::Smaller(bytes) | Self::Larger(bytes) => Some(bytes),
+            _ => None,
+        }
+    }
 }
 
 impl MeasureKind {

@@ -70,6 +70,12 @@ impl CriticalRoutes {
         }
     }
 
+    /// Whether every route has had the requests that a step needs.
+    pub(super) fn are_proven(&self) -> bool {
+        let mut judgements = self.routes.values().flat_map(|(_, last)| last);
+        judgements.all(|judgement| urgency(judgement) == Urgency::Nothing)
+    }
+
     pub(super) fn begin_step(&mut self, at: Moment) {
         for (judge, _) in self.routes.values_mut() {
             judge.note_move(at, true);

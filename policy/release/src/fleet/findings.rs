@@ -1,20 +1,24 @@
 //! Completes a judgement with the findings that need more than the totals, and with what operators and tests have settled.
 
-use std::cmp::Reverse;
-
 use ombre_plan::share::Share;
 
 use super::{Member, Proposal};
-use crate::duration::Moment;
-use crate::evidence::Sides;
-use crate::finding::{Check, Finding, Level, MeasureKind, Reference, Scope};
+use crate::checks::{self, Budget, Situation};
+use crate::duration::{Millis, Moment};
+use crate::evidence::{RouteCheck, Sides};
+
+use crate::finding::{Check, Finding, Level, MeasureKind, Scope};
 use crate::judge::{Assessment, Judgement};
-use crate::machine::{Evidence, Phase, PhaseName, TestVerdict};
+use crate::machine::{Action, Event, Evidence, Phase, PhaseName, Retry, TestVerdict};
+use crate::triggers::Trigger;
 
 /// A user or route is tested when this much more of its requests is affected. A milder fault would take too long to show.
 const BROKEN: f64 = 0.25;
 /// The most findings about parts of the traffic in one judgement.
 const SHOWN: usize = 8;
+
+/// The evidence about a build is stored this often. With a deadline or a doubt, it is stored once in the short window.
+const RECORDED: Millis = Millis::from_secs(60);
 
 impl Member {
     pub(super) fn add_findings(&self, mut judgement: Judgement) -> Judgement {
@@ -23,19 +27,23 @@ impl Member {
         let breakdown = judgement.breakdown.as_ref();
         let mut findings =
             breakdown.map_or_else(Vec::new, |found| found.findings(settings.limits.latency));
-        for finding in &mut findings {
-            if self.is_worth_a_test(finding, judgement.at) {
-                finding.level = Level::Test;
-            }
-        }
-        let mut more = self.differences(judgement.at);
-        more.retain(|finding| !self.is_settled(finding));
-        more.sort_by_key(|finding| Reverse(finding.level));
-        more.truncate(SHOWN);
         findings.retain(|finding| {
             !self.is_settled(finding) && !self.is_background(finding, &judgement)
         });
-        findings.append(&mut more);
+        let more = self.differences(judgement.at);
+        if let Some(breakdown) = &mut judgement.breakdown {
+            breakdown.routes = RouteCheck::list(&self.stage.table, &more);
+        }
+        findings.extend(
+            more.into_iter()
+                .filter(|it| !self.is_settled(it))
+                .take(SHOWN),
+        );
+        for finding in &mut findings {
+            if finding.level == Level::Hold && self.is_worth_a_test(finding, judgement.at) {
+                finding.level = Level::Test;
+            }
+        }
         // Diverting requests would hide them from a trigger that is about to fire.
         let is_left_to_triggers = judgement.drift.is_some_and(|drift| drift.above)
             || judgement
@@ -53,17 +61,39 @@ impl Member {
         judgement.extended(findings, settings.limits.errors)
     }
 
+    /// A judgement outside the schedule, if the table asks for a rollback.
+    pub(super) fn between_judgements(&self, now: Moment) -> Option<Judgement> {
+        let is_urgent = self.release.may_fail_back(now, Trigger::Sustained)
+            && self.judgement.as_ref().is_none_or(|it| it.fired.is_none())
+            && checks::is_urgent(&self.stage.table, self.situation(now));
+        let account = is_urgent.then(|| self.judge.account(now, None))?;
+        self.add_findings(account.clone()).fired.and(Some(account))
+    }
+
+    /// Keeps the differences in the totals that users confirm.
+    pub(super) fn without_bursts(&self, mut judgement: Judgement) -> Judgement {
+        if judgement.findings.is_empty() {
+            return judgement;
+        }
+        let situation = self.situation(judgement.at);
+        let findings = std::mem::take(&mut judgement.findings).into_iter();
+        let findings =
+            findings.filter_map(|it| checks::confirmed(it, &self.stage.table, situation));
+        judgement.assessed(findings.collect(), self.spec.settings.guards.idle_stable)
+    }
+
     /// Whether a user or route is broken now, and the rest of the traffic is not.
     fn is_worth_a_test(&self, finding: &Finding, now: Moment) -> bool {
         let (settings, measure) = (&self.spec.settings, finding.measure.kind());
         let may_be_broken = match measure {
+            _ if finding.check != Check::User && finding.scope.route().is_none() => false,
             MeasureKind::Failed | MeasureKind::Unfinished => true,
-            MeasureKind::Refused => settings.drift.is_some(),
+            MeasureKind::Refused | MeasureKind::Answered => settings.drift.is_some(),
             _ => false,
         };
         let own = finding.candidate;
         // A fault that ends by itself makes any test succeed. Those of a whole service do so all the time.
-        let goes_on = self.stage.last_hit(finding) > now.before(settings.evidence.short);
+        let goes_on = self.stage.last_hit(finding, settings) > now.before(settings.evidence.short);
         let whole = || measure.count(&self.judge.candidate_lately(now, own.trials));
         may_be_broken
             && goes_on
@@ -102,6 +132,10 @@ impl Member {
                 .map_or(&[], |judgement| &judgement.findings),
             may_test: self.is_judged() && self.spec.settings.checks(Check::Test),
             test: self.test.result,
+            is_overdue: self.clock.is_overdue,
+            // Other policies try such a candidate again after a rollback.
+            is_unready: self.hosts.is_unready
+                && (self.spec.rules.retry == Retry::Manual || self.terms.within.is_some()),
             is_slower: is_probed && self.judge.is_slower_since_move(now),
             since_move: if is_probed {
                 self.judge.since_move(now)
@@ -111,34 +145,46 @@ impl Member {
         }
     }
 
+    fn situation(&self, now: Moment) -> Situation<'_> {
+        let share = self.release.phase.share();
+        Situation {
+            settings: &self.spec.settings,
+            terms: &self.terms,
+            share,
+            // The share of an audience does not say how many requests it should bring.
+            is_split: share > Share::ZERO
+                && share < Share::FULL
+                && !self.spec.is_limited
+                && self.release.test().is_none(),
+            now,
+        }
+    }
+
     /// The findings about parts of the traffic, and against the baseline.
     fn differences(&self, now: Moment) -> Vec<Finding> {
         let (release, settings) = (&self.release, &self.spec.settings);
         let share = release.phase.share();
-        let (parts, has_all) = (self.stage.parts(), share == Share::FULL);
+        let table = &self.stage.table;
+        let has_all = share == Share::FULL;
         if release.promoted {
             return Vec::new();
         }
-        let against = if has_all {
-            Reference::Baseline
-        } else {
-            Reference::Stable
-        };
-        // The share of an audience does not say how many requests it should bring.
-        let is_split =
-            share > Share::ZERO && !has_all && !self.spec.is_limited && release.test().is_none();
-        let mut findings = parts.findings(against, is_split.then(|| share.fraction()), settings);
+
         // A step that keeps its share is not compared with an ever older baseline.
         let is_recent = |at: Moment| {
             has_all || now.since(at) < self.spec.rules.hold.max(settings.evidence.longest)
         };
         let baseline = release.baseline.as_ref();
         let baseline = baseline.filter(|baseline| baseline.share < share && is_recent(baseline.at));
-        findings.extend(
-            baseline
-                .and_then(|baseline| self.judge.against_baseline(now, baseline, parts.budget())),
-        );
-        findings
+        let mut worse =
+            baseline.and_then(|it| self.judge.against_baseline(now, it, Budget::of(table)));
+        if has_all {
+            worse = worse.and_then(|it| checks::confirmed(it, table, self.situation(now)));
+        }
+        worse
+            .into_iter()
+            .chain(checks::findings(table, self.situation(now)))
+            .collect()
     }
 
     /// Whether the policy disables a finding, an operator has accepted it, or it stayed when its step was taken back.
@@ -148,8 +194,7 @@ impl Member {
             && release.tested(&subject) == Some(TestVerdict::Unchanged);
         is_unrelated
             || finding.is_acceptable()
-                && (!self.spec.settings.checks(finding.check)
-                    || release.accepted.contains(&subject))
+                && (!self.spec.settings.checks(finding.check) || release.has_accepted(finding))
     }
 
     /// Lets a proposal that ends a good step keep it as the baseline.
@@ -163,12 +208,41 @@ impl Member {
             && matches!(assessment, Some(Assessment::Quiet(_)))
             && before.test().is_none();
         if was_good && share > Share::ZERO && proposal.after.phase.share() > share {
-            let baseline = self.judge.baseline(now, share, self.stage.parts().whole());
+            let whole = self.stage.table.whole().filter(|_| self.stage.has_rows());
+            let baseline = self
+                .judge
+                .baseline(now, share, whole.map(|it| &it.profile.candidate));
             proposal.after.baseline = baseline.or(proposal.after.baseline.take());
         } else if proposal.after.promoted
             || matches!(proposal.after.phase, Phase::FailedBack { .. })
         {
             proposal.after.baseline = None;
+        }
+    }
+
+    /// Lets a proposal store the table and the clock, if that is due.
+    pub(super) fn note_evidence(&self, proposal: &mut Proposal, now: Moment) {
+        let after = &mut proposal.after;
+        let has_doubt = self
+            .judgement
+            .as_ref()
+            .is_some_and(|it| !it.findings.is_empty());
+        let period = if has_doubt || self.time_left().is_some() {
+            self.spec.settings.evidence.short
+        } else {
+            RECORDED
+        };
+        let is_due = now.since(self.recorded) >= period
+            && matches!(proposal.event, Some(Event::Judged { .. }));
+        if after.promoted
+            || after.phase.share() == Share::ZERO
+            || proposal.actions.contains(&Action::ForgetEvidence)
+        {
+            after.record.table = Default::default();
+            after.record.spent = Millis::ZERO;
+        } else if is_due && (self.stage.has_rows() || self.terms.within.is_some()) {
+            after.record.table = self.stage.table.stored();
+            after.record.spent = self.clock.spent;
         }
     }
 
@@ -193,6 +267,7 @@ impl Member {
         let has_all = self.release.phase.share() == Share::FULL && !self.spec.is_limited;
         let baseline = self.release.baseline.as_ref().filter(|_| has_all);
         self.stage
+            .table
             .begin_step(baseline.and_then(|baseline| baseline.profile.as_ref()));
     }
 }

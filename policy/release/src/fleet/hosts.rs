@@ -17,6 +17,8 @@ const NEARLY_ALL: f64 = 0.9;
 pub(super) struct HostWatch {
     ticks: VecDeque<(Moment, HostCounts)>,
     is_reached: bool,
+    /// Whether the newest tick found no host in a cluster that Envoy has, and no tick has reached one.
+    pub(super) is_unready: bool,
     blame: Blame,
 }
 
@@ -41,6 +43,15 @@ impl HostWatch {
     ) {
         let tick = HostCounts::of(service, samples);
         self.is_reached |= tick.reached > 0;
+        let elsewhere = samples
+            .elsewhere
+            .get(service)
+            .into_iter()
+            .flat_map(|it| &it.candidate);
+        let has_cluster = elsewhere
+            .map(|row| row.count(|it| it == Ending::Unreachable))
+            .all(|count| count == 0);
+        self.is_unready = tick.unreachable > 0 && has_cluster && !self.is_reached;
         self.blame = fired.map_or(Blame::Version, |(trigger, span)| {
             let ticks = self.ticks.iter().filter(|(at, _)| now.since(*at) < span);
             let sum = ticks.fold(tick, |sum, (_, tick)| sum.plus(tick));

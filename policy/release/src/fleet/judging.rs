@@ -22,10 +22,7 @@ impl Member {
         now: Moment,
     ) -> Option<Assessment> {
         let samples = all.releases.get(service).filter(|_| self.is_judged())?;
-        let rows = all.outcomes.get(service).map(|it| Sides {
-            candidate: it.candidate.as_slice(),
-            stable: it.stable.as_slice(),
-        });
+        let rows = all.outcomes.get(service).map(Sides::from);
         let rows = rows.unwrap_or_default();
         let (judgement, misrouted) = if all.early {
             let judgement = self.judge_early(totals(samples), rows, now)?;
@@ -35,7 +32,7 @@ impl Member {
         } else {
             self.routing
                 .observe(service, all, &self.release, &self.spec, now);
-            let judgement = self.judge_tick(samples, rows, all.details.get(service), all, now);
+            let judgement = self.judge_tick(samples, rows, service, all, now);
             self.watch_test(all.diverted.get(service).map_or(&[], Vec::as_slice), now);
             (judgement?, self.routing.misrouted())
         };
@@ -68,18 +65,28 @@ impl Member {
         &mut self,
         samples: &ReleaseSamples,
         rows: Sides<&[Row]>,
-        details: Option<&Details>,
+        service: &str,
         all: &Samples,
         now: Moment,
     ) -> Option<Judgement> {
         self.ticked = now;
         let concerns: Vec<_> = self.concerns().collect();
         self.alerts.observe(&concerns, now, &self.spec.settings);
-        let trial = self.release.trial(now, &self.spec.rules);
-        let critical = self.learn(samples, rows, details, trial.is_warmup);
+        self.watch_warmup(&samples.candidate);
+        let mut trial = self.release.trial(now, &self.spec.rules);
+        trial.is_warmup |= self.is_cold(now);
+        let sample = all.sample(service).map(Sides::from).unwrap_or_default();
+        let critical = self.learn(
+            samples,
+            rows,
+            sample,
+            all.details.get(service),
+            trial.is_warmup,
+        );
         let compared = self.stage.compared(None, totals(samples), rows);
         let repeats = |since| self.stage.repeats(None, since);
-        let mut of_all = self.judge.observe_users(now, compared, trial, &repeats);
+        let of_all = self.judge.observe_users(now, compared, trial, &repeats);
+        let mut of_all = of_all.map(|judgement| self.without_bursts(judgement));
         if let Some(of_all) = &of_all {
             self.stable_serves = of_all.stable.requests > 0;
         }
@@ -95,6 +102,7 @@ impl Member {
                 of_all = outage;
             }
         }
+        of_all = of_all.or_else(|| self.between_judgements(now));
         let settings = &self.spec.settings;
         self.critical
             .judge(critical, &self.stage, settings, now, trial);
@@ -120,13 +128,16 @@ impl Member {
         &mut self,
         samples: &ReleaseSamples,
         rows: Sides<&[Row]>,
+        sample: Sides<&[Row]>,
         details: Option<&Details>,
         is_warmup: bool,
     ) -> BTreeMap<String, RouteSamples> {
         let tick = TickRows {
             now: self.ticked,
             rows,
+            sample,
             details,
+            is_settled: true,
             settings: &self.spec.settings,
             share: self.release.phase.share(),
             is_warmup,
@@ -156,7 +167,7 @@ impl Member {
     fn explain(&mut self, mut judgement: Judgement, misrouted: BTreeMap<String, u64>) -> Judgement {
         let (at, settings) = (self.ticked, &self.spec.settings);
         let route = judgement.route.as_deref();
-        judgement.breakdown = self.stage.breakdown(route, (at, judgement.span), settings);
+        judgement.breakdown = self.stage.breakdown(route, at, judgement.span);
         if !misrouted.is_empty() {
             judgement.breakdown.get_or_insert_default().misrouted = misrouted;
         }
@@ -183,6 +194,7 @@ impl Member {
 
     /// Lets the candidate start again without its past.
     pub(super) fn forget(&mut self) {
+        self.clock = Default::default();
         self.judge.forget();
         self.whole.forget();
         self.stage.forget_candidate();

@@ -7,18 +7,22 @@ use ombre_plan::share::Share;
 use super::concerns::ConcernAlerts;
 use super::critical::CriticalRoutes;
 use super::hosts::HostWatch;
+use super::pace::Clock;
 use super::routing::RoutingWatch;
 use super::test_watch::TestWatch;
 use super::{Attempt, ReleaseSpec};
 use crate::breaker::Watched;
 use crate::duration::Moment;
 use crate::evidence::{Concern, EvidenceStage, Sides};
+use crate::finding::{Count, Finding};
 use crate::guardrail::{GuardrailStatus, Guardrails, Reading};
 use crate::judge::{Assessment, Judge, Judgement};
 use crate::machine::{
     GateRule, OLDEST_EVIDENCE, Outside, Permit, PhaseName, Ramp, Release, StepHold,
 };
 use crate::samples::Ending;
+use crate::settings::Terms;
+use crate::table::{Seen, Table};
 
 /// A release with everything that a tick needs.
 #[derive(Debug, Clone)]
@@ -31,6 +35,11 @@ pub struct Member {
     pub spec: ReleaseSpec,
     /// The last whole judgement.
     pub judgement: Option<Judgement>,
+    /// What else the policy says about it.
+    pub terms: Terms,
+    pub(super) clock: Clock,
+    /// When the evidence about its build was last stored.
+    pub(super) recorded: Moment,
     pub(super) stage: EvidenceStage,
     pub(super) judge: Judge,
     /// Also gets the requests that the rollout did not decide, which can show an outage.
@@ -59,6 +68,9 @@ impl Member {
         let mut member = Self {
             attempt: spec.attempt.clone(),
             release,
+            terms: Terms::default(),
+            clock: Clock::default(),
+            recorded: now,
             stage: EvidenceStage::default(),
             judge,
             whole: Judge::of_outages(&spec.settings),
@@ -75,8 +87,23 @@ impl Member {
             deferred: None,
             test: TestWatch::default(),
         };
+        member.stage.table = Table::restore(member.release.record.table.clone());
+        member.clock.spent = member.release.record.spent;
         member.begin_parts();
         member
+    }
+
+    /// What was seen of its build.
+    #[must_use]
+    pub fn seen(&self) -> Seen {
+        self.stage.table.seen()
+    }
+
+    /// The users that a finding affects at each version, if filters report them.
+    #[must_use]
+    pub fn affected_users(&self, finding: &Finding) -> Option<Sides<Count>> {
+        let (entry, answer, _) = self.stage.table.cell_of(finding, &self.spec.settings)?;
+        Some(entry.users(answer)).filter(|users| users.candidate.hits > 0)
     }
 
     /// Why it does not fail back although a trigger fired: other services move, or too many fail at once.

@@ -11,15 +11,14 @@ use ombre_plan::share::Share;
 
 use super::{ReleaseSpec, Samples};
 use crate::duration::{Millis, Moment};
-use crate::machine::{Contact, Phase, Release, Routing};
-use crate::samples::{Ending, Outcomes, Row, Sample};
+use crate::machine::{Contact, Release, Routing};
+use crate::samples::{Ending, EnvoyOutcomes, Outcomes, Row, Sample};
 use crate::wilson;
 use strays::{CONFIRMING, Count, FEWEST_OF_ALL, OwnRoute, Strays, Suspicion};
 
 /// Misrouting takes the share when it has lasted this long. Envoy's routes may arrive a moment after the policy.
 const LASTING: Millis = Millis::from_secs(2);
-/// Misrouting is fixed only after this long without it. A tick may lack the report of the one Envoy that misroutes.
-const QUIET: Millis = Millis::from_secs(3);
+
 /// A candidate that requests have reached loses its share after this many misrouted ones, of [`FEWEST_USERS`], if they
 /// are surely a [`PART`] of its requests.
 const FEWEST: f64 = 20.0;
@@ -41,6 +40,8 @@ pub(super) struct RoutingWatch {
     strays: BTreeMap<String, Strays>,
     /// The routes on which requests for the stable version have left the service.
     own_routes: BTreeMap<String, OwnRoute>,
+    /// The Envoys that have misrouted, each with when it last did and the requests that it has routed well since.
+    envoys: BTreeMap<String, (Moment, u64)>,
     /// Counts that began at a higher share must not be judged by a lower one.
     highest: Share,
     is_reached: bool,
@@ -87,23 +88,18 @@ impl RoutingWatch {
 
         let mut routes = self.strays.values();
         let is_new = routes.any(|strays| strays.last(Suspicion::Probable) == now);
-        // After a rollback, the last reports may all come from the Envoys that route well. They show no fix.
-        let confirming = if matches!(release.phase, Phase::FailedBack { .. }) {
-            total(
-                reports.candidate.iter().filter(|row| !row.decided),
-                is_served,
-            )
-        } else {
-            reached
-        };
+        self.envoys.retain(|_, (last, _)| now.since(*last) < memory);
+        if let Some(details) = samples.details.get(service) {
+            self.observe_envoys(&details.envoys, is_new, now);
+        }
         self.calm = if is_new {
             0
         } else {
-            self.calm.saturating_add(confirming)
+            self.calm.saturating_add(reached)
         };
         self.routing = if self.strays.values().any(Strays::persists) {
             Some(Routing::Misrouted)
-        } else if confirming > 0 && self.calm >= CONFIRMING && self.is_quiet(now) {
+        } else if reached > 0 && self.calm >= CONFIRMING && self.envoys.is_empty() {
             Some(Routing::Follows)
         } else {
             // The share of an audience does not say how many requests it should bring.
@@ -156,6 +152,7 @@ impl RoutingWatch {
     pub(super) fn forget_candidate(&mut self) {
         *self = Self {
             own_routes: std::mem::take(&mut self.own_routes),
+            envoys: std::mem::take(&mut self.envoys),
             ..Self::default()
         };
     }
@@ -226,9 +223,19 @@ impl RoutingWatch {
         }
     }
 
-    fn is_quiet(&self, now: Moment) -> bool {
-        let mut routes = self.strays.values().filter(|strays| strays.count() > 0);
-        routes.all(|strays| now.since(strays.last(Suspicion::Probable)) >= QUIET)
+    /// Only the Envoy that misrouted can show a fix, however long it is silent.
+    fn observe_envoys(&mut self, envoys: &[EnvoyOutcomes], is_new: bool, now: Moment) {
+        let misroutes = |envoy: &EnvoyOutcomes| total(&envoy.outcomes.candidate, is_misrouted) > 0;
+        // Requests that left the service do not name their Envoy.
+        let is_located = envoys.iter().any(misroutes);
+        for envoy in envoys {
+            if is_new && (misroutes(envoy) || !is_located) && self.envoys.len() < MOST_ROUTES {
+                self.envoys.insert(envoy.node.clone(), (now, 0));
+            } else if let Some((_, served)) = self.envoys.get_mut(&envoy.node) {
+                *served = served.saturating_add(total(&envoy.outcomes.candidate, is_served));
+            }
+        }
+        self.envoys.retain(|_, (_, served)| *served < CONFIRMING);
     }
 
     fn fade(&mut self) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ombre_plan::outcomes::sample_of;
 use ombre_plan::share::Share;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,7 @@ pub struct Samples {
     /// By service, the details of those requests that filters counted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub outcomes: BTreeMap<String, Outcomes>,
+
     /// By service, what else filters reported of those requests.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub details: BTreeMap<String, Details>,
@@ -89,6 +91,16 @@ pub struct RouteSamples {
 }
 
 impl Samples {
+    /// Adds the requests of a sample of a service's users, whose routes are [labels](ombre_plan::outcomes::SampleLabel).
+    /// As in a report, they are outcomes under a name that no service has, which earlier releases skip.
+    pub fn set_sample(&mut self, service: &str, sample: Outcomes) {
+        self.outcomes.insert(sample_of(service), sample);
+    }
+
+    pub(super) fn sample(&self, service: &str) -> Option<&Outcomes> {
+        self.outcomes.get(&sample_of(service))
+    }
+
     pub(super) fn jitter(&self) -> Jitter {
         Jitter::new(self.jitter)
     }

@@ -6,11 +6,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Judge;
-use crate::checks::{Budget, Profile};
+use crate::checks::Budget;
 use crate::duration::{Millis, Moment};
 use crate::finding::{Check, Count, Finding, Level, Measure, Reference};
 use crate::samples::{Histogram, Sum};
 use crate::schema::Percent;
+use crate::table::Profile;
 use crate::triggers::drift::{self, NOTICEABLE};
 use crate::triggers::relative::is_lower;
 

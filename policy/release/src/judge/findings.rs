@@ -4,7 +4,7 @@ use super::comparison::{BOTH, ERRORS};
 use super::{Judge, Judgement};
 use crate::duration::Moment;
 use crate::finding::{Check, Finding, Level, Measure};
-use crate::triggers::drift::{AnswerKind, DriftCheck};
+use crate::triggers::drift::{AnswerKind, DriftCheck, specific};
 use crate::triggers::relative::{ComparedRatios, Comparison, is_lower};
 
 impl Judge {
@@ -151,7 +151,8 @@ pub(super) fn failed(check: Check, judgement: &Judgement) -> Finding {
 /// The fractions of a [`DriftCheck`], as parts of the window's requests.
 fn differs(check: Check, drift: DriftCheck, judgement: &Judgement) -> Finding {
     let count = |ratio: f64, trials: u64| ((ratio * trials as f64).round() as u64, trials);
-    Finding::new(check, Level::Suspect, drift.answers.into()).counting(
+    let answers = specific(drift.answers, &judgement.candidate, &judgement.stable);
+    Finding::new(check, Level::Suspect, answers.into()).counting(
         count(drift.candidate, judgement.candidate.requests),
         count(drift.stable, judgement.stable.requests),
     )

@@ -103,10 +103,10 @@ impl Judgement {
     }
 
     /// Folds the findings into the assessment.
-    pub(super) fn assessed(mut self, findings: Vec<Finding>, idle_stable: IdleStable) -> Self {
+    pub(crate) fn assessed(mut self, findings: Vec<Finding>, idle_stable: IdleStable) -> Self {
         self.findings = findings;
         self.fired = deciding(&self.findings)
-            .and_then(|finding| Some((finding.check.trigger(), finding.comparison?)));
+            .and_then(|finding| Some((finding.trigger(), finding.comparison?)));
         self.assessment = match (self.fired, idle_stable) {
             (Some((trigger, Comparison::Thin)), IdleStable::Hold) => Assessment::Held(trigger),
             (Some((trigger, Comparison::Worse | Comparison::Thin)), _) => {
@@ -127,7 +127,8 @@ impl Judgement {
     /// the error ratio.
     pub(crate) fn extended(mut self, findings: Vec<Finding>, limit: f64) -> Self {
         for finding in findings {
-            if finding.level == Level::FailBack && self.fired.is_none() {
+            if finding.level == Level::FailBack && !matches!(self.assessment, Assessment::Fired(_))
+            {
                 self = self.fired_by(finding, limit);
             } else {
                 self.findings.push(finding);
@@ -188,7 +189,7 @@ impl Judgement {
             }));
             return self;
         }
-        let trigger = finding.check.trigger();
+        let trigger = finding.trigger();
         self.findings.push(finding.fired(Comparison::Worse));
         Self {
             assessment: Assessment::Fired(trigger),

@@ -220,7 +220,7 @@ fn check(sum: &Sum, allowed: &Allowed) -> TrialCheck {
 }
 
 /// How many more trials without a hit bring the upper bound below `limit`.
-fn missing((hits, trials): (u64, u64), limit: f64) -> u64 {
+pub(crate) fn missing((hits, trials): (u64, u64), limit: f64) -> u64 {
     let is_enough = |more: u64| wilson::upper(hits, trials.saturating_add(more)) < limit;
     if is_enough(0) {
         return 0;

@@ -25,6 +25,16 @@ impl Step<'_> {
         self.fail_back(cause);
     }
 
+    /// Rolls an inconclusive build back, as the policy commands. Trips bound the automatic retries.
+    pub(super) fn withdraw(&mut self) {
+        self.release.record.inconclusive = true;
+        self.release.reach.blame = Blame::Version;
+        if self.context.policy.retry == Retry::Automatic {
+            self.count_trip();
+        }
+        self.fail_back(Cause::Command);
+    }
+
     pub(super) fn count_trip(&mut self) {
         let now = self.context.now;
         if self.release.reach.blame != Blame::Version {

@@ -9,12 +9,18 @@ use super::decision::MovedBy;
 use super::moves::Move;
 use super::phase::{Phase, ResumeTo};
 use super::reach::{Contact, HostStatus, Routing};
+use super::record::Unready;
 use super::rules::{MovePolicy, Ramp};
 use super::state::Release;
 use crate::duration::Millis;
+use crate::triggers::Trigger;
 
 /// A new cluster has no healthy host until its first health check ends. A share is withdrawn only if that lasts.
 const WARMING: Millis = Millis::new(750);
+/// A candidate has this long to answer its first request.
+const STARTUP: Millis = Millis::from_secs(30);
+/// The first pause between two probes of it, which is Envoy's default DNS refresh rate.
+const REFRESH: Millis = Millis::from_secs(5);
 
 impl Release {
     /// The share with which a candidate that was never up is tried again after its fail-back. `None` if it recovers
@@ -67,6 +73,25 @@ impl Step<'_> {
         }
     }
 
+    /// Takes the users from a candidate that has never answered, until the next probe. Without statistics or health
+    /// checks, only requests show whether it has a host.
+    pub(super) fn watch_readiness(&mut self) {
+        let now = self.context.now;
+        let release = &mut self.release;
+        let since = release.record.unready.map_or(now, |it| it.since);
+        if self.evidence.is_unready
+            && now.since(since) < STARTUP
+            && release.reach.contact != Contact::Reached
+            && release.moved_by == MovedBy::Policy
+            && release.may_fail_back(now, Trigger::Outage)
+            && !self.context.policy.sync_log
+        {
+            release.wait();
+            release.reach.note(Some(HostStatus::NoHealthyHost), now);
+            release.record.unready = Some(Unready { since, probed: now });
+        }
+    }
+
     fn may_withdraw(&self) -> bool {
         let release = &self.release;
         let by_policy = release.moved_by == MovedBy::Policy;
@@ -97,8 +122,17 @@ impl Step<'_> {
         let Some(missing) = self.release.reach.missing else {
             return;
         };
+        let probe = self
+            .release
+            .record
+            .unready
+            .filter(|it| it.probed == missing.since);
         let is_over = match self.context.outside.hosts.status {
-            Some(status) => !status.is_missing(),
+            Some(status) if status.is_missing() => false,
+            _ if let Some(Unready { since, probed }) = probe => {
+                self.context.now.since(probed) >= probed.since(since).max(REFRESH)
+            }
+            Some(_) => true,
             // The policy is always known.
             None => missing.status == HostStatus::NoEndpoint,
         };

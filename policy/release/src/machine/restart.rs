@@ -106,6 +106,10 @@ impl Release {
             past(&mut step.since);
             past(&mut step.at);
         }
+        if let Some(unready) = &mut self.record.unready {
+            past(&mut unready.since);
+            past(&mut unready.probed);
+        }
         let times = [
             self.locked.as_mut(),
             self.shared_fault.as_mut(),

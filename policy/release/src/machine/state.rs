@@ -10,6 +10,7 @@ use super::doubt::{Probe, Test};
 use super::earlier::EarlierRelease;
 use super::phase::{Phase, PhaseName, ResumeTo, WriteOwner};
 use super::reach::{Contact, Reach};
+use super::record::BuildRecord;
 use super::rules::{MovePolicy, Ramp};
 use crate::duration::{Millis, Moment};
 use crate::finding::Subject;
@@ -119,6 +120,9 @@ pub struct Release {
     /// Identifies it if its candidate is a build in a slot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serial: Option<Serial>,
+    /// The evidence about its build, and the clock of its deadline.
+    #[serde(default, skip_serializing_if = "BuildRecord::is_empty")]
+    pub record: BuildRecord,
 }
 
 /// The time of one share, whatever interrupts the ramp meanwhile.
@@ -227,6 +231,7 @@ impl Release {
             failed: None,
             followed: None,
             serial: policy.serial,
+            record: BuildRecord::default(),
         }
     }
 

@@ -4,7 +4,7 @@
 use ombre_plan::share::Share;
 
 use super::Step;
-use super::action::{Action, CommandRefusal};
+use super::action::Action;
 use super::decision::{Diversion, MovedBy};
 use super::doubt::{Test, TestResult, TestVerdict};
 use super::phase::{Cause, Phase, PhaseName, ResumeTo};
@@ -20,7 +20,6 @@ const MOST_TESTS: usize = 6;
 const DAY: Millis = Millis::from_secs(86_400);
 /// A fault that is found later than this after a step must come back with the step once more: it may have ended by chance.
 const WITH_THE_STEP: Millis = Millis::from_secs(20);
-const MOST_ACCEPTED: usize = 256;
 
 impl Release {
     /// The test under way.
@@ -93,6 +92,8 @@ impl Step<'_> {
             (Scope::All, Reference::Baseline) => Some(release.baseline.as_ref()?.share)
                 .filter(|good| *good < share)
                 .map(Some)?,
+            // Filters divert only what a policy can name.
+            (scope, _) if scope.endpoint().is_some() => return None,
             // In a group, a diverted user would keep the other candidates.
             (Scope::User(_) | Scope::Route(_), _) if self.context.policy.group.is_none() => None,
             _ => return None,
@@ -159,32 +160,5 @@ impl Step<'_> {
             quiet: None,
             asked: false,
         };
-    }
-
-    /// Accepts the differences that hold the ramp, and one for which a test failed the candidate back.
-    pub(super) fn accept(&mut self) -> Result<(), CommandRefusal> {
-        let found = self
-            .evidence
-            .findings
-            .iter()
-            .filter(|finding| finding.is_acceptable());
-        let helped = self.release.tests.last().filter(|test| {
-            test.result
-                .is_some_and(|result| result.verdict == TestVerdict::Helped)
-        });
-        let subjects = found
-            .map(Finding::subject)
-            .chain(helped.map(|test| test.subject.clone()));
-        let accepted = &mut self.release.accepted;
-        let before = accepted.len();
-        for subject in subjects {
-            if !accepted.contains(&subject) && accepted.len() < MOST_ACCEPTED {
-                accepted.push(subject);
-            }
-        }
-        if accepted.len() == before {
-            return Err(CommandRefusal::NothingToAccept);
-        }
-        Ok(())
     }
 }

@@ -163,6 +163,19 @@ fn slower_from(
     most.map(|(_, check)| check)
 }
 
+/// The status that makes up most of a difference in 4xx, if there is one.
+pub(crate) fn specific(answers: AnswerKind, candidate: &Sum, stable: &Sum) -> AnswerKind {
+    let excess = |own: u64, usual: u64| {
+        own as f64 / candidate.requests.max(1) as f64 - usual as f64 / stable.requests.max(1) as f64
+    };
+    let all = excess(candidate.client_errors, stable.client_errors);
+    let mut statuses = by_kind(candidate).into_iter().zip(by_kind(stable)).skip(2);
+    match statuses.find(|((_, own), (_, usual))| excess(*own, *usual) > 0.6 * all) {
+        Some(((status, _), _)) if answers == AnswerKind::ClientError => status,
+        _ => answers,
+    }
+}
+
 const fn by_kind(sum: &Sum) -> [(AnswerKind, u64); 6] {
     let statuses = &sum.statuses;
     [

@@ -149,6 +149,9 @@ pub(super) struct Traffic {
     /// The requests that a test diverts, and their rows in the last second.
     pub(super) diversion: Option<Scope>,
     pub(super) diverted: Vec<Row>,
+    /// The sample of the last second's users.
+    pub(super) sampled: Outcomes,
+    sampling: Random,
     by_envoy: BTreeMap<&'static str, Outcomes>,
     random: Random,
     sizes: Random,
@@ -168,6 +171,8 @@ impl Traffic {
             from: (0..BUSIEST).map(|_| random.fraction() * 100.0).collect(),
             diversion: None,
             diverted: Vec::new(),
+            sampled: Outcomes::default(),
+            sampling: Random(seed ^ u64::from(u32::MAX)),
             by_envoy: BTreeMap::new(),
             random,
             sizes: Random(!seed),
@@ -178,6 +183,7 @@ impl Traffic {
     /// The rows of one second in which the candidate has `share` percent.
     pub(super) fn second(&mut self, share: f64) -> [Vec<Row>; 2] {
         let mut batches = Vec::new();
+        self.sampled = Outcomes::default();
         for _ in 0..self.envoys {
             let mut report = Vec::new();
             for index in 0..self.clients.len() {
@@ -188,6 +194,7 @@ impl Traffic {
             if self.waiting.len() > PATIENCE * self.envoys {
                 report.extend(self.waiting.pop_front().unwrap_or_default());
             }
+            self.sample(&report, share);
             (0..2).for_each(|side| keep_units(&mut report, side, (8, 4)));
             batches.append(&mut report);
         }
@@ -225,6 +232,43 @@ impl Traffic {
             stable_users: users[1],
             envoys: envoys.collect(),
             exemplars: Vec::new(),
+        }
+    }
+
+    /// Samples about 20 requests of a crowd, and every single unit. The draws do not disturb the others of a seed.
+    fn sample(&mut self, report: &[Batch], share: f64) {
+        for batch in report.iter().filter(|batch| batch.side != DIVERTED) {
+            let Clients {
+                who,
+                rate,
+                route,
+                minted,
+                ..
+            } = self.clients[batch.clients];
+            let (users, count) = match who {
+                Who::Pinned(_) => continue,
+                Who::Unit(..) => (1, batch.count),
+                Who::Crowd => (self.sampling.binomial(batch.count, 20.0 / rate), 1),
+            };
+            for _ in 0..users {
+                // The light users are in the order in which they get the candidate.
+                let position = match batch.side {
+                    0 => self.sampling.fraction() * share,
+                    _ => 100.0 - self.sampling.fraction() * (100.0 - share),
+                };
+                let known = batch
+                    .unit
+                    .filter(|unit| who != Who::Crowd || *unit < BUSIEST);
+                let Outcomes { candidate, stable } = &mut self.sampled;
+                [candidate, stable][batch.side].push(Row {
+                    route: format!("{route} GET /{route}"),
+                    decided: true,
+                    minted,
+                    unit: known.or(Some(2 * UNITS + (position * 50.0) as u32)),
+                    endings: [(batch.ending, count)].into(),
+                    ..Row::default()
+                });
+            }
         }
     }
 

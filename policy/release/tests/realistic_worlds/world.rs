@@ -31,7 +31,7 @@ pub(super) struct World {
     pub(super) has_outcomes: bool,
     /// Whether misrouted requests go to a cluster of no version.
     pub(super) leaves: bool,
-    /// Whether the filters can divert a user or a route for a test.
+    /// Whether the filters are current: they sample users, and can divert a user or a route for a test.
     pub(super) diverts: bool,
     /// The Envoys that give no evidence.
     pub(super) unseen: usize,
@@ -252,6 +252,9 @@ impl World {
                 samples
                     .details
                     .insert(service.clone(), traffic.details(share));
+                if self.diverts {
+                    samples.set_sample(&service, std::mem::take(&mut traffic.sampled));
+                }
                 samples.diverted.insert(service, traffic.diverted.clone());
                 samples
                     .outcomes

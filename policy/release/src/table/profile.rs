@@ -10,22 +10,22 @@ use crate::finding::Count;
 use crate::samples::{Ending, Row, Shape};
 
 /// Latencies are counted above this many edges, which double from a sixteenth of the limit for slow requests.
-pub(super) const EDGES: usize = 8;
+pub(crate) const EDGES: usize = 8;
 /// A unit that is redirected this often in one tick, and gets little else, is in a loop.
 const LOOP: u64 = 5;
 const MOST_LOOPING: usize = 64;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Counters {
-    pub(super) requests: f64,
-    pub(super) failed: f64,
-    pub(super) timed: f64,
-    pub(super) above: [f64; EDGES],
+pub(crate) struct Counters {
+    pub(crate) requests: f64,
+    pub(crate) failed: f64,
+    pub(crate) timed: f64,
+    pub(crate) above: [f64; EDGES],
     /// The ticks that had a latency above each edge. One stall of a host delays many requests at once.
-    pub(super) ticks_above: [f64; EDGES],
+    pub(crate) ticks_above: [f64; EDGES],
     /// These two count heavy users in full: a user in a loop is one.
-    pub(super) redirects: (f64, f64),
-    pub(super) looping: BTreeSet<u32>,
+    pub(crate) redirects: (f64, f64),
+    pub(crate) looping: BTreeSet<u32>,
 }
 
 /// What one version did in one part of the traffic. A baseline stores its latencies and shapes.
@@ -33,8 +33,8 @@ pub(super) struct Counters {
 #[serde(from = "StoredProfile", into = "StoredProfile")]
 #[schemars(with = "StoredProfile")]
 pub(crate) struct Profile {
-    pub(super) counts: Counters,
-    pub(super) shapes: BTreeMap<Shape, f64>,
+    pub(crate) counts: Counters,
+    pub(crate) shapes: BTreeMap<Shape, f64>,
 }
 
 /// The latencies and shapes of one version.
@@ -47,17 +47,17 @@ struct StoredProfile {
 }
 
 /// The latency of an edge.
-pub(super) const fn edge(limit: Millis, index: usize) -> Millis {
+pub(crate) const fn edge(limit: Millis, index: usize) -> Millis {
     Millis::new(limit.get().saturating_mul(1 << index) / 16)
 }
 
-pub(super) fn count(hits: f64, trials: f64) -> Count {
+pub(crate) fn count(hits: f64, trials: f64) -> Count {
     Count::from((hits.min(trials).round() as u64, trials.round() as u64))
 }
 
 impl Profile {
     /// Adds the rows of one tick, each with the weight of its requests. `limit` is `None` while latencies do not count.
-    pub(super) fn add<'r>(
+    pub(crate) fn add<'r>(
         &mut self,
         rows: impl Iterator<Item = (&'r Row, f64)>,
         limit: Option<Millis>,
@@ -95,7 +95,7 @@ impl Profile {
         }
     }
 
-    pub(super) fn fade(&mut self, left: f64) {
+    pub(crate) fn fade(&mut self, left: f64) {
         let counts = &mut self.counts;
         let (redirects, of) = &mut counts.redirects;
         let single = [
@@ -119,17 +119,17 @@ impl Profile {
         }
     }
 
-    pub(super) fn failed(&self) -> Count {
+    pub(crate) fn failed(&self) -> Count {
         count(self.counts.failed, self.counts.requests)
     }
 
-    pub(super) fn above(&self, edge: usize) -> Count {
+    pub(crate) fn above(&self, edge: usize) -> Count {
         let above = self.counts.above.get(edge).copied();
         count(above.unwrap_or_default(), self.counts.timed)
     }
 
     /// The responses of some shapes.
-    pub(super) fn shaped(&self, is_counted: impl Fn(&Shape) -> bool) -> f64 {
+    pub(crate) fn shaped(&self, is_counted: impl Fn(&Shape) -> bool) -> f64 {
         let shapes = self.shapes.iter().filter(|(shape, _)| is_counted(shape));
         shapes.map(|(_, count)| count).sum()
     }

@@ -1,0 +1,87 @@
+//! What a release stores about its build, so that a restart loses neither evidence nor time.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::duration::{Millis, Moment};
+use crate::finding::{Count, Finding, Measure, Subject};
+use crate::table::StoredTable;
+use crate::triggers::drift::NOTICEABLE;
+use crate::wilson;
+
+/// An accepted difference may grow by this factor.
+const GROWTH: f64 = 1.5;
+
+/// The evidence about a build, and the clock of its deadline. Only the documented fields are stable.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct BuildRecord {
+    /// Whether the build was withdrawn at its deadline, without proof of a fault.
+    pub inconclusive: bool,
+    /// The part of the deadline that has passed.
+    #[schemars(skip)]
+    pub(crate) spent: Millis,
+    #[schemars(skip)]
+    pub(crate) table: StoredTable,
+    #[schemars(skip)]
+    pub(crate) accepted: Vec<Acceptance>,
+    #[schemars(skip)]
+    pub(crate) unready: Option<Unready>,
+}
+
+/// A difference as the operator saw it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Acceptance {
+    pub(super) subject: Subject,
+    /// The status or content type, if the measure has one.
+    answer: String,
+    threshold: Option<u64>,
+    size: Count,
+}
+
+/// A candidate that no request has reached yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Unready {
+    pub(super) since: Moment,
+    /// When its last probe failed.
+    pub(super) probed: Moment,
+}
+
+impl BuildRecord {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl Acceptance {
+    pub(super) fn of(finding: &Finding) -> Self {
+        Self {
+            subject: finding.subject(),
+            answer: match finding.measure {
+                Measure::Answered(status) => status.to_string(),
+                Measure::Content(content) => (content as u8).to_string(),
+                _ => String::new(),
+            },
+            threshold: finding.measure.threshold(),
+            size: finding.candidate,
+        }
+    }
+
+    /// Whether a finding has its kind, lies within its scope, and is not clearly larger.
+    pub(super) fn covers(&self, finding: &Finding) -> bool {
+        let found = Self::of(finding);
+        let accepted = self.threshold.unwrap_or(0);
+        let is_larger = wilson::lower(found.size.hits, found.size.trials)
+            > GROWTH * self.size.ratio() + NOTICEABLE;
+        let has_grown = match finding.measure {
+            // The candidate's fraction of all requests grows with each step.
+            Measure::Share => false,
+            Measure::Above(latency) => is_larger || latency.get() > accepted.saturating_mul(4),
+            _ => is_larger,
+        };
+        self.subject.scope.contains(&finding.scope)
+            && self.subject.measure == found.subject.measure
+            && self.answer == found.answer
+            && !has_grown
+    }
+}

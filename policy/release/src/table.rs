@@ -1,0 +1,255 @@
+//! The evidence about one build: for each scope and each kind of answer, the users and requests of both versions.
+//! The table only counts. [`crate::checks`] draws the conclusions.
+
+mod answer;
+mod entry;
+mod episode;
+mod load;
+mod odds;
+pub(crate) mod profile;
+mod scopes;
+mod summary;
+mod visitors;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use ombre_plan::outcomes::{Endpoint, SampleLabel};
+use ombre_plan::share::Share;
+
+use crate::duration::Moment;
+use crate::finding::{Count, Scope};
+use crate::samples::{Ending, Row, Sample, UserSketch};
+use crate::tick::{Side, Sides, TickRows};
+pub(crate) use answer::Answer;
+pub(crate) use entry::Entry;
+pub(crate) use episode::Episode;
+pub(crate) use load::{FEW_USERS, Load};
+use profile::Counters;
+pub(crate) use profile::Profile;
+pub use summary::Seen;
+pub(crate) use summary::StoredTable;
+use visitors::SEVERAL;
+
+const MOST_SCOPES: usize = 4096 + MOST_ENDPOINTS;
+const MOST_ENDPOINTS: usize = 1024;
+/// Profiles fade with the window only beyond this many requests of the candidate, so that a rare scope keeps them.
+const KEPT: f64 = 2000.0;
+/// A scope's shapes are kept across steps while they are fewer than this.
+const RARE: f64 = 100.0;
+/// A service with fewer users is also judged by its requests.
+const CROWD: usize = 20;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Table {
+    pub(crate) entries: BTreeMap<Scope, Entry>,
+    pub(crate) load: Sides<Load>,
+    /// All users that the candidate has had.
+    users: UserSketch,
+    /// The hashes of the endpoints that the candidate served before a restart.
+    served: BTreeSet<u16>,
+    /// Whether the newest requests came with a sample of their users.
+    pub(crate) is_sampled: bool,
+    share: Share,
+    ticked: Moment,
+    faded: Moment,
+}
+
+impl Table {
+    /// Takes a tick. `totals` count only where no filter reports.
+    pub(crate) fn observe(
+        &mut self,
+        totals: Sides<&Sample>,
+        tick: &TickRows<'_>,
+        is_compared: impl Fn(Side, &Row) -> bool,
+    ) {
+        if std::mem::replace(&mut self.share, tick.share) != tick.share {
+            self.entries
+                .values_mut()
+                .for_each(|it| it.end_round(self.ticked));
+        }
+        self.ticked = tick.now;
+        self.fade(tick);
+        if tick.rows == Sides::default() {
+            let rows = Sides::of(|side| summed(totals[side]));
+            let whole = self.entries.entry(Scope::All).or_default();
+            return whole.totals.add(&Sides::of(|side| vec![&rows[side]]), tick);
+        }
+        self.add_requests(tick, &is_compared);
+        self.add_users(tick, &is_compared);
+    }
+
+    fn add_requests(&mut self, tick: &TickRows<'_>, is_compared: impl Fn(Side, &Row) -> bool) {
+        if let Some(details) = tick.details {
+            self.users.merge(&details.candidate_users);
+            self.load.candidate.users.merge(&details.candidate_users);
+            self.load.stable.users.merge(&details.stable_users);
+        }
+        for side in Side::BOTH {
+            for row in tick.rows[side].iter().filter(|row| row.decided) {
+                self.load[side].add(row);
+                self.is_sampled = tick.sample != Sides::default();
+            }
+        }
+        for (scope, rows) in scopes::of_requests(tick, is_compared) {
+            if self.entries.len() >= MOST_SCOPES && !self.entries.contains_key(&scope) {
+                continue;
+            }
+            let entry = self.entries.entry(scope).or_default();
+            entry.totals.add(&rows, tick);
+            for side in Side::BOTH {
+                let rows = rows[side]
+                    .iter()
+                    .map(|row| (*row, self.load[side].weight(row)));
+                entry.profile[side].add(rows, tick.latency_limit(side));
+            }
+        }
+    }
+
+    fn add_users(&mut self, tick: &TickRows<'_>, is_compared: impl Fn(Side, &Row) -> bool) {
+        let has_crowd = self.has_crowd();
+        for (scope, mut rows) in scopes::of_sample(tick.sample, |endpoint| self.is_new(endpoint)) {
+            let endpoint = scope.endpoint();
+            if endpoint.is_none() && !self.entries.contains_key(&scope) {
+                continue;
+            }
+            let entry = self.entries.entry(scope.clone()).or_default();
+            for side in Side::BOTH {
+                let mut first_visits = rows[side].clone();
+                first_visits.retain(|row| entry.visitors.add(side, row, tick) || !has_crowd);
+                if endpoint.is_some_and(|it| !it.is_section() && !it.is_hashed_file()) {
+                    // One user's responses at an endpoint are alike, so they are one observation.
+                    let weighed = first_visits
+                        .into_iter()
+                        .map(|row| (row, 1.0 / row.count(|_| true).max(1) as f64));
+                    entry.profile[side].add(weighed, tick.latency_limit(side));
+                }
+                rows[side].retain(|row| is_compared(side, row));
+            }
+            if let Some(endpoint) = endpoint {
+                entry.totals.add(&rows, tick);
+                entry.is_public |= endpoint.is_grpc() || entry.visitors.are_several();
+                let row = rows.stable.last().or(rows.candidate.last());
+                if let Some(label) = row.and_then(|row| SampleLabel::parse(&row.route)) {
+                    entry.is_established |= label.is_established;
+                    label.route.clone_into(&mut entry.route);
+                }
+            }
+            if entry.visitors.is_round_over(tick) {
+                entry.end_round(tick.now);
+            }
+        }
+        self.evict_endpoints();
+    }
+
+    /// Whether only the pages of the new build seem to call an endpoint.
+    fn is_new(&self, endpoint: Endpoint<'_>) -> bool {
+        let entry = self.entries.get(&Scope::Route(endpoint.name().to_owned()));
+        entry.is_some_and(|it| {
+            it.totals.requests.stable == 0 && it.visitors.len().candidate >= SEVERAL - 1
+        })
+    }
+
+    /// Makes room when there are too many endpoints. Those that the stable version answers well stay.
+    fn evict_endpoints(&mut self) {
+        let endpoints = self
+            .entries
+            .iter()
+            .filter(|(scope, _)| scope.endpoint().is_some());
+        if self.entries.len() <= MOST_ENDPOINTS || endpoints.clone().count() <= MOST_ENDPOINTS {
+            return;
+        }
+        let mut ranked = Vec::from_iter(endpoints.map(|(scope, entry)| {
+            let successes = entry.totals.successes(Side::Stable).hits;
+            (
+                Reverse((entry.is_established, successes, entry.is_public)),
+                scope.clone(),
+            )
+        }));
+        ranked.sort_unstable();
+        for (_, scope) in ranked.iter().skip(MOST_ENDPOINTS * 3 / 4) {
+            self.entries.remove(scope);
+        }
+    }
+
+    /// Both versions' profiles fade alike, so that they cover the same time.
+    fn fade(&mut self, tick: &TickRows<'_>) {
+        let evidence = &tick.settings.evidence;
+        let elapsed = tick.now.since(self.faded);
+        if elapsed < evidence.judge {
+            return;
+        }
+        self.faded = tick.now;
+        let left = |seconds: f64| (-elapsed.as_secs_f64() / seconds).exp();
+        let quickly = left(evidence.window.as_secs_f64());
+        let slowly = left(2.0 * evidence.longest.as_secs_f64());
+        self.entries.retain(|scope, entry| {
+            let Sides { candidate, stable } = &mut entry.profile;
+            let left = (KEPT / candidate.counts.requests).max(quickly).min(slowly);
+            candidate.fade(left);
+            if tick.share < Share::FULL {
+                stable.fade(left);
+            }
+            // Envoys come and go.
+            !matches!(scope, Scope::Envoy(_))
+                || candidate.counts.requests + stable.counts.requests > 0.1
+        });
+        self.load.candidate.fade(quickly.sqrt());
+        self.load.stable.fade(quickly.sqrt());
+    }
+
+    /// Begins the profiles of a step. `baseline` takes the place of the stable version, if that has no users now.
+    pub(crate) fn begin_step(&mut self, baseline: Option<&Profile>) {
+        for Entry { profile, .. } in self.entries.values_mut() {
+            profile.candidate.counts = Counters::default();
+            profile.stable.counts = Counters::default();
+            if profile.candidate.shaped(|_| true) >= RARE {
+                profile.candidate.shapes.clear();
+            }
+        }
+        if let Some(baseline) = baseline {
+            self.entries.entry(Scope::All).or_default().profile.stable = baseline.clone();
+        }
+        self.load = Sides::default();
+    }
+
+    /// Takes back a row of a user who has been set aside since.
+    pub(crate) fn retract(&mut self, side: Side, row: &Row) {
+        for scope in [Scope::All, Scope::Route(row.route.clone())] {
+            self.entries
+                .entry(scope)
+                .and_modify(|entry| entry.totals.retract(side, row));
+        }
+    }
+
+    /// The entry of all requests.
+    pub(crate) fn whole(&self) -> Option<&Entry> {
+        self.entries.get(&Scope::All)
+    }
+
+    /// How many of all requests of a version got such answers.
+    pub(crate) fn count(&self, side: Side, is_counted: fn(Answer) -> bool) -> Count {
+        self.whole()
+            .map(|it| it.totals.count(side, is_counted))
+            .unwrap_or_default()
+    }
+
+    /// Whether the service has enough users to be judged by them alone.
+    pub(crate) fn has_crowd(&self) -> bool {
+        let users = self.whole().map(|whole| whole.visitors.len());
+        self.is_sampled && users.is_some_and(|users| users.candidate.max(users.stable) >= CROWD)
+    }
+}
+
+/// Statistics as a row. They do not say how a request failed.
+fn summed(total: &Sample) -> Row {
+    let mut row = Row::default();
+    if let Sample::Counted(counts) = total {
+        let answered = counts.requests.saturating_sub(counts.errors);
+        let refused = counts.client_errors.min(answered);
+        row.endings.insert(Ending::Broken, counts.errors);
+        row.endings.insert(Ending::ClientError, refused);
+        row.endings.insert(Ending::Ok, answered - refused);
+    }
+    row
+}

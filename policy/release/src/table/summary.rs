@@ -1,0 +1,141 @@
+//! What leaves the table: the part that a release stores, and what a verdict says was seen.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use ombre_plan::outcomes::{Endpoint, build_tag};
+use serde::{Deserialize, Serialize};
+
+use super::entry::Totals;
+use super::{Answer, Entry, Episode, Table};
+use crate::finding::{Count, Finding, Scope};
+use crate::samples::UserSketch;
+use crate::settings::Settings;
+use crate::tick::Side;
+
+/// Beside all requests, this many scopes with an excess are stored, and this many endpoints that lack the candidate.
+const MOST_STORED: usize = 8;
+
+/// What is known of a build since its release began.
+#[derive(Debug, Clone, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Seen {
+    /// Its failed requests, and all that were compared.
+    pub failures: Count,
+    /// Its users, as far as filters report them.
+    pub users: UserSketch,
+    /// The endpoints that the stable version served and the build never did, the busiest first.
+    pub unserved: Vec<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredTable {
+    entries: Vec<(Scope, Totals)>,
+    users: UserSketch,
+    served: BTreeSet<u16>,
+}
+
+impl Entry {
+    /// Its scope as findings name it. A path that few users share may be personal data.
+    pub(crate) fn shown(&self, scope: &Scope) -> Scope {
+        match scope.endpoint() {
+            Some(endpoint) if !self.is_public => Scope::Route(endpoint.masked()),
+            _ => scope.clone(),
+        }
+    }
+}
+
+impl Table {
+    /// The cell that a finding is about, while it has an excess.
+    pub(crate) fn cell_of(
+        &self,
+        finding: &Finding,
+        settings: &Settings,
+    ) -> Option<(&Entry, Answer, &Episode)> {
+        let entry = self.entries.get(&finding.scope)?;
+        let episodes = entry.totals.episodes();
+        let alike =
+            episodes.filter(|(answer, _)| answer.measure(&settings.limits) == finding.measure);
+        let (answer, episode) = alike.max_by_key(|(_, it)| it.requests.candidate.hits)?;
+        Some((entry, answer, episode))
+    }
+
+    pub(crate) fn seen(&self) -> Seen {
+        let unserved = self.unserved().filter_map(|(scope, _)| scope.endpoint());
+        Seen {
+            failures: self.count(Side::Candidate, Answer::is_failure),
+            users: self.users,
+            unserved: unserved.map(|it| it.name().to_owned()).collect(),
+        }
+    }
+
+    fn unserved(&self) -> impl Iterator<Item = (&Scope, &Entry)> {
+        let mut entries = Vec::from_iter(self.entries.iter().filter(|(scope, entry)| {
+            entry.is_public
+                && entry.totals.requests.candidate == 0
+                && entry.visitors.len().candidate == 0
+                && entry.totals.successes(Side::Stable).hits > 0
+                && tag(scope).is_some_and(|tag| !self.served.contains(&tag))
+        }));
+        entries.sort_by_key(|(_, entry)| Reverse(entry.totals.requests.stable));
+        entries.into_iter()
+    }
+
+    pub(crate) fn stored(&self) -> StoredTable {
+        let excess = |entry: &Entry| {
+            let episodes = entry
+                .totals
+                .episodes()
+                .filter(|(answer, _)| *answer != Answer::Ok);
+            episodes.map(|(_, episode)| episode.contrast() as u64).max()
+        };
+        let mut suspects = Vec::from_iter(self.entries.iter().filter(|(scope, entry)| {
+            matches!(scope, Scope::Route(_))
+                && excess(entry).is_some()
+                && entry.shown(scope) == **scope
+        }));
+        suspects.sort_by_cached_key(|(_, entry)| Reverse(excess(entry)));
+        suspects.truncate(MOST_STORED);
+        suspects.extend(self.entries.get_key_value(&Scope::All));
+        let entries = suspects
+            .into_iter()
+            .chain(self.unserved().take(MOST_STORED));
+        let served = self
+            .entries
+            .iter()
+            .filter(|(_, it)| it.totals.requests.candidate > 0);
+        let served = served
+            .filter_map(|(scope, _)| tag(scope))
+            .chain(self.served.clone());
+        StoredTable {
+            entries: entries
+                .map(|(scope, entry)| (scope.clone(), entry.stored()))
+                .collect(),
+            users: self.users,
+            served: served.take(2 * super::MOST_ENDPOINTS).collect(),
+        }
+    }
+
+    pub(crate) fn restore(stored: StoredTable) -> Self {
+        let mut table = Self {
+            users: stored.users,
+            served: stored.served,
+            ..Self::default()
+        };
+        for (scope, totals) in stored.entries {
+            let entry = table.entries.entry(scope).or_default();
+            entry.totals = totals;
+            entry.is_public = true;
+        }
+        table
+    }
+}
+
+/// A short hash of an endpoint. A collision only omits a name from [`Seen::unserved`].
+fn tag(scope: &Scope) -> Option<u16> {
+    let name = scope
+        .endpoint()
+        .filter(|it| !it.is_section())
+        .map(Endpoint::name)?;
+    Some(build_tag(Some(name)) as u16)
+}
