@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ombre_plan::outcomes::{diverted_to, elsewhere_of, sample_of};
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, Samples};
@@ -10,9 +11,8 @@ use ombre_release::settings::EvidenceSource;
 
 use super::collector::Collected;
 use super::outcomes::ReleaseTallies;
-use super::source::Source;
-use super::statistics::ReleaseStatistics;
-use super::totals::{itemized, totals};
+use super::statistics::{ReleaseStatistics, envoys_serving};
+use super::totals::Coverage;
 
 /// Ticks may come early by this part of the interval: they follow the Envoys that push.
 const EARLY: u64 = 6;
@@ -24,6 +24,7 @@ pub(crate) struct ReleaseCounters {
     tallies: ReleaseTallies,
     elsewhere: ReleaseTallies,
     diverted: ReleaseTallies,
+    sampled: ReleaseTallies,
     due: Moment,
 }
 
@@ -44,10 +45,13 @@ impl ReleaseCounters {
         let reported = reported.filter(|_| member.is_judged() && shadow == Share::ZERO);
         if let Some(reported) = reported {
             self.tallies.add(service, spec, reported);
-            self.elsewhere.add_elsewhere(service, spec, reported);
-            self.diverted.add_diverted(service, spec, reported);
+            self.elsewhere
+                .add_named(service, spec, reported, elsewhere_of);
+            self.diverted
+                .add_named(service, spec, reported, diverted_to);
+            self.sampled.add_named(service, spec, reported, sample_of);
         } else {
-            (self.tallies, self.elsewhere, self.diverted) = Default::default();
+            (self.tallies, self.elsewhere, self.diverted, self.sampled) = Default::default();
         }
         let evidence = &spec.settings.evidence;
         let judged = reported.filter(|_| evidence.source == EvidenceSource::Filter);
@@ -80,6 +84,10 @@ impl ReleaseCounters {
             if !diverted.stable.is_empty() {
                 all.diverted.insert(service.to_owned(), diverted.stable);
             }
+            let sampled = std::mem::take(&mut self.sampled).into_outcomes(spec);
+            if judged.is_some() && sampled != Outcomes::default() {
+                all.set_sample(service, sampled);
+            }
             (samples, outcomes)
         } else {
             return;
@@ -105,17 +113,19 @@ impl ReleaseCounters {
         collected: &Collected,
         uses_reports: bool,
     ) -> (ReleaseSamples, Option<Outcomes>) {
-        let sources = match collected.reported.as_ref().filter(|_| uses_reports) {
-            Some(reported) => vec![
-                self.tallies.rows(spec, reported),
-                self.statistics.rows(spec, &collected.unreported),
-            ],
-            None => vec![self.statistics.rows(spec, &collected.scrapes)],
+        let (Some(reported), true) = (&collected.reported, uses_reports) else {
+            return (self.statistics.tick(spec, &collected.scrapes), None);
         };
-        (
-            totals(spec, &sources),
-            uses_reports.then(|| itemized(sources)),
-        )
+        let coverage = Coverage {
+            reporting: reported.fresh.len(),
+            silent: reported.silent,
+            by_statistics: envoys_serving(spec, &collected.unreported),
+            needed: spec.settings.evidence.coverage,
+        };
+        let outcomes = std::mem::take(&mut self.tallies).into_outcomes(spec);
+        let mut totals = self.statistics.tick(spec, &collected.unreported);
+        coverage.add(&mut totals, &outcomes);
+        (totals, Some(outcomes))
     }
 }
 

@@ -1,44 +1,12 @@
-//! A source of evidence: its kind, how it answered, and the rows that it yields for a release.
+//! A source of evidence: its kind, and how it answered.
 
 use ombre_release::duration::Moment;
-use ombre_release::evidence::Sides;
-use ombre_release::fleet::ReleaseSpec;
-use ombre_release::samples::{Row, Sample};
+
 use serde::Serialize;
 use utoipa::ToSchema;
 
 const FILTER: &str = "filter";
 const PUSHED: &str = "pushed";
-
-/// Counts the requests of one release at some of the Envoys. No Envoy belongs to two sources.
-pub(super) trait Source {
-    /// What it reads in a tick.
-    type Input;
-
-    /// Its rows since the last call.
-    fn rows(&mut self, spec: &ReleaseSpec, input: &Self::Input) -> Rows;
-}
-
-/// What a source yields for one tick.
-#[derive(Debug, Default)]
-pub(super) struct Rows {
-    pub(super) sides: Sides<Vec<SourceRow>>,
-    /// The Envoys whose requests these are.
-    pub(super) envoys: usize,
-    /// The Envoys that belong to the source, and have sent nothing.
-    pub(super) silent: usize,
-}
-
-#[derive(Debug)]
-pub(super) enum SourceRow {
-    /// Requests with one route and one unit.
-    Itemized(Row),
-    /// All requests of the service or of a critical route, from a source that cannot tell them apart.
-    Summed {
-        route: Option<String>,
-        sample: Sample,
-    },
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SourceKind<'a> {

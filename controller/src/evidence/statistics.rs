@@ -16,6 +16,6 @@ mod sources;
 pub use envoy_stats::pushed_filter;
 pub(crate) use envoy_stats::{ClusterReader, Statistic};
 pub(crate) use samples::ClusterSamples;
-pub(super) use samples::ReleaseStatistics;
+pub(super) use samples::{ReleaseStatistics, envoys_serving};
 pub(crate) use scrape::{Reading, ScrapeRequest, Scrapes};
 pub(super) use sources::Statistics;

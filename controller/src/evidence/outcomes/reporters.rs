@@ -42,7 +42,7 @@ pub(crate) struct Reported {
     /// The Envoys that report.
     pub(crate) fresh: SeenEnvoys,
     /// The number of those that serve, and have stopped reporting a moment ago.
-    pub(super) silent: usize,
+    pub(in crate::evidence) silent: usize,
     /// The `node.id`s of the fresh and the silent ones. No other source may count their requests.
     pub(in crate::evidence) nodes: BTreeSet<String>,
     /// Whether every Envoy that serves is among them.

@@ -1,17 +1,11 @@
 //! From the tallies of all Envoys to the rows by which a release is judged.
 
-use std::collections::BTreeMap;
-
-use ombre_plan::outcomes::{
-    Batch, NamedUnits, Origin, Outcome, Tally, build_tag, diverted_to, elsewhere_of,
-};
-use ombre_release::evidence::Sides;
+use ombre_plan::outcomes::{Batch, NamedUnits, Tally, build_tag};
 use ombre_release::fleet::ReleaseSpec;
-use ombre_release::samples::{Bin, Details, EnvoyOutcomes, Outcomes, Row};
+use ombre_release::samples::{Details, EnvoyOutcomes, Outcomes, Row, rows_of};
 
 use super::Reported;
 use super::envoys::ByEnvoy;
-use crate::evidence::source::{Rows, Source, SourceRow};
 
 /// The units that have rows of their own in a tick.
 const JUDGED: NamedUnits = NamedUnits::new(24, 8);
@@ -55,27 +49,8 @@ impl ReleaseTallies {
         }
     }
 
-    /// The same for the requests that Envoy routed outside the service.
-    pub(in crate::evidence) fn add_elsewhere(
-        &mut self,
-        service: &str,
-        spec: &ReleaseSpec,
-        new: &Reported,
-    ) {
-        self.add_named(service, spec, new, elsewhere_of);
-    }
-
-    /// The same for the requests that a test diverted to the stable version.
-    pub(in crate::evidence) fn add_diverted(
-        &mut self,
-        service: &str,
-        spec: &ReleaseSpec,
-        new: &Reported,
-    ) {
-        self.add_named(service, spec, new, diverted_to);
-    }
-
-    fn add_named(
+    /// The same for the requests that reports have under another name than their version's.
+    pub(in crate::evidence) fn add_named(
         &mut self,
         service: &str,
         spec: &ReleaseSpec,
@@ -120,21 +95,6 @@ impl ReleaseTallies {
     }
 }
 
-impl Source for ReleaseTallies {
-    type Input = Reported;
-
-    fn rows(&mut self, spec: &ReleaseSpec, reported: &Reported) -> Rows {
-        let Outcomes { candidate, stable } = std::mem::take(self).into_outcomes(spec);
-        let [candidate, stable] =
-            [candidate, stable].map(|rows| rows.into_iter().map(SourceRow::Itemized).collect());
-        Rows {
-            sides: Sides { candidate, stable },
-            envoys: reported.fresh.len(),
-            silent: reported.silent,
-        }
-    }
-}
-
 /// The tallies of both versions of a release, each with whether it is the candidate's.
 fn sides<'b>(
     batch: &'b Batch,
@@ -154,52 +114,6 @@ fn sides<'b>(
 }
 
 fn rows(mut tally: Tally, named: NamedUnits, spec: &ReleaseSpec) -> Vec<Row> {
-    let limit = spec.settings.limits.latency.get().saturating_mul(1000);
     tally.trim(named);
-    let mut shapes: BTreeMap<Origin<'_>, Vec<_>> = BTreeMap::new();
-    for (origin, shape, count) in tally.shapes() {
-        shapes.entry(origin).or_default().push((shape, count));
-    }
-    let outcomes: Vec<_> = tally.origins().collect();
-    let alike = outcomes.chunk_by(|(a, ..), (b, ..)| a == b);
-    let rows = alike.filter_map(|outcomes| {
-        let (origin, ..) = outcomes.first()?;
-        let shapes = shapes.remove(origin).unwrap_or_default();
-        Some(Row {
-            shapes,
-            ..row(*origin, outcomes, limit)
-        })
-    });
-    let mut rows: Vec<Row> = rows.collect();
-    // A full tally forgets the routes of its endings and of its shapes separately.
-    rows.extend(shapes.into_iter().map(|(origin, shapes)| Row {
-        shapes,
-        ..row(origin, &[], limit)
-    }));
-    rows
-}
-
-fn row(origin: Origin<'_>, outcomes: &[(Origin<'_>, Outcome<'_>, u64)], limit: u64) -> Row {
-    let timed = outcomes.iter();
-    let timed = timed.filter_map(|(_, outcome, count)| Some((outcome.latency?, *count)));
-    let bins = timed.clone().map(|(latency, count)| {
-        let range = latency.range(limit);
-        let (lower, width) = (range.start, range.end - range.start);
-        (Bin { lower, width }, count)
-    });
-    let slow = timed.filter(|(latency, _)| latency.is_slow);
-    let mut row = Row {
-        route: origin.route.to_owned(),
-        decided: origin.decided,
-        unit: origin.unit,
-        minted: origin.minted,
-        latency: bins.collect(),
-        slow: slow.fold(0, |sum, (_, count)| count.saturating_add(sum)),
-        ..Row::default()
-    };
-    for (_, outcome, count) in outcomes {
-        let sum = row.endings.entry(outcome.ending).or_default();
-        *sum = sum.saturating_add(*count);
-    }
-    row
+    rows_of(&tally, spec.settings.limits.latency)
 }

@@ -1,9 +1,8 @@
-//! From counters to the rows of a release, and the samples of each cluster with a breaker.
+//! From counters to the samples of a release, and of each cluster with a breaker.
 
 use std::collections::BTreeMap;
 
 use ombre_plan::share::Share;
-use ombre_release::evidence::Sides;
 use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, RouteSamples};
 use ombre_release::samples::Sample;
 use ombre_release::settings::Settings;
@@ -11,7 +10,6 @@ use ombre_release::settings::Settings;
 use super::blind_spots::{self, Copies};
 use super::counter_deltas::CounterDeltas;
 use super::scrape::{Reading, Scrapes};
-use crate::evidence::source::{Rows, Source, SourceRow};
 
 /// The counters of both versions of a release.
 #[derive(Clone, Default)]
@@ -89,33 +87,8 @@ impl ReleaseStatistics {
     }
 }
 
-impl Source for ReleaseStatistics {
-    type Input = Scrapes;
-
-    fn rows(&mut self, spec: &ReleaseSpec, scrapes: &Scrapes) -> Rows {
-        let (samples, mut sides) = (self.tick(spec, scrapes), Sides::<Vec<_>>::default());
-        let mut add = |route: Option<String>, candidate, stable| {
-            let row = |sample| SourceRow::Summed {
-                route: route.clone(),
-                sample,
-            };
-            sides.candidate.push(row(candidate));
-            sides.stable.push(row(stable));
-        };
-        add(None, samples.candidate, samples.stable);
-        for (name, route) in samples.critical {
-            add(Some(name), route.candidate, route.stable);
-        }
-        Rows {
-            sides,
-            envoys: envoys_serving(spec, scrapes),
-            silent: 0,
-        }
-    }
-}
-
 /// The number of Envoys whose counters may have requests of this release.
-fn envoys_serving(spec: &ReleaseSpec, scrapes: &Scrapes) -> usize {
+pub(in crate::evidence) fn envoys_serving(spec: &ReleaseSpec, scrapes: &Scrapes) -> usize {
     let clusters = [&spec.stable_cluster, &spec.candidate_cluster];
     let may_serve = |reading: &&Reading| match reading {
         Reading::Read(scrape) => clusters.iter().any(|name| scrape.cluster(name).is_some()),
