@@ -45,7 +45,7 @@ pub use guardrail::RawGuardrail;
 pub use listener::{DownstreamTls, Nodes, RawListener};
 pub use mint::{MintFor, RawMint, RawSecure, SameSite};
 pub use percent::Percent;
-pub use rollout::{RampMode, RawRollout, RawStep, RawWaitingStep, StepWait};
+pub use rollout::{OnNoTraffic, RampMode, RawRollout, RawStep, RawWaitingStep, StepWait};
 pub use sources::{
     NamedColorSource, NamedVersionSource, RawColorSource, RawMediaTypes, RawVersionSource,
 };

@@ -30,6 +30,7 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
         versions: versions.collect(),
     };
     plan.count(counted, period(degrade));
+    plan.expect_changes(service.rollout.as_ref().map_or(&[], |it| &it.expected));
     plan.count_details(CountingOptions {
         protection: service.protection().map(Arc::new),
         ..degrade.counting.clone()

@@ -121,6 +121,7 @@ impl Service {
         spare.build_id.clone_from(&slots.spare.build);
         self.rollout = slots.serial().map(|serial| Rollout {
             serial: Some(serial),
+            expected: [&rollout.expected, slots.expected()].concat(),
             ..rollout.clone()
         });
     }

@@ -6,7 +6,7 @@ mod settings;
 
 use ombre_plan::outcomes::CountingOptions;
 use ombre_release::guardrail::Guardrail;
-use ombre_release::settings::Settings;
+use ombre_release::settings::{Settings, Terms};
 
 use super::guardrail;
 use super::protection::Mechanisms;
@@ -18,6 +18,8 @@ use crate::report::Field;
 #[derive(Clone, Debug)]
 pub(crate) struct Degrade {
     pub(crate) settings: Settings,
+    /// Without those of the rollout.
+    pub(crate) terms: Terms,
     /// The version that takes over; `None` for the default version.
     pub(crate) fallback: Option<u8>,
     /// Their queries are as they were written.
@@ -51,8 +53,12 @@ impl Degrade {
                 at.error(format!("`{name}` and `{other}` have the same cluster `{cluster}`: evidence is counted by cluster, so give each its own"));
             }
         }
+        let mut terms = Terms::default();
+        terms.lasting = raw.sustained.and_then(|it| it.lasting).unwrap_or_default();
+        terms.min_requests = raw.guards.and_then(|it| it.min_requests).unwrap_or(0);
         Self {
             settings,
+            terms,
             fallback,
             counting: counting::options(at, raw, service),
             mechanisms: Mechanisms::validate(at, raw, service),

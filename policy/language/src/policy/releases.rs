@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ombre_plan::plan::VerificationPlan;
 use ombre_release::fleet::{Attempt, ReleaseSpec};
 use ombre_release::machine::{MovePolicy, Ramp};
-use ombre_release::settings::Settings;
+use ombre_release::settings::{Settings, Terms};
 
 use super::guardrail::Named;
 use super::{Policy, Service, Version};
@@ -30,6 +30,14 @@ impl Policy {
     #[must_use]
     pub fn planned_release_of(&self, service: &str) -> Option<ReleaseSpec> {
         self.service(service)?.planned_release()
+    }
+
+    /// The terms of a service's release, for [`Fleet::know_terms`](ombre_release::fleet::Fleet::know_terms).
+    #[must_use]
+    pub fn terms_of(&self, service: &str) -> Terms {
+        self.service(service)
+            .and_then(Service::terms)
+            .unwrap_or_default()
     }
 
     /// What one service releases. `None` if it has no rollout.
@@ -65,6 +73,14 @@ impl Service {
 
     pub(crate) fn candidate(&self) -> Option<&Version> {
         self.version(self.rollout.as_ref()?.candidate)
+    }
+
+    fn terms(&self) -> Option<Terms> {
+        let rollout = self.planned_rollout()?;
+        let mut terms = self.degrade.as_ref()?.terms;
+        terms.within = rollout.within;
+        terms.promotes_unreached = rollout.promotes_unreached;
+        Some(terms)
     }
 
     fn release(&self) -> Option<ReleaseSpec> {

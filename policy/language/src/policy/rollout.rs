@@ -1,5 +1,6 @@
 //! The `rollout` block: the candidate, its first share and its ramp.
 
+use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::share::Share;
 use ombre_release::calendar::Calendar;
 use ombre_release::duration::{Millis, Moment};
@@ -11,7 +12,9 @@ use super::calendar::calendar;
 use super::gate::{GatedStep, gates};
 use super::names::check_name;
 use super::version::find_version;
-use crate::raw::{RampMode, RawRollout, RawStep, RawVersion, RawWaitingStep, StepWait};
+use crate::raw::{
+    OnNoTraffic, RampMode, RawRollout, RawStep, RawVersion, RawWaitingStep, StepWait,
+};
 use crate::report::Field;
 
 /// The default ramp, in percent.
@@ -33,6 +36,9 @@ pub(crate) struct Rollout {
     pub(crate) calendar: Calendar,
     pub(crate) gates: Vec<GateRule>,
     pub(crate) hold: Millis,
+    pub(crate) within: Option<Millis>,
+    pub(crate) promotes_unreached: bool,
+    pub(crate) expected: Vec<ExpectedChange>,
     pub(crate) ramp: Ramp,
     pub(crate) quorum: Option<RolloutQuorum>,
     pub(crate) retry: Retry,
@@ -83,6 +89,9 @@ impl Rollout {
         if weight == Share::ZERO && steps.shadow.is_some() {
             weight_at.error("what follows the shadow: use more than 0");
         }
+        let later_steps = steps.shares.iter().filter(|step| **step > weight);
+        let hold = hold(at, raw, later_steps.count() as u64 + 1);
+        let expected = expected(&at.key("expect"), &raw.expect);
         Some(Self {
             candidate: candidate?,
             weight,
@@ -91,7 +100,10 @@ impl Rollout {
             approved_steps: steps.approved,
             gates,
             calendar,
-            hold: raw.hold.unwrap_or(HOLD),
+            hold,
+            within: raw.within,
+            promotes_unreached: raw.on_no_traffic == Some(OnNoTraffic::Promote),
+            expected,
             ramp: match raw.ramp {
                 Some(RampMode::Manual) => Ramp::Manual,
                 Some(RampMode::Automatic) | None => Ramp::Automatic,
@@ -116,6 +128,44 @@ impl Rollout {
             || gates.any(|gate| gate.opens.contains(&GateMoment::Rollout));
         if is_held { Share::ZERO } else { self.weight }
     }
+}
+
+/// The shortest time at each of so many steps, which must fit into the deadline.
+fn hold(at: &Field<'_>, raw: &RawRollout, steps: u64) -> Millis {
+    let Some(within) = raw.within else {
+        if raw.on_no_traffic.is_some() {
+            at.key("on_no_traffic")
+                .error("has no effect without `within`: add that field, or remove this one");
+        }
+        return raw.hold.unwrap_or(HOLD);
+    };
+    let hold = raw
+        .hold
+        .unwrap_or(Millis::new(within.get() / (2 * steps).max(12)));
+    let at = at.key("within");
+    if within < Millis::from_secs(1) {
+        at.error(format!(
+            "{within} is too short to judge a build: write at least 1s, like `5m`"
+        ));
+    } else if hold.saturating_mul(steps) > within {
+        at.error(format!(
+            "{within} is too short for {steps} steps of {hold}: raise it, or remove `hold`"
+        ));
+    }
+    hold
+}
+
+fn expected(at: &Field<'_>, raw: &[String]) -> Vec<ExpectedChange> {
+    if raw.len() > ExpectedChange::MOST {
+        at.error(format!(
+            "has {} entries: use at most {}",
+            raw.len(),
+            ExpectedChange::MOST
+        ));
+    }
+    at.items(raw)
+        .filter_map(|(at, text)| at.take(text.parse()))
+        .collect()
 }
 
 /// How many Envoys must run a step before the next one.

@@ -143,6 +143,16 @@ impl Service {
             let at = rollout_at.key("ramp");
             at.error("needs `degrade`: without it nothing judges the candidate");
         }
+        let has_deadline = rollout.as_ref().is_some_and(|it| it.within.is_some());
+        if degrade.is_none() && has_deadline {
+            rollout_at
+                .key("within")
+                .error("needs `degrade`: without it nothing judges the candidate");
+        } else if has_deadline && ramp == Some(RampMode::Manual) {
+            rollout_at
+                .key("within")
+                .error("has no effect with `ramp: manual`: remove one of the two");
+        }
         let has_shadow = rollout.as_ref().is_some_and(|it| it.shadow.is_some());
         if has_shadow && degrade.is_none() {
             let at = rollout_at.key("steps");

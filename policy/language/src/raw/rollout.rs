@@ -32,7 +32,14 @@ pub struct RawRollout {
     /// The shares of the ramp in percent, ascending. It ends at the last one. The first step may be a shadow, before any
     /// user gets the candidate. Default: 1, 5, 10, 25, 50, 100.
     pub steps: Option<Vec<RawStep>>,
-    /// The shortest time at each step. Default: 5m.
+    /// The deadline: steps advance in time to meet it, and a build that is still in doubt then is withdrawn. Default: none.
+    pub within: Option<Millis>,
+    /// What becomes of a build that no request has reached by the deadline. Default: `withdraw`.
+    pub on_no_traffic: Option<OnNoTraffic>,
+    /// Intended changes, whose responses are not compared. Each is `[METHOD] PATH [STATUS]`, like `GET /legacy/** 404`.
+    #[serde(default)]
+    pub expect: Vec<String>,
+    /// The shortest time at each step. Default: 5m, or a twelfth of `within`.
     pub hold: Option<Millis>,
     /// Who raises the share. Default: `automatic` with a `degrade` block, else an operator.
     pub ramp: Option<RampMode>,
@@ -52,6 +59,17 @@ pub struct RawRollout {
     /// Identifies the release of a pod template. ombre writes it for a Release with a `workload`.
     #[schemars(skip)]
     pub workload: Option<Serial>,
+}
+
+/// What becomes of a build that no request has reached by the deadline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum OnNoTraffic {
+    /// It is withdrawn as inconclusive.
+    Withdraw,
+    /// It is promoted.
+    Promote,
 }
 
 /// A step of the ramp: a share in percent, or a map.
