@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
-use axum::extract::{Path, State};
+use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use ombre_api::builds::{BuildAction, BuildCommandRequest, BuildsView, SlotsView};
 use ombre_api::error::ErrorCode;
+use ombre_plan::outcomes::ExpectedChange;
 use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest};
 
 use super::audit::record_unstored;
@@ -38,16 +39,24 @@ pub(super) async fn get(
 
 /// `POST /v1/services/{service}/builds`: answered when the command is stored and published.
 #[utoipa::path(post, path = "/v1/services/{service}/builds", operation_id = "build_command", tag = "releases",
-    params(("service" = String, Path, description = "the service")),
+    params(("service" = String, Path, description = "the service"),
+        ("expect" = Option<Vec<String>>, Query, description = "with `release`: an intended change, like `GET /legacy/** 404`; repeatable")),
     request_body = BuildCommandRequest,
     responses((status = 200, description = "reserves the idle slot, releases a build, or returns to the previous one", body = BuildsView), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
 pub(super) async fn post(
     State(app): State<App>,
     Path(name): Path<String>,
     Extension(principal): Extension<Arc<Principal>>,
+    RawQuery(query): RawQuery,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<BuildsView>, ApiError> {
-    let signed = signed(&name, &principal, body::json(body, "a slot command")?)?;
+    let expected = expected(&query.unwrap_or_default())?;
+    let signed = signed(
+        &name,
+        &principal,
+        body::json(body, "a slot command")?,
+        expected,
+    )?;
     begun(&app).await?;
     check_known(&app, &principal, &name)?;
     let action: &str = (&signed.request.command).into();
@@ -115,6 +124,7 @@ fn signed(
     service: &str,
     principal: &Principal,
     sent: BuildCommandRequest,
+    expected: Vec<ExpectedChange>,
 ) -> Result<SignedRequest, ApiError> {
     let BuildCommandRequest {
         command,
@@ -152,9 +162,24 @@ fn signed(
             retry,
             force,
         },
+        expected,
         actor,
         reason,
     })
+}
+
+fn expected(query: &str) -> Result<Vec<ExpectedChange>, ApiError> {
+    let pairs = form_urlencoded::parse(query.as_bytes()).filter(|(key, _)| key == "expect");
+    if pairs.clone().count() > ExpectedChange::MOST {
+        return Err(ApiError::bad_request(format!(
+            "`expect` may be given at most {} times",
+            ExpectedChange::MOST
+        )));
+    }
+    let changes: Result<_, _> = pairs
+        .map(|(_, text)| text.parse::<ExpectedChange>())
+        .collect();
+    changes.map_err(|error| ApiError::bad_request(format!("`expect` is {error}")))
 }
 
 /// A build's ID goes into headers, guardrail queries and commands that operators copy.

@@ -1,4 +1,4 @@
-//! Where a build stands, as `ombre release` and `ombre wait` print it. A failed build comes with its evidence.
+//! Where a build stands, as `ombre release` and `ombre wait` print it. A build that has ended comes with its evidence.
 
 use ombre_api::builds::BuildsView;
 use ombre_api::history::HistoryEvent;
@@ -6,7 +6,7 @@ use ombre_api::records::HistoryEntry;
 use ombre_api::views::Page;
 use ombre_release::builds::{Build, BuildState};
 use ombre_release::duration::Moment;
-use ombre_release::machine::Phase;
+use ombre_release::machine::{BuildRecord, Phase};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -22,6 +22,8 @@ struct Release {
     phase: Phase,
     failed: Option<Moment>,
     followed: Option<String>,
+    #[serde(default)]
+    record: BuildRecord,
 }
 
 /// Prints the outcome. `next` is what a running build waits for.
@@ -38,6 +40,11 @@ pub(super) fn print(
         },
         since,
     ) = (build, short(build.since));
+    let evidence = evidence(client, service, build);
+    let is_inconclusive = evidence
+        .first()
+        .and_then(state_after)
+        .is_some_and(|release| release.record.inconclusive);
     let stands = match state {
         BuildState::Running => format!("is the candidate on {slot}"),
         BuildState::Promoted if stable.build.as_ref() == Some(id) => {
@@ -45,6 +52,9 @@ pub(super) fn print(
         }
         BuildState::Promoted => format!(
             "was promoted at {since} and later replaced by {stable}: use `--retry` to release it again"
+        ),
+        BuildState::Failed if is_inconclusive => format!(
+            "was inconclusive at {since}; {stable} is stable. Use `--retry` to release it again"
         ),
         BuildState::Failed => {
             format!("failed at {since}; {stable} is stable. Use `--retry` to release it again")
@@ -59,7 +69,7 @@ pub(super) fn print(
         ""
     };
     let mut lines = vec![format!("{service}: {late}build {id} {stands}")];
-    let evidence = evidence(client, service, build);
+
     let exemplars = Vec::from_iter(evidence.iter().flat_map(HistoryEntry::exemplars));
     let evidence = Vec::from_iter(
         evidence
@@ -92,41 +102,49 @@ pub(super) fn print(
         "stable": stable,
         "next": next,
         "evidence": evidence,
-        "exemplars": exemplars,
+        "exemplars": exemplars, "inconclusive": is_inconclusive,
     });
     output.print(&answer, lines.join("\n")).map(|()| ended)
 }
 
-/// The build's fail-back, and that of the member of its group that caused it. The exit code does not depend on them.
+/// The build's promotion, or its fail-back and that of the member of its group that caused it. The exit code does not
+/// depend on them.
 fn evidence(client: &ControllerClient, service: &str, build: &Build) -> Vec<HistoryEntry> {
-    let own = (build.state == BuildState::Failed)
-        .then(|| fail_back(client, service, build))
-        .flatten();
+    let own = match build.state {
+        BuildState::Failed => fail_back(client, service, build),
+        BuildState::Promoted => promotion(client, service, build),
+        BuildState::Running | BuildState::Undone => None,
+    };
     let cause = own
         .as_ref()
-        .and_then(|(_, release)| fail_back(client, release.followed.as_ref()?, build));
-    own.into_iter()
-        .chain(cause)
-        .map(|(entry, _)| entry)
-        .collect()
+        .and_then(|entry| fail_back(client, &state_after(entry)?.followed?, build));
+    own.into_iter().chain(cause).collect()
 }
 
-fn fail_back(
-    client: &ControllerClient,
-    service: &str,
-    build: &Build,
-) -> Option<(HistoryEntry, Release)> {
-    let query = format!(
-        "/v1/history?service={}&kind=transition&limit=1000",
-        service_name(service).ok()?
-    );
+fn fail_back(client: &ControllerClient, service: &str, build: &Build) -> Option<HistoryEntry> {
+    let is_its = |release: Release| {
+        release.failed == Some(build.since) && matches!(release.phase, Phase::FailedBack { .. })
+    };
+    let mut entries = history(client, service, "transition")?.into_iter();
+    entries.rfind(|entry| state_after(entry).is_some_and(is_its))
+}
+
+fn promotion(client: &ControllerClient, service: &str, build: &Build) -> Option<HistoryEntry> {
+    let mut entries = history(client, service, "promoted")?.into_iter();
+    entries.find(|entry| entry.at <= build.since)
+}
+
+/// Newest first.
+fn history(client: &ControllerClient, service: &str, kind: &str) -> Option<Vec<HistoryEntry>> {
+    let service = service_name(service).ok()?;
+    let query = format!("/v1/history?service={service}&kind={kind}&limit=1000");
     let page: Page<HistoryEntry> = typed(client.get(&query)).ok()?;
-    page.entries.into_iter().rev().find_map(|entry| {
-        let Some(HistoryEvent::Transition { state, .. }) = entry.event() else {
-            return None;
-        };
-        let release: Release = state.view()?;
-        (release.failed == Some(build.since) && matches!(release.phase, Phase::FailedBack { .. }))
-            .then_some((entry, release))
-    })
+    Some(page.entries)
+}
+
+fn state_after(entry: &HistoryEntry) -> Option<Release> {
+    match entry.event()? {
+        HistoryEvent::Transition { state, .. } => state.view(),
+        _ => None,
+    }
 }

@@ -57,6 +57,10 @@ pub struct ReleaseArgs {
     /// Release the build again even if it has failed, or was undone or replaced.
     #[arg(long, requires = "build")]
     retry: bool,
+    /// An intended change of this build, whose responses are not compared: `[METHOD] PATH [STATUS]`, like
+    /// `GET /legacy/** 404`. Repeatable.
+    #[arg(long, value_name = "CHANGE", conflicts_with_all = ["idle", "undo"])]
+    expect: Vec<String>,
     /// The slot that the build was deployed to. The command fails unless that is the idle slot.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["idle", "undo"])]
     slot: Option<String>,
@@ -122,7 +126,12 @@ fn send(
     args: &ReleaseArgs,
     polling: &mut Polling,
 ) -> anyhow::Result<BuildsView> {
-    let (path, request) = (service_path(&args.service, "/builds")?, args.request());
+    let mut path = service_path(&args.service, "/builds")?;
+    for (number, change) in args.expect.iter().enumerate() {
+        path.push_str(if number == 0 { "?expect=" } else { "&expect=" });
+        path.extend(form_urlencoded::byte_serialize(change.as_bytes()));
+    }
+    let request = args.request();
     let [short, long] = GRACE;
     let (grace, mut since) = (if args.wait { long } else { short }, Instant::now());
     loop {

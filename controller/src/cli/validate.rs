@@ -18,7 +18,7 @@ use crate::access::raw;
 use crate::envoys::cluster_check::ClusterCheck;
 use crate::envoys::config_dump;
 use crate::http_clients::address::shown;
-use crate::policies::automation::by_itself;
+use crate::policies::automation::{by_itself, deadline};
 use crate::policies::compiled::Compiled;
 use crate::policies::load::PolicyCheck;
 use crate::terminal::escaped;
@@ -84,7 +84,7 @@ pub fn run(args: &ValidateArgs, output: OutputFormat) -> anyhow::Result<()> {
             count(valid.versions, "version")
         ));
         for (service, spec) in compiled.policy.planned_releases() {
-            let by_itself = by_itself(&spec);
+            let by_itself = by_itself(&spec) + &deadline(compiled.policy.terms_of(&service));
             lines.push(format!("{service} strategy: {by_itself}"));
             valid.by_itself.insert(service, by_itself);
         }

@@ -3,6 +3,7 @@
 use ombre_plan::share::Share;
 use ombre_release::fleet::{Member, ReleaseSpec};
 use ombre_release::machine::{MovePolicy, MovedBy, Phase, Ramp, ShadowStep};
+use ombre_release::settings::Terms;
 
 /// Without `degrade`.
 pub const NOTHING: &str = "manual promotion and rollback, because there is no `degrade`";
@@ -22,7 +23,7 @@ pub fn by_itself_now(member: &Member) -> String {
         Phase::Stable { share: Share::ZERO } if ramp == Ramp::Automatic && !release.waits => {
             parked(&member.spec)
         }
-        _ => once_begun(&member.spec),
+        _ => once_begun(&member.spec) + &deadline(member.terms),
     }
 }
 
@@ -33,6 +34,13 @@ pub fn by_itself(spec: &ReleaseSpec) -> String {
         true => parked(spec),
         false => once_begun(spec),
     }
+}
+
+/// What a deadline adds to the sentence.
+pub(crate) fn deadline(terms: Terms) -> String {
+    terms
+        .within
+        .map_or_else(String::new, |within| format!(", a verdict within {within}"))
 }
 
 fn parked(spec: &ReleaseSpec) -> String {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ombre_plan::document::Revision;
+use ombre_plan::outcomes::ExpectedChange;
 use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest, Slots, Usage};
 use ombre_release::duration::Millis;
 use ombre_release::fleet::ReleaseSpec;
@@ -26,6 +27,7 @@ const MOST_NAMED: usize = 5;
 pub(crate) struct SignedRequest {
     pub(crate) service: String,
     pub(crate) request: BuildRequest,
+    pub(crate) expected: Vec<ExpectedChange>,
     pub(crate) actor: String,
     pub(crate) reason: String,
 }
@@ -92,6 +94,7 @@ impl Engine {
             request,
             actor,
             reason,
+            ..
         } = signed;
         self.reconcile().await;
         self.finish_builds(Millis::ZERO).await;
@@ -184,6 +187,7 @@ impl Engine {
             BuildCommand::Undo => self.check_reachable(compiled, service, &spec)?,
             BuildCommand::Reserve { .. } | BuildCommand::Release { .. } => {}
         }
+        let after = after.expecting(signed.expected.clone());
         let entry = sentences::commanded(
             &request.command,
             &after,

@@ -46,6 +46,8 @@ impl Engine {
         let hosts = self.publisher.hosts().of(&active.compiled.policy, &specs);
         self.fleet.know_hosts(hosts);
         let reconciled = self.fleet.reconcile(&specs, &self.circumstances(None));
+        self.fleet
+            .know_terms(|service| active.compiled.policy.terms_of(service));
         self.forget_runtimes().await;
         for proposal in &reconciled.proposals {
             self.prepare(proposal).await;

@@ -17,6 +17,7 @@ pub(super) mod next_step;
 mod numbers;
 pub(super) mod surroundings;
 mod triggers;
+mod verdict;
 
 pub(super) use alerts::{alert, alert_in_full, asks, concerns};
 pub use commands::given;

@@ -13,6 +13,7 @@ use ombre_release::breaker::BreakerSet;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Circumstances, Fleet, Proposal, ReleaseSpec};
 use ombre_release::machine::{Action, DecisionId, Event, Frozen, ReleaseDecision};
+use ombre_release::settings::Terms;
 
 use super::recording::{Input, Line, RecordedRelease};
 use super::serving_clusters;
@@ -21,6 +22,7 @@ pub use event::SimulatedEvent;
 /// The simulated releases of a policy.
 pub struct Simulation {
     specs: BTreeMap<String, ReleaseSpec>,
+    terms: BTreeMap<String, Terms>,
     fleet: Fleet,
     has_begun: bool,
     recorded_ends: BTreeSet<(String, DecisionId)>,
@@ -34,8 +36,13 @@ impl Simulation {
         for (cluster, change) in BreakerSet::changes(&BTreeMap::new(), &clusters) {
             fleet.breakers.update(cluster, Revision::new(1), change);
         }
+        let specs = policy.planned_releases();
+        let terms = specs
+            .keys()
+            .map(|name| (name.clone(), policy.terms_of(name)));
         Self {
-            specs: policy.planned_releases(),
+            terms: terms.collect(),
+            specs,
             fleet,
             has_begun: false,
             recorded_ends: BTreeSet::new(),
@@ -120,6 +127,8 @@ impl Simulation {
         self.fleet = Fleet::restore(releases.collect());
         self.fleet.breakers = breakers;
         let reconciled = self.fleet.reconcile(&self.specs, &circumstances(now));
+        self.fleet
+            .know_terms(|service| self.terms.get(service).copied().unwrap_or_default());
         for proposal in reconciled.proposals {
             // The recorded loop was running: nothing is restarted here.
             if proposal.event != Some(Event::Restarted) {

@@ -42,7 +42,8 @@ impl Story {
 
     /// The release of v2 under this policy.
     pub(crate) fn of(policy: &str) -> Self {
-        let specs = compiled_of(policy).policy.releases();
+        let compiled = compiled_of(policy);
+        let specs = compiled.policy.releases();
         let mut story = Self {
             fleet: Fleet::default(),
             now: BEGUN,
@@ -55,6 +56,9 @@ impl Story {
             .fleet
             .reconcile(&specs, &story.circumstances())
             .proposals;
+        story
+            .fleet
+            .know_terms(|name| compiled.policy.terms_of(name));
         story.tell(proposals);
         story
     }

@@ -78,12 +78,18 @@ pub(super) fn concern(
     let breakdown = judgement.breakdown.as_ref().unwrap_or(&none);
     let clauses: Vec<String> = match concern {
         Concern::Difference => differences(judgement)
+            .filter(|found| concern.covers(found))
             .map(|found| finding(found, attempt))
             .collect(),
         Concern::Misrouted => misrouted(breakdown, attempt).into_iter().collect(),
         Concern::Route => {
             let routes = breakdown.routes.iter().filter(|it| it.holds);
-            routes.map(|it| route(it, attempt)).collect()
+            let endpoints = differences(judgement).filter(|found| concern.covers(found));
+            let endpoints = endpoints.map(|found| finding(found, attempt));
+            routes
+                .map(|it| route(it, attempt))
+                .chain(endpoints)
+                .collect()
         }
         Concern::Users => {
             let outliers = breakdown.outliers.iter().filter(|it| it.holds);

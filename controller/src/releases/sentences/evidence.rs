@@ -44,8 +44,17 @@ impl Evidence<'_> {
         let clause = clauses.find_map(|(trigger, clause)| {
             clause.filter(|_| fired.is_none_or(|fired| fired == trigger))
         });
-        let clause =
-            clause.unwrap_or_else(|| format!("{} failed its analysis", self.attempt.candidate));
+        let of_table = || {
+            let found = self
+                .judgement
+                .findings
+                .iter()
+                .find(|it| it.comparison.is_some())?;
+            Some(findings::finding(found, self.attempt) + &self.kinds())
+        };
+        let clause = clause
+            .or_else(of_table)
+            .unwrap_or_else(|| format!("{} failed its analysis", self.attempt.candidate));
         match &self.judgement.route {
             Some(route) => format!("on the route {route}, {clause}"),
             None => clause,

@@ -13,6 +13,7 @@ pub(super) fn differences(judgement: &Judgement) -> impl Iterator<Item = &Findin
     let findings = judgement.findings.iter();
     findings.filter(|finding| {
         Concern::Difference.covers(finding)
+            || finding.holds() && finding.scope.endpoint().is_some()
             || finding.comparison.is_some() && finding.is_acceptable()
     })
 }
@@ -94,6 +95,7 @@ fn of(count: Count) -> String {
 fn place(scope: &Scope) -> String {
     match scope {
         Scope::All => "for all users".to_owned(),
+        Scope::Route(name) if scope.endpoint().is_some() => format!("at {name}"),
         Scope::Route(route) => format!("on the route {route}"),
         Scope::User(unit) => format!("for one user ({unit:06x})"),
         Scope::FirstVisits => "on first visits".to_owned(),

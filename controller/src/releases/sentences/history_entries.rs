@@ -94,7 +94,7 @@ fn of_action(
         }
         Action::Promoted => {
             let is_limited = known.member.is_some_and(|member| member.spec.is_limited);
-            let text = match (&attempt.build_id, state.serial) {
+            let mut text = match (&attempt.build_id, state.serial) {
                 (Some(build), Some(_)) => {
                     format!("build {build} is promoted: it serves all users of {service}")
                 }
@@ -104,6 +104,9 @@ fn of_action(
                 ),
                 _ => sentences::promoted(service, attempt, is_limited),
             };
+            if let Some(member) = known.member.filter(|member| member.is_judged()) {
+                text = format!("{text}. {}", super::verdict::seen(member));
+            }
             let attempt = attempt.into();
             (text, HistoryEvent::Promoted { attempt })
         }

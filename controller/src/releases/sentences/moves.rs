@@ -8,14 +8,14 @@ use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::judge::{Assessment, Confidence};
 use ombre_release::machine::{
-    Action, Blame, Cause, Event, GateAnswer, GroupMove, MovedBy, Phase, Release, Test, TestVerdict,
-    Transition,
+    Action, Blame, Cause, Contact, Event, GateAnswer, GroupMove, MovedBy, Phase, Release, Test,
+    TestVerdict, Transition,
 };
 use ombre_release::triggers::Trigger;
 
 use super::alerts::aborted;
 use super::evidence::Evidence;
-use super::{command, hosts};
+use super::{command, hosts, verdict};
 use crate::timestamp::span;
 
 /// The last move of a release. The history has it too, so that it survives a restart.
@@ -75,6 +75,11 @@ impl MoveContext<'_> {
             )),
             (Some(Event::Edited), _) => Some("the policy's `weight` was edited".to_owned()),
             (Some(Event::Group(moved)), _) => Some(self.with_group(moved, proposal)),
+            (_, Phase::Ramping { .. } | Phase::Suspect { .. })
+                if proposal.after.record.inconclusive =>
+            {
+                self.member.map(verdict::inconclusive)
+            }
             _ if let Some(test) = decisive_test(proposal) => {
                 Some(super::test(test, &proposal.attempt))
             }
@@ -82,7 +87,15 @@ impl MoveContext<'_> {
             (_, Phase::Stable { share })
                 if lacked.is_some() && lacks.is_none() && *share == Share::ZERO =>
             {
-                Some("it has a healthy host now".to_owned())
+                let is_probe = proposal.after.reach.contact == Contact::Unseen;
+                Some(
+                    if is_probe {
+                        "trying its hosts again"
+                    } else {
+                        "it has a healthy host now"
+                    }
+                    .to_owned(),
+                )
             }
             (
                 _,
@@ -139,6 +152,9 @@ impl MoveContext<'_> {
                 "{}; unreachable hosts do not count towards the lock",
                 evidence.against()
             )),
+            Assessment::Fired(_) if let Some(victims) = verdict::victims(member) => {
+                Some(format!("{victims}; {}", evidence.against()))
+            }
             Assessment::Breached
             | Assessment::Fired(_)
             | Assessment::Held(_)
@@ -209,6 +225,9 @@ impl MoveContext<'_> {
             }
             (Some(Phase::Verifying { .. }), Phase::FailedBack { .. }) => {
                 format!("{candidate} failed verification")
+            }
+            (_, Phase::FailedBack { .. }) if proposal.after.record.inconclusive => {
+                format!("{candidate} withdrawn from {failed_at}")
             }
             (_, Phase::FailedBack { .. }) => format!("{candidate} rolled back from {failed_at}"),
             (_, Phase::Verifying { shadow, .. }) if *shadow > Share::ZERO => {

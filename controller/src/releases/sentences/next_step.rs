@@ -9,7 +9,7 @@ use ombre_release::machine::{Hold, HoldContext, Phase, Ramp};
 use strum::VariantNames;
 
 use super::surroundings::Surroundings;
-use super::{lacking, opens};
+use super::{lacking, opens, verdict};
 use crate::timestamp::{short, span};
 
 /// The names of the holds that status and metrics list.
@@ -42,6 +42,19 @@ pub(in crate::releases) fn held_by(member: &Member, around: &Surroundings<'_>) -
 
 /// One sentence on what comes next. `confirmed` is since when every Envoy has confirmed a freeze.
 pub(in crate::releases) fn next(
+    member: &Member,
+    holds: &[Hold],
+    confirmed: Option<Moment>,
+    around: &Surroundings<'_>,
+) -> String {
+    let action = action(member, holds, confirmed, around);
+    match member.time_left() {
+        Some(left) => format!("{action} ({} until the deadline)", span(left)),
+        None => action,
+    }
+}
+
+fn action(
     member: &Member,
     holds: &[Hold],
     confirmed: Option<Moment>,
@@ -183,14 +196,19 @@ Phase::Stable { .. } => {
             format!("continue when {least} of the Envoys have applied the {share} step")
         }
         Phase::Ramping { share, since, .. } => {
-            let earliest = earliest(now, since.after(rules.hold));
+            let scheduled = now.after(member.time_to_step().unwrap_or_default());
+let earliest = earliest(now, since.after(rules.hold).max(scheduled));
             let step = step_from(member, *share);
             let judgement = member.judgement.as_ref();
             let lacking = judgement.and_then(|it| {
                 let new_share = (now.since(*since) < it.span).then_some(*share);
                 lacking(it, &member.attempt.candidate, new_share)
             });
-            let lacking = lacking.unwrap_or_else(|| "a passing analysis".to_owned());
+            let lacking = match (verdict::doubt(member), lacking) {
+(Some(doubt), _) => format!("a doubt is settled ({doubt})"),
+(None, Some(lacking)) if member.terms.within.is_none() => lacking,
+(None, _) => "a passing analysis".to_owned(),
+};
             let above = above_the_limit(member);
             let approval = match holds.contains(&Hold::Approval) {
                 true => " and `ombre approve`",

@@ -74,6 +74,7 @@ impl Fixture {
             .build(&SignedRequest {
                 service: service.to_owned(),
                 request,
+                expected: Vec::new(),
                 actor: "ci".to_owned(),
                 reason: "merged".to_owned(),
             })

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use ombre_release::finding::{Level, Scope};
 use ombre_release::machine::Routing::{Follows, Misrouted};
-use ombre_release::samples::{Bin, Ending, Outcomes, Row};
+use ombre_release::samples::{Bin, Ending, EnvoyOutcomes, Outcomes, Row};
 
 use crate::api::metrics_page::MetricsPage;
 use crate::metrics::Metrics;
@@ -165,40 +166,73 @@ fn rollback_between_ticks_names_the_missing_cluster() {
     );
 }
 
-#[test]
-fn late_reports_after_a_rollback_confirm_no_fix_of_the_routes() {
-    let outcomes = |ending, decided| Outcomes {
-        candidate: vec![Row {
-            decided,
-            ..row(ending, 50, 20)
-        }],
+/// Seconds in which each of these Envoys reports 50 requests for the candidate with an ending.
+fn report_by_envoy(story: &mut Story, seconds: u64, envoys: &[(&str, Ending)]) {
+    let outcomes = |endings: &[(&str, Ending)]| Outcomes {
+        candidate: endings.iter().map(|(_, it)| row(*it, 50, 20)).collect(),
         stable: vec![row(Ending::Ok, 100, 20)],
     };
+    let each = envoys.iter().map(|envoy| EnvoyOutcomes {
+        node: envoy.0.to_owned(),
+        zone: String::new(),
+        outcomes: outcomes(&[*envoy]),
+    });
+    for _ in 0..seconds {
+        story.report_once(1000, &outcomes(envoys), |samples| {
+            samples.details.entry("shop".to_owned()).or_default().envoys = each.clone().collect();
+        });
+    }
+}
+
+#[test]
+fn late_reports_after_a_rollback_confirm_no_fix_of_the_routes() {
     let is_unrouted = |story: &Story| told(story).contains("needs: Envoy does not route");
     let mut story = Story::new("    degrade: {}\n");
-    story.report(4, &outcomes(Ending::Misrouted, true));
+    report_by_envoy(&mut story, 4, &[("faulty", Ending::Misrouted)]);
     assert_has(&told(&story), &["v2 rolled back"]);
-    story.report(3, &outcomes(Ending::Ok, true));
+    report_by_envoy(&mut story, 3, &[("other", Ending::Ok)]);
     assert!(is_unrouted(&story));
-    // Clients that choose the candidate still reach it, and so can show a fix.
-    story.report(1, &outcomes(Ending::Ok, false));
+    report_by_envoy(&mut story, 1, &[("faulty", Ending::Ok)]);
     assert!(!is_unrouted(&story));
 }
 
 #[test]
-fn delayed_report_of_a_misrouting_envoy_confirms_no_fix() {
-    let well_routed = Outcomes {
-        candidate: vec![row(Ending::Ok, 50, 20)],
-        stable: vec![row(Ending::Ok, 100, 20)],
-    };
-    let mut both = well_routed.clone();
-    both.candidate.push(row(Ending::Misrouted, 50, 0));
+fn silence_of_a_misrouting_envoy_confirms_no_fix() {
+    let routing = |story: &Story| story.fleet.member("shop").unwrap().release.reach.routing;
     let mut story = Story::new("    degrade: {}\n");
-    let routing = [&both, &well_routed, &well_routed, &well_routed].map(|outcomes| {
-        story.report(1, outcomes);
-        story.fleet.member("shop").unwrap().release.reach.routing
-    });
-    assert_eq!(routing, [Misrouted, Misrouted, Misrouted, Follows]);
+    report_by_envoy(
+        &mut story,
+        1,
+        &[("faulty", Ending::Misrouted), ("other", Ending::Ok)],
+    );
+    report_by_envoy(&mut story, 60, &[("other", Ending::Ok)]);
+    assert_eq!(routing(&story), Misrouted);
+    report_by_envoy(&mut story, 1, &[("faulty", Ending::Ok)]);
+    assert_eq!(routing(&story), Follows);
+}
+
+#[test]
+fn one_pause_of_a_zone_is_one_tick() {
+    let mut story = Story::new("    degrade: {}\n");
+    let outcomes = |requests, millis| Outcomes {
+        candidate: vec![row(Ending::Ok, requests, millis)],
+        stable: vec![row(Ending::Ok, requests, 20)],
+    };
+    for second in 0..62 {
+        let envoys = (0..4).map(|number| EnvoyOutcomes {
+            node: format!("edge-{number}"),
+            zone: "west".to_owned(),
+            outcomes: outcomes(10, if second == 58 { 600 } else { 20 }),
+        });
+        story.report_once(1000, &outcomes(4000, 20), |samples| {
+            samples.details.entry("shop".to_owned()).or_default().envoys = envoys.collect();
+        });
+    }
+    let findings = story.view(|_| {}).judgement.unwrap().findings;
+    let of_zone = findings
+        .iter()
+        .find(|it| matches!(it.scope, Scope::Zone(_)));
+    assert_eq!(of_zone.map(|it| it.level), Some(Level::Watch));
 }
 
 #[test]

@@ -1,0 +1,120 @@
+//! What was seen of a build: the users that a fault affects, and what its good requests rule out.
+
+use ombre_release::evidence::Sides;
+use ombre_release::finding::{Check, Finding, Measure, Scope};
+use ombre_release::fleet::Member;
+use ombre_release::triggers::drift::AnswerKind;
+use ombre_release::wilson;
+
+use super::findings;
+use super::numbers::fraction;
+
+const MOST_NAMED: usize = 5;
+/// The estimate of the users is reliable up to this number.
+const MOST_USERS: f64 = 1000.0;
+
+/// `POST /login answered 403 to 5 of 5 users on build 7f3a, and to 0 of 41 on stable`. `None` if no users were counted.
+pub(super) fn affected(finding: &Finding, member: &Member) -> Option<String> {
+    let Sides { candidate, stable } = member.affected_users(finding)?;
+    let endpoint = finding.scope.endpoint();
+    let subject = match &finding.scope {
+        Scope::Route(name) if endpoint.is_some() => name.clone(),
+        Scope::Route(name) => format!("the route {name}"),
+        Scope::All => "the service".to_owned(),
+        _ => return None,
+    };
+    let (verb, to) = match finding.measure {
+        Measure::Answered(status) if endpoint.is_some_and(|it| it.is_grpc()) => {
+            (format!("answered {}", grpc_status(status)), "to")
+        }
+        Measure::Answered(status) => (format!("answered {status}"), "to"),
+        Measure::Unfinished => ("stalled".to_owned(), "for"),
+        measure => (measure.to_string(), "for"),
+    };
+    let build = member.attempt.build_id.as_ref();
+    let build = build.map_or(member.attempt.candidate.clone(), |id| format!("build {id}"));
+    Some(format!(
+        "{subject} {verb} {to} {} of {} users on {build}, and {to} {} of {} on stable",
+        candidate.hits, candidate.trials, stable.hits, stable.trials
+    ))
+}
+
+const fn grpc_status(status: AnswerKind) -> &'static str {
+    match status {
+        AnswerKind::Status(401) => "UNAUTHENTICATED",
+        AnswerKind::Status(403) => "PERMISSION_DENIED",
+        AnswerKind::Status(404) => "NOT_FOUND",
+        AnswerKind::Status(429) => "RESOURCE_EXHAUSTED",
+        _ => "a client error",
+    }
+}
+
+/// The users behind a rollback, at the endpoint or route that has the fault if there is one.
+pub(super) fn victims(member: &Member) -> Option<String> {
+    let findings = &member.judgement.as_ref()?.findings;
+    let fired = findings.iter().find(|it| it.comparison.is_some())?;
+    let located = findings
+        .iter()
+        .find(|it| it.check == Check::Route && it.measure == fired.measure);
+    affected(located.unwrap_or(fired), member)
+}
+
+/// The gravest finding.
+pub(super) fn doubt(member: &Member) -> Option<String> {
+    let findings = member.judgement.as_ref()?.findings.iter();
+    let finding = findings
+        .rev()
+        .max_by_key(|it| (it.level, it.check == Check::Route))?;
+    affected(finding, member).or_else(|| Some(findings::finding(finding, &member.attempt)))
+}
+
+/// Why a build was withdrawn at its deadline.
+pub(super) fn inconclusive(member: &Member) -> String {
+    let critical = member.judgement.as_ref().and_then(|it| it.route.as_ref());
+    let reason = doubt(member).unwrap_or_else(|| match critical {
+        _ if member.seen().failures.trials == 0 => {
+            "it needs traffic, or `rollout.on_no_traffic: promote`".to_owned()
+        }
+        Some(route) => format!("the critical route {route} had too few successful requests"),
+        None => {
+            "it had no successful request, or a guardrail or its hosts held the ramp".to_owned()
+        }
+    });
+    format!(
+        "inconclusive after {}: {reason}. {}",
+        member.terms.within.unwrap_or_default(),
+        seen(member)
+    )
+}
+
+/// The requests and users of the build, the error ratio that they rule out, and the endpoints that it never served.
+pub(super) fn seen(member: &Member) -> String {
+    let seen = member.seen();
+    let failures = seen.failures;
+    let users = match seen.users.estimate() {
+        ..0.5 => String::new(),
+        ..1.5 => " from one user".to_owned(),
+        MOST_USERS.. => format!(" from over {MOST_USERS} users"),
+        users => format!(" from about {:.0} users", users.min(failures.trials as f64)),
+    };
+    let mut text = match wilson::upper(failures.hits, failures.trials) {
+        _ if failures.trials == 0 => "No request to it was counted".to_owned(),
+        0.99.. => format!(
+            "It failed {} of {} requests{users}",
+            failures.hits, failures.trials
+        ),
+        most => format!(
+            "It failed {} of {} requests{users}, which rules out an error ratio above {}",
+            failures.hits,
+            failures.trials,
+            fraction(most.max(0.001))
+        ),
+    };
+    if let Some(named) = seen.unserved.chunks(MOST_NAMED).next() {
+        text += &format!(". It never served {}", named.join(", "));
+    }
+    if seen.unserved.len() > MOST_NAMED {
+        text += &format!(" and {} more", seen.unserved.len() - MOST_NAMED);
+    }
+    text
+}
