@@ -5,3 +5,4 @@ mod random;
 mod realistic_worlds;
 mod release_simulation;
 mod release_worlds;
+mod user_worlds;

@@ -47,7 +47,7 @@ const fn bot(number: u32, rate: f64, answers: Answers) -> Clients {
 }
 
 /// The seeds of each case. `OMBRE_SEEDS=20..40` tries others.
-fn seeds(usual: Range<u64>) -> Range<u64> {
+pub(crate) fn seeds(usual: Range<u64>) -> Range<u64> {
     let given = std::env::var("OMBRE_SEEDS").unwrap_or_default();
     let bound = |text: &str| text.parse().expect("a number");
     given
