@@ -1,5 +1,5 @@
-# The policy of scenario.txt: a guarded release with an experiment, one that fails, one without guards, and an
-# experiment with goals.
+# The policy of scenario.txt: a guarded release with an experiment, one that fails, one without guards, an
+# experiment with goals, and two services with slots.
 apiVersion: ombre/v1
 services:
   - name: shop
@@ -39,3 +39,19 @@ services:
       goals:
         - { name: purchase, route: buy }
         - { name: revenue, event: order, value: sum }
+  - name: pay
+    routes: [{ name: pay, path: "/pay/{*rest}" }]
+    versions: [{ name: blue, cluster: demo_v1 }, { name: green, cluster: demo_v2 }]
+    default: blue
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [blue, green], weight: 20, steps: [20, 40, 100], hold: 1h }
+    local_breaker: true
+    degrade: {}
+  - name: search
+    routes: [{ name: search, path: "/search/{*rest}" }]
+    versions: [{ name: blue, cluster: demo_v1 }, { name: green, cluster: demo_v2 }]
+    default: blue
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [blue, green], weight: 20, steps: [20, 40, 100], hold: 1h }
+    local_breaker: true
+    degrade: {}

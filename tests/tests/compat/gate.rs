@@ -24,6 +24,40 @@ async fn stored_state_opens_whole_and_moves_no_user() -> Result<()> {
     check_archives("state").await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn envoy_starts_from_a_released_last_known() -> Result<()> {
+    let mut compared = 0;
+    for release in releases()? {
+        let dir = fixtures::unpack(&release.join("state.tar.gz"))?;
+        if !dir.path().join("ombre-run/last-known").exists() {
+            continue;
+        }
+        let transcript: Transcript =
+            serde_json::from_slice(&fs::read(dir.path().join(TRANSCRIPT))?)?;
+        let config = fs::read_to_string(release.join("envoy/minimal.yaml"))?;
+        let mut installation =
+            Installation::without_controller(dir, config, &binaries::wasm()?).await?;
+        installation
+            .step(r#"ASK GET /export ~ "status":404"#)
+            .await?;
+        for (step, facts) in transcript
+            .iter()
+            .filter(|(step, _)| step.starts_with("USERS"))
+        {
+            let found = installation.step(step).await?.facts;
+            let missing = facts.difference(&found).next();
+            ensure!(
+                missing.is_none(),
+                "{}: `{step}` lacks {missing:?}",
+                name(&release)
+            );
+            compared += facts.len();
+        }
+    }
+    ensure!(compared > 0, "no release has `last-known`");
+    Ok(())
+}
+
 #[test]
 fn released_policies_are_valid() -> Result<()> {
     for release in releases()? {

@@ -49,6 +49,17 @@ impl Installation {
         filter: &Path,
         service: &str,
     ) -> Result<Self> {
+        let mut started = Self::without_controller(dir, config, filter).await?;
+        started.serve(service).await?;
+        Ok(started)
+    }
+
+    /// Starts everything but the controller.
+    pub(super) async fn without_controller(
+        dir: TempDir,
+        config: String,
+        filter: &Path,
+    ) -> Result<Self> {
         let upstream = |version| Upstream::start(version, ([127, 0, 0, 1], 0).into());
         let upstreams = [
             upstream("v1").await?,
@@ -93,7 +104,6 @@ impl Installation {
             dir,
         };
         started.envoy.ready().await?;
-        started.serve(service).await?;
         Ok(started)
     }
 

@@ -12,6 +12,16 @@ use super::facts::EMPTY;
 use super::fixtures::{self, DUMP, TRANSCRIPT, Transcript, output};
 use super::installation::{Installation, serve_takes};
 
+/// Facts that depend on which requests a tick saw, and on which check noticed them first. The OpenAPI document and the
+/// stored history have these fields.
+const JUDGED: [&str; 5] = [
+    "judgement.latency.",
+    "judgement.breakdown.routes[]",
+    "judgement.findings[]",
+    "ombre_release_latency_seconds{",
+    "ombre_release_route_affected_ratio{",
+];
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "writes fixtures: run tests/compat/record"]
 async fn record() -> Result<()> {
@@ -56,6 +66,11 @@ async fn transcript(installation: &mut Installation, file: &str) -> Result<Trans
         let mut outcome = installation.step(step).await?;
         if outcome.failed == step.starts_with('!') {
             outcome.facts.retain(|fact| !fact.ends_with(EMPTY));
+            if step != "OPENAPI" && !step.starts_with("GET /v1/history |") {
+                outcome
+                    .facts
+                    .retain(|fact| !JUDGED.iter().any(|part| fact.contains(part)));
+            }
             transcript.push((step.to_owned(), outcome.facts));
         } else {
             let answer = outcome.text.lines().next().unwrap_or_default();
@@ -96,7 +111,7 @@ fn pack(dir: &Path, transcript: &Transcript, archive: &Path) -> Result<()> {
     fs::write(dir.join(TRANSCRIPT), serde_json::to_vec_pretty(transcript)?)?;
     let left_out = [
         "logs",
-        "ombre-run",
+        "*.sock*",
         "admin-token",
         "*reserve*",
         "*-shm",

@@ -77,6 +77,10 @@ impl Installation {
                 let edited = fs::read_to_string(&path)?.replace(from, to);
                 replace(&path, edited.as_bytes())?;
             }
+            ("WRITE", file) => {
+                let (name, content) = split(file, " ");
+                fs::write(self.dir.path().join(name), content)?;
+            }
             ("FILE", name) => match fs::read_to_string(self.dir.path().join(name)) {
                 Ok(content) => *text = content,
                 Err(_) => *failed = true,
@@ -91,6 +95,7 @@ impl Installation {
             }
             ("ASK", request) => *text = self.ask(request).await?.to_string(),
             ("OUTAGE", service) => self.outage(service).await?,
+            ("PROMOTE", service) => self.promote(service).await?,
             _ => {
                 let answer = self.request(action)?.send().await?;
                 *failed = !answer.status().is_success();
@@ -159,6 +164,22 @@ impl Installation {
         let answer = ask(self.envoy.address(), &request).await?;
         let (version, retry) = (answer.decision("version"), answer.header("retry-after"));
         Ok(json!({ "status": answer.status, "version": version, "retry-after": retry }))
+    }
+
+    /// Promotes the candidate of a service with slots, step by step, until its slot is stable.
+    async fn promote(&self, service: &str) -> Result<()> {
+        eventually(SOON, "the build is promoted", async || {
+            let command = format!("promote {service} --actor ann --reason ready");
+            let output = self.ombre(&command)?.output()?;
+            let slots = self.get(&format!("/v1/services/{service}/builds")).await?;
+            let slots = slots.text().await?;
+            ensure!(
+                slots.contains(r#""usage":"previous""#),
+                "{slots} {output:?}"
+            );
+            Ok(())
+        })
+        .await
     }
 
     /// Sends users to a service whose candidate fails, until it has failed back.

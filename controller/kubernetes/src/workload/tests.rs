@@ -1,4 +1,5 @@
 mod cluster;
+mod released;
 mod simulation;
 
 use proptest::prelude::*;

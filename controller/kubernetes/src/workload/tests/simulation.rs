@@ -224,10 +224,15 @@ impl Simulation {
             _ => {}
         }
         if matches!(write, Write::CrashBefore | Write::CrashAfter) {
-            (self.operator, self.seen) =
-                (operator(self.cluster.hold), self.cluster.objects.clone());
-            self.pass.capacities.clear();
+            self.restart();
         }
+    }
+
+    /// Replaces the operator with one that knows only the cluster's objects.
+    pub(super) fn restart(&mut self) {
+        self.operator = operator(self.cluster.hold);
+        self.seen = self.cluster.objects.clone();
+        self.pass.capacities.clear();
     }
 
     fn record(&self) -> Option<&str> {
