@@ -1,5 +1,5 @@
 //! The compatibility gate: what a release offered still works, and what it stored opens whole. It uses only the program,
-//! HTTP, Envoy and PostgreSQL. `tests/compat/README.md` describes the fixtures.
+//! the crates' public items, HTTP, Envoy and PostgreSQL. `tests/compat/README.md` describes the fixtures.
 
 mod adoption;
 mod aliases;
@@ -7,5 +7,7 @@ mod facts;
 mod fixtures;
 mod gate;
 mod installation;
+#[path = "../compat/5e5d1f5/program/main.rs"]
+mod program_5e5d1f5;
 mod record;
 mod step;
