@@ -1,5 +1,7 @@
 //! Rescue and the local breaker, as clients and operators see them.
 
+mod settings;
+
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -58,6 +60,29 @@ fn is_rescued(answer: &Answer) -> Result<()> {
     );
     ensure!(echo.header("x-envoy-retry-on").is_none(), "{echo:?}");
     Ok(())
+}
+
+fn doctor(stack: &Stack) -> Result<String> {
+    let admin = format!("http://{}", stack.envoy.admin());
+    let mut doctor = stack.controller.cli(&["doctor", "--envoy-admin", &admin])?;
+    Ok(String::from_utf8(doctor.output()?.stdout)?)
+}
+
+/// Returns what `ombre init` printed.
+async fn init_and_restart(stack: &mut Stack) -> Result<String> {
+    let config = stack.dir().join("before.yaml");
+    std::fs::write(&config, stack.envoy.config()?)?;
+    let output = Command::new(binaries::ombre()?)
+        .args(["init", "--envoy-config"])
+        .arg(&config)
+        .arg("--policy")
+        .arg(stack.policy_path())
+        .output()?;
+    ensure!(output.status.success(), "{output:?}");
+    let written = std::fs::read_to_string(config.with_file_name("ombre-envoy.yaml"))?;
+    stack.envoy.restart_with(&written)?;
+    stack.envoy.ready().await?;
+    Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
 }
 
 async fn has_metric(stack: &Stack, line: &str) -> Result<()> {
@@ -154,6 +179,8 @@ async fn candidate_without_hosts_does_not_look_healthy() -> Result<()> {
         .edit(hosts, &format!("{hosts}[] # "))
         .admin(String::new())
         .run(async |stack| {
+            let log = stack.controller.process().log();
+            ensure!(log.contains("rescue is not checked without --envoy-admin"));
             is_rescued(&stack.ask(&by_user("GET", "/shop/a")).await?)?;
             counts_rescued(stack, 1).await
         })
@@ -169,16 +196,6 @@ async fn init_writes_what_doctor_misses_and_retries_keep_their_meaning() -> Resu
     setup
         .edit("timeout: 15s }", retries)
         .run(async |stack| {
-            let doctor = |stack: &Stack| -> Result<String> {
-                let admin = format!("http://{}", stack.envoy.admin());
-                Ok(String::from_utf8(
-                    stack
-                        .controller
-                        .cli(&["doctor", "--envoy-admin", &admin])?
-                        .output()?
-                        .stdout,
-                )?)
-            };
             let read = by_user("GET", "/shop/a");
             stack
                 .on_every_worker(&read, |answer| {
@@ -189,20 +206,7 @@ async fn init_writes_what_doctor_misses_and_retries_keep_their_meaning() -> Resu
                 .await?;
             ensure!(doctor(stack)?.contains("failed reads are not rescued"));
 
-            let config = stack.dir().join("before.yaml");
-            std::fs::write(&config, stack.envoy.config()?)?;
-            let mut init = Command::new(binaries::ombre()?);
-            let output = init
-                .args(["init", "--envoy-config"])
-                .arg(&config)
-                .arg("--policy")
-                .arg(stack.policy_path())
-                .output()?;
-            ensure!(output.status.success(), "{output:?}");
-            stack.envoy.restart_with(&std::fs::read_to_string(
-                config.with_file_name("ombre-envoy.yaml"),
-            )?)?;
-            stack.envoy.ready().await?;
+            init_and_restart(stack).await?;
             let findings = doctor(stack)?;
             ensure!(!findings.contains("rescue"), "{findings}");
 

@@ -28,6 +28,7 @@ const SIZE_LIMIT: usize = 64 << 20;
 
 /// A policy that is refused is checked every two seconds.
 static UNREACHABLE: LogLimit = LogLimit::new();
+static UNCHECKED: LogLimit = LogLimit::new();
 
 /// The Envoys that are asked.
 pub struct ClusterCheck {
@@ -136,6 +137,12 @@ impl PolicyCheck for ClusterCheck {
     async fn check(&self, policy: &Policy) -> Result<(), Problems> {
         if !policy.clusters().is_empty() {
             return Ok(());
+        }
+        let has_rescue = policy.needs().any(|needs| !needs.rescues.is_empty());
+        if has_rescue && self.admins.is_empty() && UNCHECKED.pass("rescue") {
+            warn!(
+                "rescue is not checked without --envoy-admin, and with some Envoy settings it sends reads over another user's connection: run `ombre doctor --envoy-admin` for each Envoy"
+            );
         }
         let asked: Vec<_> = self.admins.iter().map(|admin| self.known(admin)).collect();
         let answers: Vec<_> = stream::iter(asked).buffered(AT_ONCE).collect().await;

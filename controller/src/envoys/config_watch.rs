@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use reqwest::{Client, Url};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
+use tracing::warn;
 
 use super::config_dump;
 use crate::http_clients::Clients;
@@ -81,6 +82,9 @@ impl ConfigWatch {
             read_at = Some(Instant::now());
             let dump = config_dump::read(&client, &admin).await.unwrap_or_default();
             let summary = Summary::of_dump(&dump);
+            for problem in summary.unsafe_rescues() {
+                warn!(admin = shown(&admin), problem, "rescue is not safe");
+            }
             self.0.lock().insert(shown(&admin), summary);
         }
     }

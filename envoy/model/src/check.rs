@@ -101,6 +101,10 @@ impl Findings {
         found
             .faults
             .extend(summary.unknown_defaults(&known.serving));
+        // With a policy, these are among the changes.
+        if known.services.is_empty() {
+            summary.unsafe_rescues().for_each(|text| found.fault(text));
+        }
         if found.needs_statistics {
             statistics::check(&model, known, &summary, &mut found);
         }

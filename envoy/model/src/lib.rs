@@ -20,6 +20,7 @@ pub mod placement;
 pub mod policy;
 pub mod removal;
 pub mod rescue;
+mod rescue_safety;
 pub mod routes;
 pub mod services;
 pub mod setups;

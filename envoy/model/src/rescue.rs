@@ -45,6 +45,23 @@ pub(crate) fn is_own(cluster: &str) -> bool {
     cluster.starts_with(RescuePair::PREFIX)
 }
 
+/// The pair that a composite cluster serves.
+pub(crate) fn pair_of(composite: &Part<'_>) -> Option<RescuePair> {
+    let members = composite.items("cluster_type.typed_config.clusters");
+    let first = members.first()?.text("name")?.strip_suffix("_first")?;
+    Some(RescuePair {
+        candidate: first.strip_prefix(RescuePair::PREFIX)?.to_owned(),
+        stable: members.get(1)?.text("name")?.to_owned(),
+    })
+}
+
+/// Describes a composite cluster that a configuration uses despite an obstacle.
+pub(crate) fn unsafe_use(composite: &str) -> String {
+    format!(
+        "reads still pass through `{composite}`, which can send them to a wrong host or over another user's connection"
+    )
+}
+
 /// Whether an existing cluster does what `wanted` does. Its limits are the operator's to change.
 pub(crate) fn is_like<'v>(existing: &Part<'v>, wanted: &Part<'v>) -> bool {
     let members = |cluster: &Part<'v>| {

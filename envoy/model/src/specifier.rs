@@ -37,6 +37,12 @@ pub struct Key<'v> {
     pub cluster: &'v str,
 }
 
+impl Key<'_> {
+    pub(crate) fn is_for_rescue(&self) -> bool {
+        self.value.split('/').nth(1).is_some_and(rescue::is_own)
+    }
+}
+
 impl<'v> Specifier<'v> {
     pub(crate) fn of(part: Part<'v>, is_inline: bool) -> Option<Self> {
         let matcher = part
@@ -77,13 +83,12 @@ impl<'v> Specifier<'v> {
     pub(crate) fn versions(&self) -> impl Iterator<Item = &'v str> {
         self.keys
             .iter()
+            .filter(|key| !key.is_for_rescue())
             .map(|key| key.cluster)
-            .filter(|cluster| !rescue::is_own(cluster))
     }
 
-    pub(crate) fn set_key(&self, secret: &str, cluster: &str) -> Edit {
-        let key = key(secret, cluster);
-        let path = Vec::from_iter(KEYS.split('.').chain([key.as_str()]));
+    pub(crate) fn set_key(&self, key: &str, cluster: &str) -> Edit {
+        let path = Vec::from_iter(KEYS.split('.').chain([key]));
         Edit::set(&self.matcher, &path, action(cluster))
     }
 
@@ -99,14 +104,6 @@ pub(crate) fn key(secret: &str, cluster: &str) -> String {
 fn action(cluster: &str) -> Value {
     let config = json!({ "@type": format!("{PACKAGE}.ClusterAction"), "cluster": cluster });
     json!({ "action": { "name": cluster, "typed_config": config } })
-}
-
-/// An item of `cluster_specifier_plugins`.
-pub(crate) fn plugin(name: &str, secret: &str, clusters: &[&str], fallback: &str) -> Value {
-    let keys = clusters
-        .iter()
-        .map(|cluster| (key(secret, cluster), (*cluster).to_owned()));
-    keyed_plugin(name, keys, fallback)
 }
 
 /// A specifier that maps each of these values of the header to its cluster.

@@ -3,6 +3,7 @@
 mod adopting;
 mod maintaining;
 mod placing;
+mod rescuing;
 mod texts;
 
 use std::convert::Infallible;

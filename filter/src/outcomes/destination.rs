@@ -29,6 +29,10 @@ impl ClusterNaming {
         if let Some(composite) = request.rescue_cluster() {
             host.text(ExchangeText::Cluster, buffer);
             let attempts = host.number(ExchangeNumber::Attempts);
+            if attempts > 0 && request.is_served_by(buffer) == Some(true) {
+                let is_retried = attempts > 1;
+                return Destination::Unrescued { is_retried };
+            }
             return Destination::of_rescuable(buffer == composite.as_bytes(), attempts, || {
                 host.number(ExchangeNumber::ResponseFlags)
             });

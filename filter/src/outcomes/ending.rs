@@ -43,6 +43,8 @@ pub(super) enum Destination {
     Returned,
     /// Not to the composite cluster of a rescuable request, which Envoy's configuration lacks.
     NoRescue,
+    /// To the candidate in place of that composite cluster, because a rescue is not safe in this Envoy.
+    Unrescued { is_retried: bool },
     /// To the route of the chosen version, which has no cluster and answers with an error.
     NoBackend,
     /// To another version of the service, or by a route that does not name its version.
@@ -178,6 +180,7 @@ pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -
         Destination::OtherVersion => return Some(Ending::Misrouted),
         Destination::Chosen
         | Destination::Retried
+        | Destination::Unrescued { .. }
         | Destination::Rescued
         | Destination::Returned => {}
     }
@@ -196,6 +199,8 @@ pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -
     };
     Some(match destination {
         Destination::Retried if !ending.is_failure() => Ending::Retried,
+        // A 404 that `not_found` has retried stays a 404.
+        Destination::Unrescued { is_retried: true } if ending.is_success() => Ending::Retried,
         _ => ending,
     })
 }

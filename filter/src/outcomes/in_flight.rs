@@ -152,12 +152,12 @@ impl InFlight {
                 .on_request(self.experiments(), self.started_us / 1000);
             if matches!(destination, Destination::Rescued | Destination::Returned) {
                 protector.on_rescue(protection);
-            } else if destination == Destination::NoRescue
+            } else if let Destination::NoRescue | Destination::Unrescued { .. } = destination
                 && protector.on_unrouted(protection, host.now_us())
             {
                 let cluster = self.request.rescue_cluster().unwrap_or_default();
                 log::warn!(
-                    "reads are not rescued, because Envoy does not route to `{cluster}`: run `ombre init` on its configuration"
+                    "reads are not rescued, because Envoy does not route to `{cluster}`: run `ombre init` on its configuration, which adds it or says why not"
                 );
             }
         }

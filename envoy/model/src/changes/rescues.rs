@@ -7,27 +7,51 @@ use ombre_plan::protection::RescuePair;
 use super::{Comparison, Kind};
 use crate::document::Part;
 use crate::edits::Edit;
-use crate::model::Setup;
+use crate::model::{Setup, Table};
 use crate::rescue;
+use crate::rescue_safety::obstacle;
 use crate::target::Target;
 
 /// Each retry is a line of the cluster.
 const MOST_RETRIES: u64 = 100;
 
 impl<'c> Comparison<'c, '_> {
-    /// The composite clusters for which the specifier of these services needs keys.
-    pub(super) fn rescue_keys(&mut self, services: &[&'c Target]) -> Vec<String> {
-        let pairs = services
-            .iter()
-            .filter(|target| target.is_bound())
-            .flat_map(|target| &target.rescues);
-        let pairs = Vec::from_iter(pairs.filter(|pair| {
-            self.model.may_have(&pair.candidate)
-                && self.model.may_have(&pair.stable)
-                && self.shares_filters(pair)
-        }));
-        self.rescues.extend(&pairs);
-        pairs.into_iter().map(RescuePair::cluster).collect()
+    /// The composite clusters that the filter may ask a specifier for, each with the cluster that it gets. That is the
+    /// candidate where a rescue is not safe: without a key, the read would go to the fallback.
+    pub(super) fn rescue_keys(
+        &mut self,
+        table: &Table<'_>,
+        services: &[&'c Target],
+    ) -> Vec<(String, String)> {
+        let mut keys = Vec::new();
+        for target in services.iter().filter(|target| target.is_bound()) {
+            for pair in &target.rescues {
+                if !self.model.may_have(&pair.candidate) || !self.model.may_have(&pair.stable) {
+                    continue;
+                }
+                if let Some(reason) = obstacle(self.model, table, pair, |name| target.has(name)) {
+                    self.refuse_rescue(
+                        target,
+                        &format!("{reason}: change that, or remove `rescue`"),
+                    );
+                    keys.push((pair.cluster(), pair.candidate.clone()));
+                } else {
+                    self.rescues.insert(pair);
+                    keys.push((pair.cluster(), pair.cluster()));
+                }
+            }
+        }
+        keys
+    }
+
+    /// Reports the first reason of each service.
+    fn refuse_rescue(&mut self, target: &Target, reason: &str) {
+        let place = format!("service {}", target.name);
+        let mut changes = self.changes.list.iter();
+        if !changes.any(|change| change.kind == Kind::Rescue && change.place == place) {
+            let sentence = format!("its reads are not rescued, because {reason}");
+            self.push(Kind::Rescue, &place, sentence, Vec::new());
+        }
     }
 
     pub(super) fn rescue_clusters(&mut self) {
@@ -84,17 +108,6 @@ impl<'c> Comparison<'c, '_> {
         }
     }
 
-    fn shares_filters(&self, pair: &RescuePair) -> bool {
-        let filters = |name: &str| {
-            self.model
-                .clusters
-                .get(name)
-                .map(rescue::upstream_filters)
-                .unwrap_or_default()
-        };
-        filters(&pair.candidate) == filters(&pair.stable)
-    }
-
     /// An attempt beyond the members of a composite cluster finds no host.
     fn most_retries(&self, candidate: Option<&Part<'_>>) -> usize {
         let parts = self
@@ -117,18 +130,10 @@ impl<'c> Comparison<'c, '_> {
                         .iter()
                         .all(|name| self.model.clusters.contains_key(name.as_str()))
             };
-            if let Some(pair) = target.rescues.iter().find(|pair| is_missing(pair)) {
-                let sentence = if self.shares_filters(pair) {
-                    "its reads are not rescued, because that needs `bind` and a cluster specifier: run `ombre init --convert`"
-                } else {
-                    "its reads are not rescued, because the stable version would get the candidate's upstream `http_filters`: give both clusters the same, or remove `rescue`"
-                };
-                self.push(
-                    Kind::Rescue,
-                    &format!("service {}", target.name),
-                    sentence.to_owned(),
-                    Vec::new(),
-                );
+            if target.rescues.iter().any(is_missing) {
+                let reason =
+                    "that needs `bind` and a cluster specifier: run `ombre init --convert`";
+                self.refuse_rescue(target, reason);
             }
         }
     }

@@ -123,9 +123,10 @@ impl<'c, 'v> Comparison<'c, 'v> {
         let mut clusters = self.existing(&wanted.services);
         // Envoy refuses an empty map.
         clusters.extend(clusters.is_empty().then_some(wanted.fallback));
-        let composites = self.rescue_keys(&wanted.services);
-        clusters.extend(composites.iter().map(String::as_str));
-        let plugin = specifier::plugin(name, scope.secret, &clusters, wanted.fallback);
+        let keys = own_keys(&clusters)
+            .chain(self.rescue_keys(scope.table, &wanted.services))
+            .map(|(name, cluster)| (specifier::key(scope.secret, &name), cluster));
+        let plugin = specifier::keyed_plugin(name, keys, wanted.fallback);
         Some(Edit::append(
             &scope.table.part,
             "cluster_specifier_plugins",
@@ -153,53 +154,50 @@ impl<'c, 'v> Comparison<'c, 'v> {
         found
     }
 
-    fn keys(&mut self, secret: &str, specifier: &Specifier<'v>, place: &str, wanted: &Wanted<'c>) {
-        let (clusters, composites) = (
-            self.existing(&wanted.services),
-            self.rescue_keys(&wanted.services),
-        );
-        for cluster in clusters
-            .iter()
-            .copied()
-            .chain(composites.iter().map(String::as_str))
-        {
-            let value = specifier::key(secret, cluster);
-            if !specifier
-                .keys
-                .iter()
-                .any(|key| key.value == value && key.cluster == cluster)
-            {
-                let (kind, result) = if rescue::is_own(cluster) {
-                    (Kind::Rescue, "failed reads are not rescued")
-                } else {
-                    (
-                        Kind::MissingVersion,
-                        "that version's requests go to the fallback",
-                    )
-                };
-                let sentence =
-                    format!("it has no key for `{cluster}` with the filter's secret, so {result}");
-                self.push(
-                    kind,
-                    place,
-                    sentence,
-                    vec![specifier.set_key(secret, cluster)],
-                );
-            }
+    fn keys(
+        &mut self,
+        scope: &Scope<'c, 'v>,
+        specifier: &Specifier<'v>,
+        place: &str,
+        wanted: &Wanted<'c>,
+    ) {
+        let secret = scope.secret;
+        let clusters = self.existing(&wanted.services);
+        let composites = self.rescue_keys(scope.table, &wanted.services);
+        for (name, cluster) in own_keys(&clusters).chain(composites.clone()) {
+            let value = specifier::key(secret, &name);
+            let known = specifier.keys.iter().find(|key| key.value == value);
+            let missing = |result| {
+                format!("it has no key for `{name}` with the filter's secret, so {result}")
+            };
+            let (kind, sentence) = match known {
+                Some(key) if key.cluster == cluster => continue,
+                Some(key) if key.cluster == name => (Kind::Rescue, rescue::unsafe_use(&name)),
+                _ if name != cluster => (Kind::Rescue, missing("some reads go to the fallback")),
+                _ if rescue::is_own(&name) => {
+                    (Kind::Rescue, missing("failed reads are not rescued"))
+                }
+                _ => (
+                    Kind::MissingVersion,
+                    missing("that version's requests go to the fallback"),
+                ),
+            };
+            let edit = specifier.set_key(&value, &cluster);
+            self.push(kind, place, sentence, vec![edit]);
         }
         let known = Vec::from_iter(
             wanted
                 .services
                 .iter()
                 .flat_map(|target| &target.versions)
-                .chain(&composites),
+                .chain(composites.iter().map(|(name, _)| name)),
         );
         for key in specifier.keys.iter().filter(|_| !clusters.is_empty()) {
             if !known
                 .iter()
                 .any(|cluster| key.value == specifier::key(secret, cluster))
             {
-                let (kind, what) = if rescue::is_own(key.cluster) {
+                let (kind, what) = if key.is_for_rescue() {
                     (Kind::StaleRescue, "rescue")
                 } else {
                     (Kind::StaleVersion, "version")
@@ -224,7 +222,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
                 self.changes.left.push(format!("{place}: no service of the policy has its clusters, so its routes lead to its fallback"));
                 continue;
             };
-            self.keys(scope.secret, specifier, &place, &wanted);
+            self.keys(scope, specifier, &place, &wanted);
             let fallback = specifier
                 .fallback
                 .filter(|cluster| {
@@ -247,6 +245,11 @@ impl<'c, 'v> Comparison<'c, 'v> {
             }
         }
     }
+}
+
+/// The key of a version names the cluster that it leads to.
+fn own_keys(clusters: &[&str]) -> impl Iterator<Item = (String, String)> {
+    clusters.iter().map(|&it| (it.to_owned(), it.to_owned()))
 }
 
 pub(super) fn wrong_fallback(clusters: &[&str], stable: &str) -> String {

@@ -1,14 +1,16 @@
 //! The parts of a configuration that the status compares with each new policy.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ombre_language::policy::Policy;
+use ombre_plan::protection::RescuePair;
 use serde_json::Value;
 
 use super::{eight_places, fallbacks, statistics};
 use crate::configuration::Configuration;
 use crate::document::Part;
-use crate::model::{Manager, Model, Setup};
+use crate::model::{Manager, Model, Setup, Table};
+use crate::{rescue, rescue_safety};
 
 /// What remains of a [`Model`] after its configuration is dropped.
 #[derive(Debug, Default)]
@@ -19,6 +21,8 @@ pub struct Summary {
     fallbacks: BTreeSet<OwnedFallback>,
     /// The clusters that may serve gRPC behind a listener that does not count its statuses.
     uncounted: BTreeSet<String>,
+    /// The rescues that specifiers allow although they are not safe, each with its sentence.
+    unsafe_rescues: BTreeMap<RescuePair, String>,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +43,14 @@ impl Summary {
         let judged = Vec::from_iter(judged.flat_map(|needs| needs.clusters).map(str::to_owned));
         let mut found = self.unknown_fallbacks(policy);
         found.extend(self.uncounted_grpc(&judged));
+        let rescues = policy.needs().flat_map(|needs| needs.rescues);
+        found.extend(rescues.filter_map(|pair| self.unsafe_rescues.get(&pair).cloned()));
         found
+    }
+
+    /// A sentence for each composite cluster that is not safe, whether or not the policy uses it.
+    pub fn unsafe_rescues(&self) -> impl Iterator<Item = &String> {
+        self.unsafe_rescues.values()
     }
 
     /// A sentence for each fallback or default cluster that its service does not have.
@@ -80,7 +91,9 @@ impl Summary {
                 cluster: cluster.to_owned(),
             })
         });
+        let tables = model.tables.iter();
         Self {
+            unsafe_rescues: tables.flat_map(|it| unsafe_rescues(model, it)).collect(),
             fallbacks: fallbacks.collect(),
             defaults: defaults.map(str::to_owned).collect(),
             uncounted: uncounted.map(|(name, _)| (*name).to_owned()).collect(),
@@ -117,4 +130,16 @@ impl Summary {
             ),
         ))
     }
+}
+
+fn unsafe_rescues(model: &Model<'_>, table: &Table<'_>) -> Vec<(RescuePair, String)> {
+    let keys = table.specifiers.iter().flat_map(|it| &it.keys);
+    let found = keys.filter(|key| key.is_for_rescue()).filter_map(|key| {
+        let pair = rescue::pair_of(model.clusters.get(key.cluster)?)?;
+        let reason = rescue_safety::obstacle(model, table, &pair, |name| name == pair.candidate)?;
+        let harm = rescue::unsafe_use(key.cluster);
+        let fix = "remove `rescue`, or run `ombre init --envoy-config` and restart Envoy";
+        Some((pair, format!("{reason}, and {harm}: {fix}")))
+    });
+    found.collect()
 }

@@ -365,7 +365,10 @@ fn rescue_clusters_come_and_go_with_the_policy() {
     let mut signing = crate::document::parse(&without).unwrap();
     signing["static_resources"]["clusters"][0]["typed_extension_protocol_options"] =
         json!({ "http": { "http_filters": [{ "name": "sign" }] } });
-    assert!(!update(&signing.to_string(), &on).envoy.contains("rescue"));
+    assert_eq!(
+        routes(&update(&signing.to_string(), &on).envoy),
+        "b,b,shop,shop>shop"
+    );
     let twins = update(&adopt_as(Form::Twins, &original, &[]).envoy, &on);
     assert!((twins.notes + &twins.left).contains("its reads are not rescued"));
 }
