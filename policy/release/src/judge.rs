@@ -31,7 +31,7 @@ pub use latency::{LatencyCheck, Percentiles};
 use memory::Memory;
 pub use recent::Recent;
 pub(crate) use trial::missing;
-use trial::{Allowed, Trial};
+use trial::{Allowed, StepCounts};
 pub use trial::{StepEvidence, TrialCheck, TrialSpan};
 pub use votes::Tally;
 use votes::Votes;
@@ -49,7 +49,7 @@ pub struct Judge {
     /// When the share last changed by a step, which is where windows begin, and when it last changed at all.
     stepped: Moment,
     moved: Moment,
-    trial: Trial,
+    trial: StepCounts,
     votes: Votes,
     runs: Runs,
     /// The outage in the newest known tick.
@@ -78,7 +78,7 @@ impl Judge {
             memory: Memory::default(),
             stepped: Moment::default(),
             moved: Moment::default(),
-            trial: Trial::new(settings.guards.ask_after),
+            trial: StepCounts::new(settings.guards.ask_after),
             votes: Votes::default(),
             runs: Runs::default(),
             out: None,

@@ -16,6 +16,7 @@ mod after_fail_back;
 mod approval;
 mod command;
 mod decision;
+mod diversion;
 mod doubt;
 mod earlier;
 mod event;
@@ -37,7 +38,7 @@ mod restart;
 mod rules;
 mod state;
 mod step_hold;
-mod test;
+pub(crate) mod trial;
 mod weight;
 
 pub use crate::jitter::Jitter;

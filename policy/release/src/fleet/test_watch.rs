@@ -3,18 +3,11 @@
 use super::Member;
 use crate::duration::{Millis, Moment};
 use crate::finding::{Count, Scope};
-use crate::machine::{Test, TestResult, TestVerdict};
+use crate::machine::trial::{Trial, Verdict};
+use crate::machine::{TestResult, TestVerdict};
 use crate::samples::Row;
 use crate::triggers::relative::is_lower;
-use crate::wilson;
 
-/// The evidence, in nats, that a fault has ended.
-const CERTAIN: f64 = 9.0;
-/// Fewer requests show no cure, and fewer hits no lasting fault.
-const FEWEST: Count = Count {
-    hits: 5,
-    trials: 10,
-};
 /// A test ends after this time without a request: its user has left, or the filters are too old to divert.
 const SILENCE: Millis = Millis::from_secs(60);
 
@@ -52,30 +45,21 @@ impl Member {
                 .fold(watch.diverted, |sum, row| sum + measure.count_row(row));
             (watch.diverted, true, true)
         };
-        let most = watch.rate.map_or(1.0, |rate| {
-            rate * lasted.as_secs_f64() / during.trials.max(1) as f64
-        });
-        let verdict = match verdict(test, during, most) {
-            Some(TestVerdict::Helped) if may_help => Some(TestVerdict::Helped),
-            Some(TestVerdict::Unchanged) if may_fail => Some(TestVerdict::Unchanged),
+        let most = watch
+            .rate
+            .map(|rate| rate * lasted.as_secs_f64() / during.trials.max(1) as f64);
+        let trial = Trial {
+            before: test.before,
+            most,
+            usual: test.usual,
+            moved: during,
+            kept: Count::default(),
+        };
+        let verdict = match trial.verdict(&self.spec.settings.guards) {
+            Some(Verdict::Own) if may_help => Some(TestVerdict::Helped),
+            Some(Verdict::Shared) if may_fail => Some(TestVerdict::Unchanged),
             _ => (during.trials == 0 && lasted >= SILENCE).then_some(TestVerdict::Inconclusive),
         };
         watch.result = verdict.map(|verdict| TestResult { verdict, during });
-    }
-}
-
-/// A test has helped when two thirds of the excess are gone beyond chance. Without it, at `most` this ratio was expected.
-fn verdict(test: &Test, during: Count, most: f64) -> Option<TestVerdict> {
-    let expected = wilson::lower(test.before.hits, test.before.trials).min(most);
-    let third = |before: f64| test.usual.ratio() + (before - test.usual.ratio()) / 3.0;
-    let good = (during.trials.saturating_sub(during.hits), during.trials);
-    if during.trials >= FEWEST.trials
-        && during.ratio() <= third(expected)
-        && wilson::evidence(good, 1.0 - expected) > CERTAIN
-    {
-        Some(TestVerdict::Helped)
-    } else {
-        let is_lasting = wilson::lower(during.hits, during.trials) > third(test.before.ratio());
-        (during.hits >= FEWEST.hits && is_lasting).then_some(TestVerdict::Unchanged)
     }
 }

@@ -70,7 +70,7 @@ pub(super) struct Allowed {
 
 /// The candidate's counts since its step began: per judgement, newest last, and those of long ago as one sum.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Trial {
+pub(super) struct StepCounts {
     keep: Millis,
     open: Sum,
     closed: VecDeque<(Moment, Sum)>,
@@ -81,7 +81,7 @@ pub(super) struct Trial {
     since: Moment,
 }
 
-impl Trial {
+impl StepCounts {
     pub(super) fn new(keep: Millis) -> Self {
         Self {
             keep,
@@ -258,7 +258,7 @@ mod tests {
             is_warmup: false,
         };
         for (is_disturbed, expected) in [(true, Confidence::Clear), (false, Confidence::Open)] {
-            let (mut trial, mut now) = (Trial::new(span.base), span.since);
+            let (mut trial, mut now) = (StepCounts::new(span.base), span.since);
             for minute in 0..200 {
                 let errors = if minute % 50 == 0 { 10 } else { 0 };
                 trial.add(&Sum {

@@ -7,9 +7,9 @@ use super::Step;
 use super::action::Alert;
 use super::phase::{Cause, Origin, Phase};
 use super::receiver::{
-    ANSWERS, ENOUGH, PROBE_AGAIN, PROBE_SOON, WORSE, answers, fails, part_of, probed_part,
-    slow_answers,
+    PROBE_AGAIN, PROBE_SOON, answers, fails, part_of, probed_part, slow_answers,
 };
+use super::trial::{ANSWERS, ENOUGH, WORSE};
 use crate::duration::Millis;
 use crate::judge::Recent;
 use crate::samples::Sum;
@@ -112,11 +112,13 @@ impl Step<'_> {
         if stable.requests < ENOUGH || lasted > WATCHED.max(warmup.saturating_add(SETTLE)) {
             return None;
         }
-        let (failed, all) = answers(cause, stable);
-        let more = wilson::lower(failed, all) - origin.failure_rate.fraction();
-        let fails = more > WORSE && (more > MUCH_WORSE || lasted >= SETTLE);
-        let (slow, timed) = slow_answers(stable_lately);
-        let slower = wilson::lower(slow, timed) - origin.slow_rate.fraction();
+        let more = origin.more_failed(stable.error_counts());
+        // Users who return to the stable version may have to sign in again, and a login that works redirects.
+        let refuses = lasted >= SETTLE
+            && origin.more_failed(answers(cause, stable_lately)) > MUCH_WORSE
+            && stable_lately.client_errors > stable_lately.statuses.redirects;
+        let fails = refuses || more > WORSE && (more > MUCH_WORSE || lasted >= SETTLE);
+        let slower = origin.more_slow(slow_answers(stable_lately));
         let fewer = origin.failure_rate.fraction() - stable.failure_rate().fraction();
         let is_slow = lasted >= warmup && slower > WORSE && slower * SLOW > fewer;
         match (fails, is_slow) {

@@ -5,30 +5,19 @@ use ombre_plan::share::Share;
 
 use super::Step;
 use super::action::Action;
+use super::diversion::LONGEST_TEST;
 use super::doubt::Probe;
 use super::phase::Phase;
-use super::receiver::{ANSWERS, ENOUGH, LONGEST_PROBE, NEARLY_ALL, PROBE_AGAIN, WORSE};
-use super::test::LONGEST_TEST;
+use super::receiver::{LONGEST_PROBE, NEARLY_ALL, PROBE_AGAIN};
+use super::trial::{CERTAIN, ENOUGH, Trial, Verdict, WORSE};
 use crate::duration::Millis;
 use crate::finding::{Check, Finding, Level, Measure, MeasureKind, deciding};
 use crate::ppm::Ppm;
 use crate::triggers::relative::is_lower;
 use crate::wilson;
 
-/// The evidence, in nats, that the stable version does not have the fault.
-const CERTAIN: f64 = 10.0;
-/// This many hits at the stable version show that it has the fault too.
-const SHARED: u64 = 10;
 /// A fault that ends with a probe and is back within this time comes with the candidate's load.
 const RELAPSE: Millis = Millis::from_secs(180);
-
-/// What a probe has shown of a fault.
-enum Verdict {
-    Own,
-    Ended,
-    /// The stable version has it too, or was not shown to be better in time. With the candidate's ratio.
-    Shared(f64),
-}
 
 impl Step<'_> {
     pub(super) fn begin_probe(&mut self) {
@@ -88,7 +77,19 @@ impl Step<'_> {
             _ => return self.release.probe = None,
         };
         let now = self.context.now;
-        match self.probe_verdict(&probe, share, now.since(since)) {
+        let trial = Trial {
+            before: probe.before,
+            most: None,
+            usual: self
+                .context
+                .recent
+                .stable_before
+                .map(|sum| probe.measure.count(&sum))
+                .unwrap_or_default(),
+            moved: probe.measure.count(&self.evidence.since_move.stable),
+            kept: probe.measure.count(&self.evidence.since_move.candidate),
+        };
+        match self.probe_verdict(&trial, probe.measure, share, now.since(since)) {
             None => {}
             Some(Verdict::Own) => self.release.probe = None,
             Some(Verdict::Ended) => {
@@ -99,7 +100,7 @@ impl Step<'_> {
                 self.actions.push(Action::ForgetEvidence);
                 self.suspect(share, resume_to);
             }
-            Some(Verdict::Shared(ratio)) => {
+            Some(Verdict::Shared) => {
                 // Slow or refused requests of both versions are how the service is now.
                 let fails = probe.measure == MeasureKind::Failed;
                 if fails {
@@ -108,7 +109,11 @@ impl Step<'_> {
                 self.stable_failed(PROBE_AGAIN);
                 if let Some(failed) = &mut self.release.stable_failed {
                     // Chance alone must not start the next probe.
-                    let ratio = if fails { (2.0 * ratio).min(0.5) } else { WORSE };
+                    let ratio = if fails {
+                        (2.0 * trial.reference().ratio()).min(0.5)
+                    } else {
+                        WORSE
+                    };
                     failed.failure_rate = failed.failure_rate.max(Ppm::new((ratio * 1e6) as u64));
                 }
                 self.release.probe = None;
@@ -117,42 +122,38 @@ impl Step<'_> {
         }
     }
 
-    /// Compares both versions since the move away from `share`.
-    fn probe_verdict(&self, probe: &Probe, share: Share, lasted: Millis) -> Option<Verdict> {
-        let (moved, guards) = (&self.evidence.since_move, &self.context.policy.guards);
-        let own = probe.measure.count(&moved.candidate);
-        let stable = probe.measure.count(&moved.stable);
-        // A fault of both may end during the probe, so earlier requests count only once the candidate has no users left.
-        let has_left = own.trials == 0 && stable.trials >= ENOUGH;
-        let candidate = if has_left { probe.before } else { own };
-        let is_better = is_lower(stable.pair(), own.pair());
-
-        let is_opposite =
-            stable.hits == 0 && own.hits == own.trials && own.trials.min(stable.trials) >= ANSWERS;
-        let is_unreached = stable.trials == 0 && own.trials >= ENOUGH && lasted >= LONGEST_PROBE;
+    /// The verdict on the move away from `share`. Unlike a test, a probe must come to one.
+    fn probe_verdict(
+        &self,
+        trial: &Trial,
+        measure: MeasureKind,
+        share: Share,
+        lasted: Millis,
+    ) -> Option<Verdict> {
+        let Trial { moved, kept, .. } = *trial;
+        let is_unreached = moved.trials == 0 && kept.trials >= ENOUGH && lasted >= LONGEST_PROBE;
         // Where the trigger has compared both versions, it is enough that the stable one stays well.
-        let is_confirmed = share < NEARLY_ALL && stable.hits == 0 && stable.trials >= ENOUGH;
+        let is_confirmed = share < NEARLY_ALL && moved.hits == 0 && moved.trials >= ENOUGH;
         let is_late = lasted >= LONGEST_TEST;
-        let mut findings = self.evidence.findings.iter();
-        let goes_on = findings.any(|finding| finding.level >= Level::Suspect);
-        if wilson::contrast(candidate.pair(), stable.pair()) > CERTAIN
-            || probe.measure == MeasureKind::Above && self.evidence.is_slower
-            || is_opposite
+        let goes_on = self
+            .evidence
+            .findings
+            .iter()
+            .any(|it| it.level >= Level::Suspect);
+        if measure == MeasureKind::Above && self.evidence.is_slower
             || is_unreached
             || is_confirmed
-            || is_late && goes_on && (stable.hits == 0 || is_better)
+            || is_late && goes_on && (moved.hits == 0 || is_lower(moved.pair(), kept.pair()))
         {
             return Some(Verdict::Own);
         }
-        if wilson::contrast(probe.before.pair(), own.pair()) > CERTAIN
-            && own.ratio() < probe.before.ratio() / 4.0
-            && !is_better
-        {
-            return Some(Verdict::Ended);
-        }
-        let is_shared = stable.hits >= SHARED
-            && stable.trials >= guards.min_requests
-            && guards.relative.times * stable.ratio() >= candidate.ratio();
-        (is_shared || is_late).then_some(Verdict::Shared(candidate.ratio()))
+        // The candidate's first requests may still come.
+        let is_early = kept.trials == 0 && moved.trials < ENOUGH;
+        let verdict = if is_early {
+            None
+        } else {
+            trial.verdict(&self.context.policy.guards)
+        };
+        verdict.or(is_late.then_some(Verdict::Shared))
     }
 }

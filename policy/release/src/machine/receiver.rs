@@ -8,6 +8,7 @@ use super::action::{Action, Alert};
 use super::phase::{Cause, Origin, Phase, ResumeTo};
 use super::rules::Ramp;
 use super::state::StableFailed;
+use super::trial::{ANSWERS, ENOUGH, WORSE};
 use crate::duration::Millis;
 use crate::judge::Recent;
 use crate::ppm::Ppm;
@@ -18,8 +19,7 @@ use crate::wilson;
 
 /// From this share on, the stable version may have had no traffic to be judged by.
 pub(super) const NEARLY_ALL: Share = Share::whole_percent(90);
-/// So many answers of a version end its probe.
-pub(super) const ANSWERS: u64 = 5;
+
 /// A probe takes a part of the traffic that brings these answers in about a second: at least 1 %, at most half.
 const PARTS: std::ops::RangeInclusive<f64> = 0.01..=0.5;
 /// A probe ends after this time, with as many answers as there are.
@@ -31,10 +31,6 @@ pub(super) const PROBE_SOON: Millis = Millis::from_secs(30);
 const OUT: Ppm = Ppm::new(500_000);
 /// A probe without any answer ends after so much traffic that was seen.
 const SEEN: Millis = Millis::from_secs(10);
-/// The least number of requests that a step of the way back is judged by.
-pub(super) const ENOUGH: u64 = 20;
-/// How much higher a ratio must be to count as worse: nothing is taken back for little.
-pub(super) const WORSE: f64 = 0.02;
 
 impl Step<'_> {
     /// Fails back: at once, in steps, or after a probe.
@@ -221,11 +217,10 @@ impl Step<'_> {
         let slow = slow_answers_of_both(&self.context.recent);
         let is_above = |ratio: f64, limit: f64| ratio > limit + WORSE;
         let is_warm = lasted >= self.context.policy.guards.warmup;
-        let is_worse = |counts: (u64, u64), before| {
-            both.requests >= ENOUGH && is_above(wilson::lower(counts.0, counts.1), before)
-        };
-        let fails = !its_errors && is_worse(errors, before.0) || self.is_stable_worse(ENOUGH);
-        let is_slow = is_warm && !its_slow && is_worse(slow, before.1);
+        let is_enough = both.requests >= ENOUGH;
+        let fails = is_enough && !its_errors && origin.more_failed(errors) > WORSE
+            || self.is_stable_worse(ENOUGH);
+        let is_slow = is_enough && is_warm && !its_slow && origin.more_slow(slow) > WORSE;
         if fails || is_slow {
             self.ask_for_stable(cause);
             self.keep_candidate(origin, PROBE_AGAIN, fails);

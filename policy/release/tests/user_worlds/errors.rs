@@ -91,3 +91,27 @@ fn build_that_is_not_up_yet_gets_a_few_probes() {
         }
     }
 }
+
+#[test]
+fn rollback_is_reverted_only_if_clients_are_worse_off() {
+    let slow = Reply { millis: 1500, ..OK };
+    for (afterwards, is_reverted) in [
+        (slow, false),
+        (reply(Redirect), false),
+        (reply(ServerError), true),
+    ] {
+        let mut run = Run::of(
+            1,
+            Site::new(1, |spec, _| spec.rules.weight = Share::whole_percent(50)),
+        );
+        run.expect(RolledBack, 60, |run| {
+            run.browse(50.0, [OK; 2]);
+            run.send(2.0, "POST /login", [reply(Forbidden), OK]);
+        });
+        for _ in 0..90 {
+            run.browse(50.0, [OK, afterwards]);
+            run.site.tick();
+        }
+        assert_eq!(run.site.share() > 0.0, is_reverted, "{afterwards:?}");
+    }
+}
