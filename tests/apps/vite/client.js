@@ -1,0 +1,54 @@
+// New users in Chromium. Each opens the catalog, keeps the tab open for a while, and then opens the cart.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { chromium } from "playwright-core";
+import { action, run, timeout, url } from "../traffic.js";
+
+const REQUESTS_PER_VISIT = 5;
+const READING_MS = 3000;
+// An overloaded machine skips visits, because further tabs would slow it down more.
+const MAX_VISITS = 8;
+
+const browser = await chromium.launch({
+  executablePath: process.env.CHROMIUM_PATH,
+  args: [
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+  ],
+});
+// A new tab costs far more CPU than a visit, so users take over idle ones.
+const idle = [];
+let visits = 0;
+
+async function show(tab, name) {
+  const shown = await tab.evaluate(
+    (name) =>
+      globalThis.show?.(name).then(
+        () => true,
+        () => false,
+      ),
+    name,
+  );
+  if (!shown) throw new Error("blank page");
+}
+
+async function visit() {
+  if (visits === MAX_VISITS) return;
+  visits++;
+  const tab = idle.pop() ?? (await browser.newPage({ viewport: { width: 200, height: 100 } }));
+  await tab.context().clearCookies();
+  const opened = await action("catalog", async () => {
+    await tab.goto(url, { timeout });
+    await show(tab, "catalog");
+  });
+  if (opened) {
+    await sleep(READING_MS);
+    await action("cart", () => show(tab, "cart"));
+  }
+  idle.push(tab);
+  visits--;
+}
+
+run(visit, REQUESTS_PER_VISIT);

@@ -1,0 +1,3 @@
+export function render() {
+  return import.meta.env.VITE_CART_LABEL;
+}

@@ -1,0 +1,5 @@
+export async function render() {
+  const answer = await fetch("/api/products");
+  const products = await answer.json();
+  return products.join(", ");
+}
