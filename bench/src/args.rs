@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
 
+use crate::releases;
 use crate::requests::Selection;
 use crate::requests::cases::Build;
 
@@ -80,6 +81,8 @@ pub(crate) enum Part {
     Failback,
     /// Failed requests that clients see during a fault, with and without rescue and the local breaker.
     Harm,
+    /// Verdicts on good and broken builds of real applications, their time, and what clients lost.
+    Releases(releases::Options),
     /// What Envoys that report outcomes or push statistics cost the controller.
     Evidence,
     /// Time until an event counts, time and memory of results, and fail-backs beside events.

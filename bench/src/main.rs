@@ -16,6 +16,7 @@ mod memory;
 mod parts;
 mod plans;
 mod plot;
+mod releases;
 mod report;
 mod requests;
 mod statistics;

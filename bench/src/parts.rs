@@ -14,7 +14,7 @@ use crate::table::Table;
 use crate::xds::pushes::What as Pushed;
 use crate::{
     changes, counts, edits, evidence, experiments, failback, fanout, harm, kubernetes, plans,
-    report, takeover, workloads, xds,
+    releases, report, takeover, workloads, xds,
 };
 
 /// Numbers of clients, and of routes in their policy.
@@ -42,7 +42,7 @@ pub(crate) async fn all(effort: Effort) -> Result<()> {
 
 impl Part {
     /// All benchmarks with their names.
-    fn all() -> [(&'static str, Self); 17] {
+    fn all() -> [(&'static str, Self); 18] {
         let (build, selection) = (Vec::new(), requests::Selection::default());
         let (clients, routes) = (None, None);
         [
@@ -58,6 +58,7 @@ impl Part {
             ("takeover", Self::Takeover),
             ("failback", Self::Failback),
             ("harm", Self::Harm),
+            ("releases", Self::Releases(releases::Options::default())),
             ("evidence", Self::Evidence),
             ("experiments", Self::Experiments { import: None }),
             ("kubernetes", Self::Kubernetes),
@@ -90,6 +91,7 @@ impl Part {
             Self::Takeover => takeover::measure(effort.of(20, 5) as u64).await,
             Self::Failback => failback(effort).await,
             Self::Harm => harm::measure(effort).await,
+            Self::Releases(options) => releases::measure(effort, &options).await,
             Self::Evidence => {
                 evidence::measure(Duration::from_secs(effort.of(30, 10) as u64)).await
             }

@@ -134,6 +134,17 @@ pub fn kubernetes() -> Result<PathBuf> {
     found_by("tests/find-kubernetes", "KUBERNETES_PATH")
 }
 
+/// The script that starts the applications of `tests/apps`: `APPLICATIONS_PATH`, else what `tests/find-applications` prints.
+///
+/// # Errors
+/// When they cannot be installed.
+pub fn applications() -> Result<PathBuf> {
+    if let Some(path) = from_environment("APPLICATIONS_PATH")? {
+        return Ok(path);
+    }
+    found_by("tests/find-applications", "APPLICATIONS_PATH")
+}
+
 fn found_by(script: &str, variable: &str) -> Result<PathBuf> {
     let finder = workspace().join(script);
     let output = Command::new(&finder)

@@ -262,10 +262,14 @@ impl Envoy {
     /// # Errors
     /// When Envoy ends or is not ready in time.
     pub async fn ready(&mut self) -> Result<()> {
+        self.ready_within(SOON).await
+    }
+
+    pub(crate) async fn ready_within(&mut self, deadline: Duration) -> Result<()> {
         let url = format!("http://{}/ready", self.admin());
         let address = self.address();
         let Self { process, http, .. } = self;
-        let asked = eventually(SOON, "Envoy is ready", async || {
+        let asked = eventually(deadline, "Envoy is ready", async || {
             let answer = http.get(&url).timeout(Duration::from_secs(1)).send().await;
             // An Envoy that refuses its configuration ends, and need not be waited for.
             if process.ended()?.is_some() {

@@ -2,6 +2,7 @@
 //! the built controller and demo upstreams, and asks them what a client and an operator ask.
 
 pub mod access;
+pub mod applications;
 pub mod binaries;
 pub mod cache;
 pub mod client;

@@ -1,0 +1,288 @@
+//! An application in two slots behind Envoy, with its clients, the controller and the steps of a pipeline.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::fs;
+use std::process::Output;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use serde::Serialize;
+use serde_json::Value;
+use tempfile::TempDir;
+use tokio::net::TcpStream;
+use tokio::task::spawn_blocking;
+
+use super::application::{Application, Traffic};
+use super::config::{self, SERVICE};
+use super::losses::Losses;
+use crate::controller::{self, Controller};
+use crate::envoy::{Envoy, Listeners};
+use crate::poll::{SOON, eventually};
+use crate::ports::Port;
+use crate::process::{Group, Process};
+
+/// How long Envoy, a framework or Chromium may take to start on a busy machine.
+const START: Duration = Duration::from_secs(90);
+/// Losses count for this long after the verdict, because open tabs and streams may still break.
+const AFTERMATH: Duration = Duration::from_secs(4);
+
+/// What a site starts with.
+#[derive(Clone, Copy, Debug)]
+pub struct SiteSettings<'a> {
+    /// The application.
+    pub application: Application,
+    /// The build in the stable slot.
+    pub stable: &'a str,
+    /// What its clients send.
+    pub traffic: Traffic,
+    /// The policy's `rollout.within`.
+    pub within: Option<&'a str>,
+}
+
+/// A running site. Dropping it kills its programs.
+#[derive(Debug)]
+pub struct Site {
+    application: Application,
+    client: Option<Process>,
+    envoy: Envoy,
+    controller: Controller,
+    servers: BTreeMap<String, Process>,
+    ports: BTreeMap<&'static str, Port>,
+    dir: TempDir,
+}
+
+/// How `ombre release --wait` ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// Exit code 0.
+    Promoted,
+    /// Exit code 2.
+    RolledBack,
+    /// Exit code 2, for a build that was withdrawn at the deadline.
+    Inconclusive,
+    /// A timeout, while a finding holds the ramp.
+    Held,
+    /// Any other timeout.
+    Undecided,
+}
+
+/// The result of releasing one build.
+#[derive(Debug, Serialize)]
+pub struct Shipment {
+    /// How the command ended.
+    pub verdict: Verdict,
+    /// How long the command ran.
+    pub seconds: f64,
+    /// Its standard output.
+    pub explanation: String,
+    /// Its standard error.
+    pub progress: String,
+    /// What clients lost meanwhile.
+    pub losses: Losses,
+}
+
+impl Site {
+    /// Starts a site, and waits until the stable build serves its clients.
+    ///
+    /// # Errors
+    /// When a program does not start, or the clients do not succeed.
+    pub async fn start(settings: SiteSettings<'_>) -> Result<Self> {
+        let dir = tempfile::tempdir()?;
+        let listeners = Listeners::free()?;
+        let v1 = Port::free()?;
+        let v2 = Port::free()?;
+        let plain = config::plain_envoy(settings.application, &listeners, [&v1, &v2], dir.path())?;
+        let adopted = config::adopt(&plain, dir.path())?;
+        let mut controller = Controller::start(controller::Settings {
+            program: None,
+            policy: config::write_policy(settings.within, dir.path())?,
+            dir: dir.path().to_owned(),
+            envoy_admin: String::new(),
+            arguments: Vec::new(),
+            environment: Vec::new(),
+            group: Group::Shared,
+        })?;
+        controller.healthy().await?;
+        let mut site = Self {
+            application: settings.application,
+            client: None,
+            envoy: Envoy::with_config(adopted, listeners, dir.path())?,
+            controller,
+            servers: BTreeMap::new(),
+            ports: BTreeMap::from([("v1", v1), ("v2", v2)]),
+            dir,
+        };
+        site.start_server("v1", settings.stable).await?;
+        site.envoy.ready_within(START).await?;
+        site.start_client(settings.traffic).await?;
+        Ok(site)
+    }
+
+    /// Sets the policy's `rollout.within`, and waits until the controller has loaded it.
+    ///
+    /// # Errors
+    /// When the controller refuses the policy.
+    pub async fn set_deadline(&self, within: &str) -> Result<()> {
+        let policy = config::write_policy(Some(within), self.dir.path())?;
+        eventually(SOON, "the policy is active", async || {
+            let output = self.ombre(&["plan", &policy.to_string_lossy()]).await?;
+            ensure!(output.status.success(), "{output:?}");
+            Ok(())
+        })
+        .await
+    }
+
+    /// Reserves the idle slot, and starts a build there.
+    ///
+    /// # Errors
+    /// When no slot becomes idle, or the build does not start.
+    pub async fn deploy(&mut self, build: &str) -> Result<()> {
+        let output = self
+            .ombre(&["release", SERVICE, "--idle", "--wait", "--timeout=90s"])
+            .await?;
+        ensure!(output.status.success(), "no idle slot: {output:?}");
+        self.start_server(String::from_utf8(output.stdout)?.trim(), build)
+            .await
+    }
+
+    /// Releases the deployed build, and waits for its verdict for at most `timeout`, such as `2m`.
+    ///
+    /// # Errors
+    /// When the command fails without a verdict, or a program of the site has ended.
+    pub async fn release(&mut self, build: &str, timeout: &str) -> Result<Shipment> {
+        let earlier = self.client_log()?.lines().count();
+        let start = Instant::now();
+        let arguments = [
+            "release",
+            SERVICE,
+            "--build",
+            build,
+            "--wait",
+            "--timeout",
+            timeout,
+        ];
+        let output = self.ombre(&arguments).await?;
+        let seconds = start.elapsed().as_secs_f64();
+        let explanation = String::from_utf8(output.stdout)?;
+        let progress = String::from_utf8(output.stderr)?;
+        self.check()?;
+        let verdict = match output.status.code() {
+            Some(0) => Verdict::Promoted,
+            Some(2) if explanation.contains("inconclusive") => Verdict::Inconclusive,
+            Some(2) => Verdict::RolledBack,
+            Some(3) if self.is_held().await? => Verdict::Held,
+            Some(3) => Verdict::Undecided,
+            _ => bail!("`ombre release` failed ({}): {progress}", output.status),
+        };
+        tokio::time::sleep(AFTERMATH).await;
+        let losses = Losses::count(self.client_log()?.lines().skip(earlier));
+        Ok(Shipment {
+            verdict,
+            seconds,
+            explanation,
+            progress,
+            losses,
+        })
+    }
+
+    async fn start_server(&mut self, slot: &str, build: &str) -> Result<()> {
+        self.servers.remove(slot);
+        let port = self
+            .ports
+            .get(slot)
+            .with_context(|| format!("`{slot}` is not a slot"))?;
+        let origin = self.application.origin(self.envoy.address());
+        let dir = self.dir.path();
+        let command = self
+            .application
+            .server(dir, &origin, build, port.number())?;
+        let log = dir.join(format!("{slot}.log"));
+        let mut server = Process::start("the server", command, &log, Group::Shared)?;
+        eventually(START, "the server listens", async || {
+            if server.ended()?.is_none() {
+                TcpStream::connect(port.address()).await?;
+            }
+            Ok(())
+        })
+        .await?;
+        server.check()?;
+        self.servers.insert(slot.to_owned(), server);
+        Ok(())
+    }
+
+    async fn start_client(&mut self, traffic: Traffic) -> Result<()> {
+        let origin = self.application.origin(self.envoy.address());
+        let command = self.application.client(self.dir.path(), &origin, traffic)?;
+        let log = self.dir.path().join("client.log");
+        let client =
+            self.client
+                .insert(Process::start("the client", command, &log, Group::Shared)?);
+        eventually(START, "the stable build serves a client", async || {
+            let is_served = Losses::count(client.log().lines()).succeeded > 0;
+            ensure!(is_served || client.ended()?.is_some(), client.log_tail());
+            Ok(())
+        })
+        .await?;
+        client.check()
+    }
+
+    fn client_log(&self) -> Result<String> {
+        Ok(fs::read_to_string(self.dir.path().join("client.log"))?)
+    }
+
+    fn check(&mut self) -> Result<()> {
+        self.controller.process().check()?;
+        self.envoy.process().check()?;
+        self.servers
+            .values_mut()
+            .chain(&mut self.client)
+            .try_for_each(Process::check)
+    }
+
+    async fn is_held(&self) -> Result<bool> {
+        let release = self
+            .controller
+            .json(&format!("/v1/services/{SERVICE}"))
+            .await?;
+        let findings = release
+            .pointer("/judgement/findings")
+            .and_then(Value::as_array);
+        let mut levels = findings
+            .into_iter()
+            .flatten()
+            .filter_map(|finding| finding.get("level"));
+        Ok(levels.any(|level| level != "clear" && level != "watch"))
+    }
+
+    async fn ombre(&self, arguments: &[&str]) -> Result<Output> {
+        let mut command = self.controller.cli(arguments)?;
+        Ok(spawn_blocking(move || command.output()).await??)
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Promoted => "promoted",
+            Self::RolledBack => "rolled back",
+            Self::Inconclusive => "inconclusive",
+            Self::Held => "held",
+            Self::Undecided => "undecided",
+        })
+    }
+}
+
+impl fmt::Display for Shipment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} after {:.0} s, and clients lost {}",
+            self.verdict, self.seconds, self.losses
+        )?;
+        self.explanation
+            .lines()
+            .try_for_each(|line| write!(f, "\n    {line}"))
+    }
+}
