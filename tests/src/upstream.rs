@@ -123,6 +123,8 @@ struct Serving {
     relay: Option<Relay>,
     /// The value of `cache-control` in its answers.
     caching: Option<&'static str>,
+    /// The path that it answers with 403.
+    forbidden: Option<&'static str>,
     /// Requests since the faults were set.
     since: u64,
     counts: Counts,
@@ -201,6 +203,11 @@ impl Upstream {
         serving.since = 0;
     }
 
+    /// Answers this path with 403, from the next request on.
+    pub fn set_forbidden(&self, path: Option<&'static str>) {
+        self.shared.serving().forbidden = path;
+    }
+
     /// Sets the address that it calls, from the next request on.
     pub fn set_relay(&self, relay: Relay) {
         self.shared.serving().relay = Some(relay);
@@ -252,6 +259,13 @@ impl Serving {
                 &mut counts.headers,
                 &String::from_utf8_lossy(value.as_bytes()),
             );
+        }
+        if self.forbidden == Some(path) {
+            return Treatment {
+                fail: true,
+                status: StatusCode::FORBIDDEN,
+                ..Treatment::default()
+            };
         }
         if self.faults.only_writes && method == Method::GET {
             return Treatment::default();

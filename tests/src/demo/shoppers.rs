@@ -14,6 +14,8 @@ use crate::http;
 const EXPERIMENT: &str = include_str!("../../../envoy/demo-experiment.yaml");
 /// 20 shoppers a second give a winner within about a minute.
 const PACE: Duration = Duration::from_millis(50);
+/// No route of the policy names this endpoint, so ombre has to learn it.
+pub(super) const CHECKOUT: &str = "/cart/checkout";
 
 /// The lines that add the experiment to the last service of a policy.
 pub(super) fn experiment() -> String {
@@ -49,6 +51,10 @@ async fn visit(envoy: SocketAddr, number: u64, post: reqwest::RequestBuilder) ->
         .header("x-ombre-features")
         .is_some_and(|it| it.contains("green"));
     if number % 10 >= if is_green { 3 } else { 2 } {
+        return Ok(());
+    }
+    let checkout = Ask::new("POST", CHECKOUT).header("x-user-id", &user);
+    if ask(envoy, &checkout).await?.status != 200 {
         return Ok(());
     }
     ask(

@@ -36,6 +36,7 @@ pub(super) struct Tour {
 enum Button {
     Release,
     ProtectedRelease,
+    BrokenCheckout,
     Slow,
     Failing,
     Dead,
@@ -67,6 +68,7 @@ impl Tour {
         controller: &mut Controller,
     ) -> Result<()> {
         let faults = |fail, delay_ms| {
+            v2.set_forbidden(None);
             v2.set_faults(Faults {
                 fail,
                 delay_ms,
@@ -79,6 +81,10 @@ impl Tour {
                 Button::ProtectedRelease => {
                     faults(0.0, 0);
                     std::fs::write(policy, new_release(PROTECTION)?)?;
+                }
+                Button::BrokenCheckout => {
+                    faults(0.0, 0);
+                    v2.set_forbidden(Some(shoppers::CHECKOUT));
                 }
                 Button::Slow => faults(0.0, 600),
                 Button::Failing => faults(0.3, 0),
