@@ -3,6 +3,7 @@
 mod adoption;
 mod agreement;
 mod alerts;
+mod applications;
 mod approvals;
 mod argocd;
 mod audiences;

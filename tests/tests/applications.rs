@@ -1,0 +1,138 @@
+//! Releases of real applications with the README's policy. `bench/run releases` has them under slower traffic.
+
+use anyhow::{Result, ensure};
+use ombre_tests::applications::{Application, Shipment, Site, SiteSettings, Traffic, Verdict};
+
+/// Five of the candidate's users reach the rare endpoint in about 15 s.
+const TRAFFIC: Traffic = Traffic {
+    rate: 30.0,
+    rare: 0.1,
+};
+const TIMEOUT: &str = "2m";
+
+async fn start(application: Application, stable: &str, traffic: Traffic) -> Result<Site> {
+    Site::start(SiteSettings {
+        application,
+        stable,
+        traffic,
+        within: Some("5m"),
+    })
+    .await
+}
+
+async fn rolls_back(site: &mut Site, build: &str, timeout: &str) -> Result<Shipment> {
+    site.deploy(build).await?;
+    let shipment = site.release(build, timeout).await?;
+    ensure!(shipment.verdict == Verdict::RolledBack, "{shipment}");
+    ensure!(shipment.losses.lost() > 0, "{shipment}");
+    Ok(shipment)
+}
+
+async fn promotes(site: &mut Site, build: &str) -> Result<()> {
+    site.set_deadline("30s").await?;
+    site.deploy(build).await?;
+    let shipment = site.release(build, TIMEOUT).await?;
+    ensure!(shipment.verdict == Verdict::Promoted, "{shipment}");
+    ensure!(shipment.losses.succeeded > 0, "{shipment}");
+    ensure!(shipment.losses.lost() == 0, "{shipment}");
+    Ok(())
+}
+
+/// N and M of `POST /admin/login/ answered 403 to N of M users`.
+fn refused_logins(shipment: &Shipment) -> Option<(u64, u64)> {
+    let (_, rest) = shipment
+        .explanation
+        .split_once("POST /admin/login/ answered 403 to ")?;
+    let (refused, all) = rest.split_once(" users")?.0.split_once(" of ")?;
+    Some((refused.parse().ok()?, all.parse().ok()?))
+}
+
+#[tokio::test]
+async fn refused_login_is_rolled_back_and_its_fix_promoted() -> Result<()> {
+    let mut site = start(Application::Django, "3.2", TRAFFIC).await?;
+    let shipment = rolls_back(&mut site, "4.2", TIMEOUT).await?;
+    let possible = 1..=shipment.losses.lost();
+    ensure!(
+        refused_logins(&shipment)
+            .is_some_and(|(refused, all)| refused == all && possible.contains(&refused)),
+        "{shipment}"
+    );
+    promotes(&mut site, "4.2-trusted").await
+}
+
+#[tokio::test]
+async fn refused_grpc_method_is_named_and_rolled_back() -> Result<()> {
+    let traffic = Traffic {
+        rate: 200.0,
+        rare: 0.01,
+    };
+    let mut site = start(Application::Grpc, "first", traffic).await?;
+    let shipment = rolls_back(&mut site, "limit", TIMEOUT).await?;
+    ensure!(
+        shipment.explanation.contains("/shop.Orders/Place"),
+        "{shipment}"
+    );
+    Ok(())
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn login_with_one_request_in_eighty_is_rolled_back() -> Result<()> {
+        let traffic = Traffic {
+            rare: 0.012,
+            ..TRAFFIC
+        };
+        let mut site = start(Application::Django, "3.2", traffic).await?;
+        let shipment = rolls_back(&mut site, "4.2", "6m").await?;
+        ensure!(refused_logins(&shipment).is_some(), "{shipment}");
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn harmless_django_upgrade_is_promoted() -> Result<()> {
+        let mut site = start(Application::Django, "4.2-trusted", Traffic::BUSY).await?;
+        promotes(&mut site, "5.2-trusted").await
+    }
+
+    #[tokio::test]
+    async fn grpc_without_ids_is_promoted() -> Result<()> {
+        let mut site = start(Application::Grpc, "first", Traffic::BUSY).await?;
+        promotes(&mut site, "next").await
+    }
+
+    #[tokio::test]
+    async fn cancelled_streams_do_not_stop_a_promotion() -> Result<()> {
+        let mut site = start(Application::FastApi, "first", Traffic::BUSY).await?;
+        promotes(&mut site, "next").await
+    }
+
+    #[tokio::test]
+    async fn crashing_slow_and_empty_endpoints_are_rolled_back() -> Result<()> {
+        let mut site = start(Application::FastApi, "first", TRAFFIC).await?;
+        for build in ["crash", "slow", "empty"] {
+            rolls_back(&mut site, build, "4m").await?;
+        }
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn refused_socket_handshake_is_rolled_back() -> Result<()> {
+        let mut site = start(Application::SocketIo, "first", TRAFFIC).await?;
+        rolls_back(&mut site, "origin", TIMEOUT).await.map(drop)
+    }
+
+    #[tokio::test]
+    async fn html_in_place_of_json_is_not_promoted() -> Result<()> {
+        let mut site = start(Application::Vite, "first", Traffic::BUSY).await?;
+        site.deploy("fallback").await?;
+        let shipment = site.release("fallback", "6m").await?;
+        ensure!(
+            !matches!(shipment.verdict, Verdict::Promoted | Verdict::Undecided),
+            "{shipment}"
+        );
+        ensure!(shipment.losses.lost() > 0, "{shipment}");
+        Ok(())
+    }
+}
