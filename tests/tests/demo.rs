@@ -1,10 +1,14 @@
 //! The demo of `make run`, started and stopped like by a user.
 
 use std::io::{BufRead, BufReader};
+use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ombre_tests::binaries;
+use ombre_tests::poll::{SOON, eventually};
+use ombre_tests::process::{Group, Process};
+use ombre_tests::{binaries, http};
 use rustix::process::{Pid, Signal, kill_process};
 
 fn demo(dir: &tempfile::TempDir) -> Result<Command> {
@@ -48,6 +52,54 @@ fn checked(more: &[&str]) -> Result<()> {
         "{printed}"
     );
     Ok(())
+}
+
+#[tokio::test]
+async fn broken_checkout_is_named_and_rolled_back() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let log = dir.path().join("demo.log");
+    let mut demo = Process::start("the demo", demo(&dir)?, &log, Group::Shared)?;
+    let result = break_checkout(&demo, dir.path()).await;
+    // Only SIGTERM lets the demo stop its own processes.
+    demo.terminate(SOON).await?;
+    result.with_context(|| demo.log_tail())
+}
+
+async fn break_checkout(demo: &Process, dir: &Path) -> Result<()> {
+    let page = printed_address(demo, "demo page").await?;
+    for button in ["release", "broken_checkout"] {
+        let press = http::client()?.post(&page).json(button);
+        press.send().await?.error_for_status()?;
+    }
+    eventually(Duration::from_secs(120), "v2 is rolled back", async || {
+        let log = std::fs::read_to_string(dir.join("ombre.log"))?;
+        ensure!(log.contains("to=failed_back"), "{log}");
+        Ok(())
+    })
+    .await?;
+    let why = Command::new(binaries::ombre()?)
+        .args(["why", "shop"])
+        .env(
+            "OMBRE_CONTROLLER",
+            printed_address(demo, "controller").await?,
+        )
+        .env("OMBRE_STATE_DIR", dir.join("state"))
+        .output()?;
+    let printed = String::from_utf8_lossy(&why.stdout);
+    ensure!(
+        printed.contains("POST /cart/checkout answered 403"),
+        "{why:?}"
+    );
+    Ok(())
+}
+
+async fn printed_address(demo: &Process, label: &str) -> Result<String> {
+    eventually(3 * SOON, "the demo prints its addresses", async || {
+        let log = demo.log();
+        let address = log.lines().find_map(|line| line.strip_prefix(label));
+        Ok(address.context("it has not started")?.trim().to_owned())
+    })
+    .await
 }
 
 mod long {
