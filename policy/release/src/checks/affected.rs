@@ -100,11 +100,14 @@ impl Excess<'_> {
     }
 
     /// Whether an endpoint that works on the stable version has only given an answer that stable gives nowhere. A deadline
-    /// would promote a quiet service before a second user comes.
+    /// would promote a quiet service before more users come. A single refused user is no evidence: the client may be at fault.
     fn has_never_worked(&self) -> bool {
         let Self { part, answer, .. } = *self;
+        let refuses_several = answer.is_refusal()
+            && answer != Answer::NotFound
+            && part.entry.users(answer).candidate.hits > 1;
         part.release.terms.within.is_some()
-            && (answer.is_failure() || answer.is_refusal() && answer != Answer::NotFound)
+            && (answer.is_failure() || refuses_several)
             && part.entry.totals.successes(Side::Candidate).hits == 0
             && part.entry.totals.successes(Side::Stable).hits > 0
             && self.is_unheard_of(part.all)

@@ -55,7 +55,8 @@ fn doubtful_build_is_withdrawn_and_can_be_retried() {
         (0.0, 4, ServerError),
         (0.3, 4, ServerError),
         (20.0, 2, ServerError),
-        (2.0, 1, Forbidden),
+        (2.0, 1, ServerError),
+        (2.0, 2, Forbidden),
         (0.3, 5, Forbidden),
         (20.0, 5, Forbidden),
     ] {
