@@ -108,7 +108,7 @@ fn covered_requests_count_against_the_candidate_and_for_no_group() {
                 .map(move |(outcome, count)| (version, outcome.ending, count))
         });
         assert_eq!(
-            Vec::from_iter(counted),
+            Vec::from_iter(counted.filter(|(version, ..)| *version != "v2 sampled")),
             Vec::from_iter(ending.map(|ending| ("v2", ending, 1)))
         );
         assert_eq!(!recorder.observer.is_empty(), is_observed, "{ending:?}");

@@ -406,3 +406,38 @@ fn failures_displace_other_exemplars_unless_all_are_off() {
         );
     }
 }
+
+#[test]
+fn stall_of_envoy_counts_for_no_version() {
+    let mut recorder = Recorder::default();
+    let host = FakeHost::default();
+    let request = |recorder: &mut Recorder, millis, status| {
+        recorder.heartbeat(Some(host.now_us()));
+        begin(POLICY, &[], recorder, &host);
+        host.advance(millis);
+        answer(recorder, &host, status, "");
+        recorder.on_end(&host, 1);
+        endings(&recorder.take(0)).len()
+    };
+    assert_eq!(request(&mut recorder, 1500, "504"), 1);
+    assert_eq!(request(&mut recorder, 22_000, "504"), 0);
+    assert_eq!(request(&mut recorder, 10, "200"), 1, "a prompt success");
+    let backlog = [(); 5].map(|()| request(&mut recorder, 1500, "200"));
+    assert_eq!(backlog, [0, 0, 0, 0, 1]);
+}
+
+#[test]
+fn sample_names_no_path_without_exemplars() {
+    let private = POLICY.replace("{}", "{ evidence: { exemplars: false } }");
+    for (policy, expected) in [(POLICY, "?pages GET /shop"), (&private, "?pages GET /#")] {
+        let mut recorder = Recorder::default();
+        let host = FakeHost::default();
+        begin(policy, &[("x-user-id", "7")], &mut recorder, &host);
+        answer(&mut recorder, &host, "500", "");
+        recorder.on_end(&host, 1);
+        let batch = recorder.take(0);
+        let (.., sample) = batch.service("shop").last().unwrap();
+        let (outcome, _) = sample.outcomes().next().unwrap();
+        assert!(outcome.route.starts_with(expected), "{}", outcome.route);
+    }
+}

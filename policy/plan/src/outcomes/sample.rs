@@ -100,3 +100,48 @@ impl Sampler {
         Fingerprint::new(self.strangers)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[cfg(target_arch = "wasm32")]
+    use wasm_bindgen_test::wasm_bindgen_test as test;
+
+    use super::*;
+    use crate::outcomes::{Batch, Outcome, Report};
+
+    #[test]
+    fn report_keeps_the_same_users_whatever_their_outcome() {
+        let mut batch = Batch::default();
+        for user in (1..=10_000_u64).rev() {
+            let outcome = Outcome {
+                route: if user % 5000 == 0 {
+                    "shop GET /rare"
+                } else {
+                    "shop GET /"
+                },
+                decided: true,
+                unit: Some(Fingerprint::new(user << 40)),
+                ending: if user > 30 {
+                    Ending::ServerError
+                } else {
+                    Ending::Ok
+                },
+                latency: None,
+            };
+            batch.add(("shop", &sample_of("v2"), 0), &outcome);
+        }
+        let report = Report::decode(
+            &Report {
+                batch,
+                ..Report::default()
+            }
+            .encode(),
+        )
+        .unwrap();
+        let (.., sample) = report.batch.service("shop").next().unwrap();
+        let users = sample
+            .outcomes()
+            .map(|(outcome, _)| outcome.unit.unwrap().get());
+        assert!(users.eq((1..=64).chain([5000, 10_000])));
+    }
+}
