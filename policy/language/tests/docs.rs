@@ -99,7 +99,7 @@ fn overrides_are_valid_for_the_first_policy() {
 #[test]
 fn degrade_example_shows_the_defaults() {
     let fragments = blocks("yaml service");
-    let example = fragments.iter().find(|text| text.contains("\ndegrade:"));
+    let example = fragments.iter().find(|text| text.contains("\ndegrade:\n"));
     let policy = loaded(&service(example.expect("an example")));
     let releases = policy.releases();
     let release = releases.values().next().expect("a release");

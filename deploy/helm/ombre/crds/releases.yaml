@@ -643,6 +643,13 @@ spec:
                   candidate:
                     description: The version to release. It is not the default version. Required without `slots`.
                     type: string
+                  expect:
+                    description: >-
+                      Intended changes, whose responses are not compared. Each is `[METHOD] PATH
+                      [STATUS]`, like `GET /legacy/** 404`.
+                    items:
+                      type: string
+                    type: array
                   gates:
                     description: Addresses that have a word on steps.
                     items:
@@ -705,7 +712,7 @@ spec:
                       and roll back together.
                     type: string
                   hold:
-                    description: "The shortest time at each step. Default: 5m."
+                    description: "The shortest time at each step. Default: 5m, or a twelfth of `within`."
                     pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
                     type: string
                   min_acked:
@@ -713,6 +720,12 @@ spec:
                     maximum: 100
                     minimum: 0
                     type: number
+                  on_no_traffic:
+                    description: "What becomes of a build that no request has reached by the deadline. Default: `withdraw`."
+                    enum:
+                    - withdraw
+                    - promote
+                    type: string
                   ramp:
                     description: "Who raises the share. Default: `automatic` with a `degrade` block, else an operator."
                     enum:
@@ -766,6 +779,10 @@ spec:
                           type: string
                       type: object
                     type: array
+                  within:
+                    description: "The deadline: steps advance in time to meet it, and a build that is still in doubt then is withdrawn. Default: none."
+                    pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
+                    type: string
                 required:
                 - weight
                 type: object

@@ -20,7 +20,7 @@ pub struct ExpectedChange {
 /// Why a text is not an [`ExpectedChange`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "not an expected change: write `[METHOD] PATH [STATUS]` without a query in at most {LONGEST} characters, like `GET /legacy/** 404`"
+    "not a valid change: write `[METHOD] PATH [STATUS]` without a query in at most {LONGEST} characters, like `GET /legacy/** 404`"
 )]
 #[non_exhaustive]
 pub struct ExpectedChangeError;
