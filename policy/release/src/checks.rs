@@ -54,6 +54,8 @@ pub(crate) struct Budget {
 /// What the checks know of a release beside its table.
 #[derive(Clone, Copy)]
 pub(crate) struct Situation<'a> {
+    /// Also the name of the route that takes what the named routes leave.
+    pub(crate) service: &'a str,
     pub(crate) settings: &'a Settings,
     pub(crate) terms: &'a Terms,
     pub(crate) share: Share,
@@ -102,8 +104,8 @@ pub(crate) fn findings(table: &Table, situation: Situation<'_>) -> Vec<Finding> 
     found.truncate(MOST_FINDINGS);
     let best = found.iter().filter(|(own, entry)| {
         found.iter().all(|(other, other_entry)| {
-            !(is_part_of(own, entry, other) && !is_sharper(own, other)
-                || is_part_of(other, other_entry, own) && is_sharper(other, own))
+            !(is_part_of(own, entry, other) && !is_sharper(own, other, situation)
+                || is_part_of(other, other_entry, own) && is_sharper(other, own, situation))
         })
     });
     best.map(|(finding, entry)| finding.clone().within(entry.shown(&finding.scope)))
@@ -154,9 +156,12 @@ fn is_part_of(narrow: &Finding, entry: &Entry, wide: &Finding) -> bool {
 }
 
 /// Whether the narrower of two such findings says more. A named route takes precedence over its endpoints.
-fn is_sharper(narrow: &Finding, wide: &Finding) -> bool {
+fn is_sharper(narrow: &Finding, wide: &Finding, situation: Situation<'_>) -> bool {
+    // Without a deadline, only a test can roll refusals back, and a test needs a route.
+    let is_unnamed = wide.scope.endpoint().is_some()
+        || situation.terms.within.is_some() && wide.scope.route() == Some(situation.service);
     let is_concentrated = narrow.candidate.ratio() > CONCENTRATED * wide.candidate.ratio()
-        || wide.scope.endpoint().is_some() && narrow.candidate.hits >= wide.candidate.hits;
+        || is_unnamed && narrow.candidate.hits >= wide.candidate.hits;
     narrow.level > wide.level || narrow.level == wide.level && is_concentrated
 }
 

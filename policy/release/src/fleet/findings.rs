@@ -148,6 +148,7 @@ impl Member {
     fn situation(&self, now: Moment) -> Situation<'_> {
         let share = self.release.phase.share();
         Situation {
+            service: &self.service,
             settings: &self.spec.settings,
             terms: &self.terms,
             share,

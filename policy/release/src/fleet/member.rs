@@ -37,6 +37,7 @@ pub struct Member {
     pub judgement: Option<Judgement>,
     /// What else the policy says about it.
     pub terms: Terms,
+    pub(super) service: String,
     pub(super) clock: Clock,
     /// When the evidence about its build was last stored.
     pub(super) recorded: Moment,
@@ -60,7 +61,7 @@ pub struct Member {
 }
 
 impl Member {
-    pub(super) fn new(release: Release, spec: ReleaseSpec, now: Moment) -> Self {
+    pub(super) fn new(service: &str, release: Release, spec: ReleaseSpec, now: Moment) -> Self {
         let mut judge = Judge::new(spec.settings.clone());
         let step = release.evidence.as_ref();
         let step = step.filter(|step| now.since(step.at) <= OLDEST_EVIDENCE);
@@ -69,6 +70,7 @@ impl Member {
             attempt: spec.attempt.clone(),
             release,
             terms: Terms::default(),
+            service: service.to_owned(),
             clock: Clock::default(),
             recorded: now,
             stage: EvidenceStage::default(),

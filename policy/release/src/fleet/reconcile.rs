@@ -131,7 +131,7 @@ impl Fleet {
             after: release.clone(),
             actions: Vec::new(),
         });
-        let member = Member::new(release, spec.clone(), now);
+        let member = Member::new(service, release, spec.clone(), now);
         self.members.insert(service.to_owned(), member);
         proposal
     }

@@ -39,15 +39,17 @@ fn refusals_only_hold_without_a_deadline() {
 }
 
 #[test]
-fn named_route_takes_precedence() {
-    let mut run = Run::new(1);
-    run.expect(RolledBack, 300, |run| {
-        run.site.route = "pages";
-        run.browse(20.0, [OK; 2]);
-        run.site.route = "login";
-        run.send(0.24, LOGIN, [reply(Forbidden), reply(Redirect)]);
-    });
-    assert_eq!(run.culprit(), "login");
+fn only_a_named_route_takes_precedence() {
+    for (route, culprit) in [("login", "login"), (SERVICE, LOGIN)] {
+        let mut run = Run::new(1);
+        run.expect(RolledBack, 300, |run| {
+            run.site.route = "pages";
+            run.browse(20.0, [OK; 2]);
+            run.site.route = route;
+            run.send(0.24, LOGIN, [reply(Forbidden), reply(Redirect)]);
+        });
+        assert_eq!(run.culprit(), culprit);
+    }
 }
 
 /// A pronounceable word for each number.
