@@ -22,7 +22,7 @@ const GENERATED: [&str; 3] = [
     "reference/metrics.md",
 ];
 
-/// The most words in all hand-written pages.
+/// The most words in all hand-written pages, without code blocks.
 const MOST_WORDS: usize = 36_000;
 
 fn pages() -> Result<Vec<PathBuf>> {
@@ -105,7 +105,7 @@ fn readme_links_every_page() -> Result<()> {
 
 #[test]
 fn manual_stays_short() -> Result<()> {
-    let words = |page: &PathBuf| Ok(fs::read_to_string(page)?.split_whitespace().count());
+    let words = |page: &PathBuf| anyhow::Ok(fs::read_to_string(page)?.split_whitespace().count());
     for (name, most) in [("README.md", 800), ("docs/architecture.md", 1500)] {
         let count = words(&workspace().join(name))?;
         ensure!(
@@ -115,7 +115,8 @@ fn manual_stays_short() -> Result<()> {
     }
     let mut written = pages()?;
     written.retain(|page| !GENERATED.iter().any(|name| page.ends_with(name)));
-    let all = written.iter().map(words).sum::<Result<usize>>()?;
+    let words_of_prose = |page: &PathBuf| Ok(prose(page)?.split_whitespace().count());
+    let all = written.iter().map(words_of_prose).sum::<Result<usize>>()?;
     ensure!(
         all <= MOST_WORDS,
         "the hand-written pages have {all} words, and may have {MOST_WORDS}"
