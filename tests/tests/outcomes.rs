@@ -5,7 +5,7 @@ mod counting;
 mod differences;
 mod diversions;
 mod exemplars;
-mod judging;
+pub(crate) mod judging;
 mod successes;
 mod unrouted;
 

@@ -1,5 +1,7 @@
 //! `ombre release` as pipelines use it, with a real Envoy under load.
 
+mod verdicts;
+
 use std::process::{Child, Stdio};
 
 use anyhow::{Context, Result, ensure};

@@ -27,7 +27,7 @@ pub(super) fn policy(weight: u32, hold: &str) -> String {
 }
 
 /// A hundred requests a second, of as many users, who give up after half a second.
-pub(super) async fn impatient_users(address: SocketAddr) {
+pub(crate) async fn impatient_users(address: SocketAddr) {
     let (mut clients, mut pace) = (JoinSet::new(), tokio::time::interval(PACE / 2));
     for user in 0_u64.. {
         pace.tick().await;

@@ -481,7 +481,9 @@ fields!(MovePolicy: weight ramp guards fail_back verify drain_timeout sync_log h
     approved_steps calendar gates guardrails hold quorum retry group has_local_breaker serial is_scaled);
 fields!(Release: phase target decision_id moved_by earlier weight pending_edit promoted waits untried reach trips
     acquitted paused unguarded_until locked stable_failed lowered_from raised step approval shared_fault unknown
-    unknown_alerted unconfirmed evidence stable_before baseline tests probe accepted observe_until failed followed serial);
+    unknown_alerted unconfirmed evidence stable_before baseline tests probe accepted observe_until failed followed serial
+    // upgrading.md lists this addition.
+    record);
 fields!(Judgement: at route assessment span candidate stable score drift breach votes outage_tick outage_window fired
     trial guardrail latency breakdown findings);
 fields!(Breakdown: failures hangs undecided routes outliers misrouted exemplars);

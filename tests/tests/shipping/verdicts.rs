@@ -1,0 +1,136 @@
+//! What `ombre release --wait` says of builds with a deadline.
+
+use ombre_tests::misbehaving::{Conduct, Misbehaving};
+use ombre_tests::release::printed;
+use ombre_tests::stack::NO_PUSHES;
+
+use super::*;
+
+/// The default set-up has no statistics. The latency limit is out of reach of a busy machine.
+fn setup(within: &str) -> Setup {
+    let policy = format!(
+        "{SHOP}    rollout: {{ slots: [v1, v2], weight: 50, within: {within} }}
+    degrade: {{ evidence: {{ interval: 250ms, judge: 500ms }}, sustained: {{ latency: 20s }} }}
+"
+    );
+    Setup::new(&policy)
+        .admin(String::new())
+        .edit(NO_PUSHES.0, NO_PUSHES.1)
+}
+
+/// One request in twenty is for an invoice.
+fn customers(stack: &Stack) -> Result<Load> {
+    let shots = (0..2000).map(|user| {
+        let path = match user % 20 {
+            0 => format!("/shop/invoices/{user}"),
+            _ => "/shop/a".to_owned(),
+        };
+        Shot::new(
+            "user",
+            Ask::get(&path).header("x-user-id", user.to_string()),
+            None,
+        )
+    });
+    Load::start(stack.envoy.address(), 2, PACE, shots.collect())
+}
+
+#[tokio::test]
+async fn removed_endpoint_is_rolled_back_unless_declared() -> Result<()> {
+    let test = async |stack: &mut Stack| {
+        let without_invoices =
+            |path: &str, _| Conduct::Status(if path.contains("invoices") { 404 } else { 200 });
+        let _v1 = Misbehaving::in_place_of(&stack.v1, |_, _| Conduct::Status(200)).await?;
+        let _v2 = Misbehaving::in_place_of(&stack.v2, without_invoices).await?;
+        let _customers = customers(stack)?;
+        let line = "release shop --build 7f3a --wait";
+        run(
+            stack,
+            line,
+            2,
+            "rolled back from 50%: GET /shop/invoices/* answered 404 to",
+        )
+        .await?;
+        prints(stack, &["why", "shop"], "users on build 7f3a, and to 0 of").await?;
+        run(
+            stack,
+            &format!("{line} --retry --expect invoices"),
+            1,
+            "[METHOD] PATH [STATUS]",
+        )
+        .await?;
+        run(
+            stack,
+            &format!("{line} --retry --expect /shop/invoices/*"),
+            0,
+            "users, which rules out an error ratio above",
+        )
+        .await
+    };
+    setup("20s").run(test).await
+}
+
+#[tokio::test]
+async fn build_without_traffic_is_inconclusive_and_frees_the_slot() -> Result<()> {
+    let test = async |stack: &mut Stack| {
+        run(
+            stack,
+            "release shop --build 1 --wait",
+            2,
+            "build 1 was inconclusive",
+        )
+        .await?;
+        prints(
+            stack,
+            &["why", "shop"],
+            "inconclusive after 3s: it needs traffic",
+        )
+        .await?;
+        run(stack, "release shop --idle", 0, "v2").await
+    };
+    setup("3s").run(test).await
+}
+
+#[tokio::test]
+async fn build_that_starts_late_is_promoted() -> Result<()> {
+    let test = async |stack: &mut Stack| {
+        let _v1 = Misbehaving::in_place_of(&stack.v1, |_, _| Conduct::Status(200)).await?;
+        stack.v2.close();
+        let _customers = customers(stack)?;
+        let job = start(stack, "release shop --build 1 --wait")?;
+        prints(stack, &["why", "shop"], "its cluster has no healthy host").await?;
+        let _v2 = Misbehaving::in_place_of(&stack.v2, |_, _| Conduct::Status(200)).await?;
+        ends(job, 0, "It failed 0 of").await
+    };
+    setup("6s").run(test).await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn stall_of_envoy_is_no_evidence() -> Result<()> {
+        let test = async |stack: &mut Stack| {
+            stack.v2.set_faults(Faults {
+                delay_ms: 200,
+                ..Faults::default()
+            });
+            stack.v1.set_faults(Faults {
+                delay_ms: 200,
+                ..Faults::default()
+            });
+            let _users = tokio::spawn(crate::outcomes::judging::impatient_users(
+                stack.envoy.address(),
+            ));
+            let job = start(stack, "release shop --build 1 --wait")?;
+            prints(stack, &["why", "shop"], "50% -> 100%").await?;
+            stack.envoy.process().stop()?;
+            tokio::time::sleep(std::time::Duration::from_secs(22)).await;
+            stack.envoy.process().go_on()?;
+            ends(job, 0, "It failed 0 of").await?;
+            let history = printed(stack, &["history", "shop"])?;
+            ensure!(!history.contains("unhealthy"), "{history}");
+            Ok(())
+        };
+        setup("40s").run(test).await
+    }
+}
