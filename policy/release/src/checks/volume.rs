@@ -11,9 +11,10 @@ use crate::wilson;
 const FEWER: f64 = 2.0;
 const MORE: f64 = 3.0;
 /// The evidence, in nats, with each user as one observation. The same users are looked at each time, so repeated looks
-/// add no false alarms. Less is needed if each user's rate differs too.
+/// add no false alarms. Less is needed if each user's rate differs too, but not much less: a visit with
+/// all its assets has many times the requests of a feed reader's.
 const BY_USERS: f64 = 9.0;
-const BY_RATES: f64 = 4.0;
+const BY_RATES: f64 = 7.0;
 /// Users' rates differ so widely that the mean of fewer says little.
 const TYPICAL: f64 = 20.0;
 
