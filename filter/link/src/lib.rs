@@ -62,7 +62,8 @@ pub fn link(input: &Path, output: &Path) -> Result<()> {
     passes::gc::run(&mut module);
     // Envoy's backtraces show these names. Without their hashes they are readable, and a third shorter.
     for name in module.funcs.iter_mut().filter_map(|it| it.name.as_mut()) {
-        *name = format!("{:#}", rustc_demangle::demangle(name));
+        *name = format!("{:#}", rustc_demangle::demangle(name))
+            .replace("core::ptr::drop_in_place", "drop");
     }
     module.emit_wasm_file(output)
 }
