@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use ombre_plan::document::{FORMAT, Kind, Revision, open, split};
+use ombre_plan::plan::{Plan, slot_note};
 use ombre_plan::switches::Switches;
 
 use crate::config::{PollerConfig, Token, authority};
@@ -36,6 +37,8 @@ pub struct Poller<H, W> {
     node: String,
     /// The active switches, in one line.
     switches: String,
+    /// The policy's note on which slots are stable.
+    slots: String,
     /// The value of the header, if the configuration has a token.
     authorization: Option<String>,
     /// Differs between processes with one node id, and changes when Envoy restarts.
@@ -74,6 +77,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
         let authorization = authorization.map(|Token(token)| format!("Bearer {token}"));
         Self {
             sequence: host.now_us(),
+            slots: repeated_note(&workers.inherited_policy(&host).unwrap_or_default()),
             host,
             config,
             authorization,
@@ -205,6 +209,9 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             Ok(document) if document.kind == kind && document.revision > poll.after => {
                 let revision = document.revision;
                 poll.after = revision;
+                if kind == Kind::Policy {
+                    self.slots = repeated_note(&sealed);
+                }
                 self.received_ms = self.host.now_ms();
                 self.workers
                     .deliver(&self.host, &self.metrics, kind, revision, sealed);
@@ -283,6 +290,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             ("x-ombre-rejected", &rejected),
             ("x-ombre-audiences", "1"),
             ("x-ombre-bindings", "1"),
+            ("x-ombre-slots", &self.slots),
         ];
         for (name, value) in [
             ("authorization", self.authorization.as_deref()),
@@ -340,6 +348,12 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             self.host.tick_every(period);
         }
     }
+}
+
+#[inline(never)]
+fn repeated_note(policy: &[u8]) -> String {
+    let note = slot_note(policy);
+    note.get(..Plan::LONGEST_NOTE).unwrap_or(note).to_owned()
 }
 
 /// Replaces what a header value must not contain: a node id may contain anything.

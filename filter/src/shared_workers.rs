@@ -105,6 +105,10 @@ impl<H: SharedMemory + Queues + Clock> Workers<H> for WorkerSet {
         host.latest()
     }
 
+    fn inherited_policy(&self, host: &H) -> Option<Vec<u8>> {
+        host.sealed(Kind::Policy)
+    }
+
     fn deliver(
         &mut self,
         host: &H,

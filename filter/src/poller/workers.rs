@@ -16,6 +16,10 @@ pub trait Workers<H> {
     }
     /// The newest documents that were delivered.
     fn delivered(&self, host: &H) -> LatestRevisions;
+    /// The policy that an earlier poller has delivered.
+    fn inherited_policy(&self, _host: &H) -> Option<Vec<u8>> {
+        None
+    }
     /// Gives them a newer document, whose envelope is checked.
     fn deliver(
         &mut self,

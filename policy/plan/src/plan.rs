@@ -20,6 +20,7 @@ use crate::vocabulary::{Caching, Methods, Writes};
 pub(crate) use bindings::Binding;
 use bindings::Bindings;
 pub use builder::{NodeId, PlanBuilder};
+pub use encoding::slot_note;
 use paths::{AskedMethod, Paths, Tree};
 pub use service::{
     Cohort, ExperimentPlan, GroupPlan, HeaderNames, LayerPlan, MintPlan, RolloutPlan,
@@ -48,6 +49,8 @@ pub struct Plan {
     pub(crate) measuring: MeasuringPlan,
     #[serde(skip)]
     bindings: Bindings,
+    #[serde(skip)]
+    slot_note: String,
 }
 
 /// A route, without its path: that is in `paths`.

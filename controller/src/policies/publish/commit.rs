@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ombre_language::decisions::PlanNames;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{Kind, open};
-use ombre_plan::plan::Plan;
+use ombre_plan::plan::{Plan, slot_note};
 use tracing::warn;
 
 use super::{ActivePolicy, Publisher, State};
@@ -140,6 +140,7 @@ pub(super) fn republish(documents: &Documents) -> Option<SealedPair> {
     let decisions = open(&documents.decisions).ok()?;
     let table = DecisionTable::decode(decisions.body).ok()?;
     let (plan, _) = Plan::decode(policy.body).ok()?;
+    let plan = plan.with_slot_note(slot_note(policy.body).to_owned());
     if decisions.policy_revision != policy.revision {
         return None;
     }

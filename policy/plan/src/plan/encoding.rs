@@ -12,6 +12,9 @@ use crate::targeting::{Matcher, Targeting};
 use crate::token::TokenPlan;
 use crate::vocabulary::SentHeaders;
 
+/// The end of a body that has a [`slot_note`]. No text contains these bytes.
+const NOTE_MARK: &[u8] = b"\xff\xffslots";
+
 /// The first section. Filters without audiences read it as `Option<TokenPlan>`, and so reject a policy that has some:
 /// if they skipped them like a later section, they would send users to versions that rules keep them from.
 /// Filters without bound services reject those in the same way.
@@ -31,7 +34,30 @@ struct Audiences {
     services: Vec<(usize, Targeting, Vec<usize>)>,
 }
 
+/// The controller's note on which slots are stable, from the end of a policy or its body. Envoys repeat it to the
+/// controller, which may have lost its state. The poller reads it without decoding the plan.
+#[inline(never)]
+pub fn slot_note(policy: &[u8]) -> &str {
+    let body = policy.strip_suffix(NOTE_MARK).unwrap_or_default();
+    let note = body.rsplit(|byte| *byte == 0).next().unwrap_or_default();
+    str::from_utf8(note).unwrap_or_default()
+}
+
 impl Plan {
+    /// The longest part of a [`slot_note`] that an Envoy repeats, which fits into a header of HTTP/2.
+    pub const LONGEST_NOTE: usize = 12_000;
+
+    /// This plan with a [`slot_note`].
+    #[must_use]
+    pub fn with_slot_note(self, slot_note: String) -> Self {
+        Self { slot_note, ..self }
+    }
+
+    /// Its [`slot_note`]. [`Self::decode`] leaves it out.
+    pub fn slot_note(&self) -> &str {
+        &self.slot_note
+    }
+
     /// The body of a policy document: the plan and the decisions that are active when it is published.
     pub fn encode(&self, decisions: &DecisionTable) -> Vec<u8> {
         let base = (self, decisions, self.first_section());
@@ -61,6 +87,11 @@ impl Plan {
             (
                 !self.counting.expected.is_empty(),
                 encoded(&self.counting.expected),
+            ),
+            // This one stays last.
+            (
+                !self.slot_note.is_empty(),
+                [b"\0", self.slot_note.as_bytes(), NOTE_MARK].concat(),
             ),
         ];
         let last = sections.iter().rposition(|(is_needed, _)| *is_needed);
