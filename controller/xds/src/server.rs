@@ -39,6 +39,16 @@ pub trait Catalog: Send + Sync + 'static {
         None
     }
 
+    /// A text that is appended to the version of the filter, so that an Envoy repeats it when it reconnects.
+    fn note(&self) -> &str {
+        ""
+    }
+
+    /// Whether an Envoy that repeats this note may get the filter.
+    fn admits(&self, _note: &str) -> bool {
+        true
+    }
+
     /// The filter for an Envoy that starts while the server is in doubt. `None` if that of the snapshot will do.
     fn provisional_filter(&self, _kind: FilterKind) -> Option<Arc<Snapshot>> {
         None

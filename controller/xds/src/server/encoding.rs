@@ -32,8 +32,10 @@ pub(super) trait Encoding: Send + 'static {
     fn has_resources(request: &Self::Incoming) -> bool;
     /// Translates a request.
     fn decode(kind: Type, request: Self::Incoming) -> Request;
-    /// Translates a response.
-    fn encode(response: Response) -> Self::Outgoing;
+    /// The version of the filter that a request names.
+    fn filter_version(request: &mut Self::Incoming) -> Option<&mut String>;
+    /// Translates a response, and appends `suffix` to the version that the client remembers.
+    fn encode(response: Response, suffix: &str) -> Self::Outgoing;
 }
 
 /// State of the world.
@@ -63,6 +65,10 @@ impl Encoding for Sotw {
         !request.version_info.is_empty()
     }
 
+    fn filter_version(request: &mut Self::Incoming) -> Option<&mut String> {
+        Some(&mut request.version_info)
+    }
+
     fn decode(kind: Type, request: Self::Incoming) -> Request {
         Request {
             kind,
@@ -72,11 +78,11 @@ impl Encoding for Sotw {
         }
     }
 
-    fn encode(response: Response) -> Self::Outgoing {
+    fn encode(response: Response, suffix: &str) -> Self::Outgoing {
         let kind = response.kind;
         let resources = response.resources.iter();
         pb::DiscoveryResponse {
-            version_info: response.version.to_string(),
+            version_info: response.version.to_string() + suffix,
             resources: resources.map(|resource| resource.to_any(kind)).collect(),
             type_url: kind.url().to_owned(),
             nonce: response.nonce,
@@ -102,6 +108,10 @@ impl Encoding for Delta {
         !request.initial_resource_versions.is_empty()
     }
 
+    fn filter_version(request: &mut Self::Incoming) -> Option<&mut String> {
+        request.initial_resource_versions.values_mut().next()
+    }
+
     fn decode(kind: Type, request: Self::Incoming) -> Request {
         Request {
             kind,
@@ -115,11 +125,11 @@ impl Encoding for Delta {
         }
     }
 
-    fn encode(response: Response) -> Self::Outgoing {
+    fn encode(response: Response, suffix: &str) -> Self::Outgoing {
         let kind = response.kind;
         let resource = |resource: &std::sync::Arc<Resource>| pb::Resource {
             name: resource.name().to_owned(),
-            version: resource.version().to_string(),
+            version: resource.version().to_string() + suffix,
             resource: Some(resource.to_any(kind)),
             ..pb::Resource::default()
         };

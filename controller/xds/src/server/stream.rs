@@ -61,6 +61,8 @@ struct StreamTask<W: Encoding> {
     /// Whether the Envoy has refused the filter of the newest catalog and its substitute.
     refuses_both: bool,
     in_doubt: Option<InDoubt>,
+    /// The [`Catalog::note`] that the Envoy came with, until a catalog has admitted it.
+    note: Option<String>,
     bucket: TokenBucket,
     inbound: Streaming<W::Incoming>,
     outbound: mpsc::Sender<Result<W::Outgoing, Status>>,
@@ -172,6 +174,7 @@ async fn serve<W: Encoding>(
         catalog: None,
         is_new: false,
         refuses_both: false,
+        note: None,
         in_doubt: shared.server.authorizer.is_in_doubt().then_some(in_doubt),
         bucket: TokenBucket::new(
             limits.request_burst,
@@ -199,13 +202,31 @@ impl<W: Encoding> StreamTask<W> {
         self.take_catalog(&feed.borrow_and_update().clone());
         self.take(first)?;
         loop {
+            if let Some(catalog) = &self.catalog
+                && self.note.take().is_some_and(|note| !catalog.admits(&note))
+            {
+                return Err(Status::unavailable(
+                    "the controller is recovering its slots",
+                ));
+            }
             for response in self.responses() {
                 debug!(node = self.node.id(), kind = response.kind.short(), version = %response.version, "xds push");
                 self.shared.server.observer.sent(response.kind);
                 if W::FLAVOR == Flavor::Sotw && response.kind == Type::Cluster {
                     self.archive_clusters(&response).await;
                 }
-                if self.outbound.send(Ok(W::encode(response))).await.is_err() {
+                let suffix = match self.catalog.as_ref().map(|catalog| catalog.note()) {
+                    Some(note) if response.kind == Type::Extension && !note.is_empty() => {
+                        format!(" {note}")
+                    }
+                    _ => String::new(),
+                };
+                if self
+                    .outbound
+                    .send(Ok(W::encode(response, &suffix)))
+                    .await
+                    .is_err()
+                {
                     return Ok(());
                 }
             }
@@ -312,7 +333,7 @@ impl<W: Encoding> StreamTask<W> {
         }
     }
 
-    fn take(&mut self, request: W::Incoming) -> Result<(), Status> {
+    fn take(&mut self, mut request: W::Incoming) -> Result<(), Status> {
         if !self.bucket.take(Instant::now()) {
             let rate = self.shared.server.limits.requests_per_second;
             return Err(Status::resource_exhausted(format!(
@@ -337,6 +358,9 @@ impl<W: Encoding> StreamTask<W> {
                 ));
             }
             self.slot.subscribes_filter(W::has_resources(&request));
+            let note =
+                W::filter_version(&mut request).and_then(|it| Some(it.split_off(it.find(' ')?)));
+            self.note = Some(note.unwrap_or_default().trim().to_owned());
         }
         let event = self.session.request(W::decode(kind, request));
         let event = event.map_err(|refused| Status::resource_exhausted(refused.to_string()))?;
