@@ -108,6 +108,14 @@ impl SocketFolder {
         Self::locked(path, SOCKET_OF_OWNER, None)
     }
 
+    /// Reads the file from which an Envoy starts while the controller is down.
+    ///
+    /// # Errors
+    /// When there is none, or the system refuses.
+    pub fn last_known(&self) -> io::Result<Vec<u8>> {
+        fs::read(self.0.path.join(LAST_KNOWN_FILE))
+    }
+
     /// Atomically replaces the file from which an Envoy starts while the controller is down.
     ///
     /// # Errors
@@ -127,8 +135,9 @@ impl SocketFolder {
             }
             file.set_permissions(Permissions::from_mode(FILE_OF_GROUP))?;
             file.write_all(documents)?;
-            // Without waiting for the disk: the documents have checksums, and a slow disk must not keep the old ones.
-            fs::rename(&draft, &path)
+            file.sync_all()?;
+            fs::rename(&draft, &path)?;
+            File::open(&self.0.path)?.sync_all()
         };
         write().inspect_err(|_| {
             let _ = fs::remove_file(&draft);
