@@ -93,8 +93,12 @@ impl SeriesRecorder {
             releases,
             unwritten,
         } = &mut *self.recorded.lock();
-        releases.retain(|service, _| fleet.member(service).is_some());
         let oldest = now.before(RECENT).unix_millis();
+        // A release in a slot may end before it has stored a minute.
+        releases.retain(|service, series| {
+            fleet.member(service).is_some()
+                || series.recent.back().is_some_and(|it| it.at >= oldest)
+        });
         for (service, samples) in &samples.releases {
             let Some(member) = fleet.member(service) else {
                 continue;

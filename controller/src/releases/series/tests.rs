@@ -64,3 +64,20 @@ fn release_without_requests_has_no_points() {
     assert!(recorder.recorded.lock().unwritten.is_empty());
     assert!(recorder.recent("shop").0.is_empty());
 }
+
+#[test]
+fn points_outlast_their_release() {
+    let counts = Counts {
+        requests: 10,
+        ..Counts::default()
+    };
+    let recorder = recorded(Sample::Counted(counts), Sample::Idle);
+    for (second, is_kept) in [(1300, true), (2200, false)] {
+        recorder.add(
+            &Fleet::default(),
+            &Samples::default(),
+            BEGUN.after(Millis::from_secs(second)),
+        );
+        assert_eq!(!recorder.recent("shop").0.is_empty(), is_kept);
+    }
+}
