@@ -8,6 +8,8 @@ use std::time::Duration;
 use rusqlite::{Connection, TransactionBehavior};
 use strum::VariantArray;
 
+use ombre_release::builds::Slots;
+
 use crate::catalog::Treatment;
 use crate::directory::{beside, create, put_aside};
 use crate::sql::{Db, SqlError, SqlResult, Transaction};
@@ -175,10 +177,13 @@ impl<'a> Restore<'a> {
             self.restored()?.slots,
         );
         let mut slots = before.clone();
-        for (service, restored) in &mut slots.builds {
-            if let Some(newer) = newer.builds.get(service) {
-                restored.restore_over(newer);
-            }
+        for (service, newer) in &newer.builds {
+            let first = Slots::new(newer.stable.clone(), newer.spare.clone());
+            slots
+                .builds
+                .entry(service.clone())
+                .or_insert(first)
+                .restore_over(newer);
         }
         let (server, dir) = self.target.experiments();
         slots.secret = slots

@@ -75,7 +75,12 @@ pub fn compile_part(
             }
         }
     }
+    let builds = slots.builds.iter().filter(|(name, _)| is_included(name));
+    let mut notes = Vec::from_iter(builds.map(|(name, slots)| slots.note(name)));
+    // Newest first, because an Envoy repeats only the beginning of a long text.
+    notes.sort_by(|one, other| other.cmp(one));
     plan.finish()
+        .with_slot_note(notes.iter().map(ToString::to_string).collect())
 }
 
 /// A plan in which every request belongs to this one service: it shows what users get, whatever the routes are.

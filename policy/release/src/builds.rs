@@ -5,8 +5,14 @@
 //! the spare slot:  Free -> Reserved -> Candidate -> (promoted: the slots swap) -> Previous -> Reserved
 //!                                          `-> (failed) -> Reserved                  `-> (undone: they swap back) -> Free
 //! ```
+//!
+//! With a home, a build that is stable on the other slot goes through that cycle once more, to return its users home.
 
+mod home;
+mod note;
 mod request;
+mod stable_watch;
+mod way_back;
 
 use std::fmt;
 
@@ -16,8 +22,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::duration::{Millis, Moment};
+use crate::fleet::Attempt;
 use crate::machine::{Release, Serial};
+pub use home::HomeState;
+pub use note::SlotNote;
 pub use request::{BuildCommand, BuildRefusal, BuildRequest};
+pub use stable_watch::StableWatch;
 
 /// How long a pipeline has to deploy its build.
 const RESERVATION: Millis = Millis::from_secs(1800);
@@ -40,6 +50,42 @@ pub struct Slots {
     serial: Serial,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     expected: Vec<ExpectedChange>,
+    /// The build that was stable before the current one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    previous: Option<String>,
+    #[serde(default)]
+    last: Change,
+    /// Whether filters still count the requests of the stable slot.
+    #[serde(default)]
+    is_monitored: bool,
+    #[serde(skip)]
+    home: Option<String>,
+    #[serde(skip)]
+    watch: Option<Millis>,
+}
+
+/// The last change of the slots.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Change {
+    number: u64,
+    at: Moment,
+    kind: ChangeKind,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum ChangeKind {
+    #[default]
+    Other,
+    /// The spare slot was reserved by a pipeline that sends heartbeats.
+    Leased,
+    /// The candidate was rolled back.
+    Failed,
+    Promoted,
+    /// The users moved to another slot by an undo, or returned home.
+    Switched,
+    /// The stable slot was taken from the Envoys, because the store had lost it.
+    Recovered,
 }
 
 /// A version that builds are deployed to.
@@ -120,6 +166,41 @@ impl Slots {
             ended: Vec::new(),
             serial: Serial::default(),
             expected: Vec::new(),
+            previous: None,
+            last: Change::default(),
+            is_monitored: false,
+            home: None,
+            watch: None,
+        }
+    }
+
+    /// These slots with the policy's `home` and `watch`.
+    #[must_use]
+    pub fn with_rules(self, home: Option<String>, watch: Option<Millis>) -> Self {
+        Self {
+            home,
+            watch,
+            ..self
+        }
+    }
+
+    /// When they last changed.
+    #[must_use]
+    pub const fn changed_at(&self) -> Moment {
+        self.last.at
+    }
+
+    /// The names of the candidate and the stable version in messages: their builds, where those differ.
+    #[must_use]
+    pub fn names(&self) -> Attempt {
+        let name = |slot: &Slot| match &slot.build {
+            Some(build) if !self.has_one_build() => format!("build {build}"),
+            _ => slot.to_string(),
+        };
+        Attempt {
+            candidate: name(&self.spare),
+            build_id: self.spare.build.clone(),
+            stable: name(&self.stable),
         }
     }
 
@@ -167,11 +248,12 @@ impl Slots {
         let known = self
             .builds(release)
             .find(|build| Some(&*build.id) == request.command.build());
-        if known.is_some_and(|known| !(request.retry && self.may_retry(&known))) {
-            return Ok(self.repeated(request));
+        let is_for_home = self.is_for_home(&request.command, release);
+        if !is_for_home && known.is_some_and(|known| !(request.retry && self.may_retry(&known))) {
+            return Ok(self.repeated(request, now));
         }
         self.check_available(request, release, now)?;
-        let mut next = self.clone();
+        let mut next = self.next(ChangeKind::Other, now);
         next.withdraw(release);
         match &request.command {
             BuildCommand::Reserve { build } => {
@@ -184,15 +266,12 @@ impl Slots {
             }
             BuildCommand::Release { build, slot } => {
                 self.check_deployed(build, slot.as_deref())?;
-                next.ended.retain(|ended| ended.id != *build);
+                next.ended.retain(|ended| is_for_home || ended.id != *build);
                 next.spare.build = Some(build.clone());
                 next.usage = Usage::Candidate { since: now };
                 next.serial = self.serial.next(now);
             }
-            BuildCommand::Undo if self.usage == Usage::Previous => {
-                next.end(&self.stable, BuildState::Undone, now);
-                next.swap(Usage::Free);
-            }
+            BuildCommand::Undo if self.can_undo() => next = self.switched(now),
             BuildCommand::Undo => return Err(BuildRefusal::NoPrevious(self.spare.name.clone())),
         }
         Ok(Some(next))
@@ -203,10 +282,49 @@ impl Slots {
     pub fn promoted(&self, release: &Release, now: Moment) -> Option<Self> {
         self.own(Some(release))
             .filter(|release| release.is_complete())?;
-        let mut next = self.clone();
+        if self.is_return() {
+            return Some(self.switched(now));
+        }
+        let mut next = self.next(ChangeKind::Promoted, now);
         next.end(&self.spare, BuildState::Promoted, now);
         next.swap(Usage::Previous);
         Some(next)
+    }
+
+    /// The slots after their candidate has failed, or an operator has retried it. `None` if neither has happened. Envoys
+    /// learn of each change, so that an older store cannot give a failed build its users again.
+    #[must_use]
+    pub fn following(&self, release: &Release, now: Moment) -> Option<Self> {
+        match (self.own(Some(release))?.is_out(), self.last.kind) {
+            (false, ChangeKind::Failed) => Some(self.next(ChangeKind::Other, now)),
+            (true, ChangeKind::Other) => Some(self.next(ChangeKind::Failed, now)),
+            _ => None,
+        }
+    }
+
+    /// These slots with their reservation as a lease, which is exclusive and ends with its owner's heartbeats.
+    #[must_use]
+    pub const fn leased(mut self) -> Self {
+        self.last.kind = ChangeKind::Leased;
+        self
+    }
+
+    /// The reservation, if it is a lease.
+    #[must_use]
+    pub const fn lease(&self) -> Option<&Reservation> {
+        match (&self.usage, self.last.kind) {
+            (Usage::Reserved(reservation), ChangeKind::Leased) => Some(reservation),
+            _ => None,
+        }
+    }
+
+    /// These slots without their reservation.
+    #[must_use]
+    pub fn freed(&self, now: Moment) -> Self {
+        Self {
+            usage: Usage::Free,
+            ..self.next(ChangeKind::Other, now)
+        }
     }
 
     /// When the stable build was promoted, if the history of the slots has that.
@@ -226,15 +344,6 @@ impl Slots {
         matches!(&self.usage, Usage::Reserved(reservation) if reservation.until < at.after(RESERVATION))
     }
 
-    /// These slots are restored over newer ones. If anything was deployed since, the previous build is gone.
-    pub fn restore_over(&mut self, newer: &Self) {
-        let is_kept = newer.stable == self.spare
-            || newer.usage == Usage::Previous && newer.spare == self.spare;
-        if self.usage == Usage::Previous && !is_kept {
-            (self.usage, self.spare.build) = (Usage::Free, None);
-        }
-    }
-
     /// These slots under a policy that has `written`. `None` if it lacks the stable slot.
     #[must_use]
     pub fn under(&self, written: &Self) -> Option<Self> {
@@ -245,11 +354,11 @@ impl Slots {
         let (stable, spare) = pairs
             .into_iter()
             .find(|(stable, _)| stable.name == self.stable.name)?;
-        let mut next = self.clone();
-        let is_moved = spare.cluster != self.spare.cluster && self.usage == Usage::Previous;
+        let mut next = self.clone().with_rules(written.home.clone(), written.watch);
+        let is_moved = spare.cluster != self.spare.cluster
+            && matches!(self.usage, Usage::Previous | Usage::Free);
         if spare.name != self.spare.name || is_moved {
-            next.withdraw(None);
-            (next.usage, next.spare.build) = (Usage::Free, None);
+            next.clear_spare();
         }
         next.stable.cluster.clone_from(&stable.cluster);
         next.spare = Slot {
@@ -260,7 +369,7 @@ impl Slots {
     }
 
     fn candidate(&self, release: Option<&Release>) -> Option<Build> {
-        let Usage::Candidate { since } = self.usage else {
+        let (&Usage::Candidate { since }, false) = (&self.usage, self.is_return()) else {
             return None;
         };
         let failed = self.own(release).and_then(|release| release.failed);
@@ -277,16 +386,13 @@ impl Slots {
     }
 
     /// A job that runs again has reserved the slot in vain, and must not keep other pipelines out.
-    fn repeated(&self, request: &BuildRequest) -> Option<Self> {
+    fn repeated(&self, request: &BuildRequest, now: Moment) -> Option<Self> {
         let (Usage::Reserved(reservation), BuildCommand::Release { .. }) =
             (&self.usage, &request.command)
         else {
             return None;
         };
-        reservation.admits(request).then(|| Self {
-            usage: Usage::Free,
-            ..self.clone()
-        })
+        reservation.admits(request).then(|| self.freed(now))
     }
 
     fn check_available(
@@ -324,7 +430,7 @@ impl Slots {
     fn check_deployed(&self, build: &str, slot: Option<&str>) -> Result<(), BuildRefusal> {
         let is_retry =
             self.ended.iter().any(|ended| ended.id == build) && self.spare.build.is_some();
-        let has_other = (self.usage == Usage::Previous || is_retry)
+        let has_other = (self.usage == Usage::Previous || is_retry || self.has_one_build())
             && self.spare.build.as_deref() != Some(build);
         match slot {
             Some(slot) if slot != self.spare.name => {
@@ -354,12 +460,40 @@ impl Slots {
                 since,
             },
         );
-        self.ended.truncate(MOST_ENDED);
+        let is_replaced = |build: &Build| Some(&build.id) != self.stable.build.as_ref();
+        if self.ended.len() > MOST_ENDED
+            && let Some(oldest) = self.ended.iter().rposition(is_replaced)
+        {
+            self.ended.remove(oldest);
+        }
+    }
+
+    fn has_one_build(&self) -> bool {
+        self.stable.build.is_some() && self.stable.build == self.spare.build
+    }
+
+    fn next(&self, kind: ChangeKind, at: Moment) -> Self {
+        let number = self.last.number.saturating_add(1);
+        Self {
+            last: Change { number, at, kind },
+            ..self.clone()
+        }
+    }
+
+    /// Forgets what the spare slot has.
+    fn clear_spare(&mut self) {
+        self.withdraw(None);
+        self.usage = Usage::Free;
+        self.spare.build = None;
     }
 
     fn swap(&mut self, usage: Usage) {
+        if !self.has_one_build() {
+            self.previous.clone_from(&self.stable.build);
+        }
         std::mem::swap(&mut self.stable, &mut self.spare);
         self.usage = usage;
+        self.is_monitored = true;
     }
 }
 

@@ -13,6 +13,7 @@ mod judging;
 mod member;
 mod pace;
 mod permits;
+mod promotion;
 mod reconcile;
 mod routing;
 mod samples;
@@ -164,6 +165,13 @@ impl Fleet {
     pub fn know_terms(&mut self, terms: impl Fn(&str) -> Terms) {
         for (service, member) in &mut self.members {
             member.terms = terms(service);
+        }
+    }
+
+    /// Takes the names of each service's versions in messages, where they differ from the policy's.
+    pub fn know_names(&mut self, names: impl Fn(&str) -> Option<Attempt>) {
+        for (service, member) in &mut self.members {
+            member.names = names(service);
         }
     }
 

@@ -85,6 +85,8 @@ pub(crate) struct Evidence<'a> {
     pub(crate) is_overdue: bool,
     /// Whether requests of the newest tick found no host, at a build that none has reached.
     pub(crate) is_unready: bool,
+    /// Whether a build in a slot has yet to show that it can serve all users.
+    pub(crate) is_unproven: bool,
 }
 
 /// A step under way.
@@ -205,10 +207,16 @@ impl Step<'_> {
     }
 
     /// Reports once that the candidate has all users and keeps them.
-    fn end_ramp(&mut self, before: &Release) {
+    fn end_ramp(&mut self, before: &Release, event: &Event) {
         let done = Phase::Stable { share: Share::FULL };
         let has_all = self.release.phase.share() == Share::FULL && self.release.failed.is_none();
-        let is_promoted = has_all && (before.promoted || self.release.phase == done);
+        let has_passed = before.phase.name() == PhaseName::Ramping
+            && matches!(event, Event::Judged { .. } | Event::Group(_));
+        let is_proven = has_passed || !self.evidence.is_unproven;
+        let is_promoted = has_all && (before.promoted || self.release.phase == done && is_proven);
+        if is_promoted && !before.promoted && before.serial.is_some() {
+            self.release.record.promoted = Some(self.context.now);
+        }
         // Those of an earlier release of ombre were promoted without this note.
         if is_promoted && !before.promoted && (before.phase != done || before.serial.is_some()) {
             self.actions.push(Action::Promoted);
@@ -247,7 +255,7 @@ impl Step<'_> {
         } else if matches!(event, Event::Restarted) {
             self.actions.push(Action::Publish(decision));
         }
-        self.end_ramp(before);
+        self.end_ramp(before, event);
         let (from, to) = (before.phase.name(), self.release.phase.name());
         // Tries follow each other while the stable version fails. Only one that succeeds is news.
         let is_try = !matches!(event, Event::Command(_))

@@ -59,6 +59,10 @@ pub struct Terms {
     pub lasting: Millis,
     /// The same for `guards.min_requests`.
     pub min_requests: u64,
+    /// How long a promoted build in a slot can still be rolled back.
+    pub watch: Millis,
+    /// Whether the candidate is the stable build, whose users return home.
+    pub is_return: bool,
 }
 
 /// The weighted score. Each part is `min(value / full, 1) * weight`.

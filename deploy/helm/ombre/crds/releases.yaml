@@ -715,6 +715,11 @@ spec:
                     description: "The shortest time at each step. Default: 5m, or a twelfth of `within`."
                     pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
                     type: string
+                  home:
+                    description: |-
+                      The slot that serves between releases, and only ever gets a promoted build. It must be the `default`. Default: none,
+                      so that the slots alternate.
+                    type: string
                   min_acked:
                     description: "The percentage of Envoys that must run a step before the next one. Default: no condition."
                     maximum: 100
@@ -751,6 +756,12 @@ spec:
                       description: "A step of the ramp: a share in percent, or a map."
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
+                  watch:
+                    description: |-
+                      How long a promoted build in a slot can still be rolled back. Default: with a `home`, five times `hold` and at most
+                      2m; otherwise none.
+                    pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
+                    type: string
                   weight:
                     description: >-
                       The share that a new candidate starts with, in percent with up to three

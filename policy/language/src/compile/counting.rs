@@ -32,7 +32,11 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
     plan.count(counted, period(degrade));
     plan.expect_changes(service.rollout.as_ref().map_or(&[], |it| &it.expected));
     plan.count_details(CountingOptions {
-        protection: service.protection().map(Arc::new),
+        protection: service
+            .rollout
+            .as_ref()
+            .and(service.protection())
+            .map(Arc::new),
         ..degrade.counting.clone()
     });
 }
@@ -44,9 +48,12 @@ pub(super) fn add_period(plan: &mut PlanBuilder, service: &Service) {
     }
 }
 
-/// Between releases `degrade` has nothing to judge.
+/// Between releases `degrade` has nothing to judge, except for a new stable build.
 fn judged(service: &Service) -> Option<&Degrade> {
-    service.rollout.as_ref().and(service.degrade.as_ref())
+    if service.rollout.is_none() && !service.is_monitored {
+        return None;
+    }
+    service.degrade.as_ref()
 }
 
 /// With two reports in a tick, no tick goes without one.

@@ -262,6 +262,10 @@ impl ServiceOverrides {
                 degraded(version).error("the version cannot take its own requests");
             } else if all.degraded.contains_key(to) {
                 degraded(version).error(format!("`{to}` is degraded itself"));
+            } else if service.rollout.is_none()
+                && service.spare().is_some_and(|spare| spare.name == *to)
+            {
+                degraded(version).error(format!("`{to}` is the idle slot, which gets no users: run `ombre release {}` with `--undo`, or with `--stable {to}`", service.name));
             }
         }
         for (version, freeze) in &self.frozen {

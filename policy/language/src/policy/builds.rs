@@ -25,6 +25,13 @@ impl Policy {
         self.service(service)?.slots(stored)
     }
 
+    /// Whether a service has a home slot.
+    #[must_use]
+    pub fn has_home(&self, service: &str) -> bool {
+        let rollout = self.service(service).and_then(Service::planned_rollout);
+        rollout.is_some_and(|rollout| rollout.home.is_some())
+    }
+
     /// The services that have slots, each with its release group.
     pub fn with_slots(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
         let services = self
@@ -97,7 +104,9 @@ impl Service {
             build: None,
         };
         let (spare, stable) = (self.spare()?, self.stable()?);
-        let written = Slots::new(slot(stable), slot(spare));
+        let rollout = self.slot_rollout.as_ref()?;
+        let written =
+            Slots::new(slot(stable), slot(spare)).with_rules(rollout.home.clone(), rollout.watch);
         let stored = stored.builds.get(&self.name);
         Some(
             stored
@@ -117,12 +126,18 @@ impl Service {
         if stable.name != slots.stable.name {
             std::mem::swap(stable, spare);
         }
+        self.is_monitored = slots.is_monitored();
         stable.build_id.clone_from(&slots.stable.build);
         spare.build_id.clone_from(&slots.spare.build);
+        let rollout = if slots.is_return() {
+            rollout.for_return(self.degrade.is_some())
+        } else {
+            rollout.clone()
+        };
         self.rollout = slots.serial().map(|serial| Rollout {
             serial: Some(serial),
             expected: [&rollout.expected, slots.expected()].concat(),
-            ..rollout.clone()
+            ..rollout
         });
     }
 

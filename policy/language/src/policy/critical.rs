@@ -21,7 +21,10 @@ impl Policy {
     /// Whether any release begins in the shadow: then Envoys copy requests.
     #[must_use]
     pub fn has_shadows(&self) -> bool {
-        let mut rollouts = self.services.iter().filter_map(Service::planned_rollout);
+        let mut rollouts = self
+            .services
+            .iter()
+            .flat_map(|it| it.rollout.iter().chain(&it.slot_rollout));
         rollouts.any(|rollout| rollout.shadow.is_some())
     }
 

@@ -79,6 +79,8 @@ impl Service {
         let rollout = self.planned_rollout()?;
         let mut terms = self.degrade.as_ref()?.terms;
         terms.within = rollout.within;
+        terms.watch = rollout.watch.unwrap_or_default();
+        terms.is_return = rollout.is_return;
         terms.promotes_unreached = rollout.promotes_unreached;
         Some(terms)
     }
@@ -120,7 +122,11 @@ impl Service {
                 approved_steps: rollout.approved_steps.clone(),
                 calendar: rollout.calendar.clone(),
                 gates: rollout.gates.clone(),
-                guardrails: guardrails.collect(),
+                guardrails: if rollout.is_return {
+                    Vec::new()
+                } else {
+                    guardrails.collect()
+                },
                 has_verification: !matches!(self.verification, VerificationPlan::Off),
                 ..MovePolicy::new(&settings, rollout.steps.clone(), rollout.hold)
             },

@@ -86,6 +86,11 @@ fn numbers(at: &Field<'_>, raw: &RawService, slots: &[String]) -> Option<[usize;
         ));
         return None;
     }
+    if let Some(home) = &raw.rollout.as_ref()?.home
+        && *home != raw.default
+    {
+        at.key("rollout").key("home").error(format!("`{home}` is not the `default`, to which Envoy falls back: write `{}`, or change `default` too", raw.default));
+    }
     let [first, second] = numbers;
     Some(if raw.default == *one {
         [first, second]

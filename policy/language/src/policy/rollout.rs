@@ -20,6 +20,8 @@ use crate::report::Field;
 /// The default ramp, in percent.
 const STEPS: [u8; 6] = [1, 5, 10, 25, 50, 100];
 const HOLD: Millis = Millis::from_secs(300);
+const WATCH: Millis = Millis::from_secs(120);
+const RETURN: Millis = Millis::from_secs(30);
 const ACK_TIMEOUT: Millis = Millis::from_secs(30);
 
 /// A validated `rollout` block.
@@ -46,6 +48,9 @@ pub(crate) struct Rollout {
     /// Identifies the release if the candidate is a build in a slot.
     pub(crate) serial: Option<Serial>,
     pub(crate) is_scaled: bool,
+    pub(crate) home: Option<String>,
+    pub(crate) watch: Option<Millis>,
+    pub(crate) is_return: bool,
 }
 
 impl Rollout {
@@ -66,6 +71,12 @@ impl Rollout {
         if raw.workload.is_some() && !at.place.file.starts_with("kubernetes:") {
             at.key("workload")
                 .error("is written by ombre for a Kubernetes Release: remove it");
+        }
+        for (key, is_set) in [("home", raw.home.is_some()), ("watch", raw.watch.is_some())] {
+            if is_set && raw.slots.is_none() {
+                at.key(key)
+                    .error("has no effect without `slots`: add that field, or remove this one");
+            }
         }
         if let Some(group) = &raw.group {
             check_name(&at.key("group"), group);
@@ -92,6 +103,7 @@ impl Rollout {
         let later_steps = steps.shares.iter().filter(|step| **step > weight);
         let hold = hold(at, raw, later_steps.count() as u64 + 1);
         let expected = expected(&at.key("expect"), &raw.expect);
+        let watch = raw.home.as_ref().map(|_| hold.saturating_mul(5).min(WATCH));
         Some(Self {
             candidate: candidate?,
             weight,
@@ -113,11 +125,34 @@ impl Rollout {
             group: raw.group.clone(),
             serial: raw.workload,
             is_scaled: raw.workload.is_some(),
+            home: raw.home.clone(),
+            watch: raw.watch.or(watch),
+            is_return: false,
         })
     }
 }
 
 impl Rollout {
+    /// The ramp by which the users of a promoted build return home. It has steps only because home is cold.
+    pub(crate) fn for_return(&self, is_judged: bool) -> Self {
+        let within = self.hold.saturating_mul(2).min(RETURN);
+        Self {
+            weight: Share::whole_percent(if is_judged { 10 } else { 100 }),
+            steps: [50, 100].map(Share::whole_percent).into(),
+            hold: Millis::new(within.get() / 8),
+            within: Some(within),
+            ramp: Ramp::Automatic,
+            is_return: true,
+            shadow: None,
+            approved_steps: Vec::new(),
+            calendar: Calendar::default(),
+            gates: Vec::new(),
+            group: None,
+            watch: None,
+            ..self.clone()
+        }
+    }
+
     /// The share with which a new candidate begins now: none while nothing may go forward, in the shadow, and until its
     /// gates open.
     pub(crate) fn beginning(&self, outside: Outside, now: Moment) -> Share {

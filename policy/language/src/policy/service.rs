@@ -53,6 +53,8 @@ pub(crate) struct Service {
     pub(crate) rollout: Option<Rollout>,
     /// The rollout of every build, if it has slots. `default` and the candidate's number stay, and the versions swap.
     pub(crate) slot_rollout: Option<Rollout>,
+    /// Whether its requests are counted without a release, because its stable build is new.
+    pub(crate) is_monitored: bool,
     /// How the candidate is judged and moved; without it nothing moves by itself.
     pub(crate) degrade: Option<Degrade>,
     pub(crate) layers: Vec<Layer>,
@@ -201,6 +203,7 @@ impl Service {
             headers,
             rollout,
             slot_rollout: None,
+            is_monitored: false,
             degrade,
             layers,
             audiences: Audiences::default(),

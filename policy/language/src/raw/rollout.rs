@@ -21,6 +21,12 @@ pub struct RawRollout {
     pub candidate: String,
     /// Instead of `candidate`: the two versions that alternate as stable and candidate. `ombre release` ships builds to them.
     pub slots: Option<Vec<String>>,
+    /// The slot that serves between releases, and only ever gets a promoted build. It must be the `default`. Default: none,
+    /// so that the slots alternate.
+    pub home: Option<String>,
+    /// How long a promoted build in a slot can still be rolled back. Default: with a `home`, five times `hold` and at most
+    /// 2m; otherwise none.
+    pub watch: Option<Millis>,
     /// The release group. Its services give their candidates the same users, and step and roll back together.
     pub group: Option<String>,
     /// Who gives a failed candidate its next try. Default: `automatic`; with `slots` it is always `manual`.

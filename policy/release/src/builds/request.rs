@@ -56,7 +56,7 @@ pub enum BuildRefusal {
     )]
     NotDeployed(String),
     #[error(
-        "{0} has no previous stable build: to return to an earlier build, deploy it again, and release it with `--retry`"
+        "{0} has no previous stable build: to deploy it again, add the deploy command, as in `--undo -- ./deploy`"
     )]
     NoPrevious(String),
 }

@@ -2,6 +2,7 @@ use ombre_plan::share::Share;
 
 use super::*;
 use crate::machine::{MovePolicy, Pause, Phase};
+use crate::samples::{Counts, Sample};
 use crate::settings::Settings;
 
 /// Runs steps such as `a reserve 7`: the pipeline, its command, the build. Returns the slots, or the last refusal.
@@ -17,6 +18,14 @@ fn run(script: &str) -> String {
         let words = Vec::from_iter(step.split(' '));
         let build = words.get(2).map(|build| (*build).to_owned());
         let command = match words[..] {
+            ["home"] => {
+                slots = slots.with_rules(Some("blue".to_owned()), None);
+                continue;
+            }
+            ["revert"] => {
+                slots = slots.reverted(now);
+                continue;
+            }
             ["expire"] => {
                 now = now.after(RESERVATION);
                 continue;
@@ -155,12 +164,105 @@ fn slot_has_one_owner() {
             "a release 1, promote, b reserve, a undo",
             "a undo: NoPrevious",
         ),
-        ("a release 1, promote, a undo, b undo", "b undo: NoPrevious"),
+        (
+            "a release 1, promote, a undo, a reserve, b undo",
+            "b undo: NoPrevious",
+        ),
     ] {
         assert!(
             run(script).starts_with(expected),
             "{script}: {}",
             run(script)
+        );
+    }
+}
+
+#[test]
+fn promoted_build_returns_home_and_never_fails_there() {
+    for (script, expected) in [
+        ("a release 1", "green [1 Promoted] Previous"),
+        ("a release 1 on green", "green [1 Promoted] Previous"),
+        ("a reserve 1", "green [1 Promoted] Reserved"),
+        (
+            "a reserve 1, a release 1, b reserve 1",
+            "green [1 Promoted] Candidate",
+        ),
+        (
+            "a reserve 1, a release 1, promote, a reserve 1",
+            "blue [1 Promoted] Free",
+        ),
+        (
+            "a reserve 1, a release 1, fail, a reserve 1",
+            "green [1 Promoted] Reserved",
+        ),
+        (
+            "a reserve 1, a release 1, promote, revert",
+            "green [1 Promoted] Free",
+        ),
+        (
+            "a reserve 1, a release 1, promote, a release 2",
+            "a release 2: NotDeployed",
+        ),
+        (
+            "a reserve 1, a release 1, promote, a undo",
+            "a undo: NoPrevious",
+        ),
+        ("a undo, a undo", "green [1 Promoted] Previous"),
+        ("a undo, revert", "green [1 Promoted] Previous"),
+    ] {
+        for start in [
+            "home, a release 1, promote",
+            "a release 1, home, promote",
+            "a release 1, promote, home",
+        ] {
+            let found = run(&format!("{start}, {script}"));
+            assert!(found.starts_with(expected), "{start}, {script}: {found}");
+        }
+    }
+}
+
+#[test]
+fn cut_or_malformed_notes_are_left_out() {
+    let whole = "shop green 17 3 7f3a;cart blue 0 1 ;";
+    let read = |text| String::from_iter(SlotNote::parse_all(text).map(|note| note.to_string()));
+    for end in 0..=whole.len() {
+        let cut = &whole[..end];
+        assert_eq!(read(cut), cut.trim_end_matches(|it| it != ';'));
+    }
+    assert_eq!(read(";a;a b -1 2 ;a b 1 2 `c`;"), "a b 1 2 ;");
+}
+
+#[test]
+fn stable_slot_fails_by_its_recent_errors() {
+    let after = |mut watch: StableWatch, ticks: &[(u64, u64)]| {
+        for (tick, &(errors, requests)) in (1..).zip(ticks) {
+            let sample = Sample::fresh(Counts {
+                requests,
+                errors,
+                ..Counts::default()
+            });
+            watch.observe(&sample, 0.01, Moment::from_unix_millis(tick * 10_000));
+        }
+        watch
+    };
+    let dead = after(StableWatch::default(), &[(99, 99)]).switched(Moment::default());
+    for (name, before, ticks, expected) in [
+        ("background errors", None, &[(20, 1000)][..], (false, false)),
+        ("dead and quiet", None, &[(1, 1); 5], (true, true)),
+        ("fails later", None, &[(0, 50), (50, 50)], (true, false)),
+        ("recovers", None, &[(50, 50), (0, 50)], (false, false)),
+        (
+            "no worse than the other",
+            Some(dead),
+            &[(50, 50)],
+            (true, false),
+        ),
+    ] {
+        let watch = after(before.unwrap_or_default(), ticks);
+        assert_eq!(
+            (watch.failing().is_some(), watch.is_worse()),
+            expected,
+            "{name}"
         );
     }
 }

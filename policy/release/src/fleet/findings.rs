@@ -133,6 +133,7 @@ impl Member {
             may_test: self.is_judged() && self.spec.settings.checks(Check::Test),
             test: self.test.result,
             is_overdue: self.clock.is_overdue,
+            is_unproven: self.is_unproven(now),
             // Other policies try such a candidate again after a rollback.
             is_unready: self.hosts.is_unready
                 && (self.spec.rules.retry == Retry::Manual || self.terms.within.is_some()),

@@ -38,6 +38,9 @@ pub struct Member {
     /// What else the policy says about it.
     pub terms: Terms,
     pub(super) service: String,
+    pub(super) names: Option<Attempt>,
+    /// Since when this controller judges it.
+    pub(super) started: Moment,
     pub(super) clock: Clock,
     /// When the evidence about its build was last stored.
     pub(super) recorded: Moment,
@@ -71,6 +74,8 @@ impl Member {
             release,
             terms: Terms::default(),
             service: service.to_owned(),
+            names: None,
+            started: now,
             clock: Clock::default(),
             recorded: now,
             stage: EvidenceStage::default(),
@@ -93,6 +98,18 @@ impl Member {
         member.clock.spent = member.release.record.spent;
         member.begin_parts();
         member
+    }
+
+    /// Its service.
+    #[must_use]
+    pub fn service(&self) -> &str {
+        &self.service
+    }
+
+    /// The names of its versions in messages. Slots are named for their builds.
+    #[must_use]
+    pub fn names(&self) -> &Attempt {
+        self.names.as_ref().unwrap_or(&self.attempt)
     }
 
     /// What was seen of its build.

@@ -19,6 +19,8 @@ const EXPECTED: f64 = 8.0;
 /// A candidate is cold while this fraction of its last [`RECENT`] requests takes clearly longer than stable's P95.
 const COLD: f64 = 0.25;
 const RECENT: f64 = 10.0;
+/// A home that is in doubt has this long to warm up.
+const LONGEST_RETURN: Millis = Millis::from_secs(300);
 
 /// The clock of a deadline.
 #[derive(Debug, Clone, Copy, Default)]
@@ -101,8 +103,10 @@ impl Member {
             Assessment::Breached | Assessment::Held(_) => Standing::Held,
             _ => return assessment,
         };
-        self.clock.is_overdue =
-            is_running && standing != Standing::Sound && self.time_left() == Some(Millis::ZERO);
+        self.clock.is_overdue = is_running
+            && standing != Standing::Sound
+            && self.time_left() == Some(Millis::ZERO)
+            && (!self.terms.is_return || self.clock.spent >= LONGEST_RETURN);
         let confidence = match assessment? {
             Assessment::Quiet(_) | Assessment::Idle if self.may_step(standing) => Confidence::Clear,
             Assessment::Quiet(_) => Confidence::Open,
@@ -145,6 +149,7 @@ impl Member {
         match successes.pair() {
             _ if is_held || level >= Level::Hold => Standing::Held,
             (0, _) if failures.hits > 0 => Standing::Held,
+            _ if self.terms.is_return && level == Level::Clear => Standing::Sound,
             (_, 0) if self.terms.promotes_unreached => Standing::Sound,
             (_, 0) => Standing::Unreached,
             (1.., _) if level == Level::Clear && self.critical.are_proven() => Standing::Sound,

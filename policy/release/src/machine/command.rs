@@ -176,7 +176,7 @@ impl Step<'_> {
     }
 
     fn promote(&mut self) -> Result<(), CommandRefusal> {
-        self.unless_locked()?;
+        self.unless_held(Move::Override)?;
         let share = self.release.phase.share();
         match self.release.phase {
             Phase::Stable { .. } if share == Share::FULL => return Err(CommandRefusal::AtTarget),
@@ -255,7 +255,7 @@ impl Step<'_> {
             share, resume_to, ..
         } = self.release.phase
         {
-            self.unless_locked()?;
+            self.unless_held(Move::Override)?;
             self.release.phase = Phase::on(resume_to, share, self.context.now);
             self.release.paused = None;
             return Ok(());
@@ -305,7 +305,7 @@ impl Step<'_> {
     }
 
     fn set_weight(&mut self, share: Share) -> Result<(), CommandRefusal> {
-        self.unless_locked()?;
+        self.unless_held(Move::Override)?;
         match &self.release.phase {
             Phase::Freezing { .. } | Phase::Draining { .. } | Phase::Preparing { .. } => {
                 return Err(CommandRefusal::FailingBack);
@@ -352,13 +352,6 @@ impl Step<'_> {
     fn unlock(&mut self) -> Result<(), CommandRefusal> {
         self.release.locked.take().ok_or(CommandRefusal::Nothing)?;
         self.release.trips.clear();
-        Ok(())
-    }
-
-    const fn unless_locked(&self) -> Result<(), CommandRefusal> {
-        if self.release.locked.is_some() {
-            return Err(CommandRefusal::Locked);
-        }
         Ok(())
     }
 }

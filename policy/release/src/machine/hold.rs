@@ -126,6 +126,7 @@ impl Move {
             ],
             Self::Weight => &[Closed, NoHost, Capacity],
             Self::Promote => &[Closed, NoHost, CandidateBreaker],
+            Self::Override => &[Locked],
         }
     }
 }
@@ -300,6 +301,7 @@ impl Step<'_> {
     pub(super) fn unless_held(&self, wanted: Move) -> Result<(), CommandRefusal> {
         match self.hold_on(wanted) {
             None => Ok(()),
+            Some(Hold::Locked) => Err(CommandRefusal::Locked),
             Some(Hold::NoHost | Hold::Capacity) => Err(CommandRefusal::NoHost),
             Some(Hold::CandidateBreaker) => Err(CommandRefusal::Breaker),
             Some(_) => Err(CommandRefusal::Closed),

@@ -17,4 +17,6 @@ pub(super) enum Move {
     Weight,
     /// An operator takes the next step.
     Promote,
+    /// An operator sets the share, or resumes after an aborted rollback.
+    Override,
 }

@@ -27,6 +27,10 @@ pub struct BuildRecord {
     pub(crate) accepted: Vec<Acceptance>,
     #[schemars(skip)]
     pub(crate) unready: Option<Unready>,
+    /// When its watch began.
+    #[schemars(skip)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) promoted: Option<Moment>,
 }
 
 /// A difference as the operator saw it.

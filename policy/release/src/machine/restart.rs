@@ -61,6 +61,7 @@ impl Release {
         let is_acquitted = self.is_acquitted();
         self.acquitted.take_if(|at| *at >= now && !is_acquitted);
         self.acquitted.iter_mut().for_each(past);
+        self.record.promoted.iter_mut().for_each(past);
         match &mut self.phase {
             Phase::Stable { .. } => {}
             Phase::Suspect { since, quiet, .. } => {

@@ -1,0 +1,126 @@
+//! Going back to the previous build, and how long the spare slot is kept for that.
+
+use super::{BuildState, ChangeKind, Slots, Usage};
+use crate::duration::{Millis, Moment};
+use crate::machine::{Phase, Release};
+
+/// The spare slot is kept for this long after users have left it, unless `watch` is shorter.
+const KEPT: Millis = Millis::from_secs(60);
+/// A switch can be reverted for this long, until requests have proven it.
+const TRIAL: Millis = Millis::from_secs(300);
+/// Counting costs Envoy CPU, so it ends this long after a release.
+const MONITORED: Millis = Millis::from_secs(3600);
+
+impl Slots {
+    /// Whether the stable build is new enough to raise an alert when it fails.
+    #[must_use]
+    pub const fn is_monitored(&self) -> bool {
+        self.is_monitored
+    }
+
+    /// The slots once that time is over.
+    #[must_use]
+    pub fn settled(&self, now: Moment) -> Option<Self> {
+        (now.since(self.last.at) >= MONITORED).then(|| Self {
+            is_monitored: false,
+            ..self.clone()
+        })
+    }
+
+    /// The build that was stable before the current one, if it has an ID.
+    #[must_use]
+    pub fn previous(&self) -> Option<&str> {
+        if self.can_undo() {
+            self.spare.build.as_deref()
+        } else {
+            self.previous.as_deref()
+        }
+    }
+
+    /// Whether the spare slot still has that build.
+    #[must_use]
+    pub fn can_undo(&self) -> bool {
+        self.usage == Usage::Previous || self.has_undone_build()
+    }
+
+    /// When the stable build took over from the previous one. It is the same for members of a group that moved together.
+    #[must_use]
+    pub fn stable_since(&self) -> Option<Moment> {
+        if self.has_undone_build() {
+            Some(self.last.at)
+        } else {
+            self.promoted_at()
+        }
+    }
+
+    /// Whether an undo or a return is recent enough to be reverted.
+    #[must_use]
+    pub fn is_on_trial(&self, now: Moment) -> bool {
+        let has_way_back = self.can_undo() || self.has_one_build();
+        self.last.kind == ChangeKind::Switched && has_way_back && now.since(self.last.at) < TRIAL
+    }
+
+    /// Until when the spare slot is the way back. `is_proven` says whether the stable slot has served well since a switch.
+    #[must_use]
+    pub fn kept_until(&self, release: Option<&Release>, is_proven: bool) -> Option<Moment> {
+        let since = match (self.own(release).map(|it| &it.phase), self.last.kind) {
+            (
+                Some(Phase::FailedBack {
+                    since,
+                    origin: Some(_),
+                    ..
+                }),
+                _,
+            ) if !self.is_return() => *since,
+            (_, ChangeKind::Promoted) if self.watch.is_some() => return None,
+            (_, ChangeKind::Switched) if is_proven && self.home.is_some() => return None,
+            (_, ChangeKind::Switched) => self.last.at,
+            _ if self.can_undo() => self.last.at,
+            _ => return None,
+        };
+        Some(since.after(self.watch.unwrap_or(KEPT).min(KEPT)))
+    }
+
+    /// The slots after a pipeline has deployed an earlier promoted build to its reservation, for an undo.
+    #[must_use]
+    pub fn with_previous(&self, build: &str, now: Moment) -> Option<Self> {
+        let is_reserved =
+            matches!(&self.usage, Usage::Reserved(it) if it.build.as_deref() == Some(build));
+        let mut next = self.next(ChangeKind::Other, now);
+        next.spare.build = Some(build.to_owned());
+        next.usage = Usage::Previous;
+        (is_reserved && next.spare_state() == Some(BuildState::Promoted)).then_some(next)
+    }
+
+    /// The slots as they were before a switch that has failed.
+    #[must_use]
+    pub fn reverted(&self, now: Moment) -> Self {
+        let mut next = self.switched(now);
+        next.last.kind = ChangeKind::Other;
+        next
+    }
+
+    /// The slots after all users have moved to the spare one without a promotion.
+    pub(super) fn switched(&self, now: Moment) -> Self {
+        let mut next = self.next(ChangeKind::Switched, now);
+        if self.has_one_build() {
+            next.swap(Usage::Free);
+        } else if self.usage == Usage::Previous {
+            next.end(&self.stable, BuildState::Undone, now);
+            next.swap(Usage::Free);
+        } else {
+            next.end(&self.spare, BuildState::Promoted, now);
+            next.swap(Usage::Previous);
+        }
+        next
+    }
+
+    fn has_undone_build(&self) -> bool {
+        self.usage == Usage::Free && self.spare_state() == Some(BuildState::Undone)
+    }
+
+    fn spare_state(&self) -> Option<BuildState> {
+        let build = self.spare.build.as_ref()?;
+        Some(self.ended.iter().find(|it| it.id == *build)?.state)
+    }
+}
