@@ -6,7 +6,7 @@ mod report;
 use std::fs;
 use std::path::{Path, PathBuf, absolute};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::builder::ArgPredicate;
 use ombre_envoy::adoption::{Adoption, Existing};
 use ombre_envoy::installation::{Form, Installation};
@@ -135,6 +135,13 @@ pub fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
     let existing = loaded
         .as_ref()
         .map(|loaded| Existing::new(&loaded.policy, &files, &path, last_known.as_deref()));
+    if args.remove
+        && let Some(service) = existing.as_ref().and_then(Existing::unknown_slot)
+    {
+        bail!(
+            "`{path}` does not say which slot of `{service}` is stable: start the controller, or copy that file from its machine, or make the stable slot the `default` and remove the `rollout`"
+        );
+    }
     let adoption = match &existing {
         _ if args.remove => Adoption::remove(configuration, existing.as_ref())?,
         _ if args.convert => {

@@ -13,6 +13,7 @@ use crate::edits::{Edit, applied};
 use crate::installation::{Form, Installation};
 use crate::model::{Model, Setup};
 use crate::policy::FirstPolicy;
+use crate::references;
 use crate::removal::{self, RemovalError};
 use crate::services::{Discovery, Service, VersionsError};
 use crate::target::Target;
@@ -126,6 +127,11 @@ impl<'c> Adoption<'c> {
         let changes = Changes::toward(Goal::Update, &model, &targets, installation);
         let mut adoption = Self::changed(configuration, changes);
         adoption.notes.extend(notes);
+        for target in &targets {
+            adoption
+                .notes
+                .extend(references::to_slots(configuration, &model, target));
+        }
         adoption
     }
 

@@ -20,7 +20,9 @@ use crate::installation::{Form, Installation, add_last_known};
 use crate::model::{Manager, Model, Setup, Table};
 use crate::placement::edited_match;
 use crate::routes::{Action, Route, Split};
-use crate::target::Target;
+use crate::target::{Target, owner};
+
+const REFRESH: &str = "refresh_cluster_on_retry";
 
 /// What `ombre init` would do, and what it cannot.
 #[derive(Debug, Default)]
@@ -172,6 +174,9 @@ impl Changes {
         let adopted = Vec::from_iter(scopes.iter().filter(|scope| comparison.routes(scope)));
         for scope in &adopted {
             comparison.strip_secret(scope.table);
+            if scope.form == Form::Specifier {
+                comparison.keep_retries(scope.table);
+            }
         }
         comparison.filters(&scopes, &adopted);
         comparison.controller();
@@ -282,6 +287,42 @@ impl<'c, 'v> Comparison<'c, 'v> {
                 "upstreams get the filter's secret, because `request_headers_to_remove` lacks `{ROUTE_HEADER}`"
             );
             self.push(Kind::SecretForwarded, &table.place, sentence, vec![edit]);
+        }
+    }
+
+    /// A retry that runs the specifier again finds the filter's header removed, and so takes the fallback.
+    fn keep_retries(&mut self, table: &Table<'v>) {
+        for (host, route) in table.routes() {
+            let policy = route
+                .part
+                .get("route.retry_policy")
+                .or(host.part.get("retry_policy"));
+            let is_released = table.follows_filter(route)
+                || route.obstacle.is_none()
+                    && route
+                        .action
+                        .split()
+                        .keys()
+                        .any(|it| owner(self.targets, it).is_some());
+            if is_released
+                && let Some(policy) = policy
+                && policy.flag(REFRESH) == Some(true)
+            {
+                let edit = Edit::set(
+                    &route.part,
+                    &["route", "retry_policy"],
+                    policy.without(&[REFRESH]),
+                );
+                let sentence = format!(
+                    "with `{REFRESH}`, retries go to the fallback cluster, which may be idle or have a failed build"
+                );
+                self.push(
+                    Kind::Route,
+                    &table.place_of(host, route),
+                    sentence,
+                    vec![edit],
+                );
+            }
         }
     }
 

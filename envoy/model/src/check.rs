@@ -19,6 +19,7 @@ use crate::configuration::Configuration;
 use crate::document::Part;
 use crate::filters::{Delivery, Ombre};
 use crate::model::{Manager, Model, Setup, Table};
+use crate::references;
 use crate::target::Target;
 use cluster_header::EARLY;
 pub use summary::Summary;
@@ -97,6 +98,13 @@ impl Findings {
         found.check_changes(&model, known);
         fallbacks::check(&model, known, &mut found);
         module::check(&model, &mut found);
+        for service in &known.services {
+            found.notes.extend(references::to_slots(
+                &configuration,
+                &model,
+                &service.target,
+            ));
+        }
         let summary = Summary::of(&model);
         found
             .faults

@@ -18,6 +18,7 @@ pub mod model;
 pub mod paths;
 pub mod placement;
 pub mod policy;
+mod references;
 pub mod removal;
 pub mod rescue;
 mod rescue_safety;

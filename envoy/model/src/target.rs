@@ -40,7 +40,7 @@ impl Target {
             .spare
             .as_ref()
             .is_some_and(|spare| spare == cluster || self.stable == cluster);
-        is_slot.then(|| format!("routes of {} fall back to `{cluster}`, a slot that is idle or the candidate after every second release. It gets the requests of a crashed filter, and of an Envoy on another machine that starts without the controller: keep it running", self.name))
+        is_slot.then(|| format!("routes of {} fall back to `{cluster}`, a slot, which gets the requests of a crashed filter, and of an Envoy that starts without the controller and `last-known`: keep it running. It always has a promoted build only if it is `rollout.home`", self.name))
     }
 
     pub(crate) const fn is_bound(&self) -> bool {

@@ -58,6 +58,17 @@ impl<'p> Existing<'p> {
         }
     }
 
+    /// A service with slots, if the controller's file does not say which of them is stable.
+    pub fn unknown_slot(&self) -> Option<&str> {
+        let is_known = |name| {
+            self.decided
+                .as_ref()
+                .is_some_and(|it| it.serving(name).is_some())
+        };
+        let mut services = self.policy.with_slots().map(|(name, _)| name);
+        services.find(|name| !is_known(name))
+    }
+
     /// The items of `services` in all files.
     fn services(&self) -> Vec<Part<'_>> {
         let files = self.values.as_array().into_iter().flatten().enumerate();
@@ -114,7 +125,9 @@ impl<'p> Existing<'p> {
             if target.spare.is_some() {
                 // So that `init` changes nothing after a release.
                 target.stable.clone_from(&default.cluster);
-                notes.extend(target.slot_fallback(&default.cluster));
+                if !self.policy.has_home(&target.name) {
+                    notes.extend(target.slot_fallback(&default.cluster));
+                }
             } else if default.cluster != target.stable && model.may_have(&default.cluster) {
                 notes.push(format!(
                     "`{}` serves all users of {}, and routes still fall back to `{}`: to finish, make it the `default` and run `ombre init` again",

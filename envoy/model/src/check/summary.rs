@@ -29,6 +29,7 @@ pub struct Summary {
 struct OwnedFallback {
     service: String,
     cluster: String,
+    is_missing: bool,
 }
 
 impl Summary {
@@ -57,7 +58,15 @@ impl Summary {
     pub fn unknown_fallbacks(&self, policy: &Policy) -> Vec<String> {
         let serving = Vec::from_iter(policy.serving().map(|(.., cluster)| cluster.to_owned()));
         let mut found = self.unknown_defaults(&serving);
-        for OwnedFallback { service, cluster } in &self.fallbacks {
+        for OwnedFallback {
+            service,
+            cluster,
+            is_missing,
+        } in &self.fallbacks
+        {
+            if *is_missing {
+                found.push(format!("routes of {service} fall back to `{cluster}`, which Envoy lacks, so their requests fail: restore that cluster"));
+            }
             let is_bound = policy.bindings().any(|(_, bind)| bind.contains(cluster));
             let mut services = policy.services().zip(policy.needs());
             if let Some((_, needs)) = services.find(|((name, _), _)| name == service)
@@ -89,6 +98,7 @@ impl Summary {
             fallback.clusters.into_iter().map(|cluster| OwnedFallback {
                 service: fallback.service.to_owned(),
                 cluster: cluster.to_owned(),
+                is_missing: !model.may_have(cluster),
             })
         });
         let tables = model.tables.iter();

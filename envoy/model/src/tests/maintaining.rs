@@ -372,3 +372,73 @@ fn rescue_clusters_come_and_go_with_the_policy() {
     let twins = update(&adopt_as(Form::Twins, &original, &[]).envoy, &on);
     assert!((twins.notes + &twins.left).contains("its reads are not rescued"));
 }
+
+const SLOTS: &str = "bind: [shop]\n    rollout: { slots: [v1, v2], weight: 1 }";
+
+#[test]
+fn each_other_user_of_a_slot_is_named() {
+    let named = |kind: &str, config| with(filter(kind, config), "name", json!(kind));
+    let filters = [
+        named(
+            "ext_authz",
+            json!({ "grpc_service": { "envoy_grpc": { "cluster_name": "shop" } } }),
+        ),
+        named(
+            "jwt_authn",
+            json!({ "providers": { "a": { "remote_jwks": { "http_uri": { "cluster": "shop" } } } } }),
+        ),
+        named(
+            "health_check",
+            json!({ "clusterMinHealthyPercentages": { "b": { "value": 50 } } }),
+        ),
+        named("ratelimit", json!({ "domain": "shop" })),
+    ];
+    let mut original = crate::document::parse(&envoy_of(
+        &["b"],
+        &[manager(&filters, &json!([route("/", "shop")]))],
+    ))
+    .unwrap();
+    let proxy = named(
+        "tcp_proxy",
+        json!({ "weighted_clusters": { "clusters": [{ "name": "shop" }] } }),
+    );
+    original["static_resources"]["listeners"]
+        .as_array_mut()
+        .unwrap()
+        .push(json!({ "filter_chains": [{ "filters": [proxy] }] }));
+    for rollout in [SLOTS, &SLOTS.replace("weight", "home: v1, weight")] {
+        let policy = policy(&["shop", "b"], rollout);
+        let adopted = run(Command::Update, &original.to_string(), &policy)
+            .unwrap()
+            .envoy;
+        let notes = run(Command::Update, &adopted, &policy).unwrap().notes;
+        let users = notes
+            .lines()
+            .filter_map(|line| Some(line.split_once(", a slot of shop, and sees it restart")?.0));
+        assert_eq!(
+            Vec::from_iter(users),
+            [
+                "`ext_authz` uses `shop`",
+                "`health_check` uses `b`",
+                "`jwt_authn` uses `shop`",
+                "`tcp_proxy` uses `shop`"
+            ]
+        );
+    }
+}
+
+#[test]
+fn retries_stay_with_the_chosen_version() {
+    let retries = json!({ "retry_on": "5xx", "refresh_cluster_on_retry": true });
+    let original = envoy(
+        &["b"],
+        &json!([with(route("/", "shop"), "route.retry_policy", retries)]),
+    );
+    let adopted = run(Command::Update, &original, &policy(&["shop", "b"], SLOTS))
+        .unwrap()
+        .envoy;
+    assert!(
+        adopted.contains("retry_on") && !adopted.contains("refresh_cluster"),
+        "{adopted}"
+    );
+}
