@@ -27,6 +27,7 @@ pub struct Metrics {
     pub policy_revision: Gauge<u64, AtomicU64>,
     /// The revision of the decisions that hold.
     pub decisions_revision: Gauge<u64, AtomicU64>,
+    pub(crate) stable_builds_failing: Gauge<u64, AtomicU64>,
     /// Open xDS streams.
     pub xds_streams: Gauge,
     /// xDS streams that were closed because the client broke a rule.
@@ -161,6 +162,11 @@ impl Default for Metrics {
                 all,
                 "policy_revision",
                 "Revision of the active policy, in Unix milliseconds",
+            ),
+            stable_builds_failing: register(
+                all,
+                "stable_builds_failing",
+                "Services with slots whose stable build is failing between releases",
             ),
             decisions_revision: register(
                 all,

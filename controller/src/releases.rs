@@ -53,15 +53,16 @@ pub use crate::notify::{BusEvent, EventBus, webhooks};
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EnvoyName, Role, Store, StoreError};
-pub(crate) use builds::{BuildError, SignedRequest};
+pub(crate) use builds::{BuildError, Intent, SignedRequest, behind};
 pub use commands::CommandError;
 use gates::{GateAnswered, GateClient, Gates};
 pub use handle::Handle;
 pub(crate) use handle::Inbox;
+pub(crate) use preview::trial_request;
 pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
 use sampler::Sampler;
-pub(crate) use sentences::builds::slots_view;
+pub(crate) use sentences::builds::{slots_need, slots_view};
 pub use sentences::{
     DetailView, GuardrailView, HoldView, TriggerView, add_sentences, details,
     given as command_sentence, state_after,
@@ -81,6 +82,8 @@ pub(crate) enum Message {
     Command(String, CommandRequest, Reply<()>),
     /// A command that is only tried.
     Preview(String, CommandRequest, Reply<ServiceView>),
+    /// Which commands apply to a release.
+    Applicable(String, Reply<Vec<&'static str>>),
     /// A pipeline's command for the slots of a service.
     Build(SignedRequest, Reply<Result<Option<String>, BuildError>>),
     /// The counters of all Envoys.
@@ -107,6 +110,10 @@ pub struct Engine {
     fleet: Fleet,
     /// What is known of each release beside what is stored.
     runtimes: BTreeMap<String, Runtime>,
+    stable_slots: BTreeMap<String, builds::StableSlot>,
+    /// By service, when the pipeline that is to deploy was last heard.
+    pipelines: BTreeMap<String, Moment>,
+    started: Moment,
     clusters: ClusterSamples,
     traffic: ClusterTraffic,
     lanes: lanes::Lanes,
@@ -187,6 +194,7 @@ impl Engine {
             self.publish_snapshot();
         }
         self.publisher.know_hosts(|hosts| hosts.envoys.clear());
+        self.metrics.stable_builds_failing.set(0);
         for runtime in self.runtimes.values_mut() {
             runtime.stop_applier().await;
         }
@@ -205,6 +213,7 @@ impl Engine {
             Message::Preview(service, request, reply) => {
                 drop(reply.send(self.preview(&service, request)))
             }
+            Message::Applicable(service, reply) => drop(reply.send(Ok(self.applicable(&service)))),
             Message::Build(request, reply) => {
                 let result = self.build(&request).await;
                 self.publish_snapshot();

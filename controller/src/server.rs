@@ -140,6 +140,7 @@ impl Server {
             }
         };
         let publisher = Arc::clone(&app.publisher);
+        last_known::recall(&self.local_folder, &publisher);
         writers.spawn(last_known::keep(self.local_folder, publisher, stop.clone()));
         writers.spawn(peers::run(Arc::clone(&store), stop.clone()));
         writers.spawn(audit.run(Arc::clone(&store), stop.clone()));

@@ -240,3 +240,16 @@ tests:
             exp_annotations:
               summary: group green of shop/button has significantly more failed or slow requests
               action: "`ombre status` shows the numbers and the command that stops it."
+
+  - name: a stable build fails
+    interval: 15s
+    input_series:
+      - { series: ombre_stable_builds_failing, values: "1x20" }
+    alert_rule_test:
+      - alertname: OmbreStableFailing
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: a promoted build is failing, and is no longer rolled back automatically
+              action: "`ombre status` names the service and the command that goes back."

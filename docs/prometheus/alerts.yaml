@@ -53,6 +53,14 @@ groups:
           summary: "group {{ $labels.group }} of {{ $labels.service }}/{{ $labels.experiment }} has significantly more failed or slow requests"
           action: "`ombre status` shows the numbers and the command that stops it."
 
+      - alert: OmbreStableFailing
+        expr: ombre_stable_builds_failing > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: a promoted build is failing, and is no longer rolled back automatically
+          action: "`ombre status` names the service and the command that goes back."
+
       - alert: OmbreReleaseAborted
         expr: ombre_release_phase{phase="aborted"} == 1
         labels: { severity: page }

@@ -1,6 +1,6 @@
 //! The slots of a service, and the commands for them.
 
-use ombre_release::builds::Build;
+use ombre_release::builds::{Build, HomeState};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -26,9 +26,9 @@ pub enum BuildAction {
 pub struct BuildCommandRequest {
     /// What to do.
     pub command: BuildAction,
-    /// The build. Required for `release`.
+    /// The build. Required for `release`. With `undo`: the build to return to, which makes the command repeatable.
     pub build: Option<String>,
-    /// With `release`: the slot that the build was deployed to.
+    /// With `release`: the slot that the build was deployed to. With `undo`: the slot that becomes stable, unchecked.
     pub slot: Option<String>,
     /// Tells the pipeline runs of one principal apart.
     pub run: Option<String>,
@@ -59,6 +59,42 @@ pub struct BuildsView {
     pub idle: Option<String>,
     /// The other members of its release group whose builds have failed, and so take no part in its release.
     pub failed_peers: Vec<String>,
+}
+
+/// The slots and builds of a service, with what is left to do.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct BuildsStatus {
+    /// The slots and builds.
+    #[serde(flatten)]
+    pub view: BuildsView,
+    /// Whether home has the stable build: `serving`, `outdated`, `returning` or `failed`. `null` without a home.
+    #[schema(value_type = Option<String>)]
+    pub home: Option<HomeState>,
+    /// The build that was stable before the current one.
+    pub previous: Option<String>,
+    /// Whether the spare slot still has that build.
+    #[serde(default)]
+    pub can_undo: bool,
+    /// Whether the last undo or return may still be reverted.
+    #[serde(default)]
+    pub on_trial: bool,
+    /// What an operator should know.
+    #[serde(default)]
+    pub warnings: Vec<String>,
+}
+
+impl From<BuildsView> for BuildsStatus {
+    fn from(view: BuildsView) -> Self {
+        Self {
+            view,
+            home: None,
+            previous: None,
+            can_undo: false,
+            on_trial: false,
+            warnings: Vec::new(),
+        }
+    }
 }
 
 impl BuildsView {

@@ -167,6 +167,13 @@ impl EntryKind {
     }
 }
 
+impl Recorded<Alert> {
+    /// An alert that no release raises.
+    pub fn named(name: &str) -> Self {
+        Self(name.into(), PhantomData)
+    }
+}
+
 impl<T: ?Sized> Recorded<T> {
     fn is_null(&self) -> bool {
         self.0.is_null()

@@ -16,7 +16,7 @@ use super::envoy_views::EnvoyView;
 use crate::access::Principal;
 use crate::evidence::source::SourceKind;
 use crate::policies::publish::{ActivePolicy, RejectedFile};
-use crate::releases::ReleaseSnapshot;
+use crate::releases::{ReleaseSnapshot, slots_need};
 use crate::store::StoreKind;
 use crate::timestamp;
 pub(super) use traffic::ServiceRequests;
@@ -30,6 +30,21 @@ pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec
     let mut found = Vec::from_iter(stores.map(of_controller));
     found.extend(experiments(app, principal));
     found.extend(releases(&snapshot, principal));
+    let slots = status
+        .active
+        .iter()
+        .flat_map(|it| &it.compiled.slots.builds);
+    for (service, slots) in slots.filter(|(service, _)| principal.services.contain(service)) {
+        let watch = app.releases.stable_watch(service);
+        let need = slots_need(
+            service,
+            slots,
+            snapshot.release(service),
+            watch,
+            app.releases.now(),
+        );
+        found.extend(of_service(service, need.as_slice()));
+    }
     let refused = status.rejected.iter();
     found.extend(refused.flat_map(|file| refusal(file, principal)));
     found.extend(envoys::all(envoys));

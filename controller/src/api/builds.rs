@@ -7,10 +7,10 @@ use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use ombre_api::builds::{BuildAction, BuildCommandRequest, BuildsView, SlotsView};
+use ombre_api::builds::{BuildAction, BuildCommandRequest, BuildsStatus, BuildsView, SlotsView};
 use ombre_api::error::ErrorCode;
 use ombre_plan::outcomes::ExpectedChange;
-use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest};
+use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest, Slots};
 
 use super::audit::record_unstored;
 use super::commands::signature;
@@ -18,44 +18,43 @@ use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable
 use super::services::{begun, check_known};
 use super::{App, body};
 use crate::access::Principal;
-use crate::envoys::AppliedDecisions;
+use crate::envoys::{AppliedDecisions, Presence};
 use crate::policies::compiled::Compiled;
-use crate::releases::{BuildError, ReleaseSnapshot, Running, SignedRequest, slots_view};
-
-/// Long enough for an image reference with a digest.
-const LONGEST_ID: usize = 200;
+use crate::releases::{
+    BuildError, Intent, ReleaseSnapshot, Running, SignedRequest, behind, slots_need, slots_view,
+};
 
 /// `GET /v1/services/{service}/builds`.
 #[utoipa::path(get, path = "/v1/services/{service}/builds", operation_id = "builds", tag = "releases",
     params(("service" = String, Path, description = "the service")),
-    responses((status = 200, description = "returns the slots of a service, and the outcomes of its recent builds", body = BuildsView), NotFound, Unavailable))]
+    responses((status = 200, description = "returns the slots of a service, and the outcomes of its recent builds", body = BuildsStatus), NotFound, Unavailable))]
 pub(super) async fn get(
     State(app): State<App>,
     Path(name): Path<String>,
     Extension(principal): Extension<Arc<Principal>>,
-) -> Result<Json<BuildsView>, ApiError> {
+) -> Result<Json<BuildsStatus>, ApiError> {
     view(&app, &principal, &name).await.map(Json)
 }
 
 /// `POST /v1/services/{service}/builds`: answered when the command is stored and published.
 #[utoipa::path(post, path = "/v1/services/{service}/builds", operation_id = "build_command", tag = "releases",
     params(("service" = String, Path, description = "the service"),
-        ("expect" = Option<Vec<String>>, Query, description = "with `release`: an intended change, like `GET /legacy/** 404`; repeatable")),
+        ("expect" = Option<Vec<String>>, Query, description = "with `release`: an intended change, like `GET /legacy/** 404`; repeatable"),
+        ("lease" = Option<String>, Query, description = "with `reserve`: `take` makes the reservation exclusive to its `run` for 20 seconds, `renew` extends that, and `end` frees the slot")),
     request_body = BuildCommandRequest,
-    responses((status = 200, description = "reserves the idle slot, releases a build, or returns to the previous one", body = BuildsView), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
+    responses((status = 200, description = "reserves the idle slot, releases a build, or returns to the previous one", body = BuildsStatus), (status = 423, description = "the idle slot is kept until the time in the message"), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
 pub(super) async fn post(
     State(app): State<App>,
     Path(name): Path<String>,
     Extension(principal): Extension<Arc<Principal>>,
     RawQuery(query): RawQuery,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<BuildsView>, ApiError> {
-    let expected = expected(&query.unwrap_or_default())?;
+) -> Result<Json<BuildsStatus>, ApiError> {
     let signed = signed(
         &name,
         &principal,
         body::json(body, "a slot command")?,
-        expected,
+        &query.unwrap_or_default(),
     )?;
     begun(&app).await?;
     check_known(&app, &principal, &name)?;
@@ -63,10 +62,9 @@ pub(super) async fn post(
     let done = app.releases.build(signed).await.map_err(ApiError::from);
     let idle =
         done.inspect_err(|error| record_unstored(&app, &principal, action, Some(&name), error))?;
-    Ok(Json(BuildsView {
-        idle,
-        ..view(&app, &principal, &name).await?
-    }))
+    let mut status = view(&app, &principal, &name).await?;
+    status.view.idle = idle;
+    Ok(Json(status))
 }
 
 /// The slots of the principal's services.
@@ -85,7 +83,7 @@ pub(super) fn all<'a>(
     })
 }
 
-async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsView, ApiError> {
+async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsStatus, ApiError> {
     let snapshot = begun(app).await?;
     check_known(app, principal, name)?;
     let active = app.active()?;
@@ -97,15 +95,27 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsView
         slots.ok_or_else(|| BuildError::NoSlots(name.to_owned()))?,
         snapshot.release(name),
     );
+    let envoys = app.envoys.list();
     let (serving, running) =
-        AppliedDecisions::of(&app.envoys.list()).count(slots.swapped.or(Some(active.revision)));
-    Ok(BuildsView {
+        AppliedDecisions::of(&envoys).count(slots.swapped.or(Some(active.revision)));
+    let mut status = BuildsStatus::from(BuildsView {
         slots: slots_view(name, &slots, release),
         builds: slots.builds(release).collect(),
         envoys: Running { serving, running },
         idle: None,
         failed_peers: failed_peers(&snapshot, principal, name),
-    })
+    });
+    let watch = app.releases.stable_watch(name);
+    let now = app.releases.now();
+    status.home = slots.home_state(release);
+    status.previous = slots.previous().map(str::to_owned);
+    status.can_undo = slots.can_undo();
+    status.on_trial = slots.is_on_trial(now) && watch.is_some_and(|it| !it.is_proven());
+    status
+        .warnings
+        .extend(slots_need(name, &slots, release, watch, now));
+    status.warnings.extend(behind(&envoys, slots.swapped, &[Presence::Left]).map(|names| format!("these Envoys have disconnected, and may send users to {} if they still run: {names}", slots.spare.name)));
+    Ok(status)
 }
 
 fn failed_peers(snapshot: &ReleaseSnapshot, principal: &Principal, name: &str) -> Vec<String> {
@@ -124,7 +134,7 @@ fn signed(
     service: &str,
     principal: &Principal,
     sent: BuildCommandRequest,
-    expected: Vec<ExpectedChange>,
+    query: &str,
 ) -> Result<SignedRequest, ApiError> {
     let BuildCommandRequest {
         command,
@@ -139,13 +149,33 @@ fn signed(
     for (field, id) in [("build", &build), ("run", &run)] {
         id.iter().try_for_each(|id| check_id(field, id))?;
     }
-    let command = match (command, build, slot) {
-        (BuildAction::Reserve, build, None) => BuildCommand::Reserve { build },
-        (BuildAction::Release, Some(build), slot) => BuildCommand::Release { build, slot },
-        (BuildAction::Undo, None, None) => BuildCommand::Undo,
+    let lease = form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == "lease");
+    let leased = match lease.as_ref().map(|(_, value)| &**value) {
+        None => Intent::Plain,
+        Some("take") => Intent::Lease,
+        Some("renew") => Intent::Renew,
+        Some("end") => Intent::Abandon,
+        Some(_) => {
+            return Err(ApiError::bad_request(
+                "`lease` must be `take`, `renew` or `end`",
+            ));
+        }
+    };
+    let (command, intent) = match (command, build, slot) {
+        (BuildAction::Reserve, build, None) => (BuildCommand::Reserve { build }, leased),
+        (BuildAction::Release, Some(build), slot) => {
+            (BuildCommand::Release { build, slot }, Intent::Plain)
+        }
+        (BuildAction::Undo, build, Some(slot)) => {
+            (BuildCommand::Undo, Intent::Stable { slot, build })
+        }
+        (BuildAction::Undo, build, None) => (
+            BuildCommand::Undo,
+            build.map_or(Intent::Plain, Intent::UndoTo),
+        ),
         _ => {
             return Err(ApiError::bad_request(
-                "`release` needs `build`, `undo` takes none, and only `release` takes `slot`",
+                "`release` needs `build`, and `reserve` takes no `slot`",
             ));
         }
     };
@@ -162,7 +192,8 @@ fn signed(
             retry,
             force,
         },
-        expected,
+        intent,
+        expected: expected(query)?,
         actor,
         reason,
     })
@@ -182,14 +213,12 @@ fn expected(query: &str) -> Result<Vec<ExpectedChange>, ApiError> {
     changes.map_err(|error| ApiError::bad_request(format!("`expect` is {error}")))
 }
 
-/// A build's ID goes into headers, guardrail queries and commands that operators copy.
 fn check_id(field: &str, id: &str) -> Result<(), ApiError> {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.+:/@=%".contains(&byte);
-    if (1..=LONGEST_ID).contains(&id.len()) && id.bytes().all(is_allowed) {
+    if Slots::is_build_id(id) {
         return Ok(());
     }
     Err(ApiError::bad_request(format!(
-        "`{field}` must be 1 to {LONGEST_ID} letters, digits and `-_.+:/@=%`, such as a commit or a tag"
+        "`{field}` must be 1 to 200 letters, digits and `-_.+:/@=%`, such as a commit or a tag"
     )))
 }
 
@@ -198,15 +227,32 @@ impl From<BuildError> for ApiError {
         let code = match error {
             BuildError::NoSlots(_) => return Self::not_found(error.to_string()),
             BuildError::Unavailable(_) => return Self::unavailable(error.to_string()),
-            BuildError::Refused(BuildRefusal::Running { .. } | BuildRefusal::Reserved { .. }) => {
-                ErrorCode::SlotBusy
-            }
+            BuildError::Refused(BuildRefusal::Running { .. } | BuildRefusal::Reserved { .. })
+            | BuildError::Leased(..)
+            | BuildError::Homecoming(_) => ErrorCode::SlotBusy,
             BuildError::NoEnvoy
             | BuildError::NoCluster(_)
             | BuildError::NoHost(_)
-            | BuildError::Behind(_) => ErrorCode::SlotNotReady,
+            | BuildError::Behind(_)
+            | BuildError::Starting => ErrorCode::SlotNotReady,
+            // These end at a known time, so every command waits for them.
+            BuildError::Kept(..) | BuildError::Absent(..) => {
+                return Self::new(StatusCode::LOCKED, error.to_string())
+                    .with_code(ErrorCode::SlotNotReady);
+            }
+            // The peer's pipeline may be about to deploy its previous build.
+            BuildError::PeerStays(_, ref cause)
+                if matches!(**cause, BuildError::Refused(BuildRefusal::NoPrevious(_))) =>
+            {
+                ErrorCode::SlotBusy
+            }
             BuildError::Refused(_)
             | BuildError::SyncLog
+            | BuildError::LeaseLost
+            | BuildError::Releasing
+            | BuildError::NeedsOperator(_)
+            | BuildError::UnknownSlot(_)
+            | BuildError::NotPrevious(_)
             | BuildError::PeerOut(_)
             | BuildError::Overridden(_)
             | BuildError::PeerStays(..) => ErrorCode::Conflict,

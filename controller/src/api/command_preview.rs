@@ -7,14 +7,16 @@ use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
-use ombre_release::machine::{Command, CommandRequest, Expected};
-use serde::Deserialize;
+use ombre_release::machine::Command;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable};
 use super::fleet::ReleaseSummary;
+use super::services::check_known;
 use super::{App, body};
 use crate::access::Principal;
+use crate::releases::trial_request;
 use crate::schemas;
 
 /// A command that is not given yet.
@@ -37,14 +39,28 @@ pub(super) async fn post(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<ReleaseSummary>, ApiError> {
     let CommandPreviewRequest { command } = body::json(body, "a command")?;
-    let request = CommandRequest {
-        command,
-        actor: principal.name.clone(),
-        reason: "your reason".to_owned(),
-        expected: Expected::default(),
-        gate: None,
-        key: None,
-    };
+    let request = trial_request(command, &principal.name);
     let after = app.releases.preview(name, request).await?;
     Ok(Json(ReleaseSummary::from(&after)))
+}
+
+/// The commands that a release would follow now.
+#[derive(Serialize, ToSchema)]
+pub(super) struct CommandList {
+    #[schema(value_type = Vec<String>)]
+    commands: Vec<&'static str>,
+}
+
+/// `GET /v1/services/{service}/commands`.
+#[utoipa::path(get, path = "/v1/services/{service}/commands", operation_id = "commands", tag = "releases",
+    params(("service" = String, Path, description = "the service")),
+    responses((status = 200, description = "lists the commands that apply to a release now", body = CommandList), NotFound, Unavailable))]
+pub(super) async fn list(
+    State(app): State<App>,
+    Path(name): Path<String>,
+    Extension(principal): Extension<Arc<Principal>>,
+) -> Result<Json<CommandList>, ApiError> {
+    check_known(&app, &principal, &name)?;
+    let commands = app.releases.applicable(name).await?;
+    Ok(Json(CommandList { commands }))
 }

@@ -55,6 +55,12 @@ pub(super) fn long_poll(
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> impl Future<Output = Result<Response, ApiError>> + Send {
+    if let Some(Ok(notes)) = headers.get("x-ombre-slots").map(|it| it.to_str()) {
+        let principal = extensions.get::<Arc<Principal>>();
+        app.publisher.hear_notes(notes, |service| {
+            principal.is_none_or(|it| it.services.contain(service))
+        });
+    }
     // Not an `async fn`, which would keep all arguments in memory while the poll waits.
     let accepted = body::json(body, "`{\"after\": <revision>}`")
         .and_then(|request| accept(&app, &kind, request, extensions.get(), &headers));
@@ -67,10 +73,19 @@ pub(super) fn long_poll(
     async move {
         let (poll, pending) = accepted?;
         let (kind, stop) = (poll.kind, app.stop.clone());
-        let document = tokio::select! {
-            document = long_poll::wait(&app.publisher, poll, app.patience, stop) => document,
-            // The next poll finds a controller that knows more.
-            () = app.store.dismissal() => None,
+        // Outdated slots must neither be delivered nor be published above this Envoy's revision.
+        let may_deliver = || {
+            !app.publisher.knows_less()
+                || poll.after == Revision::default() && app.store.freshness() != Freshness::Certain
+        };
+        let document = if may_deliver() {
+            tokio::select! {
+                document = long_poll::wait(&app.publisher, poll, app.patience, stop) => document.filter(|_| may_deliver()),
+                // The next poll finds a controller that knows more.
+                () = app.store.dismissal() => None,
+            }
+        } else {
+            None
         };
         let document = match (
             document,

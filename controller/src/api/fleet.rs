@@ -38,6 +38,9 @@ pub(super) struct ReleaseSummary {
     candidate: String,
     build_id: Option<String>,
     stable: String,
+    /// The stable version and the candidate in messages. Slots are named for their builds.
+    #[schema(required = false)]
+    names: [String; 2],
     #[schema(value_type = schemas::PhaseName)]
     phase: PhaseName,
     share: f64,
@@ -64,12 +67,23 @@ pub(super) async fn get(
     let slots = active
         .iter()
         .flat_map(|active| builds::all(&active.compiled, &snapshot, &principal));
+    let summary = |view: &ServiceView| {
+        let mut summary = ReleaseSummary::from(view);
+        if let Some(slots) = active
+            .as_ref()
+            .and_then(|it| it.compiled.slots.builds.get(&view.service))
+        {
+            let names = slots.names();
+            summary.names = [names.stable, names.candidate];
+        }
+        summary
+    };
     Json(FleetView {
         slots: slots.collect(),
         has_begun: snapshot.has_begun,
         needs_person: attention::all(&app, &principal, &EnvoyView::all(&app, &principal)),
         experiments: app.experiments_of(&principal),
-        releases: own.map(ReleaseSummary::from).collect(),
+        releases: own.map(summary).collect(),
     })
 }
 
@@ -80,6 +94,7 @@ impl From<&ServiceView> for ReleaseSummary {
             candidate: view.candidate.clone(),
             build_id: view.build_id.clone(),
             stable: view.stable.clone(),
+            names: [view.stable.clone(), view.candidate.clone()],
             phase: view.phase,
             share: view.share.as_percent(),
             since: view.since.unix_millis(),

@@ -57,6 +57,7 @@ pub(super) fn all() -> Routes {
         .add_to_leader(Read, Path, release)
         .add_to_leader(Read, Any, routes!(fleet::get))
         .add_to_leader(Read, Path, routes!(series::get))
+        .add_to_leader(Read, Path, routes!(command_preview::list))
         .add_to_leader(Operate, Path, routes!(commands::post))
         .add_to_leader(Operate, Path, routes!(command_preview::post))
         .add_to_leader(Read, Path, routes!(builds::get))

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use ombre_language::similar::similar;
+use ombre_release::builds::Slots;
 use serde::Serialize;
 use tokio::time::timeout;
 use utoipa::ToSchema;
@@ -94,9 +95,13 @@ pub async fn one(
         let mut all = policy.services().zip(policy.audiences());
         all.find_map(|((service, _), audiences)| (service == name).then(|| audiences.to_vec()))
     });
+    let slots = active
+        .as_ref()
+        .and_then(|it| it.compiled.slots.builds.get(&name));
+    let names = slots.map_or_else(|| release.attempt(), Slots::names);
     let sync_log = backlog(&app, name).await?;
     let judgement = release.judgement.as_ref();
-    let details = judgement.map_or_else(Vec::new, |it| details(it, &release.attempt()));
+    let details = judgement.map_or_else(Vec::new, |it| details(it, &names));
     let detail = ServiceDetail {
         release,
         details,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ombre_listen::SocketFolder;
 use ombre_plan::document::{Kind, Revision, join, split};
+use ombre_plan::plan::slot_note;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tracing::warn;
@@ -13,6 +14,13 @@ use crate::logging::LogLimit;
 use crate::policies::publish::Publisher;
 
 static UNWRITTEN: LogLimit = LogLimit::new();
+
+/// The file of the last run speaks for Envoys that are stopped, or too old to say which slots are stable.
+pub(crate) fn recall(folder: &SocketFolder, publisher: &Publisher) {
+    if let Ok(documents) = split(&folder.last_known().unwrap_or_default()) {
+        publisher.hear_notes(slot_note(documents.policy), |_| true);
+    }
+}
 
 /// Replaces the file after each publication, until `stop` becomes true.
 pub(crate) async fn keep(
@@ -28,6 +36,7 @@ pub(crate) async fn keep(
         // Provisional documents may be older than those in the file.
         if let (Some(policy), Some(decisions)) = (current(Kind::Policy), current(Kind::Decisions))
             && policy.revision != Revision::PROVISIONAL
+            && !publisher.knows_less()
             && written != Some(decisions.revision)
         {
             let folder = folder.clone();

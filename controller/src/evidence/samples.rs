@@ -101,6 +101,20 @@ impl ReleaseCounters {
             .extend(outcomes.map(|outcomes| (service.to_owned(), outcomes)));
     }
 
+    /// What the stable version has done since the last call, for a service without a running release.
+    pub(crate) fn of_stable(
+        &mut self,
+        service: &str,
+        spec: &ReleaseSpec,
+        collected: &Collected,
+    ) -> Sample {
+        if let Some(reported) = &collected.reported {
+            self.tallies
+                .add_named(service, spec, reported, str::to_owned);
+        }
+        self.since_last(spec, collected, true).0.stable
+    }
+
     /// What Envoy's statistics cannot show of the release, and how to change that.
     pub(crate) fn blind_spot(&self, member: &Member) -> Option<String> {
         let sentence = || self.statistics.blind_spot(member);

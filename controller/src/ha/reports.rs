@@ -30,6 +30,7 @@ const ENDED: Duration = Duration::from_secs(60 * 60);
 const ENVOYS: &str = "envoys";
 const STATISTICS: &str = "statistics";
 const OUTCOMES: &str = "outcomes";
+const SLOTS: &str = "slots";
 /// Statistics and outcomes have several places each, so that the leader reads them before they are replaced.
 const PLACES: usize = 8;
 
@@ -127,6 +128,11 @@ impl Reports {
                     .write_as_peer(|store| store.report(&part, &news))?;
             }
         }
+        let notes = String::from_iter(self.publisher.newer_notes().iter().map(ToString::to_string));
+        if !notes.is_empty() {
+            self.store
+                .write_as_peer(|store| store.report(SLOTS, notes.as_bytes()))?;
+        }
         let report = self.envoys.report();
         let is_same = report.content == known.told;
         let is_due = known.told_at.is_none_or(|at| at.elapsed() >= BEAT);
@@ -199,6 +205,9 @@ impl Reports {
         let now = Instant::now();
         let is_read = match key.part.as_str() {
             ENVOYS => self.envoys.hear(&key.controller, &body, now.into_std()),
+            SLOTS => str::from_utf8(&body)
+                .map(|notes| self.publisher.hear_notes(notes, |_| true))
+                .is_ok(),
             part if part.starts_with(OUTCOMES) => self.outcomes.take_over(&body),
             _ => self.pushed.take_over(&body, self.clock.now(), now),
         };

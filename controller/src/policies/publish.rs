@@ -6,6 +6,7 @@ mod edits;
 mod follow;
 mod intervene;
 mod limited;
+mod notes;
 mod raise;
 mod resume;
 mod status;
@@ -19,6 +20,7 @@ use ombre_language::policy::SlotTables;
 use ombre_language::problem::Problems;
 use ombre_plan::decisions::Diverted;
 use ombre_plan::document::Revision;
+use ombre_release::builds::SlotNote;
 use ombre_release::duration::Moment;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
@@ -53,6 +55,7 @@ pub struct Publisher {
     status: RwLock<PublisherStatus>,
     changes: watch::Sender<()>,
     hosts: watch::Sender<Arc<KnownHosts>>,
+    notes: Mutex<BTreeMap<String, SlotNote>>,
 }
 
 /// What the next change starts from.
@@ -109,6 +112,7 @@ impl Publisher {
             status: RwLock::default(),
             changes: watch::Sender::default(),
             hosts: watch::Sender::default(),
+            notes: Mutex::default(),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
+use ombre_release::fleet::{Member, Proposal};
 use ombre_release::machine::{Command, CommandRefusal, CommandRequest, Event};
 use tracing::info;
 
@@ -58,11 +59,9 @@ impl Engine {
                 return Err(CommandError::Repeated(at));
             }
         }
-        self.check_routed(service, request.command)?;
-        self.check_capacity(service, request.command)?;
-        for (peer, _) in self.fleet.peers(service) {
-            self.check_routed(peer, request.command)?;
-            self.check_capacity(peer, request.command)?;
+        if let Err(error) = self.check_move(service, request.command) {
+            self.request_capacity(service, request.command);
+            return Err(error);
         }
         let forced = matches!(request.command, Command::Rollback { force: true });
         let gives_up = forced && self.owns_writes(service);
@@ -89,46 +88,66 @@ impl Engine {
         done
     }
 
-    /// A share without enough ready pods is refused, and the candidate is scaled for it.
-    fn check_capacity(&self, service: &str, command: Command) -> Result<(), CommandError> {
-        let Some(member) = self.fleet.member(service) else {
-            return Ok(());
-        };
-        let (rules, share) = (&member.spec.rules, member.release.phase.share());
-        let wanted = match command {
-            Command::SetWeight(wanted) => wanted,
-            Command::Promote => rules.step_after(share, Share::FULL).unwrap_or(share),
-            Command::FollowPolicy => rules.weight,
-            _ => share,
-        };
-        let Some(capacity) = self
-            .fleet
-            .capacity(service, member)
-            .filter(|capacity| wanted > share.max(*capacity))
-        else {
-            return Ok(());
-        };
-        self.publisher.know_hosts(|hosts| {
-            hosts.requested.insert(service.to_owned(), wanted);
-        });
-        Err(CommandError::Unrouted(format!(
-            "the candidate of `{service}` has ready pods for only {capacity}; it is being scaled for {wanted}, so repeat the command when its pods are ready"
-        )))
+    /// What a command would do, or why it would be refused. Previews and the list of commands ask this.
+    pub(super) fn propose(
+        &self,
+        service: &str,
+        request: CommandRequest,
+    ) -> Result<Proposal, CommandError> {
+        let circumstances = self.circumstances(Some(service));
+        let proposals =
+            self.fleet
+                .step_with_group(service, &Event::Command(request), &circumstances);
+        let own = proposals
+            .into_iter()
+            .rfind(|it| it.service == service || it.refusal().is_some());
+        let own = own.ok_or_else(|| CommandError::NoRelease(service.to_owned()))?;
+        own.refusal()
+            .map_or(Ok(own), |refusal| Err(CommandError::Refused(refusal)))
     }
 
-    /// An operator may overrule a missing host, but in a mesh with a fault a higher share would not hold for all requests.
-    fn check_routed(&self, service: &str, command: Command) -> Result<(), CommandError> {
-        let share = self
-            .fleet
-            .member(service)
-            .map(|member| member.release.phase.share());
-        let rises = match command {
-            Command::SetWeight(wanted) => Some(wanted) > share,
-            command => command == Command::Promote,
-        };
-        match self.publisher.hosts().fault(service).filter(|_| rises) {
-            Some(fault) => Err(CommandError::Unrouted(fault.message.clone())),
-            None => Ok(()),
+    /// An operator may overrule a missing host, but neither missing pods nor a mesh that does not follow the filter.
+    fn check_move(&self, service: &str, command: Command) -> Result<(), CommandError> {
+        for (name, member, wanted) in self.raised(service, command) {
+            if let Some(fault) = self.publisher.hosts().fault(name) {
+                return Err(CommandError::Unrouted(fault.message.clone()));
+            }
+            if let Some(capacity) = self.fleet.capacity(name, member).filter(|it| wanted > *it) {
+                return Err(CommandError::Unrouted(format!(
+                    "the candidate of `{name}` has ready pods for only {capacity}; it is being scaled for {wanted}, so repeat the command when its pods are ready"
+                )));
+            }
         }
+        Ok(())
+    }
+
+    fn request_capacity(&self, service: &str, command: Command) {
+        let raised = self
+            .raised(service, command)
+            .filter(|(_, it, _)| it.spec.rules.is_scaled);
+        let wanted = raised.map(|(name, _, wanted)| (name.to_owned(), wanted));
+        self.publisher
+            .know_hosts(|hosts| hosts.requested.extend(wanted));
+    }
+
+    /// The releases of a service and its group whose share a command raises, each with its new share.
+    fn raised<'e>(
+        &'e self,
+        service: &'e str,
+        command: Command,
+    ) -> impl Iterator<Item = (&'e str, &'e Member, Share)> {
+        let own = self.fleet.member(service).map(|member| (service, member));
+        own.into_iter()
+            .chain(self.fleet.peers(service))
+            .filter_map(move |(name, member)| {
+                let share = member.release.phase.share();
+                let wanted = match command {
+                    Command::SetWeight(wanted) => wanted,
+                    Command::Promote => member.spec.rules.step_after(share, Share::FULL)?,
+                    Command::FollowPolicy => member.spec.rules.weight,
+                    _ => share,
+                };
+                (wanted > share).then_some((name, member, wanted))
+            })
     }
 }

@@ -1,9 +1,12 @@
 //! The way to the release loop. It outlives the loop, which runs only while this controller leads.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ombre_release::builds::StableWatch;
 use ombre_release::duration::Moment;
 use ombre_release::machine::CommandRequest;
+use parking_lot::RwLock;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use super::recording::{Input, Line, RecordedRelease};
@@ -30,6 +33,7 @@ pub struct Handle {
     pub series: Arc<SeriesRecorder>,
     /// The groups of experiments that may explain a fault of both versions.
     pub(crate) harmful_groups: HarmfulGroups,
+    pub(super) stable_watches: Arc<RwLock<BTreeMap<String, StableWatch>>>,
     clock: Clock,
 }
 
@@ -42,6 +46,7 @@ impl Handle {
             events: EventBus::default(),
             series: Arc::default(),
             harmful_groups: Arc::default(),
+            stable_watches: Arc::default(),
             clock,
         }
     }

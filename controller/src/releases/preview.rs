@@ -1,6 +1,6 @@
 //! What a command would do: the fleet proposes it, and the proposal is dropped.
 
-use ombre_release::machine::{CommandRequest, Event};
+use ombre_release::machine::{Command, CommandRequest, Expected, PhaseName};
 
 use super::{CommandError, Engine, Handle, Message, ServiceView};
 
@@ -17,6 +17,14 @@ impl Handle {
         let message = |reply| Message::Preview(service, request, reply);
         self.ask(message).await
     }
+
+    /// The names of the commands that a release would follow now.
+    pub(crate) async fn applicable(
+        &self,
+        service: String,
+    ) -> Result<Vec<&'static str>, CommandError> {
+        self.ask(|reply| Message::Applicable(service, reply)).await
+    }
 }
 
 impl Engine {
@@ -25,25 +33,48 @@ impl Engine {
         service: &str,
         request: CommandRequest,
     ) -> Result<ServiceView, CommandError> {
-        let circumstances = self.circumstances(Some(service));
-        let proposals =
-            self.fleet
-                .step_with_group(service, &Event::Command(request), &circumstances);
-        let proposal = proposals
-            .into_iter()
-            .rfind(|proposal| proposal.service == service || proposal.refusal().is_some());
-        let (Some(proposal), Some(member), Some(runtime)) = (
-            proposal,
-            self.fleet.member(service),
-            self.runtimes.get(service),
-        ) else {
-            return Err(CommandError::NoRelease(service.to_owned()));
-        };
-        if let Some(refusal) = proposal.refusal() {
-            return Err(CommandError::Refused(refusal));
-        }
+        let proposal = self.propose(service, request)?;
+        let known = self.fleet.member(service).zip(self.runtimes.get(service));
+        let (member, runtime) = known.ok_or_else(|| CommandError::NoRelease(service.to_owned()))?;
         let mut after = member.clone();
         after.release = proposal.after;
         Ok(self.view(service, &after, runtime, self.blackout().as_ref(), None))
+    }
+
+    pub(super) fn applicable(&self, service: &str) -> Vec<&'static str> {
+        let Some(member) = self.fleet.member(service) else {
+            return Vec::new();
+        };
+        let release = &member.release;
+        let is_running = release.paused.is_none() && release.failed.is_none() && !release.promoted;
+        let has_users = release.phase.name() != PhaseName::FailedBack && !release.is_failing_back();
+        // Some commands are accepted where they would change nothing.
+        let commands = [
+            (Command::Approve, true),
+            (Command::Accept, true),
+            (Command::Unlock, true),
+            (Command::FollowPolicy, release.pending_edit.is_some()),
+            (Command::Resume, true),
+            (Command::Promote, true),
+            (Command::Pause, is_running),
+            (Command::SetWeight(release.phase.share()), true),
+            (Command::Rollback { force: false }, has_users),
+        ];
+        let commands = commands.into_iter().filter(|(command, has_effect)| {
+            *has_effect && self.propose(service, trial_request(*command, "")).is_ok()
+        });
+        commands.map(|(command, _)| command.into()).collect()
+    }
+}
+
+/// A command that is only tried.
+pub(crate) fn trial_request(command: Command, actor: &str) -> CommandRequest {
+    CommandRequest {
+        command,
+        actor: actor.to_owned(),
+        reason: "your reason".to_owned(),
+        expected: Expected::default(),
+        gate: None,
+        key: None,
     }
 }

@@ -48,6 +48,10 @@ impl Engine {
         let reconciled = self.fleet.reconcile(&specs, &self.circumstances(None));
         self.fleet
             .know_terms(|service| active.compiled.policy.terms_of(service));
+        let builds = &active.compiled.slots.builds;
+        self.fleet
+            .know_names(|service| Some(builds.get(service)?.names()));
+        self.follow_stable_slots(&active.compiled);
         self.forget_runtimes().await;
         for proposal in &reconciled.proposals {
             self.prepare(proposal).await;

@@ -28,7 +28,7 @@ pub(super) use findings::test;
 pub use guardrails::GuardrailView;
 pub(super) use guardrails::guardrails;
 pub use holds::HoldView;
-pub(super) use holds::{holds, opens};
+pub(super) use holds::holds;
 pub use imported::{add_sentences, state_after};
 pub(super) use moves::{LastMove, MoveContext, began, edited, gate_answered, promoted};
 pub use triggers::TriggerView;

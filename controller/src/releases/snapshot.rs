@@ -264,7 +264,7 @@ impl ServiceView {
             let followed = sentences::alert(
                 Alert::FaultFollowed,
                 service,
-                &member.attempt,
+                member.names(),
                 &release.phase,
             );
             why = format!("{why}. Then {followed}");

@@ -61,6 +61,7 @@ impl Engine {
             }
         }
         self.carry_out(ticked.proposals).await;
+        self.watch_stable_slots(&collected).await;
         if !is_early {
             self.handle.series.add(&self.fleet, &samples, now);
             self.finish_builds(SHOWN).await;

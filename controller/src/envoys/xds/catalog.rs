@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use ombre_plan::document::{Revision, join};
 use ombre_plan::filter_kind::FilterKind;
+use ombre_plan::plan::Plan;
 use ombre_xds::node::Node;
 use ombre_xds::resources::{self, Extension, FilterCode, NodeGroup};
 use ombre_xds::server::Catalog;
@@ -29,6 +30,7 @@ static EMPTY: LogLimit = LogLimit::new();
 
 /// The catalog for one state of the publisher.
 struct Offer {
+    publisher: Arc<Publisher>,
     now: ActivePolicy,
     wasm: FilterCode,
     /// Made when the first Envoy needs it: most controllers serve none over xDS.
@@ -52,7 +54,7 @@ impl Offer {
     /// The catalog after `before`.
     fn new(
         now: ActivePolicy,
-        earlier: Option<EarlierDocuments>,
+        publisher: &Arc<Publisher>,
         wasm: FilterCode,
         before: Option<&Self>,
         may_run: impl Fn(Revision) -> bool,
@@ -65,7 +67,8 @@ impl Offer {
             made: Mutex::default(),
             replaced: VecDeque::new(),
             interim: Mutex::default(),
-            earlier,
+            earlier: publisher.documents().earlier(),
+            publisher: Arc::clone(publisher),
             substitute: Mutex::default(),
             provisional: Mutex::default(),
         };
@@ -154,6 +157,19 @@ impl Catalog for Offer {
         Arc::clone(snapshot)
     }
 
+    fn note(&self) -> &str {
+        let note = self.now.compiled.plan.slot_note();
+        note.get(..Plan::LONGEST_NOTE).unwrap_or(note)
+    }
+
+    fn admits(&self, note: &str) -> bool {
+        self.publisher.hear_notes(note, |_| true);
+        // A newer offer may be on its way.
+        let is_current =
+            |active: ActivePolicy| active.compiled.slots.builds == self.now.compiled.slots.builds;
+        !self.publisher.knows_less() && self.publisher.status().active.is_some_and(is_current)
+    }
+
     fn interim_filter(&self, kind: FilterKind, policy: Revision) -> Option<Arc<Snapshot>> {
         let mut made = self.interim.lock();
         if let Some(filter) = made.get(&(kind, policy)) {
@@ -219,8 +235,7 @@ pub(super) async fn follow(
                 .as_ref()
                 .is_none_or(|before| differs(&before.now, &now))
         {
-            let earlier = publisher.documents().earlier();
-            let next = Offer::new(now, earlier, wasm.clone(), offered.as_deref(), &may_run);
+            let next = Offer::new(now, &publisher, wasm.clone(), offered.as_deref(), &may_run);
             let next = Arc::new(next);
             offer.send_replace(Some(next.clone()));
             offered = Some(next);

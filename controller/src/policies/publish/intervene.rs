@@ -65,7 +65,7 @@ impl Publisher {
     pub(crate) fn publish_builds(
         &self,
         seen: &Arc<Compiled>,
-        changes: BTreeMap<String, (Slots, NewEntry)>,
+        changes: BTreeMap<String, (Slots, Option<NewEntry>)>,
     ) -> Result<(), BuildsError> {
         let mut state = self.state.lock();
         let active = self
@@ -75,15 +75,15 @@ impl Publisher {
         let active = active.ok_or(BuildsError::Outdated)?;
         let (mut tables, mut history) = (seen.slots.clone(), BTreeMap::new());
         for (service, (mut slots, entry)) in changes {
-            if tables
-                .builds
-                .get(&service)
-                .is_some_and(|before| before.stable.name != slots.stable.name)
+            let before = seen.policy.slots_of(&service, &seen.slots);
+            if before.is_some_and(|before| before.stable.name != slots.stable.name)
+                && !slots.is_recovered()
             {
-                slots.swapped = Some(active.decisions_revision.next(0));
+                let last = slots.swapped.unwrap_or_default();
+                slots.swapped = Some(last.max(active.decisions_revision).next(0));
             }
             tables.builds.insert(service.clone(), slots);
-            history.insert(service, vec![entry]);
+            history.insert(service, Vec::from_iter(entry));
         }
         Ok(self.replan(&mut state, &active, &tables, history)?)
     }

@@ -68,7 +68,7 @@ pub(in crate::releases) fn alert(
             "a few users have problems with {candidate}, so its ramp is on hold: run {promote} if they are bots, {rollback} if they have hit a bug, or {accept} to resume automatic steps"
         ),
         Alert::Concern(Concern::Route) => format!(
-            "a route is significantly worse on {candidate}, so its ramp is on hold: run {promote} if that is intended, {accept} to resume automatic steps, or {rollback}"
+            "a route is significantly worse on {candidate}, so its ramp is on hold: run {accept} if that is intended, or {rollback}"
         ),
         Alert::Concern(Concern::Difference) => format!(
             "{candidate} behaves differently, and its ramp is on hold: run {accept} if that is intended, or {rollback}"
@@ -116,7 +116,7 @@ pub(in crate::releases) fn alert_in_full(
 /// What holds a ramp although the totals are good.
 pub(in crate::releases) fn concerns(service: &str, member: &Member) -> Vec<String> {
     let (release, judgement) = (
-        (&member.attempt, &member.release.phase),
+        (member.names(), &member.release.phase),
         member.judgement.as_ref(),
     );
     let alerts = member.concerns().map(Alert::Concern);
@@ -126,7 +126,7 @@ pub(in crate::releases) fn concerns(service: &str, member: &Member) -> Vec<Strin
 
 /// Why a candidate cannot be promoted, where no concern says so.
 fn unrouted(service: &str, member: &Member) -> Option<String> {
-    let (candidate, cluster) = (&member.attempt.candidate, &member.spec.candidate_cluster);
+    let (candidate, cluster) = (&member.names().candidate, &member.spec.candidate_cluster);
     let fix = details::missing_route(candidate);
     match (member.release.reach.routing, &member.release.phase) {
         _ if !member.is_judged() => None,
@@ -186,5 +186,5 @@ pub(in crate::releases) fn asks(service: &str, member: &Member) -> Option<String
     };
     // That hold says what to do, and other commands are refused.
     let is_held = asked == Alert::Undecided && member.release.locked.is_some();
-    (!is_held).then(|| alert(asked, service, &member.attempt, phase))
+    (!is_held).then(|| alert(asked, service, member.names(), phase))
 }

@@ -1,13 +1,28 @@
 //! Which build is where, and how that changed.
 
 use ombre_api::builds::{SlotUsage, SlotsView};
-use ombre_api::history::HistoryEvent;
-use ombre_release::builds::{BuildCommand, Slot, Slots, Usage};
-use ombre_release::duration::Moment;
+use ombre_api::history::{AlertEvent, HistoryEvent, Recorded};
+use ombre_release::builds::{HomeState, Slot, Slots, StableWatch, Usage};
+use ombre_release::duration::{Millis, Moment};
+use ombre_release::finding::Count;
 use ombre_release::machine::Release;
 
 use crate::store::NewEntry;
 use crate::timestamp::short;
+
+/// A pipeline has this long to begin its deployment to home, before the status asks for it.
+const OVERDUE: Millis = Millis::from_secs(180);
+
+/// What a command did, as the history names it.
+#[derive(Clone, Copy, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub(in crate::releases) enum Commanded {
+    Reserve,
+    Free,
+    Release,
+    Undo,
+    Stable,
+}
 
 /// The slots as the API shows them. `release` is that of the service.
 pub(crate) fn slots_view(service: &str, slots: &Slots, release: Option<&Release>) -> SlotsView {
@@ -24,6 +39,9 @@ pub(crate) fn slots_view(service: &str, slots: &Slots, release: Option<&Release>
                 short(reservation.until)
             ),
         ),
+        Usage::Candidate { .. } if slots.home_state(release) == Some(HomeState::Returning) => {
+            (SlotUsage::Candidate, "is taking the users back".to_owned())
+        }
         Usage::Candidate { .. } if slots.own(release).is_some_and(Release::is_out) => {
             (SlotUsage::Failed, "has failed".to_owned())
         }
@@ -38,31 +56,94 @@ pub(crate) fn slots_view(service: &str, slots: &Slots, release: Option<&Release>
     }
 }
 
+/// What an operator has to do about the slots.
+pub(crate) fn slots_need(
+    service: &str,
+    slots: &Slots,
+    release: Option<&Release>,
+    watch: Option<StableWatch>,
+    now: Moment,
+) -> Option<String> {
+    if slots.is_recovered() {
+        return Some(recovered(service, slots));
+    }
+    if let Some(count) = watch.and_then(|watch| watch.failing()) {
+        return Some(failing(service, slots, count));
+    }
+    let is_stranded = match &slots.usage {
+        _ if slots.can_undo() => now.since(slots.changed_at()) >= OVERDUE,
+        Usage::Reserved(reservation) => now >= reservation.until,
+        _ => slots.own(release).is_none_or(Release::is_out),
+    };
+    (slots.is_away() && is_stranded).then(|| away(service, slots))
+}
+
+pub(in crate::releases) fn away(service: &str, slots: &Slots) -> String {
+    let Slots { stable, spare, .. } = slots;
+    let fix = match &stable.build {
+        Some(build) => {
+            format!("rerun its pipeline (`ombre release {service} --build {build} -- DEPLOY`)")
+        }
+        None => format!(
+            "name its build with `ombre release {service} --stable {} --build BUILD`",
+            stable.name
+        ),
+    };
+    format!(
+        "{stable} has all users, and is not home on {} yet: {fix}, or pass `--force` to ramp the next build on home",
+        spare.name
+    )
+}
+
+pub(in crate::releases) fn recovered(service: &str, slots: &Slots) -> String {
+    format!(
+        "the controller's state is older than that of the Envoys, which keep serving {}: restart it with its current state, or confirm with `ombre release {service} --stable {}`",
+        slots.stable, slots.stable.name
+    )
+}
+
+pub(in crate::releases) fn failed(slots: &Slots, count: Count) -> String {
+    format!(
+        "{} failed {} of its last {} requests",
+        slots.stable, count.hits, count.trials
+    )
+}
+
+pub(in crate::releases) fn failing(service: &str, slots: &Slots, count: Count) -> String {
+    let deploy = if slots.can_undo() { "" } else { " -- DEPLOY" };
+    format!(
+        "{}, and a stable build is not rolled back automatically: release a fix, or run `ombre release {service} --undo{deploy}`",
+        failed(slots, count)
+    )
+}
+
+/// The history entry of an alert about slots, which belongs to no release.
+pub(in crate::releases) fn alert(name: &str, text: &str, now: Moment) -> NewEntry {
+    let event = AlertEvent::Release {
+        alert: Recorded::named(name),
+        state: None.into(),
+        judgement: None.into(),
+    };
+    NewEntry::new(now, None, text, &HistoryEvent::Alert(event))
+}
+
 /// The history entry of a command that led to these slots.
 pub(in crate::releases) fn commanded(
-    command: &BuildCommand,
+    command: Commanded,
     after: &Slots,
     by: (&str, &str),
     now: Moment,
 ) -> NewEntry {
     let Slots { stable, spare, .. } = after;
-    let (name, did) = match command {
-        BuildCommand::Reserve { .. } => {
-            (command.into(), format!("reserved {spare} for a deployment"))
-        }
-        BuildCommand::Release { build, .. } if after.serial().is_none() => (
-            "free",
-            format!("freed {spare}, because build {build} was released before"),
-        ),
-        BuildCommand::Release { .. } => (command.into(), format!("released {spare}")),
-        BuildCommand::Undo => (command.into(), format!("reverted from {spare} to {stable}")),
+    let (did, slot) = match command {
+        Commanded::Reserve => (format!("reserved {spare} for a deployment"), spare),
+        Commanded::Free => (format!("freed {spare} without a release"), spare),
+        Commanded::Release => (format!("released {spare}"), spare),
+        Commanded::Undo => (format!("reverted from {spare} to {stable}"), spare),
+        Commanded::Stable => (format!("named {stable} as stable"), stable),
     };
-    NewEntry::new(
-        now,
-        Some(by),
-        &format!("{} {did} ({})", by.0, by.1),
-        &event(name, spare),
-    )
+    let text = format!("{} {did} ({})", by.0, by.1);
+    NewEntry::new(now, Some(by), &text, &event(command.into(), slot))
 }
 
 /// The history entry of a build that has become the stable one.

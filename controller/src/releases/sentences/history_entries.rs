@@ -2,7 +2,7 @@
 
 use ombre_api::history::{AlertEvent, CommandEvent, HistoryEvent};
 use ombre_plan::outcomes::Exemplar;
-use ombre_release::fleet::{Member, Proposal};
+use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::machine::{Action, Event, PhaseName, Transition};
 
 use super::next_step::FINISH_PAIR;
@@ -15,22 +15,37 @@ pub(in crate::releases) fn of(proposal: &Proposal, known: &MoveContext<'_>) -> V
         Some(Event::Command(request)) => Some((&*request.actor, &*request.reason)),
         _ => None,
     };
+    let attempt = &proposal.attempt;
+    let names = known.member.map_or(attempt, Member::names);
+    let named = Proposal {
+        attempt: names.clone(),
+        ..proposal.clone()
+    };
     let actions = proposal.actions.iter();
-    let actions = actions.filter_map(|action| of_action(action, proposal, known));
-    let entries = of_event(proposal).into_iter().chain(actions);
+    let actions = actions.filter_map(|action| of_action(action, &named, attempt, known));
+    let entries = of_event(&named, attempt, known).into_iter().chain(actions);
     entries
         .map(|(text, event)| NewEntry::new(known.now, by, &text, &event))
         .collect()
 }
 
-fn of_event(proposal: &Proposal) -> Option<(String, HistoryEvent)> {
+/// The proposal has the names for sentences, and `versions` those of the policy.
+fn of_event(
+    proposal: &Proposal,
+    versions: &Attempt,
+    known: &MoveContext<'_>,
+) -> Option<(String, HistoryEvent)> {
     let (state, attempt) = (&proposal.after, &proposal.attempt);
     let approval_before = proposal.before.as_ref().map(|before| &before.approval);
     Some(match &proposal.event {
         None => (
-            sentences::began(attempt, state),
+            if known.is_return() && !state.waits {
+                format!("users are returning home to {}", attempt.candidate)
+            } else {
+                sentences::began(attempt, state)
+            },
             HistoryEvent::Begun {
-                attempt: attempt.into(),
+                attempt: versions.into(),
                 state: state.into(),
             },
         ),
@@ -71,6 +86,7 @@ fn of_event(proposal: &Proposal) -> Option<(String, HistoryEvent)> {
 fn of_action(
     action: &Action,
     proposal: &Proposal,
+    versions: &Attempt,
     known: &MoveContext<'_>,
 ) -> Option<(String, HistoryEvent)> {
     let (service, state, attempt) = (&proposal.service, &proposal.after, &proposal.attempt);
@@ -92,7 +108,7 @@ fn of_action(
                 },
             )
         }
-        Action::Promoted => {
+        Action::Promoted if !known.is_return() => {
             let is_limited = known.member.is_some_and(|member| member.spec.is_limited);
             let mut text = match (&attempt.build_id, state.serial) {
                 (Some(build), Some(_)) => {
@@ -107,7 +123,7 @@ fn of_action(
             if let Some(member) = known.member.filter(|member| member.is_judged()) {
                 text = format!("{text}. {}", super::verdict::seen(member));
             }
-            let attempt = attempt.into();
+            let attempt = versions.into();
             (text, HistoryEvent::Promoted { attempt })
         }
         Action::ReportTest => {

@@ -2,18 +2,22 @@
 
 use ombre_release::calendar::Closed;
 use ombre_release::duration::Moment;
+use ombre_release::evidence::Concern;
 use ombre_release::fleet::{Attempt, Member};
 use ombre_release::guardrail::GuardrailHold;
-use ombre_release::machine::{Alert, Hold, Release};
+use ombre_release::judge::Judgement;
+use ombre_release::machine::{Alert, Hold};
 use ombre_release::triggers::Trigger;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::guardrails::holding;
-use super::{alert, command, hosts};
+use super::{alert, command, hosts, verdict};
 use crate::policies::overrides;
 use crate::releases::sentences::surroundings::Surroundings;
 use crate::timestamp::short;
+
+pub(super) const WITH_A_HOST: &str = "when it has a healthy host";
 
 /// What holds a release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
@@ -37,198 +41,271 @@ pub(in crate::releases) fn holds(
     around: &Surroundings<'_>,
 ) -> Vec<HoldView> {
     let holds = held_by.iter().filter(|by| !by.is_routine()).map(|&by| {
-        let (text, needs_person) = hold(by, service, member, around);
+        let Row {
+            text,
+            needs_person,
+            since,
+            ..
+        } = row(by, service, member, around);
         HoldView {
             by: by.into(),
             text,
             needs_person,
-            since: since(by, &member.release),
+            since,
         }
     });
     holds.collect()
 }
 
-fn since(by: Hold, release: &Release) -> Option<Moment> {
-    match by {
-        Hold::Locked => release.locked,
-        Hold::Failed => release.failed,
-        Hold::Paused => release.paused.as_ref().map(|it| it.since),
-        Hold::SharedFault => release.shared_fault,
-        Hold::NoHost => release.reach.missing.map(|it| it.since),
-        Hold::UnknownEvidence => release.unknown,
-        Hold::Test => release.test().map(|test| test.since),
-        Hold::Approval => release.approval.ready,
-        Hold::Gate => release.approval.asks_gates,
-        Hold::TooFewEnvoys => release.unconfirmed.as_ref().map(|it| it.since),
-        Hold::PendingEdit => release.pending_edit.map(|it| it.since),
-        Hold::StableFailed => release.stable_failed.as_ref().map(|it| it.since),
-        _ => None,
+/// All that is said about a hold.
+#[derive(Default)]
+pub(super) struct Row {
+    text: String,
+    needs_person: bool,
+    since: Option<Moment>,
+    /// When the next step follows, as the end of a sentence on that step.
+    pub(super) until: Option<String>,
+}
+
+impl Row {
+    fn new(text: String) -> Self {
+        Self {
+            text,
+            ..Self::default()
+        }
+    }
+
+    fn urgent(self, needs_person: bool) -> Self {
+        Self {
+            needs_person,
+            ..self
+        }
+    }
+
+    fn since(self, since: Option<Moment>) -> Self {
+        Self { since, ..self }
+    }
+
+    fn until(mut self, until: impl Into<String>) -> Self {
+        self.until = Some(until.into());
+        self
     }
 }
 
-fn hold(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> (String, bool) {
-    let Surroundings { now, unseen, .. } = *around;
+pub(super) fn row(by: Hold, service: &str, member: &Member, around: &Surroundings<'_>) -> Row {
     let Attempt {
         candidate, stable, ..
-    } = &member.attempt;
+    } = member.names();
     let release = &member.release;
-    let alert = |kind| alert(kind, service, &member.attempt, &release.phase);
+    let approval = &release.approval;
+    let time = |at: Option<Moment>| short(at.unwrap_or(around.now));
+    let alert = |kind| alert(kind, service, member.names(), &release.phase);
+    let raised = |kind| Row::new(alert(kind)).urgent(true);
+    let skip = or_promote(member);
     match by {
-        Hold::Locked => (alert(Alert::Locked), true),
-        Hold::Paused => {
-            // A rollback pauses too.
-            let by = release.paused.as_ref().map(|pause| {
-                let since = short(pause.since);
-                format!(
-                    "{} paused {candidate} at {since} ({})",
-                    pause.actor, pause.reason
-                )
-            });
-            let [promote, resume] = ["promote", "resume"].map(|verb| command(verb, service));
-            let by = by.unwrap_or_default();
-            let text = format!("{by}: run {promote} to advance one step, or {resume} to continue");
-            (text, false)
+        Hold::Locked => raised(Alert::Locked)
+            .since(release.locked)
+            .until("after `ombre unlock`"),
+        Hold::Paused => paused(service, member).until(format!("after `ombre resume`{skip}")),
+        Hold::Observing => Row::new(format!(
+            "the controller has just started: until {} only an outage triggers a rollback",
+            time(release.observe_until)
+        )),
+        // The experiment asks for a person itself.
+        Hold::SharedFault if let Some(group) = &around.harmful_group => Row::new(format!(
+            "{group} fails on {candidate} and on {stable}, so a rollback would not help"
+        ))
+        .since(release.shared_fault),
+        Hold::SharedFault => {
+            raised(Alert::SharedFault(Trigger::Outage)).since(release.shared_fault)
         }
-        Hold::Observing => {
-            let until = release.observe_until.unwrap_or(now);
-            let text = format!(
-                "the controller has just started: until {} only an outage triggers a rollback",
-                short(until)
-            );
-            (text, false)
-        }
-        Hold::SharedFault => match &around.harmful_group {
-            // The experiment asks for a person itself.
-            Some(group) => (
-                format!(
-                    "{group} fails on {candidate} and on {stable}, so a rollback would not help"
-                ),
-                false,
-            ),
-            None => (alert(Alert::SharedFault(Trigger::Outage)), true),
+        Hold::UnknownEvidence => Row::new(alert(Alert::EvidenceUnknown))
+            .urgent(release.unknown_alerted)
+            .since(release.unknown)
+            .until(format!("when its statistics are complete again{skip}")),
+        Hold::CandidateBreaker => Row::new(format!(
+            "recent requests to the cluster of {candidate} failed: it cannot advance until some succeed"
+        )),
+        Hold::StableBreaker => Row::new(format!(
+            "recent requests to the cluster of {stable} failed: automatic rollback is suspended until some succeed"
+        )),
+        Hold::Test => match release.test() {
+            Some(test) => Row::new(super::test(test, member.names())).since(Some(test.since)),
+            None => Row::new("a test is in progress".to_owned()),
         },
-        Hold::UnknownEvidence => (alert(Alert::EvidenceUnknown), release.unknown_alerted),
-        Hold::CandidateBreaker => {
-            let text = format!(
-                "recent requests to the cluster of {candidate} failed: it cannot advance until some succeed"
-            );
-            (text, false)
-        }
-        Hold::StableBreaker => {
-            let text = format!(
-                "recent requests to the cluster of {stable} failed: automatic rollback is suspended until some succeed"
-            );
-            (text, false)
-        }
-        Hold::Test => {
-            let text = release
-                .test()
-                .map(|test| super::test(test, &member.attempt));
-            (
-                text.unwrap_or_else(|| "a test is in progress".to_owned()),
-                false,
-            )
-        }
         Hold::NoHost => match &around.fault {
-            Some(fault) => (format!("{candidate} cannot advance because {fault}"), true),
-            None => (hosts::held(service, member), false),
+            Some(fault) => {
+                Row::new(format!("{candidate} cannot advance because {fault}")).urgent(true)
+            }
+            None => Row::new(hosts::held(service, member)),
+        }
+        .since(release.reach.missing.map(|it| it.since))
+        .until(WITH_A_HOST),
+        Hold::Failed => Row::new(failed(service, member))
+            .urgent(!release.is_out())
+            .since(release.failed)
+            .until(format!("when {}", by_person(member))),
+        Hold::Group => Row::new(format!(
+            "{candidate} is ready for its next step, and is waiting for its release group: {}",
+            around.awaited_peers.join(", ")
+        )),
+        Hold::Closed => Row::new(closed(member, around)).until(later(member, around)),
+        Hold::Guardrail => Row::new(format!(
+            "{candidate} cannot advance: {}. The ramp resumes when the value recovers",
+            holding(member, around)
+        ))
+        .urgent(
+            member.outside(around.outside, around.now).guardrail == Some(GuardrailHold::Lasting),
+        )
+        .until(format!("when its guardrails pass{skip}")),
+        Hold::Gate => Row {
+            text: gates(service, member, around.now),
+            needs_person: approval.gates_called,
+            since: approval.asks_gates,
+            until: approval
+                .asks_gates
+                .map(|_| format!("when its gates open{skip}")),
         },
-        Hold::Failed => {
-            let retry = match (&member.attempt.build_id, release.serial) {
-                (Some(build), Some(_)) if release.is_out() && !member.spec.rules.is_scaled => {
-                    format!("`ombre release {service} --build {build} --retry`")
-                }
-                _ => command("promote", service),
-            };
-            (
-                format!(
-                    "{candidate} has failed and will not advance automatically: release a fix, or retry it with {retry}"
-                ),
-                !release.is_out(),
-            )
-        }
-        Hold::Group => (
-            format!(
-                "{candidate} is ready for its next step, and is waiting for its release group: {}",
-                around.awaited_peers.join(", ")
-            ),
-            false,
-        ),
-        Hold::Closed => (closed(member, around), false),
-        Hold::Guardrail => {
-            let text = format!(
-                "{candidate} cannot advance: {}. The ramp resumes when the value recovers",
-                holding(member, around)
-            );
-            let outside = member.outside(around.outside, now);
-            (text, outside.guardrail == Some(GuardrailHold::Lasting))
-        }
-        Hold::Gate => (gates(service, member, now), release.approval.gates_called),
-        Hold::Approval if release.approval.ready.is_some() => (alert(Alert::NeedsApproval), true),
-        Hold::Approval => {
-            let text = format!(
-                "the policy requires approval for {candidate} at {}: run {} now or later; the step also requires a passing analysis",
-                release.phase.share(),
-                command("approve", service)
-            );
-            (text, false)
-        }
-        Hold::TooFewEnvoys => (alert(Alert::Unconfirmed), true),
-        Hold::PendingEdit if release.pending_edit.is_some_and(|edit| edit.in_time) => {
-            let weight = release.pending_edit.map(|edit| edit.weight);
-            let text = format!(
-                "the policy sets {candidate} to {}, which applies when rollouts are allowed again",
-                weight.unwrap_or_default()
-            );
-            (text, false)
+        Hold::Approval if approval.ready.is_some() => raised(Alert::NeedsApproval)
+            .since(approval.ready)
+            .until("after approval with `ombre approve`"),
+        Hold::Approval => Row::new(format!(
+            "the policy requires approval for {candidate} at {}: run {} now or later; the step also requires a passing analysis",
+            release.phase.share(),
+            command("approve", service)
+        )),
+        Hold::TooFewEnvoys => {
+            raised(Alert::Unconfirmed).since(release.unconfirmed.map(|it| it.since))
         }
         Hold::PendingEdit => {
-            let weight = release.pending_edit.map(|edit| edit.weight);
-            let text = format!(
-                "the policy sets {candidate} to {}, but it stays at {} because an operator or the analysis changed its weight: run {} to apply the policy",
-                weight.unwrap_or_default(),
-                release.phase.share(),
-                command("follow-policy", service)
-            );
-            (text, true)
+            pending(service, member).since(release.pending_edit.map(|it| it.since))
         }
-        Hold::NoGuard => {
-            let until = release.unguarded_until.unwrap_or(now);
-            let text = format!("until {}, {}", short(until), alert(Alert::Unguarded));
-            (text, true)
+        Hold::NoGuard => Row::new(format!(
+            "until {}, {}",
+            time(release.unguarded_until),
+            alert(Alert::Unguarded)
+        ))
+        .urgent(true),
+        Hold::StableFailed => raised(Alert::StableFailed(Trigger::Outage))
+            .since(release.stable_failed.map(|it| it.since)),
+        Hold::UnseenEnvoys => Row::new(unseen(candidate, around))
+            .urgent(true)
+            .until(format!("when all Envoys report statistics{skip}")),
+        Hold::OtherFailBacks => Row::new(format!(
+            "{candidate} is failing; its rollback is queued behind those of other services"
+        )),
+        Hold::ManyFaults => Row::new(format!(
+            "{candidate} and many other services are failing: look for a shared cause, or run {}",
+            command("rollback", service)
+        ))
+        .urgent(true),
+        Hold::Manual => Row::default().until(format!("when {}", by_person(member))),
+        Hold::Capacity => Row::default().until("when the pods for that step are ready"),
+        Hold::Evidence if let Some(concern) = member.concerns().next() => {
+            Row::default().until(settled(concern, member))
         }
-        Hold::StableFailed => (alert(Alert::StableFailed(Trigger::Outage)), true),
-        Hold::UnseenEnvoys if !around.bypassed.is_empty() => {
-            let names = around.bypassed.join(", ");
-            let text = format!(
-                "{candidate} cannot advance while requests bypass a crashed filter: restart {names}"
-            );
-            (text, true)
+        Hold::Evidence | Hold::Time | Hold::Propagation => Row::default(),
+    }
+}
+
+/// The way to skip a wait. It is not suggested for a candidate that looks broken.
+pub(super) fn or_promote(member: &Member) -> &'static str {
+    let is_broken =
+        |it: &Judgement| it.candidate.errors * 2 > it.candidate.requests || !it.findings.is_empty();
+    if member.judgement.as_ref().is_some_and(is_broken) {
+        ""
+    } else {
+        ", or run `ombre promote`"
+    }
+}
+
+/// What a step waits for that ombre does not take by itself. A lock refuses `promote` too.
+pub(super) const fn by_person(member: &Member) -> &'static str {
+    match member.release.locked {
+        Some(_) => "an operator runs `ombre unlock` and `ombre promote`",
+        None => "an operator runs `ombre promote`",
+    }
+}
+
+/// When something may go forward that may not now.
+pub(super) fn later(member: &Member, around: &Surroundings<'_>) -> String {
+    match opens(member, around) {
+        Some(at) => format!("no earlier than {}", short(at)),
+        None => "in the next rollout window, but none is scheduled".to_owned(),
+    }
+}
+
+fn settled(concern: Concern, member: &Member) -> String {
+    let end = match concern {
+        Concern::Misrouted => return "when no requests are misrouted".to_owned(),
+        Concern::Difference => "the difference is gone",
+        Concern::Route => "all routes are healthy",
+        Concern::Users => "no users are affected",
+    };
+    let found = verdict::doubt(member).map(|found| format!(" ({found})"));
+    format!(
+        "when {end}{}, or after `ombre accept`",
+        found.unwrap_or_default()
+    )
+}
+
+fn paused(service: &str, member: &Member) -> Row {
+    let candidate = &member.names().candidate;
+    let pause = member.release.paused.as_ref();
+    let by = pause.map(|it| {
+        format!(
+            "{} paused {candidate} at {} ({})",
+            it.actor,
+            short(it.since),
+            it.reason
+        )
+    });
+    let [promote, resume] = ["promote", "resume"].map(|verb| command(verb, service));
+    let by = by.unwrap_or_default();
+    let text = format!("{by}: run {promote} to advance one step, or {resume} to continue");
+    Row::new(text).since(pause.map(|it| it.since))
+}
+
+fn failed(service: &str, member: &Member) -> String {
+    let candidate = &member.names().candidate;
+    let retry = match (&member.attempt.build_id, member.release.serial) {
+        _ if member.terms.is_return => {
+            return format!("{candidate} could not take the users back: rerun its pipeline");
         }
-        Hold::UnseenEnvoys => {
-            let names = unseen.join(", ");
-            let text = format!(
-                "{candidate} cannot advance because statistics are missing from {names}: add the stats sink, or pass their addresses to `ombre serve --envoy-admin`"
-            );
-            (text, true)
+        (Some(build), Some(_)) if member.release.is_out() && !member.spec.rules.is_scaled => {
+            format!("`ombre release {service} --build {build} --retry`")
         }
-        Hold::OtherFailBacks => {
-            let text = format!(
-                "{candidate} is failing; its rollback is queued behind those of other services"
-            );
-            (text, false)
-        }
-        Hold::ManyFaults => {
-            let text = format!(
-                "{candidate} and many other services are failing: look for a shared cause, or run {}",
-                command("rollback", service)
-            );
-            (text, true)
-        }
-        // The sentence on the next step covers these.
-        Hold::Manual | Hold::Time | Hold::Propagation | Hold::Evidence | Hold::Capacity => {
-            (String::new(), false)
-        }
+        _ => command("promote", service),
+    };
+    format!(
+        "{candidate} has failed and will not advance automatically: release a fix, or retry it with {retry}"
+    )
+}
+
+fn pending(service: &str, member: &Member) -> Row {
+    let edit = member.release.pending_edit;
+    let weight = edit.map(|edit| edit.weight).unwrap_or_default();
+    let start = format!("the policy sets {} to {weight}", member.names().candidate);
+    if edit.is_some_and(|edit| edit.in_time) {
+        return Row::new(format!(
+            "{start}, which applies when rollouts are allowed again"
+        ));
+    }
+    Row::new(format!(
+        "{start}, but it stays at {} because an operator or the analysis changed its weight: run {} to apply the policy",
+        member.release.phase.share(), command("follow-policy", service))).urgent(true)
+}
+
+fn unseen(candidate: &str, around: &Surroundings<'_>) -> String {
+    match around.bypassed {
+        [] => format!(
+            "{candidate} cannot advance because statistics are missing from {}: add the stats sink, or pass their addresses to `ombre serve --envoy-admin`",
+            around.unseen.join(", ")
+        ),
+        names => format!(
+            "{candidate} cannot advance while requests bypass a crashed filter: restart {}",
+            names.join(", ")
+        ),
     }
 }
 
@@ -268,7 +345,7 @@ fn closed(member: &Member, around: &Surroundings<'_>) -> String {
             )
         }
     };
-    let candidate = &member.attempt.candidate;
+    let candidate = &member.names().candidate;
     format!(
         "{candidate} cannot advance{}: {why}. Automatic rollback stays enabled",
         opens(member, around).map_or_else(String::new, |at| format!(" before {}", short(at)))
@@ -276,7 +353,7 @@ fn closed(member: &Member, around: &Surroundings<'_>) -> String {
 }
 
 /// When a release may go forward again.
-pub(in crate::releases) fn opens(member: &Member, around: &Surroundings<'_>) -> Option<Moment> {
+fn opens(member: &Member, around: &Surroundings<'_>) -> Option<Moment> {
     let blackout = around.blackout.and_then(|it| overrides::until(&it.value));
     let from = blackout
         .unwrap_or_default()

@@ -15,7 +15,7 @@ pub(super) fn lack(release: &Release) -> Option<&'static str> {
 
 /// What the hold means, and what ends it.
 pub(super) fn held(service: &str, member: &Member) -> String {
-    let (candidate, cluster) = (&member.attempt.candidate, &member.spec.candidate_cluster);
+    let (candidate, cluster) = (&member.names().candidate, &member.spec.candidate_cluster);
     let lack = lack(&member.release).unwrap_or("it has no healthy host");
     let status = member.release.reach.missing.map(|missing| missing.status);
     if status == Some(HostStatus::NoCluster) {

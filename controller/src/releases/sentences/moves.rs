@@ -64,6 +64,10 @@ impl LastMove {
 }
 
 impl MoveContext<'_> {
+    pub(super) fn is_return(&self) -> bool {
+        self.member.is_some_and(|member| member.terms.is_return)
+    }
+
     /// Why a release moves.
     pub(in crate::releases) fn because(&self, proposal: &Proposal) -> Option<String> {
         let before = proposal.before.as_ref().map(|before| &before.phase);

@@ -2,15 +2,16 @@
 
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::evidence::Concern;
+
 use ombre_release::fleet::Member;
 use ombre_release::judge::{Assessment, TrialCheck};
 use ombre_release::machine::{Hold, HoldContext, Phase, Ramp};
 use strum::VariantNames;
 
+use super::holds::{WITH_A_HOST, by_person, later, or_promote, row};
 use super::surroundings::Surroundings;
-use super::{lacking, opens, verdict};
-use crate::timestamp::{short, span};
+use super::{lacking, verdict};
+use crate::timestamp::span;
 
 /// The names of the holds that status and metrics list.
 pub const HOLDS: [&str; 22] = match Hold::VARIANTS.first_chunk() {
@@ -21,7 +22,8 @@ pub const HOLDS: [&str; 22] = match Hold::VARIANTS.first_chunk() {
 /// How a release of two Deployments ends.
 pub(super) const FINISH_PAIR: &str =
     "to finish, give the stable Deployment the candidate's pod template";
-const WITH_A_HOST: &str = "when it has a healthy host";
+
+const WIDEN: &str = "to release beyond its audience, lower the share with `ombre set-weight`, then remove the rollout's `audience`";
 
 /// What holds a release now.
 pub(in crate::releases) fn held_by(member: &Member, around: &Surroundings<'_>) -> Vec<Hold> {
@@ -49,8 +51,10 @@ pub(in crate::releases) fn next(
 ) -> String {
     let action = action(member, holds, confirmed, around);
     match member.time_left() {
-        Some(left) => format!("{action} ({} until the deadline)", span(left)),
-        None => action,
+        Some(left) if !member.terms.is_return => {
+            format!("{action} ({} until the deadline)", span(left))
+        }
+        _ => action,
     }
 }
 
@@ -66,6 +70,9 @@ fn action(
     if release.test().is_some_and(|test| test.lowered_to.is_some()) {
         return "roll back if the test helps, otherwise continue".to_owned();
     }
+    if release.is_out() && member.terms.is_return {
+        return "deploy the build to home again".to_owned();
+    }
     if release.is_out() {
         return "release a fix, or retry this build manually".to_owned();
     }
@@ -79,6 +86,7 @@ fn action(
         return held;
     }
     let by_person = by_person(member);
+    let skip = or_promote(member);
     let has_no_host = holds.contains(&Hold::NoHost);
     let is_retried = release.retry_share(rules).is_some();
     match &release.phase {
@@ -96,13 +104,18 @@ fn action(
         Phase::Stable { share } if *share < Share::FULL => {
             format!("hold at this weight until {by_person}")
         }
-        Phase::Stable { .. } if release.serial.is_some() => "mark the build as stable".to_owned(),
-        Phase::Stable { .. } if member.spec.is_limited => {
-            "to release beyond its audience, lower the share with `ombre set-weight`, then remove the rollout's `audience`".to_owned()
-        }
+        Phase::Stable { .. } if release.serial.is_some() => match member.watch_left(now) {
+            _ if !release.promoted => "mark the build as stable if its requests succeed".to_owned(),
+            Millis::ZERO => "mark the build as stable".to_owned(),
+            left => format!(
+                "mark the build as stable after its watch ({} left)",
+                span(left)
+            ),
+        },
+        Phase::Stable { .. } if member.spec.is_limited => WIDEN.to_owned(),
         Phase::Stable { .. } if around.has_deployments => FINISH_PAIR.to_owned(),
-Phase::Stable { .. } => {
-            let (candidate, stable) = (&member.attempt.candidate, &member.attempt.stable);
+        Phase::Stable { .. } => {
+            let (candidate, stable) = (&member.names().candidate, &member.names().stable);
             format!(
                 "set `default: {candidate}` in the policy and remove its `rollout`, make the cluster of {candidate} Envoy's fallback with `ombre init`, then shut down {stable}"
             )
@@ -114,9 +127,7 @@ Phase::Stable { .. } => {
             "roll back if a trigger fires, or continue after 30s without a breach".to_owned()
         }
         Phase::Probing { before, .. } => {
-            format!(
-                "roll back if the stable version is healthy, otherwise restore {before}"
-            )
+            format!("roll back if the stable version is healthy, otherwise restore {before}")
         }
         Phase::Lowering { share, .. } => match rules.fail_back.below(*share) {
             Some(next) => format!("reduce to {next} if the stable version stays healthy"),
@@ -164,9 +175,13 @@ Phase::Stable { .. } => {
                 (None, None) if (is_retried || !release.is_verified(rules)) && closed.is_some() => {
                     format!("{next} {}", closed.unwrap_or_default())
                 }
-                (None, None) if now >= *until => format!("{next} when the stable version is healthy"),
+                (None, None) if now >= *until => {
+                    format!("{next} when the stable version is healthy")
+                }
                 (None, None) if is_retried => format!("{next} {rest}"),
-(None, None) => format!("{next} {rest} with the same build (set `rollout.retry: manual` to disable retries)"),
+                (None, None) => format!(
+                    "{next} {rest} with the same build (set `rollout.retry: manual` to disable retries)"
+                ),
                 (Some(_), _) => format!("{next} after `ombre unlock`{cooldown}"),
                 (None, Some(_)) => format!(
                     "{next} after `ombre resume`{cooldown}, or retry now with `ombre promote`"
@@ -189,7 +204,7 @@ Phase::Stable { .. } => {
                 0 => format!("if the {evidence} succeed"),
                 _ => format!("after {missing} more successful {evidence}"),
             };
-            format!("{step} {condition}{earliest}, or run `ombre promote`")
+            format!("{step} {condition}{earliest}{skip}")
         }
         Phase::Ramping { share, .. } if release.unconfirmed.is_some() => {
             let least = rules.quorum.map_or(Share::ZERO, |quorum| quorum.least);
@@ -197,29 +212,31 @@ Phase::Stable { .. } => {
         }
         Phase::Ramping { share, since, .. } => {
             let scheduled = now.after(member.time_to_step().unwrap_or_default());
-let earliest = earliest(now, since.after(rules.hold).max(scheduled));
+            let earliest = earliest(now, since.after(rules.hold).max(scheduled));
             let step = step_from(member, *share);
             let judgement = member.judgement.as_ref();
             let lacking = judgement.and_then(|it| {
                 let new_share = (now.since(*since) < it.span).then_some(*share);
-                lacking(it, &member.attempt.candidate, new_share)
+                lacking(it, &member.names().candidate, new_share)
             });
             let lacking = match (verdict::doubt(member), lacking) {
-(Some(doubt), _) => format!("a doubt is settled ({doubt})"),
-(None, Some(lacking)) if member.terms.within.is_none() => lacking,
-(None, _) => "a passing analysis".to_owned(),
-};
+                (Some(doubt), _) => format!("a doubt is settled ({doubt})"),
+                (None, Some(lacking)) if member.terms.within.is_none() => lacking,
+                (None, _) => "a passing analysis".to_owned(),
+            };
             let above = above_the_limit(member);
             let approval = match holds.contains(&Hold::Approval) {
                 true => " and `ombre approve`",
                 false => "",
             };
-            format!("{step} after {lacking}{approval}{earliest}, or run `ombre promote`{above}")
+            format!("{step} after {lacking}{approval}{earliest}{skip}{above}")
         }
         Phase::Aborted { .. } if release.locked.is_some() => {
             "run `ombre rollback`, or `ombre unlock` and `ombre resume`".to_owned()
         }
-        Phase::Aborted { .. } => "run `ombre resume`, `ombre rollback` or `ombre set-weight`".to_owned(),
+        Phase::Aborted { .. } => {
+            "run `ombre resume`, `ombre rollback` or `ombre set-weight`".to_owned()
+        }
     }
 }
 
@@ -230,18 +247,10 @@ fn above_the_limit(member: &Member) -> String {
     let is_above = |trial: TrialCheck| {
         trial.errors_allowed > limits.errors || trial.slow_allowed > limits.slow
     };
-    let stable = &member.attempt.stable;
+    let stable = &member.names().stable;
     match trial.is_some_and(is_above) {
         true => format!("; {stable} also exceeds the thresholds, and is used as the baseline"),
         false => String::new(),
-    }
-}
-
-/// What a step waits for that ombre does not take by itself. A lock refuses `promote` too.
-const fn by_person(member: &Member) -> &'static str {
-    match member.release.locked {
-        Some(_) => "an operator runs `ombre unlock` and `ombre promote`",
-        None => "an operator runs `ombre promote`",
     }
 }
 
@@ -254,43 +263,10 @@ fn held_step(member: &Member, holds: &[Hold], around: &Surroundings<'_>) -> Opti
         Phase::Ramping { share, .. } => step_from(member, *share),
         _ => return None,
     };
-    holds.iter().find_map(|hold| {
-        let end = match hold {
-            Hold::Manual | Hold::Failed => &format!("when {}", by_person(member)),
-            Hold::Locked => "after `ombre unlock`",
-            Hold::Paused => "after `ombre resume`, or run `ombre promote`",
-            Hold::UnknownEvidence => {
-                "when its statistics are complete again, or run `ombre promote`"
-            }
-            Hold::UnseenEnvoys => "when all Envoys report statistics, or run `ombre promote`",
-            Hold::Evidence => match member.concerns().next()? {
-                Concern::Difference => "when the difference is gone, or after `ombre accept`",
-                Concern::Misrouted => "when no requests are misrouted",
-                Concern::Route => "when all routes are healthy, or run `ombre promote`",
-                Concern::Users => "when no users are affected, or run `ombre promote`",
-            },
-            Hold::NoHost => WITH_A_HOST,
-            Hold::Capacity => "when the pods for that step are ready",
-            Hold::Closed => &later(member, around),
-            Hold::Guardrail => "when its guardrails pass, or run `ombre promote`",
-            Hold::Gate if release.approval.asks_gates.is_some() => {
-                "when its gates open, or run `ombre promote`"
-            }
-            Hold::Approval if release.approval.ready.is_some() => {
-                "after approval with `ombre approve`"
-            }
-            _ => return None,
-        };
-        Some(format!("{step} {end}"))
-    })
-}
-
-/// When something may go forward that may not now.
-fn later(member: &Member, around: &Surroundings<'_>) -> String {
-    match opens(member, around) {
-        Some(at) => format!("no earlier than {}", short(at)),
-        None => "in the next rollout window, but none is scheduled".to_owned(),
-    }
+    let until = holds
+        .iter()
+        .find_map(|hold| row(*hold, member.service(), member, around).until)?;
+    Some(format!("{step} {until}"))
 }
 
 /// What a step of the ramp does that begins at this share.
@@ -302,6 +278,7 @@ fn step_from(member: &Member, share: Share) -> String {
         None if share < member.spec.rules.end(Share::FULL) => {
             format!("settle at {share}, its weight before the rollback,")
         }
+        None if member.terms.is_return => "complete the return".to_owned(),
         None => "complete the release".to_owned(),
     }
 }

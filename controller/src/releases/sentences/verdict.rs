@@ -65,7 +65,7 @@ pub(super) fn doubt(member: &Member) -> Option<String> {
     let finding = findings
         .rev()
         .max_by_key(|it| (it.level, it.check == Check::Route))?;
-    affected(finding, member).or_else(|| Some(findings::finding(finding, &member.attempt)))
+    affected(finding, member).or_else(|| Some(findings::finding(finding, member.names())))
 }
 
 /// Why a build was withdrawn at its deadline.

@@ -1,6 +1,7 @@
 //! Builds in slots, and release groups. Users are routed by the published documents, as a filter does it.
 
 mod interleaving;
+mod pipelines;
 
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots, Usage};
 use ombre_release::judge::{Assessment, Confidence};
@@ -12,6 +13,7 @@ use crate::policies::restore_changes::Changes;
 
 const GOOD: Assessment = Assessment::Quiet(Confidence::Clear);
 const OUTAGE: Assessment = Assessment::Fired(Trigger::Outage);
+const KEPT: Millis = Millis::from_secs(60);
 const SLOTS: &str = "slots: [blue, green]";
 const GROUP: &str = "slots: [blue, green], group: shop";
 
@@ -74,6 +76,7 @@ impl Fixture {
             .build(&SignedRequest {
                 service: service.to_owned(),
                 request,
+                intent: Intent::Plain,
                 expected: Vec::new(),
                 actor: "ci".to_owned(),
                 reason: "merged".to_owned(),
@@ -82,6 +85,7 @@ impl Fixture {
     }
 
     async fn ship(&mut self, service: &str, build: &str) {
+        self.pass(KEPT);
         self.build(service, RESERVE, false).await.unwrap();
         self.build(service, release(build), false).await.unwrap();
     }
@@ -105,6 +109,10 @@ impl Fixture {
         self.command_to(service, Command::SetWeight(Share::FULL))
             .await
             .unwrap();
+        self.pass(Millis::from_secs(10));
+        for service in ["api", "ui"] {
+            self.engine.step(service, Event::Clock).await;
+        }
         self.engine.finish_builds(Millis::ZERO).await;
     }
 
@@ -188,14 +196,14 @@ async fn slot_is_not_idle_while_an_envoy_is_behind() {
             matches!(&refused, Err(BuildError::Behind(names)) if names == "two"),
             "{refused:?}"
         );
-        let _ = fixture
-            .command_to("api", Command::SetWeight(Share::FULL))
-            .await;
+        if fixture.slots("api").serial().is_some() {
+            fixture.promote_fully("api").await;
+        }
     }
 }
 
 #[tokio::test]
-async fn restore_lists_and_brings_back_the_slots() {
+async fn restore_keeps_the_newer_slots() {
     let mut fixture = Fixture::with(&policy(SLOTS)).await;
     let stored = |fixture: &Fixture| fixture.engine.store.read(Store::load).unwrap();
     fixture.ship("api", "1").await;
@@ -213,7 +221,8 @@ async fn restore_lists_and_brings_back_the_slots() {
     Store::restore(fixture.dir.path(), &backup).unwrap();
     fixture.engine.next_check = tokio::time::Instant::now();
     fixture.tick().await;
-    assert_eq!(fixture.green(), [10, 0]);
+    assert_eq!(fixture.green(), [0, 0]);
+    assert_eq!(fixture.slots("api").stable.to_string(), "build 2 on blue");
 }
 
 #[tokio::test]
@@ -297,6 +306,8 @@ async fn restore_does_not_bring_back_an_overwritten_build() {
     let backup = fixture.dir.path().join("backup");
     Store::backup(fixture.dir.path(), &backup).unwrap();
     fixture.ship("api", "bad").await;
+    fixture.judge("api", OUTAGE).await;
+    fixture.tick().await;
     Store::restore(fixture.dir.path(), &backup).unwrap();
     fixture.engine.reload().await;
     let refusal = fixture
@@ -312,16 +323,22 @@ async fn restore_does_not_bring_back_an_overwritten_build() {
 #[tokio::test]
 async fn forgotten_override_gives_no_build_all_users() {
     let mut fixture = Fixture::with(&policy(SLOTS)).await;
-    let patch = serde_json::from_value(
-        json!({ "services": { "api": { "degraded": { "blue": "green" } } } }),
-    );
-    fixture
-        .engine
-        .publisher
-        .patch_overrides(patch.unwrap(), "ann", "because", None)
-        .unwrap();
+    let publisher = Arc::clone(&fixture.engine.publisher);
+    let send = || {
+        let patch = json!({ "services": { "api": { "degraded": { "blue": "green" } } } });
+        publisher.patch_overrides(
+            serde_json::from_value(patch).unwrap(),
+            "ann",
+            "because",
+            None,
+        )
+    };
+    assert!(format!("{:?}", send()).contains("is the idle slot"));
+    fixture.ship("api", "1").await;
+    send().unwrap();
+    fixture.command_to("api", ROLLBACK).await.unwrap();
     assert!(matches!(
-        fixture.build("api", release("1"), false).await,
+        fixture.build("api", release("2"), false).await,
         Err(BuildError::Overridden(_))
     ));
 }
@@ -346,7 +363,58 @@ async fn reservation_overwrites_a_previous_build_without_a_name() {
     let mut restored = fixture.slots("api");
     restored.restore_over(&fixture.slots("api"));
     assert_eq!(restored.usage, Usage::Previous);
+    fixture.pass(KEPT);
     fixture.build("api", RESERVE, false).await.unwrap();
     restored.restore_over(&fixture.slots("api"));
-    assert_eq!(restored.usage, Usage::Free);
+    assert!(!restored.can_undo());
+}
+
+#[tokio::test]
+async fn way_back_is_kept_for_a_minute() {
+    let mut fixture = Fixture::with(&policy(SLOTS)).await;
+    fixture.ship("api", "1").await;
+    fixture.ship("ui", "1").await;
+    fixture.judge("ui", OUTAGE).await;
+    fixture.promote_fully("api").await;
+    for is_kept in [true, false] {
+        for service in ["api", "ui"] {
+            let answer = fixture.build(service, RESERVE, false).await;
+            assert!(
+                if is_kept {
+                    matches!(answer, Err(BuildError::Kept(..)))
+                } else {
+                    answer.is_ok()
+                },
+                "{service}: {answer:?}"
+            );
+        }
+        fixture.pass(KEPT);
+    }
+}
+
+#[tokio::test]
+async fn listed_commands_are_those_that_apply() {
+    let mut fixture = Fixture::with(&policy(SLOTS)).await;
+    let listed = |fixture: &Fixture| fixture.engine.applicable("api").join(" ");
+    assert_eq!(listed(&fixture), "");
+    fixture.ship("api", "1").await;
+    assert_eq!(listed(&fixture), "promote pause set_weight rollback");
+    fixture.judge("api", Assessment::Breached).await;
+    assert_eq!(listed(&fixture), "pause set_weight rollback");
+    fixture.command_to("api", Command::Pause).await.unwrap();
+    assert_eq!(listed(&fixture), "resume set_weight rollback");
+    fixture.judge("api", OUTAGE).await;
+    assert_eq!(listed(&fixture), "resume promote set_weight");
+}
+
+#[tokio::test]
+async fn stable_build_is_monitored_for_an_hour() {
+    let mut fixture = Fixture::with(&policy(SLOTS)).await;
+    fixture.ship("api", "1").await;
+    fixture.promote_fully("api").await;
+    for is_monitored in [true, false] {
+        fixture.pass(Millis::from_secs(1800));
+        fixture.tick().await;
+        assert_eq!(fixture.handle.stable_watch("api").is_some(), is_monitored);
+    }
 }

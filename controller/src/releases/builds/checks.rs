@@ -1,0 +1,183 @@
+//! Whether the spare slot may be deployed to, or get users.
+
+use ombre_plan::document::Revision;
+use ombre_release::builds::{BuildCommand, BuildRequest, Slots, Usage};
+use ombre_release::duration::Millis;
+use ombre_release::fleet::ReleaseSpec;
+use ombre_release::machine::{HostStatus, Release};
+
+use super::request::BuildError;
+use crate::envoys::{Envoy, Presence};
+use crate::policies::compiled::Compiled;
+use crate::releases::Engine;
+use crate::releases::sentences::builds as sentences;
+
+/// The most Envoys that an error names.
+const MOST_NAMED: usize = 5;
+/// How long a slot that has lost its users waits for Envoys that have disconnected.
+const RECONNECT: Millis = Millis::from_secs(120);
+
+impl Engine {
+    /// Checks a command that the slots allow against the Envoys, the overrides and the release group.
+    pub(super) fn check_build(
+        &self,
+        compiled: &Compiled,
+        service: &str,
+        slots: &Slots,
+        request: &BuildRequest,
+    ) -> Result<(), BuildError> {
+        let spec = compiled.policy.planned_release_of(service);
+        let spec = spec.ok_or_else(|| BuildError::NoSlots(service.to_owned()))?;
+        let is_new = request
+            .command
+            .build()
+            .is_none_or(|it| Some(it) != slots.stable.build.as_deref());
+        match request.command {
+            BuildCommand::Reserve { .. } if request.force => Ok(()),
+            BuildCommand::Reserve { .. } => {
+                if is_new {
+                    self.check_home(service, slots)?;
+                }
+                self.check_vacated(service, slots)?;
+                let is_proven = self
+                    .handle
+                    .stable_watch(service)
+                    .is_some_and(|it| it.is_proven());
+                match slots.kept_until(self.release(service), is_proven) {
+                    Some(until) if until > self.now() => {
+                        Err(BuildError::Kept(slots.spare.to_string(), until))
+                    }
+                    _ => Ok(()),
+                }
+            }
+            BuildCommand::Release { .. } if self.envoys.live().is_empty() => {
+                Err(BuildError::NoEnvoy)
+            }
+            BuildCommand::Release { .. } => {
+                if is_new && !request.force {
+                    // The reservation was forced, or is older than the policy's `home`.
+                    if !matches!(slots.usage, Usage::Reserved(_)) {
+                        self.check_home(service, slots)?;
+                    }
+                    self.check_peers((service, &spec), slots, request)?;
+                }
+                self.check_reachable(compiled, service, &spec)?;
+                self.check_overrides(service, slots)
+            }
+            BuildCommand::Undo if spec.rules.sync_log => Err(BuildError::SyncLog),
+            BuildCommand::Undo => self.check_reachable(compiled, service, &spec),
+        }
+    }
+
+    /// Home gets no build before its promotion.
+    fn check_home(&self, service: &str, slots: &Slots) -> Result<(), BuildError> {
+        if !slots.is_away() {
+            Ok(())
+        } else if slots.can_undo() && self.has_pipeline(service, slots) {
+            Err(BuildError::Homecoming(slots.names().stable))
+        } else {
+            Err(BuildError::NeedsOperator(sentences::away(service, slots)))
+        }
+    }
+
+    /// An Envoy that is cut off keeps routing by its last decisions. One that has closed its connections has probably
+    /// ended, but a proxy in between may have closed them.
+    fn check_vacated(&self, service: &str, slots: &Slots) -> Result<(), BuildError> {
+        let vacated = match slots.serial() {
+            Some(_) => self
+                .runtimes
+                .get(service)
+                .and_then(|runtime| runtime.published)
+                .or(Some(Revision::new(u64::MAX))),
+            None => slots.swapped,
+        };
+        let envoys = self.envoys.list();
+        if let Some(names) = behind(&envoys, vacated, &[Presence::Serving, Presence::Silent]) {
+            return Err(BuildError::Behind(names));
+        }
+        let until = slots.changed_at().after(RECONNECT);
+        match behind(&envoys, vacated, &[Presence::Left]) {
+            Some(names) if self.now() < until && slots.lease().is_none() => {
+                Err(BuildError::Absent(names, until))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_reachable(
+        &self,
+        compiled: &Compiled,
+        service: &str,
+        spec: &ReleaseSpec,
+    ) -> Result<(), BuildError> {
+        let cluster = spec.candidate_cluster.clone();
+        match self
+            .publisher
+            .hosts()
+            .of(&compiled.policy, [(service, spec)])
+            .get(service)
+        {
+            None | Some(HostStatus::Available) => Ok(()),
+            Some(HostStatus::NoCluster) => Err(BuildError::NoCluster(cluster)),
+            Some(HostStatus::NoHealthyHost | HostStatus::NoEndpoint) => {
+                Err(BuildError::NoHost(cluster))
+            }
+        }
+    }
+
+    /// Such an override has no effect between releases, and so is easily forgotten.
+    fn check_overrides(&self, service: &str, slots: &Slots) -> Result<(), BuildError> {
+        let active = self.publisher.status().active;
+        let own = active
+            .as_ref()
+            .and_then(|active| active.deciders.overrides.services.get(service));
+        let found = own
+            .into_iter()
+            .flat_map(|own| &own.degraded)
+            .find(|(_, to)| **to == slots.spare.name);
+        found.map_or(Ok(()), |(from, _)| {
+            Err(BuildError::Overridden(from.clone()))
+        })
+    }
+
+    /// A build probably needs the one that it failed back with, and one that failed while it was being deployed.
+    fn check_peers(
+        &self,
+        (service, spec): (&str, &ReleaseSpec),
+        slots: &Slots,
+        request: &BuildRequest,
+    ) -> Result<(), BuildError> {
+        let cause = self
+            .release(service)
+            .and_then(|release| release.followed.as_deref())
+            .filter(|_| request.retry);
+        let needed = self.fleet.members().find(|(name, peer)| {
+            let is_peer = spec.rules.group.is_some() && peer.spec.rules.group == spec.rules.group;
+            is_peer
+                && peer
+                    .release
+                    .failed
+                    .is_some_and(|failed| cause == Some(name) || slots.was_reserved_at(failed))
+        });
+        needed.map_or(Ok(()), |(peer, _)| {
+            Err(BuildError::PeerOut(peer.to_owned()))
+        })
+    }
+
+    pub(super) fn release(&self, service: &str) -> Option<&Release> {
+        Some(&self.fleet.member(service)?.release)
+    }
+}
+
+/// The names of the Envoys with such a presence whose decisions are older than a revision.
+pub(crate) fn behind(
+    envoys: &[Envoy],
+    revision: Option<Revision>,
+    presence: &[Presence],
+) -> Option<String> {
+    let behind = envoys.iter().filter(|it| {
+        presence.contains(&it.presence) && !it.replaced && it.applied.decisions < revision
+    });
+    let names = Vec::from_iter(behind.take(MOST_NAMED).map(|envoy| envoy.id.to_string()));
+    (!names.is_empty()).then(|| names.join(", "))
+}

@@ -1,0 +1,100 @@
+//! What the release loop is asked to do with a service's slots, and why it refuses.
+
+use ombre_plan::outcomes::ExpectedChange;
+use ombre_release::builds::{BuildRefusal, BuildRequest};
+use ombre_release::duration::Moment;
+
+use crate::timestamp::short;
+
+/// A request for a service, with what the history needs.
+#[derive(Clone, Debug)]
+pub(crate) struct SignedRequest {
+    pub(crate) service: String,
+    pub(crate) request: BuildRequest,
+    pub(crate) intent: Intent,
+    pub(crate) expected: Vec<ExpectedChange>,
+    pub(crate) actor: String,
+    pub(crate) reason: String,
+}
+
+/// What a command means beyond its [`BuildRequest`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Intent {
+    Plain,
+    /// The reservation is a lease.
+    Lease,
+    /// The owner of the lease is still deploying.
+    Renew,
+    /// Its deployment has failed.
+    Abandon,
+    /// The undo goes to this build, and does nothing if that is stable.
+    UndoTo(String),
+    /// An operator names the stable slot.
+    Stable {
+        slot: String,
+        build: Option<String>,
+    },
+}
+
+/// Why the slots stay as they are.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BuildError {
+    #[error(
+        "`{0}` has no slots: write `rollout: {{ slots: [blue, green], weight: 1 }}` with two of its versions"
+    )]
+    NoSlots(String),
+    #[error(transparent)]
+    Refused(#[from] BuildRefusal),
+    #[error("no Envoy is connected to serve the build: start one, or see `ombre doctor`")]
+    NoEnvoy,
+    #[error("an Envoy has no cluster `{0}`: add it, and run `ombre init` again")]
+    NoCluster(String),
+    #[error(
+        "the cluster `{0}` has no healthy host: deploy the build there, and wait until it is ready"
+    )]
+    NoHost(String),
+    #[error(
+        "these Envoys are behind, and may still send users to the idle slot: {0}; see `ombre envoys`, or pass `--force`"
+    )]
+    Behind(String),
+    #[error(
+        "the previous build lacks the writes since the promotion, because the service has a sync log: release a fix instead"
+    )]
+    SyncLog,
+    #[error(
+        "`{0}` is in the same release group, and its build has failed: release or retry that one first, or pass `--force`"
+    )]
+    PeerOut(String),
+    #[error(
+        "an override sends the users of {0} to the idle slot, so the build would get them at once: end it with `ombre override end`"
+    )]
+    Overridden(String),
+    #[error(
+        "`{0}` is in the same release group, and cannot be reverted: {1}; use `--force` to revert only this service"
+    )]
+    PeerStays(String, Box<Self>),
+    #[error("these Envoys have disconnected, and send users to the idle slot if they still run: {0}; waiting for them until {until}, or pass `--force`", until = short(*.1))]
+    Absent(String, Moment),
+    #[error("{0} is kept as the way back until {until}: wait, or pass `--force`", until = short(*.1))]
+    Kept(String, Moment),
+    #[error("{0} is being deployed to by {1}: wait, or stop that pipeline")]
+    Leased(String, String),
+    #[error("this pipeline no longer has the slot: run the command again")]
+    LeaseLost,
+    #[error("a release is running: end it with `ombre rollback`, or pass `--force`")]
+    Releasing,
+    #[error("the pipeline of {0} has yet to bring it home: wait with `--idle --wait`")]
+    Homecoming(String),
+    #[error("{0}")]
+    NeedsOperator(String),
+    #[error("the controller has just started, and no Envoy has said yet which slot is stable")]
+    Starting,
+    #[error("`{0}` is not a slot of this service: see `ombre status`")]
+    UnknownSlot(String),
+    #[error(
+        "the idle slot does not have a promoted build {0}: add the deploy command, as in `--undo -- ./deploy`"
+    )]
+    NotPrevious(String),
+    #[error("the command was not applied: {0}")]
+    Unavailable(String),
+}

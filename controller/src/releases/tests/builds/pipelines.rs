@@ -1,0 +1,406 @@
+//! Pipelines with a deploy command, operators and lost state in any order. The Envoy outlives each controller.
+
+use ombre_release::builds::BuildState;
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::TestRunner;
+
+use super::*;
+
+const HOME: &str = "blue";
+
+#[derive(Clone, Debug)]
+enum Step {
+    /// A pipeline starts with this build.
+    Start(&'static str),
+    /// A pipeline starts that deploys the previous build again.
+    StartUndo,
+    /// Each pipeline takes its next step.
+    Advance,
+    FailDeployment,
+    Kill,
+    /// The judge sees what the candidate's slot runs, so many times.
+    Judge(usize),
+    /// The candidate's slot has an outage, whatever it runs.
+    Outage,
+    Command(Command),
+    Undo,
+    Backup,
+    Restart(State),
+    /// An operator runs the command that the status names after a loss of state.
+    Confirm,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum State {
+    Current,
+    Old,
+    Empty,
+}
+
+#[derive(Clone, Debug)]
+struct Pipeline {
+    run: usize,
+    build: String,
+    is_undo: bool,
+    deploys_to: Option<String>,
+}
+
+struct World {
+    fixture: Fixture,
+    policy: String,
+    backups: tempfile::TempDir,
+    pipelines: Vec<Pipeline>,
+    runs: usize,
+    /// By slot, the build that runs there.
+    deployed: BTreeMap<String, String>,
+    promoted: BTreeSet<String>,
+    failed: BTreeSet<String>,
+    /// What the Envoy has last received: its note, and the slots with users.
+    note: String,
+    served: Vec<&'static str>,
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let commands = vec![
+        Command::Pause,
+        Command::Resume,
+        Command::Promote,
+        ROLLBACK,
+        Command::SetWeight(Share::FULL),
+    ];
+    let step = prop_oneof![
+        8 => select(vec!["a", "b", "c", "d", "broken-1", "broken-2"]).prop_map(Step::Start),
+        2 => Just(Step::StartUndo),
+        24 => Just(Step::Advance),
+        2 => Just(Step::FailDeployment),
+        2 => Just(Step::Kill),
+        12 => (1..6_usize).prop_map(Step::Judge),
+        1 => Just(Step::Outage),
+        3 => select(commands).prop_map(Step::Command),
+        1 => Just(Step::Undo),
+        2 => Just(Step::Backup),
+        3 => select(vec![State::Current, State::Old, State::Empty]).prop_map(Step::Restart),
+        8 => Just(Step::Confirm),
+    ];
+    prop::collection::vec(step, 70)
+}
+
+impl World {
+    async fn send(
+        &mut self,
+        run: usize,
+        command: BuildCommand,
+        intent: Intent,
+        retry: bool,
+    ) -> Result<Option<String>, BuildError> {
+        let signed = SignedRequest {
+            service: "api".to_owned(),
+            request: BuildRequest {
+                command,
+                owner: run.to_string(),
+                retry,
+                force: false,
+            },
+            intent,
+            expected: Vec::new(),
+            actor: "ci".to_owned(),
+            reason: "merged".to_owned(),
+        };
+        let answer = self.fixture.engine.build(&signed).await;
+        self.poll();
+        answer
+    }
+
+    /// The Envoy polls, and its users are checked.
+    fn poll(&mut self) {
+        let engine = &self.fixture.engine;
+        engine.publisher.hear_notes(&self.note, |_| true);
+        if !engine.publisher.knows_less() {
+            let active = engine.publisher.status().active.unwrap();
+            active.compiled.plan.slot_note().clone_into(&mut self.note);
+            polled(engine, "one", active.decisions_revision.get());
+            let policy = &active.compiled.policy;
+            let (_, traffic) = policy.traffic(&active.decided.decisions).next().unwrap();
+            self.served = vec![HOME, "green"];
+            self.served.retain(|slot| {
+                traffic
+                    .iter()
+                    .any(|it| it.version == *slot && it.share > Share::ZERO)
+            });
+        }
+        for slot in &self.served {
+            let build = self
+                .deployed
+                .get(*slot)
+                .expect("a slot with users runs a build");
+            assert!(!self.failed.contains(build), "{build} has users again");
+        }
+    }
+
+    async fn settle(&mut self) {
+        self.poll();
+        self.fixture.engine.finish_builds(Millis::ZERO).await;
+        self.poll();
+        let slots = self.fixture.slots("api");
+        if let Some(member) = self.fixture.engine.fleet.member("api")
+            && member.release.is_out()
+            && !slots.is_return()
+        {
+            self.failed.extend(slots.spare.build.clone());
+        }
+        let stable = &self.deployed[&slots.stable.name];
+        assert!(self.promoted.contains(stable), "{stable} is stable");
+        for pipeline in std::mem::take(&mut self.pipelines) {
+            if pipeline.deploys_to.is_none()
+                || self
+                    .send(pipeline.run, RESERVE, Intent::Renew, false)
+                    .await
+                    .is_ok()
+            {
+                self.pipelines.push(pipeline);
+            }
+        }
+        let deploying = self.pipelines.iter().filter(|it| it.deploys_to.is_some());
+        assert!(deploying.count() <= 1, "{:?}", self.pipelines);
+    }
+
+    fn start(&mut self, build: &str, is_undo: bool) {
+        self.runs += 1;
+        self.pipelines.insert(
+            0,
+            Pipeline {
+                run: self.runs,
+                build: build.to_owned(),
+                is_undo,
+                deploys_to: None,
+            },
+        );
+        self.pipelines.truncate(4);
+    }
+
+    async fn advance(&mut self, pipeline: &mut Pipeline) {
+        let Pipeline {
+            run,
+            build,
+            is_undo,
+            ..
+        } = pipeline.clone();
+        if let Some(slot) = pipeline.deploys_to.take() {
+            self.deployed.insert(slot, build.clone());
+            pipeline.is_undo = false;
+            let (command, intent) = if is_undo {
+                (BuildCommand::Undo, Intent::UndoTo(build))
+            } else {
+                (release(&build), Intent::Plain)
+            };
+            drop(self.send(run, command, intent, false).await);
+            return;
+        }
+        let reserve = BuildCommand::Reserve {
+            build: Some(build.clone()),
+        };
+        if let Ok(Some(slot)) = self.send(run, reserve, Intent::Lease, is_undo).await {
+            assert!(!self.served.contains(&&*slot), "{slot} has users");
+            let is_home = slot == HOME && self.policy.contains("home");
+            assert!(
+                !is_home || self.promoted.contains(&build),
+                "home gets {build}"
+            );
+            self.deployed.remove(&slot);
+            pipeline.deploys_to = Some(slot);
+        }
+    }
+
+    async fn judge(&mut self) {
+        let build = self
+            .deployed
+            .get(&self.fixture.slots("api").spare.name)
+            .cloned();
+        let Some(build) = build.filter(|build| !build.starts_with("broken")) else {
+            return self.fail().await;
+        };
+        self.fixture.judge("api", GOOD).await;
+        if self
+            .fixture
+            .engine
+            .fleet
+            .member("api")
+            .is_some_and(|it| it.release.promoted)
+        {
+            self.promoted.insert(build);
+        }
+    }
+
+    /// At 100%, a rollback first probes the stable slot, which needs requests.
+    async fn fail(&mut self) {
+        self.fixture.judge("api", OUTAGE).await;
+        drop(self.fixture.command_to("api", ROLLBACK).await);
+    }
+
+    async fn restart(mut self, state: State) -> Self {
+        let Fixture {
+            machine,
+            mut dir,
+            engine,
+            handle,
+        } = self.fixture;
+        drop((engine, handle));
+        if !matches!(state, State::Current) {
+            dir = tempfile::tempdir().unwrap();
+        }
+        let backup = self.backups.path().join("backup");
+        if matches!(state, State::Old) && backup.exists() {
+            Store::restore(dir.path(), &backup).unwrap();
+        }
+        let (engine, handle) = start(dir.path(), machine.start());
+        publish(&engine.publisher, &self.policy);
+        self.fixture = Fixture {
+            machine,
+            dir,
+            engine,
+            handle,
+        };
+        self.fixture.tick().await;
+        self
+    }
+
+    async fn take(mut self, step: Step) -> Self {
+        let slots = self.fixture.slots("api");
+        match step {
+            Step::Start(build) => self.start(build, false),
+            Step::StartUndo => slots
+                .previous()
+                .into_iter()
+                .for_each(|build| self.start(build, true)),
+            Step::Advance => {
+                for mut pipeline in std::mem::take(&mut self.pipelines) {
+                    self.advance(&mut pipeline).await;
+                    self.pipelines.push(pipeline);
+                }
+            }
+            Step::FailDeployment => {
+                if let Some(at) = self.pipelines.iter().position(|it| it.deploys_to.is_some()) {
+                    let run = self.pipelines.remove(at).run;
+                    self.send(run, RESERVE, Intent::Abandon, false)
+                        .await
+                        .unwrap();
+                }
+            }
+            Step::Kill => self.pipelines.clear(),
+            Step::Judge(times) => {
+                for _ in 0..times {
+                    self.judge().await;
+                    self.settle().await;
+                }
+            }
+            Step::Outage => self.fail().await,
+            Step::Command(command) => {
+                // These two are an operator's retry.
+                if matches!(command, Command::Promote | Command::SetWeight(_)) {
+                    self.failed
+                        .retain(|build| Some(build) != slots.spare.build.as_ref());
+                }
+                drop(self.fixture.command_to("api", command).await);
+                if self
+                    .fixture
+                    .engine
+                    .fleet
+                    .member("api")
+                    .is_some_and(|it| it.release.promoted)
+                {
+                    self.promoted.extend(slots.spare.build);
+                }
+            }
+            Step::Undo => drop(self.send(0, BuildCommand::Undo, Intent::Plain, false).await),
+            Step::Backup => {
+                self.backups = tempfile::tempdir().unwrap();
+                Store::backup(self.fixture.dir.path(), &self.backups.path().join("backup"))
+                    .unwrap();
+            }
+            Step::Restart(state) => self = self.restart(state).await,
+            Step::Confirm if slots.is_recovered() => {
+                let intent = Intent::Stable {
+                    slot: slots.stable.name.clone(),
+                    build: None,
+                };
+                self.send(0, BuildCommand::Undo, intent, false)
+                    .await
+                    .unwrap();
+                // The operator accepts that the outcomes of these builds are lost.
+                self.failed.retain(|id| {
+                    slots
+                        .builds(None)
+                        .any(|it| it.id == *id && it.state == BuildState::Failed)
+                });
+            }
+            Step::Confirm => {}
+        }
+        self.settle().await;
+        self
+    }
+
+    /// Reruns the pipeline of the stable build, as a refusal asks, beside that of a new one.
+    async fn finish(mut self) {
+        self = self.take(Step::Confirm).await;
+        for _ in 0..5 {
+            self.pipelines.clear();
+            self.start("last", false);
+            if let Some(build) = self.fixture.slots("api").stable.build {
+                self.start(&build, false);
+            }
+            for step in [
+                Step::Advance,
+                Step::Advance,
+                Step::Command(Command::Resume),
+                Step::Judge(6),
+            ] {
+                self = self.take(step).await;
+            }
+        }
+        let slots = self.fixture.slots("api");
+        assert!(!slots.is_away(), "{slots:?}");
+        assert_eq!(self.served, [&slots.stable.name]);
+        assert_eq!(self.deployed[&slots.stable.name], "last", "{slots:?}");
+    }
+}
+
+#[test]
+fn home_only_gets_promoted_builds_and_every_run_finishes() {
+    let config = ProptestConfig {
+        failure_persistence: None,
+        max_shrink_iters: 0,
+        ..ProptestConfig::with_cases(ProptestConfig::default().cases / 4)
+    };
+    let cases = (steps(), prop::bool::weighted(0.75));
+    let case = |(steps, has_home)| {
+        run(steps, has_home);
+        Ok(())
+    };
+    TestRunner::new(config).run(&cases, case).unwrap();
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn run(steps: Vec<Step>, has_home: bool) {
+    let policy = policy(if has_home {
+        "slots: [blue, green], home: blue"
+    } else {
+        SLOTS
+    });
+    let mut world = World {
+        fixture: Fixture::with(&policy).await,
+        policy,
+        backups: tempfile::tempdir().unwrap(),
+        pipelines: Vec::new(),
+        runs: 0,
+        deployed: [(HOME.to_owned(), "first".to_owned())].into(),
+        promoted: ["first".to_owned()].into(),
+        failed: BTreeSet::new(),
+        note: String::new(),
+        served: Vec::new(),
+    };
+    for step in steps {
+        world = world.take(step).await;
+    }
+    world.finish().await;
+}
