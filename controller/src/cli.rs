@@ -181,8 +181,8 @@ pub enum Subcommand {
     Why(why::WhyArgs),
     /// Show what each Envoy runs and whether it is up to date.
     Envoys(envoys::EnvoysArgs),
-    /// Release a build to a service's idle slot. With `--wait`, exits with 0 if the build is promoted, 2 if it fails, and 3
-    /// on timeout. Repeating the command gives the same result.
+    /// Deploy and release a build. With a deploy command or `--wait`, exits with 0 if the build is promoted, 2 if it fails,
+    /// and 3 on timeout. Repeating the command resumes the release, or gives the same result.
     Release(release::ReleaseArgs),
     /// Advance a release by one step.
     Promote(commands::PromoteArgs),

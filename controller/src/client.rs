@@ -9,7 +9,7 @@ pub(crate) mod propagation;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use ombre_api::builds::BuildsView;
+use ombre_api::builds::BuildsStatus;
 use ombre_api::error::{ErrorBody, ErrorCode};
 use ombre_api::views::{Envoys, Release, Services, Status, Whole};
 use ombre_language::policy::is_name;
@@ -111,7 +111,7 @@ impl ControllerClient {
     }
 
     /// `GET /v1/services/{service}/builds`.
-    pub(crate) fn builds(&self, service: &str) -> anyhow::Result<BuildsView> {
+    pub(crate) fn builds(&self, service: &str) -> anyhow::Result<BuildsStatus> {
         typed(self.get(&service_path(service, "/builds")?))
     }
 

@@ -48,7 +48,7 @@ pub(super) fn print(
     let stands = match state {
         BuildState::Running => format!("is the candidate on {slot}"),
         BuildState::Promoted if stable.build.as_ref() == Some(id) => {
-            format!("is promoted, and stable on {slot}")
+            format!("is promoted, and stable on {}", stable.name)
         }
         BuildState::Promoted => format!(
             "was promoted at {since} and later replaced by {stable}: use `--retry` to release it again"
@@ -88,10 +88,8 @@ pub(super) fn print(
     );
     lines.extend(next.map(|next| format!("next: {}", escaped(next))));
     let outcome = match (ended, state) {
-        (Ended::TimeUp, _) => "time_up",
         (Ended::Done, BuildState::Running) => "running",
-        (Ended::Done, _) => "reached",
-        (Ended::Otherwise | Ended::Failed, _) => "ended_otherwise",
+        _ => ended.outcome(),
     };
     let answer = json!({
         "service": service,
@@ -102,7 +100,8 @@ pub(super) fn print(
         "stable": stable,
         "next": next,
         "evidence": evidence,
-        "exemplars": exemplars, "inconclusive": is_inconclusive,
+        "exemplars": exemplars,
+        "inconclusive": is_inconclusive,
     });
     output.print(&answer, lines.join("\n")).map(|()| ended)
 }

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
+use ombre_api::builds::SlotUsage;
 use ombre_api::error::ErrorCode;
 use ombre_api::messages::{CommandRequest, Running};
 use ombre_api::records::Backlog;
@@ -14,10 +15,13 @@ use ombre_release::machine::{Command, PhaseName};
 use serde_json::{Value, json};
 
 use super::actor::ActorArgs;
-use super::controller_client::{ControllerArgs, ControllerClient, Refused, service_path, typed};
+use super::controller_client::{
+    ControllerArgs, ControllerClient, Refused, is_not_found, service_path, typed,
+};
 use super::exit::Ended;
 use super::output::OutputFormat;
 use super::propagation::wait_until;
+use super::release::{self, ReleaseArgs};
 use super::values::{duration, share};
 use super::wait::{self, Standing, WaitFor, Wanted};
 use crate::access::ServicePatterns;
@@ -159,8 +163,26 @@ pub fn pause(args: &PauseArgs, output: OutputFormat) -> anyhow::Result<Ended> {
 
 /// `ombre rollback`.
 pub fn rollback(args: &RollbackArgs, output: OutputFormat) -> anyhow::Result<Ended> {
-    let command = Command::Rollback { force: args.force };
-    run(&args.command, command, output)
+    let CommandArgs {
+        at, service, by, ..
+    } = &args.command;
+    match run(
+        &args.command,
+        Command::Rollback { force: args.force },
+        output,
+    ) {
+        Err(error) if is_not_found(&error) && has_previous_build(&args.command) => {
+            release::run(&ReleaseArgs::undo(at, service, by), output)
+        }
+        ended => ended,
+    }
+}
+
+/// Whether a rollback without a candidate means an undo. Conditions and IDs refer to a release, which has ended.
+fn has_previous_build(args: &CommandArgs) -> bool {
+    let status = ControllerClient::new(&args.at).and_then(|client| client.builds(&args.service));
+    let is_plain = args.if_phase.is_none() && args.if_weight.is_none() && args.id.is_none();
+    is_plain && status.is_ok_and(|it| it.view.slots.usage == SlotUsage::Previous)
 }
 
 /// Sends the command to each service that is meant, waits once for the Envoys, and prints what it did.

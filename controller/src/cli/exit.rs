@@ -15,6 +15,17 @@ pub enum Ended {
     TimeUp = 3,
 }
 
+impl Ended {
+    /// The `outcome` of a wait in JSON.
+    pub(super) const fn outcome(self) -> &'static str {
+        match self {
+            Self::Done => "reached",
+            Self::Failed | Self::Otherwise => "ended_otherwise",
+            Self::TimeUp => "time_up",
+        }
+    }
+}
+
 impl From<Ended> for ExitCode {
     fn from(ended: Ended) -> Self {
         Self::from(ended as u8)

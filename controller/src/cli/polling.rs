@@ -1,6 +1,5 @@
-//! The pace and the deadline of a command that waits, and what it says meanwhile.
+//! The loop of every command that waits: its pace, its deadline, and what it prints meanwhile.
 
-use std::fmt::Display;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -9,6 +8,7 @@ use ombre_api::views::Presence;
 use ombre_release::duration::Millis;
 
 use super::controller_client::{ControllerClient, Refused};
+use super::exit::Ended;
 use super::output::OutputFormat;
 use crate::terminal::escaped;
 
@@ -19,12 +19,39 @@ const REPEAT: Duration = Duration::from_secs(60);
 /// Envoys find a controller within so many seconds of its start.
 const CONNECTING_SECONDS: u64 = 5;
 
+pub(super) const UNAPPLIED: &str = "waiting for all Envoys to update; see `ombre envoys`";
+
 pub(super) struct Polling {
     pub(super) output: OutputFormat,
     started: Instant,
     timeout: Duration,
     /// What was said last, and when.
     said: Option<(String, Instant)>,
+    /// The last event that was printed.
+    event: String,
+}
+
+/// What one look has found.
+pub(super) enum Progress {
+    Ended(Ended),
+    Waiting {
+        /// What happened last. It is printed once.
+        event: String,
+        /// What the command waits for. It is printed when more than its numbers change.
+        status: String,
+        /// Lines that follow the status.
+        details: Vec<String>,
+    },
+}
+
+impl Progress {
+    pub(super) fn waiting(status: impl Into<String>) -> Self {
+        Self::Waiting {
+            event: String::new(),
+            status: status.into(),
+            details: Vec::new(),
+        }
+    }
 }
 
 impl Polling {
@@ -34,6 +61,7 @@ impl Polling {
             started: Instant::now(),
             timeout: Duration::from_millis(timeout.get()),
             said: None,
+            event: String::new(),
         }
     }
 
@@ -41,29 +69,72 @@ impl Polling {
         self.started.elapsed() >= self.timeout
     }
 
-    /// Says what the command waits for, unless `topic` is that of the last remark, and pauses.
-    pub(super) fn pause(&mut self, topic: &str, text: impl Display) {
-        if !self
-            .said
-            .as_ref()
-            .is_some_and(|(said, at)| said == topic && at.elapsed() < REPEAT)
-        {
-            self.output.remark(escaped(&text.to_string()));
-            self.said = Some((topic.to_owned(), Instant::now()));
+    /// Looks until the wait has ended or timed out, and returns what it saw last. A server may restart meanwhile.
+    pub(super) fn until<T>(
+        &mut self,
+        mut look: impl FnMut(&Self) -> anyhow::Result<(T, Progress)>,
+    ) -> anyhow::Result<(T, Ended)> {
+        let (mut seen, mut progress) = look(self)?;
+        loop {
+            match progress {
+                Progress::Ended(ended) => return Ok((seen, ended)),
+                Progress::Waiting { .. } if self.is_late() => return Ok((seen, Ended::TimeUp)),
+                Progress::Waiting {
+                    event,
+                    status,
+                    details,
+                } => self.print(event, &status, &details),
+            }
+            sleep(PAUSE);
+            match look(self) {
+                Ok(next) => (seen, progress) = next,
+                Err(error) if is_transient(&error) => {
+                    progress = Progress::waiting(format!("{error}; retrying"))
+                }
+                Err(error) => return Err(error),
+            }
         }
-        sleep(PAUSE);
     }
 
-    pub(super) fn retry(&mut self, error: &anyhow::Error) {
-        self.pause(&error.to_string(), format_args!("{error}; retrying"));
+    fn print(&mut self, event: String, status: &str, details: &[String]) {
+        if !event.is_empty() && event != self.event {
+            self.output.remark(escaped(&event));
+            self.event = event;
+            self.said = None;
+        }
+        let words = status
+            .split(' ')
+            .filter(|word| !word.contains(|c: char| c.is_ascii_digit()));
+        let topic = String::from_iter(words);
+        if self
+            .said
+            .as_ref()
+            .is_none_or(|(said, at)| *said != topic || at.elapsed() >= REPEAT)
+        {
+            self.output.remark(escaped(status));
+            for line in details {
+                self.output.remark(format_args!("  {}", escaped(line)));
+            }
+            self.said = Some((topic, Instant::now()));
+        }
+    }
+
+    /// Ends the wait once the Envoys run its result.
+    pub(super) fn when_applied(
+        &self,
+        client: &ControllerClient,
+        envoys: Running,
+        ended: Ended,
+    ) -> Progress {
+        if ended != Ended::Done || self.is_applied(client, envoys) {
+            Progress::Ended(ended)
+        } else {
+            Progress::waiting(UNAPPLIED)
+        }
     }
 
     /// Whether the Envoys run a decision. One that is starting does not count as serving yet.
-    pub(super) fn is_applied(
-        &self,
-        client: &ControllerClient,
-        Running { serving, running }: Running,
-    ) -> bool {
+    fn is_applied(&self, client: &ControllerClient, Running { serving, running }: Running) -> bool {
         if serving > 0 || self.is_late() {
             return running >= serving;
         }
@@ -76,9 +147,17 @@ impl Polling {
     }
 }
 
-/// Whether a controller that restarts gives this error.
+/// Whether a controller or an API server that restarts gives this error.
 pub(super) fn is_transient(error: &anyhow::Error) -> bool {
-    error
+    let of_kubernetes = || {
+        error
+            .downcast_ref::<ombre_kubernetes::client::Error>()?
+            .code()
+    };
+    let status = error
         .downcast_ref::<Refused>()
-        .is_none_or(|refused| refused.status >= 500 || refused.status == 429)
+        .map(|refused| refused.status);
+    status
+        .or_else(of_kubernetes)
+        .is_none_or(|status| status >= 500 || status == 429)
 }

@@ -2,7 +2,7 @@
 
 mod template;
 
-use ombre_api::builds::BuildsView;
+use ombre_api::builds::{BuildsStatus, BuildsView};
 use ombre_api::messages::Running;
 use ombre_api::records::HistoryEntry;
 use ombre_api::views::Page;
@@ -12,7 +12,7 @@ use ombre_release::builds::{Build, BuildState};
 use ombre_release::duration::Millis;
 use ombre_release::machine::PhaseName;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::build_outcome;
 use super::controller_client::{
@@ -20,11 +20,9 @@ use super::controller_client::{
 };
 use super::exit::Ended;
 use super::output::OutputFormat;
-use super::polling::{Polling, is_transient};
+use super::polling::{Polling, Progress, UNAPPLIED};
 use super::values::duration;
 use crate::terminal::exemplar;
-
-const UNAPPLIED: &str = "waiting for all Envoys to update; see `ombre envoys`";
 
 /// `ombre wait`.
 #[derive(Clone, Debug, clap::Args)]
@@ -77,10 +75,28 @@ pub(super) struct Standing {
     pub(super) share: Share,
     candidate: String,
     build_id: Option<String>,
-    next: String,
+    pub(super) next: String,
     state: State,
+    #[serde(flatten)]
+    account: Account,
     #[serde(default)]
     envoys: Running,
+}
+
+/// Why a release stands there.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Account {
+    why: String,
+    needs_person: Vec<String>,
+    judgement: Value,
+}
+
+/// What a wait saw last.
+enum Seen {
+    Nothing,
+    Release(Standing),
+    Build(Box<BuildsStatus>, Build),
 }
 
 #[derive(Deserialize)]
@@ -88,6 +104,7 @@ struct State {
     /// Whether it has not begun.
     #[serde(default)]
     waits: bool,
+    serial: Option<u64>,
 }
 
 impl Standing {
@@ -95,6 +112,27 @@ impl Standing {
     pub(super) fn of(client: &ControllerClient, service: &str) -> anyhow::Result<Self> {
         let answer = client.get(&service_path(service, "")?)?;
         Ok(serde_json::from_value(answer)?)
+    }
+
+    /// Its last move and what it waits for, with the reasons for a hold and the requests behind them.
+    pub(super) fn progress(&self, service: &str) -> Progress {
+        let Account {
+            why,
+            needs_person,
+            judgement,
+        } = &self.account;
+        let failed = judgement
+            .pointer("/breakdown/exemplars")
+            .and_then(|it| Vec::<Exemplar>::deserialize(it).ok());
+        let failed = failed.iter().flatten().map(exemplar::line);
+        Progress::Waiting {
+            event: format!("{service}: {why}"),
+            status: format!(
+                "waiting: {} at {}; next: {}",
+                self.phase, self.share, self.next
+            ),
+            details: needs_person.iter().cloned().chain(failed).collect(),
+        }
     }
 }
 
@@ -123,59 +161,27 @@ pub(super) fn until(
     timeout: Millis,
     output: OutputFormat,
 ) -> anyhow::Result<Ended> {
-    let (service, mut polling) = (wanted.service, Polling::new(timeout, output));
-    let (mut last, mut has_answered) = (None, false);
-    loop {
-        let answer = Standing::of(client, service);
-        // The release of a build in a slot is gone once it has ended.
-        let is_gone = answer
-            .as_ref()
-            .map_or_else(is_not_found, |standing| wanted.is_other(standing));
-        if is_gone
-            && let Ok(view) = client.builds(service)
-            && let Some((build, ended)) = wanted.ended_build(&view)
-        {
-            let is_applied = ended != Ended::Done || polling.is_applied(client, view.envoys);
-            if let Some(ended) = is_applied
-                .then_some(ended)
-                .or(polling.is_late().then_some(Ended::TimeUp))
-            {
-                return build_outcome::print(client, (&view, build), (ended, None), output);
-            }
-            polling.pause(UNAPPLIED, UNAPPLIED);
-            continue;
+    let service = wanted.service;
+    let (seen, ended) =
+        Polling::new(timeout, output).until(|polling| wanted.look(client, polling))?;
+    match seen {
+        Seen::Build(status, build) => {
+            return build_outcome::print(client, (&status.view, &build), (ended, None), output);
         }
-        let waiting = match answer {
-            Ok(standing) => wanted.waiting(last.insert(standing)),
-            Err(_) if is_gone && wanted.is_named() => wanted.unseen(),
-            // It may restart meanwhile. What it refuses itself does not pass.
-            Err(error) if has_answered && is_transient(&error) => format!("{error}; retrying"),
-            Err(error) => return Err(error),
-        };
-        has_answered = true;
-        let is_final = |last: &Standing, ended| {
-            ended != Ended::Done || polling.is_applied(client, last.envoys)
-        };
-        let ended = last
-            .as_ref()
-            .and_then(|last| wanted.ended(last).filter(|ended| is_final(last, *ended)));
-        match (ended.or(polling.is_late().then_some(Ended::TimeUp)), &last) {
-            (None, _) => polling.pause(&waiting, &waiting),
-            (Some(ended), Some(last)) => {
-                let has_failed = ended != Ended::Done && last.phase == PhaseName::FailedBack;
-                let exemplars = has_failed.then(|| exemplars(client, service)).flatten();
-                return wanted
-                    .print(last, ended, &exemplars.unwrap_or_default(), output)
-                    .map(|()| ended);
-            }
-            (Some(ended), None) => {
-                let answer = json!({ "service": service, "outcome": "time_up" });
-                return output
-                    .print(&answer, format!("{service}: timed out: {waiting}"))
-                    .map(|()| ended);
-            }
+        Seen::Release(last) => {
+            let has_failed = ended != Ended::Done && last.phase == PhaseName::FailedBack;
+            let exemplars = has_failed.then(|| exemplars(client, service)).flatten();
+            wanted.print(&last, ended, &exemplars.unwrap_or_default(), output)?;
+        }
+        Seen::Nothing => {
+            let answer = json!({ "service": service, "outcome": ended.outcome() });
+            output.print(
+                &answer,
+                format!("{service}: timed out: {}", wanted.unseen()),
+            )?;
         }
     }
+    Ok(ended)
 }
 
 /// The failed requests of the service's last move. The exit code does not depend on whether they can be read.
@@ -238,15 +244,42 @@ impl<'a> Wanted<'a> {
         )
     }
 
-    fn waiting(&self, standing: &Standing) -> String {
-        match self.ended(standing) {
-            Some(_) => UNAPPLIED.to_owned(),
-            None if self.is_other(standing) => self.unseen(),
-            None => format!(
-                "waiting: {} is {} at {}",
-                standing.candidate, standing.phase, standing.share
-            ),
+    fn look(
+        &self,
+        client: &ControllerClient,
+        polling: &Polling,
+    ) -> anyhow::Result<(Seen, Progress)> {
+        let answer = Standing::of(client, self.service);
+        let is_gone = answer
+            .as_ref()
+            .map_or_else(is_not_found, |standing| self.is_other(standing));
+        let has_serial = answer.as_ref().is_ok_and(|it| it.state.serial.is_some());
+        let slots = match (is_gone || has_serial).then(|| client.builds(self.service)) {
+            Some(Err(error)) if !is_not_found(&error) => return Err(error),
+            answer => answer.and_then(Result::ok),
+        };
+        // The release of a build in a slot is gone once it is stable. One that follows it only brings it home.
+        if let Some(status) = &slots
+            && let Some((build, ended)) = self.ended_build(&status.view)
+            && (is_gone || build.state != BuildState::Failed)
+        {
+            let progress = polling.when_applied(client, status.view.envoys, ended);
+            return Ok((Seen::Build(status.clone().into(), build.clone()), progress));
         }
+        let standing = match answer {
+            Err(_) if is_gone && self.is_named() => {
+                return Ok((Seen::Nothing, Progress::waiting(self.unseen())));
+            }
+            answer => answer?,
+        };
+        let is_watched =
+            slots.is_some() && standing.phase == PhaseName::Stable && standing.share == Share::FULL;
+        let progress = match self.ended(&standing) {
+            Some(ended) if !is_watched => polling.when_applied(client, standing.envoys, ended),
+            _ if is_gone => Progress::waiting(self.unseen()),
+            _ => standing.progress(self.service),
+        };
+        Ok((Seen::Release(standing), progress))
     }
 
     /// How the release ended; `None` while it has not.
@@ -282,21 +315,18 @@ impl<'a> Wanted<'a> {
             (PhaseName::FailedBack, _) => "was rolled back".to_owned(),
             _ => format!("is {phase} at {share}"),
         };
-        let (outcome, mut text) = match ended {
-            Ended::TimeUp if self.ended(last).is_some() => (
-                "time_up",
-                format!("{service}: {candidate} {stands}, but timed out {UNAPPLIED}"),
-            ),
-            Ended::TimeUp => (
-                "time_up",
-                format!("{service}: timed out, and {candidate} {stands}; next: {next}"),
-            ),
-            Ended::Done => ("reached", format!("{service}: {candidate} {stands}")),
-            Ended::Otherwise | Ended::Failed => (
-                "ended_otherwise",
-                format!(
-                    "{service}: {candidate} {stands}; next: {next}; see `ombre history {service}`"
-                ),
+        let mut text = match ended {
+            Ended::TimeUp
+                if self.ended(last).is_some() && last.envoys.running < last.envoys.serving =>
+            {
+                format!("{service}: {candidate} {stands}, but timed out {UNAPPLIED}")
+            }
+            Ended::TimeUp => {
+                format!("{service}: timed out, and {candidate} {stands}; next: {next}")
+            }
+            Ended::Done => format!("{service}: {candidate} {stands}"),
+            Ended::Otherwise | Ended::Failed => format!(
+                "{service}: {candidate} {stands}; next: {next}; see `ombre history {service}`"
             ),
         };
         for failed in exemplars {
@@ -304,7 +334,7 @@ impl<'a> Wanted<'a> {
         }
         let answer = json!({
             "service": service,
-            "outcome": outcome,
+            "outcome": ended.outcome(),
             "candidate": candidate,
             "build_id": last.build_id,
             "phase": phase,
@@ -376,7 +406,11 @@ mod tests {
             candidate: candidate.to_owned(),
             build_id: build.map(str::to_owned),
             next: "done".to_owned(),
-            state: State { waits },
+            state: State {
+                waits,
+                serial: None,
+            },
+            account: Account::default(),
         };
         let wanted = Wanted {
             candidate: Some("v3"),

@@ -1,0 +1,131 @@
+//! The arguments of `ombre release`.
+
+use std::env;
+use std::ffi::OsString;
+
+use ombre_api::builds::{BuildAction, BuildCommandRequest};
+use ombre_release::duration::Millis;
+
+use crate::cli::actor::ActorArgs;
+use crate::cli::controller_client::ControllerArgs;
+use crate::cli::values::duration;
+
+/// The variables in which CI systems identify a run.
+const RUN_VARIABLES: [&str; 5] = [
+    "GITHUB_RUN_ID",
+    "CI_PIPELINE_ID",
+    "BUILDKITE_BUILD_ID",
+    "CIRCLE_WORKFLOW_ID",
+    "BUILD_NUMBER",
+];
+
+/// `ombre release`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ReleaseArgs {
+    #[command(flatten)]
+    pub(super) at: ControllerArgs,
+    /// The name of the service. Its policy needs `rollout.slots`.
+    pub(super) service: String,
+    #[command(flatten)]
+    pub(super) step: StepArgs,
+    /// The maximum time to wait. The release continues after a timeout.
+    #[arg(long, value_name = "DURATION", default_value = "2h", value_parser = duration)]
+    pub(super) timeout: Millis,
+    /// The reason to record in the history.
+    #[arg(long, value_name = "WHY", default_value = "ombre release")]
+    pub(super) reason: String,
+    /// The operator on whose behalf the command runs. Defaults to the current user.
+    #[arg(long, value_name = "NAME")]
+    pub(super) actor: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(super) struct StepArgs {
+    /// The build's ID, such as a commit or an image tag.
+    #[arg(long, visible_alias = "build-id", required_unless_present_any = ["idle", "undo", "stable"])]
+    pub(super) build: Option<String>,
+    /// Reserve the idle slot for 30 minutes, and print its name. Fails while a release runs or another pipeline has the
+    /// slot. With `--build`, prints nothing if that build needs no deployment because it was released before.
+    #[arg(long)]
+    pub(super) idle: bool,
+    /// Return all users to the previous stable build, or to the earlier one that `--build` names. Needs the deploy command
+    /// unless the idle slot still has that build.
+    #[arg(long, conflicts_with_all = ["idle", "retry"])]
+    pub(super) undo: bool,
+    /// Give this slot all users without any check, or confirm it after the controller has lost its state. `--build` names
+    /// the build that it has.
+    #[arg(long, value_name = "SLOT", conflicts_with_all = ["idle", "undo", "retry", "slot", "expect"])]
+    pub(super) stable: Option<String>,
+    /// Wait for the build's outcome. With `--idle`, wait until the slot is free.
+    #[arg(long)]
+    pub(super) wait: bool,
+
+    /// Release the build again even if it has failed, or was undone or replaced.
+    #[arg(long, requires = "build")]
+    pub(super) retry: bool,
+    /// An intended change of this build, whose responses are not compared: `[METHOD] PATH [STATUS]`, like
+    /// `GET /legacy/** 404`. Repeatable.
+    #[arg(long, value_name = "CHANGE", conflicts_with_all = ["idle", "undo"])]
+    pub(super) expect: Vec<String>,
+    /// The slot that the build was deployed to. The command fails unless that is the idle slot.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["idle", "undo"])]
+    pub(super) slot: Option<String>,
+    /// Identifies this pipeline run as the owner of a reservation without `--build`. Defaults to the run ID of common CI
+    /// systems, then to the actor.
+    #[arg(long, value_name = "ID", env = "OMBRE_RUN")]
+    pub(super) run: Option<String>,
+    /// Override another pipeline's reservation, Envoys that are behind, the wait for the way back, and the release group.
+    /// If home is the idle slot, ramp the build there.
+    #[arg(long)]
+    pub(super) force: bool,
+    /// The deploy command. It runs without a shell, with `OMBRE_SLOT` and `OMBRE_BUILD`, for the idle slot and then for
+    /// home. It must return once the build is ready. Implies `--wait`.
+    #[arg(last = true, value_name = "COMMAND", conflicts_with_all = ["idle", "slot", "stable"])]
+    pub(super) deploy: Vec<OsString>,
+}
+
+impl ReleaseArgs {
+    /// `ombre release SERVICE --undo`.
+    pub(in crate::cli) fn undo(at: &ControllerArgs, service: &str, by: &ActorArgs) -> Self {
+        Self {
+            at: at.clone(),
+            service: service.to_owned(),
+            step: StepArgs {
+                undo: true,
+                ..StepArgs::default()
+            },
+            timeout: Millis::from_secs(60),
+            reason: by.reason.clone(),
+            actor: by.actor.clone(),
+        }
+    }
+
+    /// The fields that all of its requests share.
+    pub(super) fn request(&self) -> BuildCommandRequest {
+        let by = ActorArgs {
+            reason: self.reason.clone(),
+            actor: self.actor.clone(),
+        };
+        let of_ci = || {
+            RUN_VARIABLES
+                .into_iter()
+                .find_map(|name| env::var(name).ok().filter(|id| !id.is_empty()))
+        };
+        BuildCommandRequest {
+            command: BuildAction::Reserve,
+            build: self.step.build.clone(),
+            slot: None,
+            run: self.step.run.clone().or_else(of_ci),
+            retry: self.step.retry,
+            force: self.step.force,
+            actor: Some(by.actor()),
+            reason: by.reason,
+        }
+    }
+}
+
+impl StepArgs {
+    pub(super) const fn waits(&self) -> bool {
+        self.wait || !self.deploy.is_empty()
+    }
+}

@@ -1,0 +1,288 @@
+//! The steps of a release. The controller says which slot needs the build, so a pipeline that runs again resumes.
+
+use std::time::{Duration, Instant};
+use std::{env, process};
+
+use anyhow::{Context, anyhow, bail, ensure};
+use ombre_api::builds::{BuildAction, BuildsStatus};
+use ombre_release::builds::{BuildState, HomeState};
+use ombre_release::machine::PhaseName;
+
+use super::args::ReleaseArgs;
+use super::deployment::{self, LEASE_VARIABLE};
+use super::sender::Sender;
+use crate::cli::build_outcome;
+use crate::cli::controller_client::ControllerClient;
+use crate::cli::exit::Ended;
+use crate::cli::output::OutputFormat;
+use crate::cli::polling::{Polling, Progress, UNAPPLIED};
+use crate::cli::propagation::Followers;
+use crate::cli::wait::Standing;
+
+/// How long an undo waits for requests that prove it. The controller keeps watching after that.
+const PROOF: Duration = Duration::from_secs(5);
+const PROOF_WHILE_WAITING: Duration = Duration::from_secs(30);
+
+pub(super) struct Pipeline<'a> {
+    args: &'a ReleaseArgs,
+    sender: Sender<'a>,
+    polling: Polling,
+    output: OutputFormat,
+}
+
+impl<'a> Pipeline<'a> {
+    pub(super) fn new(args: &'a ReleaseArgs, output: OutputFormat) -> anyhow::Result<Self> {
+        let client = ControllerClient::new(&args.at)?;
+        let request = args.request();
+        Ok(Self {
+            args,
+            sender: Sender {
+                client,
+                args,
+                request,
+            },
+            polling: Polling::new(args.timeout, output),
+            output,
+        })
+    }
+
+    pub(super) fn run(mut self) -> anyhow::Result<Ended> {
+        let step = &self.args.step;
+        if let Ok(run) = env::var(LEASE_VARIABLE) {
+            self.sender.request.run = Some(run.clone());
+            process::exit(deployment::supervise(&self.sender, &run, &self.polling)?);
+        }
+        if !step.deploy.is_empty() {
+            self.sender.request.run = Some(deployment::prepare()?);
+            return if step.undo {
+                self.deploy_previous()
+            } else {
+                self.ship()
+            };
+        }
+        if step.idle {
+            let status = self.reserve()?;
+            if status.view.idle.is_none() {
+                self.output
+                    .remark("this build was released before, and needs no deployment");
+            }
+            self.output
+                .print(&status, status.view.idle.as_deref().unwrap_or_default())?;
+            return Ok(Ended::Done);
+        }
+        if step.undo || step.stable.is_some() {
+            let status = self.send(BuildAction::Undo, step.stable.as_deref())?;
+            return self.confirm_undo(&status);
+        }
+        // A script passes on what `--idle` has printed, which may be nothing.
+        let status = self.send(
+            BuildAction::Release,
+            step.slot.as_deref().filter(|slot| !slot.is_empty()),
+        )?;
+        let (status, ended) = self.follow(status)?;
+        self.report(&status, ended)
+    }
+
+    /// Deploys and releases the build on the canary, and then on home.
+    fn ship(&mut self) -> anyhow::Result<Ended> {
+        let status = self.deploy(BuildAction::Release)?;
+        let (mut status, mut ended) = self.follow(status)?;
+        if ended == Ended::Done
+            && self.is_stable(&status)
+            && status.home == Some(HomeState::Outdated)
+        {
+            self.sender.request.retry = false;
+            status = self.deploy(BuildAction::Release)?;
+            (status, ended) = self.follow(status)?;
+        }
+        if ended == Ended::Done && !self.is_stable(&status) {
+            ended = Ended::Otherwise;
+        }
+        self.report(&status, ended)
+    }
+
+    /// An undo that deploys the previous build where no slot has it.
+    fn deploy_previous(&mut self) -> anyhow::Result<Ended> {
+        let status = self.sender.client.builds(&self.args.service)?;
+        let slots = &status.view.slots;
+        let is_unfinished = status.home.is_some_and(|home| home != HomeState::Serving)
+            && status
+                .view
+                .builds
+                .first()
+                .is_some_and(|it| it.state == BuildState::Undone);
+        let previous = if is_unfinished {
+            &slots.stable.build
+        } else {
+            &status.previous
+        };
+        let build = self.args.step.build.clone().or(previous.clone());
+        self.sender.request.build.clone_from(&build);
+        let state = status.view.build(self.build()).map(|it| it.state);
+        self.sender.request.retry = state != Some(BuildState::Failed);
+        let status = match state {
+            _ if status.can_undo && slots.spare.build == build => {
+                self.send(BuildAction::Undo, None)?
+            }
+            Some(BuildState::Promoted) if !self.is_stable(&status) => {
+                self.deploy(BuildAction::Undo)?
+            }
+            // A build that was undone gets a canary again.
+            Some(_) => return self.ship(),
+            None => bail!(
+                "the controller knows no such earlier build: release it with `--build` instead of `--undo`"
+            ),
+        };
+        self.sender.request.retry = false;
+        self.confirm_undo(&status)
+    }
+
+    /// Waits until requests have shown whether the slot that got the users can serve them.
+    fn confirm_undo(&mut self, switched: &BuildsStatus) -> anyhow::Result<Ended> {
+        let ReleaseArgs { service, step, .. } = self.args;
+        let client = &self.sender.client;
+        let wanted = &switched.view.slots.stable;
+        let until = Instant::now()
+            + if step.waits() {
+                PROOF_WHILE_WAITING
+            } else {
+                PROOF
+            };
+        let (status, _) = self.polling.until(|_| {
+            let status = client.builds(service)?;
+            if status.on_trial && Instant::now() < until {
+                return Ok((
+                    status,
+                    Progress::waiting(format!("waiting for requests to {wanted}")),
+                ));
+            }
+            Ok((status, Progress::Ended(Ended::Done)))
+        })?;
+        let is_reverted = status.view.slots.stable != *wanted;
+        if !is_reverted && !step.deploy.is_empty() && wanted.build.is_some() {
+            return self.ship();
+        }
+        status.warnings.iter().for_each(|it| self.output.warn(it));
+        let text = format!(
+            "{}; {}",
+            status.view.slots.text,
+            Followers::wait(client).text()
+        );
+        if is_reverted {
+            self.output.print(
+                &status,
+                format!(
+                    "{service}: the undo was reverted, because requests to {wanted} failed; {text}"
+                ),
+            )?;
+            return Ok(Ended::Otherwise);
+        }
+        self.output.print(&status, format!("{service}: {text}"))?;
+        Ok(Ended::Done)
+    }
+
+    /// Deploys the build if a slot needs it, and then sends `command`.
+    fn deploy(&mut self, command: BuildAction) -> anyhow::Result<BuildsStatus> {
+        let status = self.reserve()?;
+        let Some(slot) = &status.view.idle else {
+            return Ok(status);
+        };
+        let task = format!("deploying build {} to {slot}", self.build());
+        self.output
+            .remark(format_args!("{}: {task}", self.args.service));
+        let deployed = deployment::run(&self.sender, slot, self.output);
+        deployed.and_then(|()| self.send(command, None)).map_err(|error| {
+            let now = self.sender.abandon().or_else(|_| self.sender.client.builds(&self.args.service));
+            let stable = &now.as_ref().unwrap_or(&status).view.slots.stable;
+            anyhow!("{task} failed: {error:#}; {stable} serves all users: fix the cause, and run this command again")
+        })
+    }
+
+    fn reserve(&mut self) -> anyhow::Result<BuildsStatus> {
+        let status = self.send(BuildAction::Reserve, None)?;
+        status.warnings.iter().for_each(|it| self.output.warn(it));
+        Ok(status)
+    }
+
+    /// The build's outcome: now, or with `--wait` when it has one and its users have stopped moving.
+    fn follow(&mut self, first: BuildsStatus) -> anyhow::Result<(BuildsStatus, Ended)> {
+        let ReleaseArgs { service, step, .. } = self.args;
+        let id = self.build().to_owned();
+        let state = |status: &BuildsStatus| Some(status.view.build(&id)?.state);
+        if state(&first) == Some(BuildState::Running) {
+            for peer in &first.view.failed_peers {
+                self.output.remark(format_args!("warning: the build of {peer} has failed, so users get this build with the old {peer}: if they belong together, release {peer} too"));
+            }
+        }
+        let client = &self.sender.client;
+        let mut first = Some(first);
+        self.polling.until(|polling| {
+            let status = first.take().map_or_else(|| client.builds(service), Ok)?;
+            let progress = match (state(&status), Standing::of(client, service)) {
+                (None | Some(BuildState::Failed | BuildState::Undone), _) => {
+                    Progress::Ended(Ended::Otherwise)
+                }
+                (Some(BuildState::Promoted), _)
+                    if step.waits() && status.home != Some(HomeState::Returning) =>
+                {
+                    polling.when_applied(client, status.view.envoys, Ended::Done)
+                }
+                (Some(BuildState::Running), Ok(release)) if release.phase == PhaseName::Aborted => {
+                    Progress::Ended(Ended::Otherwise)
+                }
+                _ if !step.waits() => Progress::Ended(Ended::Done),
+                (_, Ok(release)) => release.progress(service),
+                (_, Err(_)) => Progress::waiting("waiting for the controller"),
+            };
+            Ok((status, progress))
+        })
+    }
+
+    fn report(&self, status: &BuildsStatus, ended: Ended) -> anyhow::Result<Ended> {
+        let ReleaseArgs { service, step, .. } = self.args;
+        let client = &self.sender.client;
+        let slots = &status.view.slots;
+        let id = self.build();
+        let build = status.view.build(id).with_context(|| {
+            format!("the controller no longer knows build {id}: see `ombre status {service}`")
+        })?;
+        let home = status.home.filter(|_| self.is_stable(status));
+        let is_outdated = home == Some(HomeState::Outdated) && ended == Ended::Done;
+        ensure!(
+            home != Some(HomeState::Failed) && (!is_outdated || step.deploy.is_empty()),
+            "{} failed when the users returned; {} serves all users: see `ombre why {service}`, fix the cause, and deploy there again",
+            slots.spare.name,
+            slots.stable
+        );
+        let next = if is_outdated {
+            Some(format!(
+                "deploy it to {0} with `ombre release {service} --idle --build {id}`, then repeat this command",
+                slots.spare.name
+            ))
+        } else if build.state == BuildState::Running || home == Some(HomeState::Returning) {
+            Standing::of(client, service)
+                .ok()
+                .map(|release| release.next)
+        } else {
+            (ended == Ended::TimeUp).then(|| UNAPPLIED.to_owned())
+        };
+        build_outcome::print(
+            client,
+            (&status.view, build),
+            (ended, next.as_deref()),
+            self.output,
+        )
+    }
+
+    fn send(&mut self, command: BuildAction, slot: Option<&str>) -> anyhow::Result<BuildsStatus> {
+        self.sender.send(command, slot, &mut self.polling)
+    }
+
+    fn build(&self) -> &str {
+        self.sender.request.build.as_deref().unwrap_or_default()
+    }
+
+    fn is_stable(&self, status: &BuildsStatus) -> bool {
+        status.view.slots.stable.build == self.sender.request.build
+    }
+}

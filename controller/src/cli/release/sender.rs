@@ -1,0 +1,104 @@
+//! Sends commands for a service's slots, and repeats them while the slot or the controller is not ready.
+
+use std::time::{Duration, Instant};
+
+use ombre_api::builds::{BuildAction, BuildCommandRequest, BuildsStatus};
+use ombre_api::error::ErrorCode;
+use reqwest::StatusCode;
+
+use super::args::ReleaseArgs;
+use crate::cli::controller_client::{ControllerClient, Refused, service_path, typed};
+use crate::cli::exit::Ended;
+use crate::cli::polling::{Polling, Progress, is_transient};
+
+/// How long a health check may take to notice a deployment, or a controller to restart.
+const GRACE: Duration = Duration::from_secs(5);
+const GRACE_WHILE_WAITING: Duration = Duration::from_secs(30);
+
+/// The slot did not become free in time.
+#[derive(Debug, thiserror::Error)]
+#[error("timed out")]
+pub(super) struct TimedOut;
+
+pub(super) struct Sender<'a> {
+    pub(super) client: ControllerClient,
+    pub(super) args: &'a ReleaseArgs,
+    /// The fields that all commands share.
+    pub(super) request: BuildCommandRequest,
+}
+
+impl Sender<'_> {
+    /// Sends a command until it is carried out.
+    pub(super) fn send(
+        &self,
+        command: BuildAction,
+        slot: Option<&str>,
+        polling: &mut Polling,
+    ) -> anyhow::Result<BuildsStatus> {
+        let step = &self.args.step;
+        let request = BuildCommandRequest {
+            command,
+            slot: slot.map(str::to_owned),
+            ..self.request.clone()
+        };
+        let mut query = form_urlencoded::Serializer::new(String::new());
+        query.extend_pairs(step.expect.iter().map(|change| ("expect", change)));
+        query.extend_pairs(step.deploy.first().map(|_| ("lease", "take")));
+        let query = query.finish();
+        // A build that is deployed already cannot wait for its turn: the idle slot will be the other one then.
+        let queues = |refused: &Refused| match (command, refused.code) {
+            _ if refused.status == StatusCode::LOCKED => true,
+            (BuildAction::Reserve, Some(ErrorCode::SlotBusy | ErrorCode::SlotNotReady)) => {
+                step.waits()
+            }
+            (BuildAction::Undo, Some(ErrorCode::SlotBusy)) => !step.deploy.is_empty(),
+            _ => false,
+        };
+        // A second undo that names no build would undo the first.
+        let is_repeatable =
+            command != BuildAction::Undo || request.build.is_some() || slot.is_some();
+        let grace = if step.waits() {
+            GRACE_WHILE_WAITING
+        } else {
+            GRACE
+        };
+        let mut since = Instant::now();
+        let (answer, _) = polling.until(|_| {
+            let error = match self.post(&request, &query) {
+                Err(error) => error,
+                answer => return Ok((answer, Progress::Ended(Ended::Done))),
+            };
+            let refused = error.downcast_ref::<Refused>();
+            let retrying = Progress::waiting(format!("{error}; retrying"));
+            if refused.is_some_and(queues) {
+                since = Instant::now();
+                return Ok((Err(error.context(TimedOut)), retrying));
+            }
+            let may_pass = is_transient(&error) && is_repeatable
+                || refused.is_some_and(|it| it.code == Some(ErrorCode::SlotNotReady));
+            if may_pass && since.elapsed() < grace {
+                return Ok((Err(error), retrying));
+            }
+            Ok((Err(error), Progress::Ended(Ended::Failed)))
+        })?;
+        answer
+    }
+
+    /// Renews the lease on the slot. Fails only if the controller says that it is lost.
+    pub(super) fn renew(&self) -> anyhow::Result<()> {
+        match self.post(&self.request, "lease=renew") {
+            Err(error) if !is_transient(&error) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Frees the slot after a failed deployment.
+    pub(super) fn abandon(&self) -> anyhow::Result<BuildsStatus> {
+        self.post(&self.request, "lease=end")
+    }
+
+    fn post(&self, request: &BuildCommandRequest, query: &str) -> anyhow::Result<BuildsStatus> {
+        let path = service_path(&self.args.service, "/builds")?;
+        typed(self.client.post(&format!("{path}?{query}"), request))
+    }
+}
