@@ -31,6 +31,9 @@ test("an operator releases, retries and undoes a build", async ({ demo, page }) 
   await expectAccessible(page);
   await confirm(page);
   await expect(region(page, "Now")).toContainText("5% on green");
+  await page.getByRole("link", { name: "Fleet" }).click();
+  await expect(region(page, "Releases")).toContainText("blue → build 1.4.2");
+  await open(page, "cart");
   await demo.command("cart", { rollback: { force: false } });
   await act(page, "Retry build", "starts its ramp again");
   await expect(builds).toContainText("running 1.4.2");

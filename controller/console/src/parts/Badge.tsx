@@ -7,6 +7,8 @@ import { Age } from "./Text";
 
 export type Tone = "bad" | "warn" | "moving" | "good" | "plain";
 
+type State = Pick<Release, "phase"> & Partial<Pick<Release, "holds" | "needs_person">>;
+
 export const PHASE_TONES: Record<Schema["PhaseName"], Tone> = {
   aborted: "bad",
   failed_back: "bad",
@@ -26,7 +28,15 @@ export function Badge({ tone, children }: { tone: Tone; children: ComponentChild
   return <span class={`badge ${tone}`}>{children}</span>;
 }
 
-export function Phase({ phase, holds }: Pick<Release, "phase"> & Partial<Pick<Release, "holds">>) {
+/** A ramp that the evidence holds is as worrying as a suspicion. */
+const isOnHold = ({ phase, needs_person, holds }: State) =>
+  phase === "ramping" && !!needs_person?.some((text) => !holds?.some((hold) => hold.text === text));
+
+export const toneOf = (release: State) => (isOnHold(release) ? "warn" : PHASE_TONES[release.phase]);
+
+export function Phase(release: State) {
+  const { phase, holds } = release;
+  if (isOnHold(release)) return <Badge tone="warn">on hold</Badge>;
   if (phase === "ramping" && holds?.some(({ by }) => by === "paused")) return <Badge tone="plain">paused</Badge>;
   return <Badge tone={PHASE_TONES[phase]}>{words(phase)}</Badge>;
 }

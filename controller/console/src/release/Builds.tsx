@@ -15,11 +15,11 @@ const TONES: Record<Schema["BuildState"], Tone> = {
   undone: "warn",
 };
 
-export function Builds({ view, mayOperate }: { view: Schema["BuildsView"]; mayOperate: boolean }) {
+export function Builds({ view, mayOperate }: { view: Schema["BuildsStatus"]; mayOperate: boolean }) {
   const [action, setAction] = useState<BuildAction>();
   const buttons = mayOperate && (
     <div class="buttons">
-      {OFFERED[view.usage].map((name) => (
+      {OFFERED[view.can_undo ? "previous" : view.usage].map((name) => (
         <button key={name} onClick={() => setAction(name)}>
           {BUILD_ACTIONS[name].verb}
         </button>

@@ -3,12 +3,12 @@
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { BlackoutDialog } from "../actions/BlackoutDialog";
 import { CommandDialog, type Intent } from "../actions/CommandDialog";
-import { COMMANDS } from "../actions/commands";
+import { hasUsers } from "../actions/commands";
 import { useResource } from "../api/resource";
 import type { Experiment, Release, Schema, Session } from "../api/types";
 import { plural, words } from "../format";
 import { matcher } from "../logs/search";
-import { Badge, PHASE_TONES, type Tone } from "../parts/Badge";
+import { Badge, PHASE_TONES, type Tone, toneOf } from "../parts/Badge";
 import { addressOf } from "../parts/Experiments";
 import { useKeys } from "../parts/keys";
 import { Card, Empty, Heading, PAGE, Pending, Search } from "../parts/Layout";
@@ -39,10 +39,11 @@ export function Fleet({ session }: { session: Session }) {
   const [asksBlackout, setAsksBlackout] = useState(false);
 
   const releases = useMemo(() => fleet.data?.releases.toSorted((a, b) => rank(a) - rank(b)) ?? [], [fleet.data]);
-  const inGroup = (tone?: Tone) => releases.filter((it) => !tone || PHASE_TONES[it.phase] === tone);
+  const inGroup = (tone?: Tone) => releases.filter((it) => !tone || toneOf(it) === tone);
   const found = inGroup(group).filter((it) => matcher(search)(searchable(it)));
   const experiments = fleet.data?.experiments ?? [];
   const resting = fleet.data?.slots?.filter(({ usage }) => usage !== "candidate" && usage !== "failed") ?? [];
+  const count = (tone: Tone) => inGroup(tone).length + (tone === "good" ? resting.length : 0);
   // Warnings may stand for weeks, and would teach people to overlook the rest.
   const attention = fleet.data?.needs_person ?? [];
   const needs = attention.filter((it) => !it.text.startsWith("warning: "));
@@ -82,7 +83,7 @@ export function Fleet({ session }: { session: Session }) {
           <div class="tiles" role="group" aria-label="Phases">
             {GROUPS.map(([tone, label]) => (
               <button aria-pressed={group === tone} onClick={() => setGroup(group === tone ? undefined : tone)}>
-                <b>{inGroup(tone).length}</b> <Badge tone={inGroup(tone).length > 0 ? tone : "plain"}>{label}</Badge>
+                <b>{count(tone)}</b> <Badge tone={count(tone) > 0 ? tone : "plain"}>{label}</Badge>
               </button>
             ))}
           </div>
@@ -108,7 +109,7 @@ function Summary({
   experiments: Experiment[];
   hasNeeds: boolean;
 }) {
-  const withTone = (tone: Tone) => releases.filter(({ phase }) => PHASE_TONES[phase] === tone).length;
+  const withTone = (tone: Tone) => releases.filter((it) => toneOf(it) === tone).length;
   const troubled = experiments.filter(
     ({ verdict, groups }) => verdict?.kind === "not_trustworthy" || groups.some(({ harm }) => harm),
   );
@@ -170,7 +171,7 @@ function Releases({ releases, mayOperate }: { releases: Release[]; mayOperate: b
     k: () => links()[Math.max(focused() - 1, 0)]?.focus(),
     r: () => {
       const release = releases[focused()];
-      if (release && mayOperate && COMMANDS.rollback.fits(release)) setIntent({ name: "rollback", release });
+      if (release && mayOperate && hasUsers(release)) setIntent({ name: "rollback", release });
     },
   });
   // A row that moves to another place would lose the focus.

@@ -2,7 +2,7 @@
 
 import { Component } from "preact";
 import type { Intent } from "../actions/CommandDialog";
-import { COMMANDS } from "../actions/commands";
+import { hasUsers } from "../actions/commands";
 import type { Release } from "../api/types";
 import { share } from "../format";
 import { Bar, Hold, PHASE_TONES, Phase } from "../parts/Badge";
@@ -24,17 +24,15 @@ export class FleetRow extends Component<Props> {
   }
 
   render({ release, intend }: Props) {
-    const { service, stable, candidate } = release;
+    const { service, names } = release;
     return (
       <li class="release" data-service={service}>
         <div class="name">
           <a href={`#/release/${service}`}>{service}</a>
-          <small>
-            {stable} → {candidate}
-          </small>
+          <small>{names?.join(" → ")}</small>
         </div>
         <div>
-          <Phase phase={release.phase} holds={release.holds} />
+          <Phase {...release} />
           <small>
             for <Age since={release.since} />
           </small>
@@ -56,7 +54,7 @@ export class FleetRow extends Component<Props> {
             </small>
           )}
         </div>
-        {intend && COMMANDS.rollback.fits(release) && (
+        {intend && hasUsers(release) && (
           <button
             class="small"
             aria-label={`Roll back ${service}`}

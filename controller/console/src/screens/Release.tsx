@@ -23,7 +23,7 @@ import { Standing } from "../release/Standing";
 
 const LOOKS: Partial<Record<CommandName, string>> = {
   approve: "primary",
-  accept: "primary",
+
   unlock: "primary",
   rollback: "drastic",
 };
@@ -33,11 +33,14 @@ export function Release({ session, service }: { session: Session; service: strin
   const history = useResource<"history">(`history?service=${service}`, { every: 30_000, events: service });
   const begun = useResource<"history">(`history?service=${service}&kind=begun`, { every: 30_000, events: service });
   const builds = useResource<"builds">(`services/${service}/builds`, { every: 10_000, events: service }).data;
+  const listed = useResource<"commands">(`services/${service}/commands`, { every: 2000, events: service }).data;
   const [intent, setIntent] = useState<Intent>();
   const [release, entries] = [detail.data, history.data?.entries ?? []];
+  const commands = release && listed ? offered(listed.commands, release.phase, !!builds) : [];
+  const warnings = builds?.warnings?.map((text) => <Attention text={text} />);
   useKeys({
     r: () =>
-      release && session.may_operate && COMMANDS.rollback.fits(release) && setIntent({ name: "rollback", release }),
+      release && session.may_operate && commands.includes("rollback") && setIntent({ name: "rollback", release }),
   });
   const attempts = attemptsOf(begun.data?.entries ?? []);
   const slots = builds && <Builds view={builds} mayOperate={session.may_operate} />;
@@ -57,6 +60,7 @@ export function Release({ session, service }: { session: Session; service: strin
     return (
       <>
         <Heading title={service} />
+        {warnings}
         {!(builds && detail.error?.status === 404) && <Pending of={detail} />}
         {detail.error && <Experiments service={service} />}
         {detail.error?.status === 404 && (builds || entries.length > 0) && past}
@@ -67,14 +71,14 @@ export function Release({ session, service }: { session: Session; service: strin
     <>
       <Heading title={service} tab={`${service} ${words(release.phase)} ${share(release.share)}`}>
         <span role="status" aria-label="Phase">
-          <Phase phase={release.phase} holds={release.holds} />
+          <Phase {...release} />
         </span>
         <span class="muted">
           since <Time at={release.since} />
         </span>
         <div class="buttons end commands">
           {session.may_operate ? (
-            offered(release).map((name) => (
+            commands.map((name) => (
               <button key={name} class={LOOKS[name]} onClick={() => setIntent({ name, release })}>
                 {COMMANDS[name].verb}
               </button>
@@ -86,10 +90,9 @@ export function Release({ session, service }: { session: Session; service: strin
       </Heading>
       <Pending of={detail} />
       {release.needs_person.map((text) => (
-        <p class="notice warn">
-          <b>Needs attention:</b> <Sentence text={text} />
-        </p>
+        <Attention text={text} />
       ))}
+      {warnings}
       <Overrides service={service} />
       <Standing release={release} />
       {slotsFirst && slots}
@@ -106,6 +109,14 @@ export function Release({ session, service }: { session: Session; service: strin
       {past}
       {intent && <CommandDialog {...intent} close={() => setIntent(undefined)} />}
     </>
+  );
+}
+
+function Attention({ text }: { text: string }) {
+  return (
+    <p class="notice warn">
+      <b>Needs attention:</b> <Sentence text={text} />
+    </p>
   );
 }
 
