@@ -206,10 +206,14 @@ impl Controller {
     /// When the program is missing.
     pub fn cli(&self, arguments: &[&str]) -> Result<Command> {
         let mut command = Command::new(binaries::ombre()?);
+        // What follows `--` belongs to a deploy command.
+        let end = arguments.iter().position(|it| *it == "--");
+        let (own, rest) = arguments.split_at(end.unwrap_or(arguments.len()));
         command
-            .args(arguments)
+            .args(own)
             .arg("--controller")
-            .arg(self.url(""));
+            .arg(self.url(""))
+            .args(rest);
         command.env("OMBRE_TOKEN", self.token());
         Ok(command)
     }

@@ -1,5 +1,8 @@
 //! `ombre release` as pipelines use it, with a real Envoy under load.
 
+mod guards;
+mod home;
+mod lost_state;
 mod verdicts;
 
 use std::process::{Child, Stdio};
@@ -12,16 +15,58 @@ use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::eventually;
 use ombre_tests::release::{CONNECTIONS, LONG, PACE, SHOP, prints, set_weight, users};
 use ombre_tests::several::{add_to_envoy, another_controller, database};
-use ombre_tests::stack::{Setup, Stack};
+use ombre_tests::stack::{NO_PUSHES, Setup, Stack};
 use ombre_tests::upstream::Faults;
 
-const ROLLOUT: &str = "    rollout: { slots: [v1, v2], weight: 30, steps: [30, 60, 100], hold: 2s }
+const ROLLOUT: &str =
+    "    rollout: { slots: [v1, v2], weight: 30, steps: [30, 60, 100], hold: 2s, watch: 1s }
     degrade: { evidence: { interval: 250ms, judge: 500ms }, sustained: { errors: 0.05, slow: 0.2 } }
 ";
+
+/// A service with short releases, and these keys in its rollout. The latency limit is out of reach of a busy machine.
+fn quick_policy(keys: &str) -> String {
+    format!("{SHOP}    rollout: {{ slots: [v1, v2], weight: 50, hold: 500ms, {keys} }}
+    degrade: {{ evidence: {{ interval: 250ms, judge: 500ms }}, sustained: {{ latency: 20s, errors: 0.2, slow: 0.2 }} }}
+")
+}
+
+/// As `init` sets it up, without statistics.
+fn quick(keys: &str) -> Setup {
+    Setup::new(&quick_policy(keys))
+        .example(Example::Specifier)
+        .feed(Feed::File)
+        .admin(String::new())
+}
+
+fn traffic(stack: &Stack) -> Result<Load> {
+    Load::start(stack.envoy.address(), 4, PACE, users())
+}
+
+fn failing() -> Faults {
+    Faults {
+        fail: 1.0,
+        ..Faults::default()
+    }
+}
+
+/// Waits until this slot has all users.
+async fn serves(stack: &Stack, slot: &str) -> Result<()> {
+    eventually(LONG, "one slot has all users", async || {
+        for user in 0..40 {
+            ensure!(
+                version(stack, "/shop/a", user).await? == slot,
+                "user {user}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}
 
 fn start(stack: &Stack, line: &str) -> Result<Child> {
     let mut command = stack.controller.cli(&Vec::from_iter(line.split(' ')))?;
     Ok(command
+        .current_dir(stack.dir())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()?)

@@ -2,7 +2,6 @@
 
 use ombre_tests::misbehaving::{Conduct, Misbehaving};
 use ombre_tests::release::printed;
-use ombre_tests::stack::NO_PUSHES;
 
 use super::*;
 
