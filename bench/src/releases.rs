@@ -28,7 +28,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DURATION", default_value = "5m")]
     within: String,
     /// How long to wait for each verdict.
-    #[arg(long, value_name = "DURATION", default_value = "6m")]
+    #[arg(long, value_name = "DURATION", default_value = "9m")]
     timeout: String,
     /// The number of releases that run at once.
     #[arg(long, default_value = "20")]
@@ -82,8 +82,20 @@ async fn ship(row: &Row, options: &Options) -> Result<Shipment> {
         stable: row.change.stable,
         traffic: row.traffic,
         within: row.within.or(options.within()),
+        has_home: row.has_home,
     })
     .await?;
+    if row.has_home {
+        drop(permit);
+        return site
+            .ship(&[
+                "--build",
+                row.change.candidate,
+                "--timeout",
+                &options.timeout,
+            ])
+            .await;
+    }
     site.deploy(row.change.candidate).await?;
     drop(permit);
     site.release(row.change.candidate, &options.timeout).await
@@ -96,7 +108,7 @@ impl Options {
 
     fn rows(&self) -> Result<Vec<Row>> {
         let mut rows = rows::all();
-        rows.retain(|row| row.within.is_none() || self.within().is_some());
+        rows.retain(|row| row.within.is_none() && !row.has_home || self.within().is_some());
         let known = Vec::from_iter(rows.iter().map(|row| row.name.as_str())).join("\n");
         for name in &self.names {
             ensure!(

@@ -16,6 +16,7 @@ async fn start(application: Application, stable: &str, traffic: Traffic) -> Resu
         stable,
         traffic,
         within: Some("5m"),
+        has_home: false,
     })
     .await
 }
@@ -76,7 +77,75 @@ async fn refused_grpc_method_is_named_and_rolled_back() -> Result<()> {
 }
 
 mod long {
+    use std::time::Duration;
+
+    use anyhow::Context;
+
     use super::*;
+
+    #[tokio::test]
+    async fn five_releases_lose_only_the_broken_logins() -> Result<()> {
+        let mut site = Site::start(SiteSettings {
+            application: Application::Django,
+            stable: "3.2",
+            traffic: TRAFFIC,
+            within: Some("45s"),
+            has_home: true,
+        })
+        .await?;
+        let home = format!("http://{}/build", site.home().context("no home")?);
+        let client = reqwest::Client::builder().no_proxy().build()?;
+        let mut at_home = Vec::new();
+        let direct = async {
+            loop {
+                if let Ok(answer) = client.get(&home).send().await {
+                    at_home.extend(answer.text().await);
+                }
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        let releases = async {
+            for (option, verdict) in [
+                ("--build=3.2-trusted", Verdict::Promoted),
+                ("--build=4.2", Verdict::RolledBack),
+                ("--build=4.2-trusted", Verdict::Promoted),
+                ("--undo", Verdict::Promoted),
+                ("--build=5.2-trusted", Verdict::Promoted),
+            ] {
+                let shipment = site.ship(&[option, "--timeout=4m"]).await?;
+                println!("{}{shipment}", shipment.progress);
+                let lost = shipment.losses.lost();
+                let only_logins = shipment
+                    .losses
+                    .to_string()
+                    .contains(&format!("; {lost} × login: 403"));
+                ensure!(shipment.verdict == verdict);
+                ensure!(if verdict == Verdict::Promoted {
+                    lost == 0
+                } else {
+                    only_logins
+                });
+            }
+            Ok(())
+        };
+        tokio::select! {
+            () = direct => {}
+            released = releases => released?,
+        }
+        at_home.dedup();
+        ensure!(
+            at_home
+                == [
+                    "3.2",
+                    "3.2-trusted",
+                    "4.2-trusted",
+                    "3.2-trusted",
+                    "5.2-trusted"
+                ],
+            "{at_home:?}"
+        );
+        Ok(())
+    }
 
     #[tokio::test]
     async fn login_with_one_request_in_eighty_is_rolled_back() -> Result<()> {

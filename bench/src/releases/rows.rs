@@ -12,6 +12,8 @@ pub(super) struct Row {
     pub(super) traffic: Traffic,
     /// Replaces the deadline of the command line.
     pub(super) within: Option<&'static str>,
+    /// Whether it times the whole line with a deploy command, until the build is home. Other rows end at the verdict.
+    pub(super) has_home: bool,
     pub(super) runs: usize,
 }
 
@@ -53,6 +55,10 @@ const BUSY_BROWSERS: Traffic = Traffic {
 /// All rows. Those that last until the deadline come first, so that the others run beside them.
 pub(super) fn all() -> Vec<Row> {
     let mut rows = vec![
+        Row {
+            has_home: true,
+            ..synthetic("plain/home", good(Plain, "next"), 20.0, 3)
+        },
         synthetic("plain/good", good(Plain, "next"), 20.0, 3),
         synthetic("plain/dead", broken(Plain, "dead", "status"), 1.0 / 3.0, 5),
     ];
@@ -68,6 +74,7 @@ pub(super) fn all() -> Vec<Row> {
                 change,
                 traffic,
                 within: None,
+                has_home: false,
                 runs: 1,
             });
         }
@@ -92,6 +99,7 @@ fn synthetic(name: &str, change: Change, rate: f64, runs: usize) -> Row {
         change,
         traffic: Traffic { rate, rare: 0.0 },
         within: None,
+        has_home: false,
         runs,
     }
 }

@@ -1,5 +1,7 @@
 """The pages of the news site."""
 
+import sys
+
 from django.contrib import admin
 from django.http import HttpResponse
 from django.urls import path
@@ -15,6 +17,7 @@ def article(request, number):
 
 urlpatterns = [
     path("", front_page),
+    path("build", lambda request: HttpResponse(sys.argv[1])),
     path("articles/<int:number>/", article),
     path("admin/", admin.site.urls),
 ]

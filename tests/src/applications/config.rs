@@ -66,8 +66,9 @@ pub(super) fn adopt(plain: &Value, dir: &Path) -> Result<String> {
 }
 
 /// Replaces the policy by a rename, so that the controller never reads half of it. Returns its path.
-pub(super) fn write_policy(within: Option<&str>, dir: &Path) -> Result<PathBuf> {
+pub(super) fn write_policy(within: Option<&str>, has_home: bool, dir: &Path) -> Result<PathBuf> {
     let within = within.map_or_else(String::new, |within| format!(", within: {within}"));
+    let home = if has_home { ", home: v1" } else { "" };
     let policy = format!(
         "apiVersion: ombre/v1
 services:
@@ -78,7 +79,7 @@ services:
       - {{ name: v2, cluster: checkout_v2 }}
     default: v1
     unit: [{{ header: x-user-id }}, mint]
-    rollout: {{ slots: [v1, v2], weight: 10{within} }}
+    rollout: {{ slots: [v1, v2]{home}, weight: 10{within} }}
     degrade: {{}}
 "
     );

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
+use std::net::SocketAddr;
 use std::process::Output;
 use std::time::{Duration, Instant};
 
@@ -27,6 +28,10 @@ const START: Duration = Duration::from_secs(90);
 /// Losses count for this long after the verdict, because open tabs and streams may still break.
 const AFTERMATH: Duration = Duration::from_secs(4);
 
+/// The site owns its servers, so the deploy command orders the deployment and waits for it.
+const DEPLOY: &str =
+    "echo $OMBRE_SLOT $OMBRE_BUILD > order; while [ -e order ]; do sleep 0.1; done";
+
 /// What a site starts with.
 #[derive(Clone, Copy, Debug)]
 pub struct SiteSettings<'a> {
@@ -38,12 +43,16 @@ pub struct SiteSettings<'a> {
     pub traffic: Traffic,
     /// The policy's `rollout.within`.
     pub within: Option<&'a str>,
+    /// Whether v1 is the policy's `rollout.home`.
+    pub has_home: bool,
 }
 
 /// A running site. Dropping it kills its programs.
 #[derive(Debug)]
 pub struct Site {
     application: Application,
+    has_home: bool,
+
     client: Option<Process>,
     envoy: Envoy,
     controller: Controller,
@@ -73,7 +82,7 @@ pub enum Verdict {
 pub struct Shipment {
     /// How the command ended.
     pub verdict: Verdict,
-    /// How long the command ran.
+    /// How long the command ran, without its deployments.
     pub seconds: f64,
     /// Its standard output.
     pub explanation: String,
@@ -97,7 +106,7 @@ impl Site {
         let adopted = config::adopt(&plain, dir.path())?;
         let mut controller = Controller::start(controller::Settings {
             program: None,
-            policy: config::write_policy(settings.within, dir.path())?,
+            policy: config::write_policy(settings.within, settings.has_home, dir.path())?,
             dir: dir.path().to_owned(),
             envoy_admin: String::new(),
             arguments: Vec::new(),
@@ -107,6 +116,8 @@ impl Site {
         controller.healthy().await?;
         let mut site = Self {
             application: settings.application,
+            has_home: settings.has_home,
+
             client: None,
             envoy: Envoy::with_config(adopted, listeners, dir.path())?,
             controller,
@@ -125,7 +136,7 @@ impl Site {
     /// # Errors
     /// When the controller refuses the policy.
     pub async fn set_deadline(&self, within: &str) -> Result<()> {
-        let policy = config::write_policy(Some(within), self.dir.path())?;
+        let policy = config::write_policy(Some(within), self.has_home, self.dir.path())?;
         eventually(SOON, "the policy is active", async || {
             let output = self.ombre(&["plan", &policy.to_string_lossy()]).await?;
             ensure!(output.status.success(), "{output:?}");
@@ -140,7 +151,14 @@ impl Site {
     /// When no slot becomes idle, or the build does not start.
     pub async fn deploy(&mut self, build: &str) -> Result<()> {
         let output = self
-            .ombre(&["release", SERVICE, "--idle", "--wait", "--timeout=90s"])
+            .ombre(&[
+                "release",
+                SERVICE,
+                "--idle",
+                "--wait",
+                "--force",
+                "--timeout=90s",
+            ])
             .await?;
         ensure!(output.status.success(), "no idle slot: {output:?}");
         self.start_server(String::from_utf8(output.stdout)?.trim(), build)
@@ -152,19 +170,49 @@ impl Site {
     /// # Errors
     /// When the command fails without a verdict, or a program of the site has ended.
     pub async fn release(&mut self, build: &str, timeout: &str) -> Result<Shipment> {
+        self.run_release(&["--build", build, "--wait", "--timeout", timeout])
+            .await
+    }
+
+    /// Runs `ombre release` with these options and a deploy command, which stops a slot's server and starts the new one.
+    ///
+    /// # Errors
+    /// When the command fails without a verdict, or a program of the site has ended.
+    pub async fn ship(&mut self, options: &[&str]) -> Result<Shipment> {
+        self.run_release(&[options, &["--", "sh", "-c", DEPLOY]].concat())
+            .await
+    }
+
+    /// The address of the first slot, for clients that bypass Envoy.
+    pub fn home(&self) -> Option<SocketAddr> {
+        self.ports.get("v1").map(Port::address)
+    }
+
+    async fn run_release(&mut self, options: &[&str]) -> Result<Shipment> {
         let earlier = self.client_log()?.lines().count();
         let start = Instant::now();
-        let arguments = [
-            "release",
-            SERVICE,
-            "--build",
-            build,
-            "--wait",
-            "--timeout",
-            timeout,
-        ];
-        let output = self.ombre(&arguments).await?;
-        let seconds = start.elapsed().as_secs_f64();
+        let mut deploying = Duration::ZERO;
+        let mut command = self
+            .controller
+            .cli(&[&["release", SERVICE], options].concat())?;
+        command.current_dir(&self.dir);
+        let job = spawn_blocking(move || command.output());
+        let order = self.dir.path().join("order");
+        while !job.is_finished() {
+            let text = fs::read_to_string(&order).unwrap_or_default();
+            if let Some((slot, build)) = text
+                .strip_suffix('\n')
+                .and_then(|line| line.split_once(' '))
+            {
+                let begun = Instant::now();
+                self.start_server(slot, build).await?;
+                fs::remove_file(&order)?;
+                deploying += begun.elapsed();
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        let output = job.await??;
+        let seconds = (start.elapsed() - deploying).as_secs_f64();
         let explanation = String::from_utf8(output.stdout)?;
         let progress = String::from_utf8(output.stderr)?;
         self.check()?;
