@@ -287,7 +287,7 @@ impl Demo {
         for _ in 0..seconds.unwrap_or(u64::MAX) {
             ticks.tick().await;
             self.tour
-                .follow(&self.policy, &self.v2, &mut self.controller)?;
+                .follow(&self.policy, [&self.v1, &self.v2], &mut self.controller)?;
             match &mut self.several {
                 Some(several) => several.look(&mut self.controller).await?,
                 None => self.controller.process().check()?,

@@ -77,20 +77,32 @@ async fn break_checkout(demo: &Process, dir: &Path) -> Result<()> {
         Ok(())
     })
     .await?;
-    let why = Command::new(binaries::ombre()?)
-        .args(["why", "shop"])
-        .env(
-            "OMBRE_CONTROLLER",
-            printed_address(demo, "controller").await?,
-        )
-        .env("OMBRE_STATE_DIR", dir.join("state"))
-        .output()?;
-    let printed = String::from_utf8_lossy(&why.stdout);
-    ensure!(
-        printed.contains("POST /cart/checkout answered 403"),
-        "{why:?}"
-    );
-    Ok(())
+    let controller = printed_address(demo, "controller").await?;
+    let prints = |line: &str, expected| {
+        let mut command = Command::new(binaries::ombre()?);
+        command
+            .args(line.split(' '))
+            .current_dir(dir)
+            .env("OMBRE_CONTROLLER", &controller)
+            .env("OMBRE_STATE_DIR", "state");
+        let output = command.output()?;
+        ensure!(
+            String::from_utf8_lossy(&output.stdout).contains(expected),
+            "{output:?}"
+        );
+        Ok(())
+    };
+    let verdict = "POST /cart/checkout answered 403";
+    prints("why shop", verdict)?;
+    http::client()?.post(&page).json("pipeline").send().await?;
+    eventually(SOON, "the policy has slots", async || {
+        prints("status shop", "v2 is idle")
+    })
+    .await?;
+    prints(
+        "release shop --build broken --timeout 2m -- ./deploy",
+        verdict,
+    )
 }
 
 async fn printed_address(demo: &Process, label: &str) -> Result<String> {

@@ -88,6 +88,7 @@ async fn tutorial_finds_and_ships_a_winner() -> Result<()> {
 /// One build fails in the shadow, and the next on the critical route alone.
 const RECIPES: &str = r#"
 sed -i 's/^class App.*/&\n    def do_POST(self): self.send_response(500 if sys.argv[2] == "unpaid" else 200); self.end_headers()/' app.py
+deploy() { OMBRE_SLOT=$1 OMBRE_BUILD=$2 ./deploy; }
 deploy v1 first
 echo "$mirror" | sed 's/^/                          /' | sed -i -e '/route: {/{r /dev/stdin' -e 'd}' envoy.yaml
 ombre init --envoy-config envoy.yaml
@@ -157,6 +158,13 @@ async fn follow(mut page: String, requests: usize) -> Result<()> {
     .await;
     // Its jobs, if it has ended early.
     kill_process_group(pid(&shell)?, Signal::KILL).ok();
+    // The deploy script's servers are in other sessions.
+    for slot in ["v1", "v2", "blue", "green"] {
+        let text = fs::read_to_string(dir.path().join(format!("{slot}.pid"))).unwrap_or_default();
+        if let Some(server) = text.trim().parse().ok().and_then(Pid::from_raw) {
+            kill_process(server, Signal::KILL).ok();
+        }
+    }
     ensure!(
         ended.is_ok_and(|status| status.success()),
         "{}",

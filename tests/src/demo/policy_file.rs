@@ -28,9 +28,9 @@ pub(super) fn prepare(dir: &Path) -> Result<PathBuf> {
     std::fs::create_dir_all(&state)
         .and_then(|()| std::fs::remove_dir_all(&state))
         .with_context(|| format!("`{}` cannot be written", dir.display()))?;
-    for log in ["ombre.log", "envoy.log"] {
+    for file in ["ombre.log", "envoy.log", "run/last-known"] {
         // There is none the first time.
-        std::fs::remove_file(dir.join(log)).ok();
+        std::fs::remove_file(dir.join(file)).ok();
     }
     let example = binaries::workspace().join("envoy/demo-policy.yaml");
     let mut text = std::fs::read(&example)

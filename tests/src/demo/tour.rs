@@ -1,6 +1,8 @@
 //! The demo's own page: buttons that start a release and break its candidate, and what to watch in the console.
 
+use std::fs::Permissions;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -20,6 +22,12 @@ use crate::upstream::{Faults, Upstream};
 const PAGE: &str = include_str!("tour.html");
 const POLICY: &str = include_str!("../../../envoy/demo-policy.yaml");
 const RELEASE: &str = include_str!("../../../envoy/demo-tour.yaml");
+const PIPELINE: &str = include_str!("../../../envoy/demo-pipeline.yaml");
+const DEPLOY: &str = r#"#!/bin/sh -e
+# Stands for your deployment tool. A build whose ID begins with `broken` refuses every checkout.
+curl -sSf ADDRESS -H 'content-type: application/json' -d "{\"deploy\": {\"slot\": \"$OMBRE_SLOT\", \"build\": \"$OMBRE_BUILD\"}}"
+sleep 2
+"#;
 /// Continues the `degrade` block of [`RELEASE`].
 const PROTECTION: &str = "  rescue: {}\nlocal_breaker: true\n";
 /// The build of v2 in the demo's policy.
@@ -31,7 +39,7 @@ pub(super) struct Tour {
     pressed: mpsc::Receiver<Button>,
 }
 
-#[derive(Clone, Copy, Debug, Deserialize)]
+#[derive(Debug, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Button {
     Release,
@@ -42,6 +50,12 @@ enum Button {
     Dead,
     Healthy,
     Restart,
+    Pipeline,
+    /// The demo's deploy script presses this one.
+    Deploy {
+        slot: String,
+        build: String,
+    },
 }
 
 impl Tour {
@@ -64,7 +78,7 @@ impl Tour {
     pub(super) fn follow(
         &mut self,
         policy: &Path,
-        v2: &Upstream,
+        [v1, v2]: [&Upstream; 2],
         controller: &mut Controller,
     ) -> Result<()> {
         let faults = |fail, delay_ms| {
@@ -91,9 +105,27 @@ impl Tour {
                 Button::Dead => faults(1.0, 0),
                 Button::Healthy => faults(0.0, 0),
                 Button::Restart => controller.restart()?,
+                Button::Pipeline => self.prepare_pipeline(policy)?,
+                Button::Deploy { slot, build } => {
+                    let upstream = if slot == v1.version() { v1 } else { v2 };
+                    upstream.set_faults(Faults::default());
+                    upstream
+                        .set_forbidden(build.starts_with("broken").then_some(shoppers::CHECKOUT));
+                }
             }
         }
         Ok(())
+    }
+
+    /// Writes the policy with a home slot, and a deploy script beside it.
+    fn prepare_pipeline(&self, policy: &Path) -> Result<()> {
+        let script = policy.with_file_name("deploy");
+        std::fs::write(
+            &script,
+            DEPLOY.replace("ADDRESS", &self.address.to_string()),
+        )?;
+        std::fs::set_permissions(script, Permissions::from_mode(0o755))?;
+        Ok(std::fs::write(policy, PIPELINE)?)
     }
 }
 
