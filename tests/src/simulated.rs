@@ -10,7 +10,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, ensure};
 use axum::body::to_bytes;
 use axum::http::{Request, StatusCode};
-use ombre_plan::outcomes::{Batch, Ending, Fingerprint, Latency, Outcome, Report, ReportHead};
+use ombre_plan::outcomes::{
+    Batch, Ending, Fingerprint, Latency, Outcome, Report, ReportHead, Sampler, sample_of,
+};
 use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, interval, interval_at, sleep};
@@ -98,6 +100,8 @@ async fn run<F: Future<Output = Result<()>>>(
     tokio::try_join!(policy, decisions, send(channel, node)).map(drop)
 }
 
+const PATHS: [&str; 5] = ["/", "/cart", "/items/7", "/search", "/users/3/orders"];
+
 /// Reports twice a second. Each request has another user, and they take 5 to 50 ms.
 async fn report(
     mut channel: Channel,
@@ -111,6 +115,7 @@ async fn report(
         ..ReportHead::default()
     };
     let mut random = 0_u64;
+    let mut sampler = Sampler::default();
     loop {
         reports.tick().await;
         head.sequence += 1;
@@ -126,6 +131,13 @@ async fn report(
                     latency: Some(Latency::new(5000 + random % 45_000, 800_000)),
                 };
                 batch.add((service, version, 0), &outcome);
+                let path = PATHS.get(random as usize % PATHS.len()).unwrap_or(&"/");
+                sampler.locate(b"GET", path.as_bytes(), false);
+                let route = sampler.label(outcome.route, outcome.ending);
+                batch.add(
+                    (service, &sample_of(version), 0),
+                    &Outcome { route, ..outcome },
+                );
             }
         }
         let head = head.clone();
