@@ -94,7 +94,7 @@ mod long {
         })
         .await?;
         let home = format!("http://{}/build", site.home().context("no home")?);
-        let client = reqwest::Client::builder().no_proxy().build()?;
+        let client = ombre_tests::http::client()?;
         let mut at_home = Vec::new();
         let direct = async {
             loop {

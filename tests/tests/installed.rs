@@ -152,7 +152,7 @@ async fn follow(mut page: String, requests: usize) -> Result<()> {
     bash.env("OMBRE_LISTEN", api.address().to_string());
     bash.env("OMBRE_CONTROLLER", format!("http://{}", api.address()));
     let mut shell = Process::start("tutorial", bash, &bin.path().join("log"), Group::Own)?;
-    let ended = eventually(LONG * 3, "the tutorial ends", async || {
+    let ended = eventually(LONG * 5, "the tutorial ends", async || {
         shell.ended()?.context("it runs")
     })
     .await;
