@@ -19,13 +19,14 @@ use tokio::time::sleep;
 use crate::{cpu, memory, report};
 
 /// Of several controllers, those that follow get the Envoys that are not real.
-const SIZES: [Size; 9] = [
+const SIZES: [Size; 10] = [
     Size::new(Statistics, 1, 5, 1),
     Size::new(Statistics, 1, 100, 1),
     Size::new(Statistics, 1, 100, 50),
     Size::new(Statistics, 1, 100, 500),
+    Size::new(Filter, 1, 15, 5),
     Size::new(Filter, 1, 15, 50),
-    Size::new(Filter, 1, 100, 5),
+    Size::new(Filter, 1, 105, 5),
     Size::new(Filter, 1, 100, 500),
     Size::new(Statistics, 3, 100, 50),
     Size::new(Filter, 3, 100, 50),
