@@ -316,12 +316,11 @@ impl<'c, 'v> Comparison<'c, 'v> {
                 let sentence = format!(
                     "with `{REFRESH}`, retries go to the fallback cluster, which may be idle or have a failed build"
                 );
-                self.push(
-                    Kind::Route,
-                    &table.place_of(host, route),
-                    sentence,
-                    vec![edit],
-                );
+                let place = table.place_of(host, route);
+                self.changes
+                    .notes
+                    .push(format!("{place}: {sentence}, so that field is removed"));
+                self.push(Kind::Route, &place, sentence, vec![edit]);
             }
         }
     }
