@@ -1,6 +1,6 @@
 import { expect } from "@playwright/test";
 import { test } from "./demo";
-import { act, button, confirm, expectAccessible, open, region, signIn } from "./person";
+import { act, button, commands, confirm, expectAccessible, open, region, signIn, status } from "./person";
 
 test("an operator releases, retries and undoes a build", async ({ demo, page }) => {
   await demo.start();
@@ -46,4 +46,26 @@ test("an operator releases, retries and undoes a build", async ({ demo, page }) 
   await act(page, "Undo release", "from green to blue");
   await expect(builds).toContainText("undone 1.4.2");
   await expect.poll(served).toBe("v1");
+});
+
+test("a held build leads with what is wrong, and idle services count as stable", async ({ demo, page }) => {
+  await demo.start();
+  await page.route("**/v1/services/shop", async (route) => {
+    const release = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...release, phase: "ramping", needs_person: ["POST /login is slower"] } });
+  });
+  await page.route("**/v1/services/shop/commands", (route) =>
+    route.fulfill({ json: { commands: ["accept", "rollback"] } }),
+  );
+  await page.route("**/v1/fleet", async (route) => {
+    const fleet = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...fleet, slots: [{ service: "cart", usage: "free", text: "v1 is stable" }] } });
+  });
+  await signIn(page, demo.address(), "bob");
+  await expect(page.getByRole("button", { name: /^2 .*Stable/ })).toBeVisible();
+  await open(page, "shop");
+  await expect(status(page, "Phase").locator(".warn")).toHaveText("on hold");
+  await expect(commands(page)).toHaveText(["Accept", "Roll back"]);
+  await expect(button(page, "Accept")).not.toHaveClass(/primary/);
+  await page.unrouteAll({ behavior: "ignoreErrors" });
 });
