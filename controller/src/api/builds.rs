@@ -40,6 +40,7 @@ pub(super) async fn get(
 #[utoipa::path(post, path = "/v1/services/{service}/builds", operation_id = "build_command", tag = "releases",
     params(("service" = String, Path, description = "the service"),
         ("expect" = Option<Vec<String>>, Query, description = "with `release`: an intended change, like `GET /legacy/** 404`; repeatable"),
+        ("wait" = Option<bool>, Query, description = "with `reserve`: answer 423 while users may still need the slot; implied by `rollout.home` and `rollout.watch`"),
         ("lease" = Option<String>, Query, description = "with `reserve`: `take` makes the reservation exclusive to its `run` for 20 seconds, `renew` extends that, and `end` frees the slot")),
     request_body = BuildCommandRequest,
     responses((status = 200, description = "reserves the idle slot, releases a build, or returns to the previous one", body = BuildsStatus), (status = 423, description = "the idle slot is kept until the time in the message"), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
@@ -193,6 +194,7 @@ fn signed(
             force,
         },
         intent,
+        can_wait: query.split('&').any(|pair| pair == "wait=true"),
         expected: expected(query)?,
         actor,
         reason,
@@ -249,6 +251,7 @@ impl From<BuildError> for ApiError {
             BuildError::Refused(_)
             | BuildError::SyncLog
             | BuildError::LeaseLost
+            | BuildError::Failing(_)
             | BuildError::Releasing
             | BuildError::NeedsOperator(_)
             | BuildError::UnknownSlot(_)

@@ -99,9 +99,16 @@ pub async fn post(
     };
     let release = found(&app, &principal, &name).await?;
     let moved = repeated.is_none() && before.is_none_or(|before| before.since != release.since);
+    let names = app
+        .active()
+        .ok()
+        .and_then(|it| Some(it.compiled.slots.builds.get(&name)?.names()));
     let done = repeated.unwrap_or_else(|| match moved {
         true => release.why.clone(),
-        false => command_sentence(&given, &release.candidate),
+        false => command_sentence(
+            &given,
+            &names.unwrap_or_else(|| release.attempt()).candidate,
+        ),
     });
     Ok(Json(CommandResponse {
         done,

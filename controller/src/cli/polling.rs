@@ -37,7 +37,7 @@ pub(super) enum Progress {
     Waiting {
         /// What happened last. It is printed once.
         event: String,
-        /// What the command waits for. It is printed when more than its numbers change.
+        /// What the command waits for. It is printed when the words of its first clause change.
         status: String,
         /// Lines that follow the status.
         details: Vec<String>,
@@ -102,10 +102,10 @@ impl Polling {
             self.event = event;
             self.said = None;
         }
-        let words = status
-            .split(' ')
-            .filter(|word| !word.contains(|c: char| c.is_ascii_digit()));
-        let topic = String::from_iter(words);
+        // Countdowns follow in parentheses.
+        let start = status.split([',', '(']).next().unwrap_or_default();
+        let topic = String::from_iter(start.chars().filter(char::is_ascii_alphabetic));
+        let topic = format!("{topic} {}", details.len());
         if self
             .said
             .as_ref()

@@ -127,10 +127,7 @@ impl Standing {
         let failed = failed.iter().flatten().map(exemplar::line);
         Progress::Waiting {
             event: format!("{service}: {why}"),
-            status: format!(
-                "waiting: {} at {}; next: {}",
-                self.phase, self.share, self.next
-            ),
+            status: format!("waiting at {}; next: {}", self.share, self.next),
             details: needs_person.iter().cloned().chain(failed).collect(),
         }
     }

@@ -128,7 +128,8 @@ impl Engine {
                 .get(service)?
                 .promoted(&member.release, now)?;
             let is_shown = now.since(self.runtimes.get(service)?.metrics.moved) >= ago;
-            (is_shown && member.watch_left(now) == Millis::ZERO).then_some(slots)
+            (is_shown && member.watch_left(now, self.blackout().is_some()).is_none())
+                .then_some(slots)
         };
         let followed = compiled.slots.builds.iter().filter_map(|(service, slots)| {
             if let Some(slots) = slots.following(self.release(service)?, now) {
@@ -238,7 +239,12 @@ impl Engine {
         }
         let is_freed = is_release && after.serial().is_none();
         if !is_freed && !matches!(intent, Intent::Stable { .. }) {
-            self.check_build(&compiled, service, &slots, request)?;
+            match self.check_build(&compiled, service, &slots, request) {
+                // Clients of 5e5d1f5 do not expect these waits.
+                Err(BuildError::Kept(..) | BuildError::Absent(..))
+                    if !signed.can_wait && !slots.has_watch() => {}
+                checked => checked?,
+            }
         }
         let after = after.expecting(signed.expected.clone());
         Ok(Some(if *intent == Intent::Lease {

@@ -46,12 +46,12 @@ impl Engine {
             return Vec::new();
         };
         let release = &member.release;
-        let is_running = release.paused.is_none() && release.failed.is_none() && !release.promoted;
+        let is_running = release.paused.is_none() && !release.has_ended();
         let has_users = release.phase.name() != PhaseName::FailedBack && !release.is_failing_back();
         // Some commands are accepted where they would change nothing.
         let commands = [
             (Command::Approve, true),
-            (Command::Accept, true),
+            (Command::Accept, has_users),
             (Command::Unlock, true),
             (Command::FollowPolicy, release.pending_edit.is_some()),
             (Command::Resume, true),

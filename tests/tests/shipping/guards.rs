@@ -164,3 +164,34 @@ async fn progress_names_the_build_and_what_holds_it() -> Result<()> {
         })
         .await
 }
+
+#[tokio::test]
+async fn slot_that_refuses_everything_does_not_keep_the_users() -> Result<()> {
+    quick("ramp: manual")
+        .run(async |stack| {
+            stack.v2.set_forbidden(Some("/shop/a"));
+            run(stack, "release shop --build 1", 0, "is the candidate").await?;
+            set_weight(stack, 100.0).await?;
+            let _load = traffic(stack)?;
+            run(
+                stack,
+                "release shop --build 1 --wait",
+                2,
+                "build 1 rolled back",
+            )
+            .await?;
+            stack.v2.set_forbidden(None);
+            run(stack, "release shop --build 2", 0, "is the candidate").await?;
+            set_weight(stack, 100.0).await?;
+            run(stack, "release shop --build 2 --wait", 0, "is promoted").await?;
+            stack.v1.set_forbidden(Some("/shop/a"));
+            run(
+                stack,
+                "release shop --undo --wait",
+                2,
+                "the undo was reverted",
+            )
+            .await
+        })
+        .await
+}

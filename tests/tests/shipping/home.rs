@@ -106,7 +106,7 @@ async fn canary_keeps_the_users_until_home_is_up() -> Result<()> {
             stack,
             &line("--build a"),
             1,
-            "v1 failed when the users returned; build a on v2 serves",
+            "the users did not return to v1; build a on v2 serves",
         )
         .await?;
         serves(stack, "v2").await?;
@@ -230,4 +230,62 @@ async fn group_goes_home_and_is_undone_together() -> Result<()> {
             load.stop().await?.check()
         })
         .await
+}
+
+#[tokio::test]
+async fn pause_keeps_the_way_back_and_undo_repairs_home() -> Result<()> {
+    with_home(async |stack| {
+        let _load = traffic(stack)?;
+        run(stack, &line("--build a"), 0, "stable on v1").await?;
+        fs::write(stack.dir().join("fail-v1"), "")?;
+        stack
+            .change_policy(&quick_policy("home: v1, watch: 1s, ramp: manual"))
+            .await?;
+        let job = start(stack, &line("--build b"))?;
+        prints(stack, &["status", "shop"], "build b on v2 is the candidate").await?;
+        run(stack, "pause shop --reason doubts", 0, "paused build b").await?;
+        set_weight(stack, 100.0).await?;
+        prints(stack, &["status", "shop"], "pause or blackout prolongs it").await?;
+        run(
+            stack,
+            &line("--undo"),
+            1,
+            "end that with `ombre rollback shop`",
+        )
+        .await?;
+        deployed(stack, "v2=a v1=a v2=b").await?;
+        run(stack, "resume shop --reason fine", 0, "").await?;
+        ends(job, 1, "build b on v2 serves all users").await?;
+        fs::remove_file(stack.dir().join("fail-v1"))?;
+        run(
+            stack,
+            &line("--undo"),
+            0,
+            "build a is promoted, and stable on v1",
+        )
+        .await?;
+        deployed(stack, "v1=b v1=a").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn failing_build_is_not_deployed_to_home() -> Result<()> {
+    with_home(async |stack| {
+        let _load = traffic(stack)?;
+        run(stack, "release shop --build a --wait", 0, "stable on v2").await?;
+        stack.v2.set_faults(failing());
+        prints(stack, &["status", "shop"], "build a on v2 failed").await?;
+        run(
+            stack,
+            &line("--build a"),
+            1,
+            "so home keeps the previous build",
+        )
+        .await?;
+        run(stack, &line("--undo"), 0, "v1 is stable").await?;
+        ensure!(!stack.dir().join("log").exists());
+        Ok(())
+    })
+    .await
 }

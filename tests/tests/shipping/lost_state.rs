@@ -63,7 +63,7 @@ async fn replace_controller(stack: &mut Stack) -> Result<()> {
         stack,
         "release shop --idle",
         1,
-        "keep serving build good on v2",
+        "where build good on v2 is stable",
     )
     .await?;
     run(stack, "release shop --stable v3", 1, "not a slot").await?;

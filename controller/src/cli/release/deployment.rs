@@ -63,6 +63,10 @@ pub(super) fn run(sender: &Sender<'_>, slot: &str, output: OutputFormat) -> anyh
     SUPERVISOR.store(supervisor.id().try_into()?, Ordering::SeqCst);
     let status = supervisor.wait()?;
     SUPERVISOR.store(0, Ordering::SeqCst);
+    if status.signal().is_some() {
+        // The command must not outlast the lease.
+        let _ = kill_process_group(Pid::from_child(&supervisor), Signal::KILL);
+    }
     ensure!(!IS_INTERRUPTED.load(Ordering::SeqCst), "it was interrupted");
     ensure!(status.success(), "the command ended with {status}");
     sender.renew()

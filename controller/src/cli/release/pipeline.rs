@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 use std::{env, process};
 
 use anyhow::{Context, anyhow, bail, ensure};
-use ombre_api::builds::{BuildAction, BuildsStatus};
+use ombre_api::builds::{BuildAction, BuildsStatus, SlotUsage};
 use ombre_release::builds::{BuildState, HomeState};
 use ombre_release::machine::PhaseName;
 
@@ -101,7 +101,7 @@ impl<'a> Pipeline<'a> {
         self.report(&status, ended)
     }
 
-    /// An undo that deploys the previous build where no slot has it.
+    /// An undo that deploys the previous build, whose slot may have been overwritten or stopped.
     fn deploy_previous(&mut self) -> anyhow::Result<Ended> {
         let status = self.sender.client.builds(&self.args.service)?;
         let slots = &status.view.slots;
@@ -120,10 +120,14 @@ impl<'a> Pipeline<'a> {
         self.sender.request.build.clone_from(&build);
         let state = status.view.build(self.build()).map(|it| it.state);
         self.sender.request.retry = state != Some(BuildState::Failed);
+        ensure!(
+            slots.usage != SlotUsage::Candidate || slots.spare.build == build,
+            "{} is being released: end that with `ombre rollback {}` first",
+            slots.spare,
+            slots.service
+        );
         let status = match state {
-            _ if status.can_undo && slots.spare.build == build => {
-                self.send(BuildAction::Undo, None)?
-            }
+            _ if status.can_undo && build.is_none() => self.send(BuildAction::Undo, None)?,
             Some(BuildState::Promoted) if !self.is_stable(&status) => {
                 self.deploy(BuildAction::Undo)?
             }
@@ -172,7 +176,7 @@ impl<'a> Pipeline<'a> {
             self.output.print(
                 &status,
                 format!(
-                    "{service}: the undo was reverted, because requests to {wanted} failed; {text}"
+                    "{service}: the undo was reverted, because requests to {wanted} failed: deploy it again with `--undo -- DEPLOY`; {text}"
                 ),
             )?;
             return Ok(Ended::Otherwise);
@@ -246,11 +250,15 @@ impl<'a> Pipeline<'a> {
         let build = status.view.build(id).with_context(|| {
             format!("the controller no longer knows build {id}: see `ombre status {service}`")
         })?;
-        let home = status.home.filter(|_| self.is_stable(status));
+        let home = if self.is_stable(status) {
+            status.home
+        } else {
+            None
+        };
         let is_outdated = home == Some(HomeState::Outdated) && ended == Ended::Done;
         ensure!(
             home != Some(HomeState::Failed) && (!is_outdated || step.deploy.is_empty()),
-            "{} failed when the users returned; {} serves all users: see `ombre why {service}`, fix the cause, and deploy there again",
+            "the users did not return to {}; {} serves all users: see `ombre history {service}`, fix the cause, and deploy there again",
             slots.spare.name,
             slots.stable
         );

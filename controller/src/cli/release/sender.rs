@@ -44,7 +44,7 @@ impl Sender<'_> {
         let mut query = form_urlencoded::Serializer::new(String::new());
         query.extend_pairs(step.expect.iter().map(|change| ("expect", change)));
         query.extend_pairs(step.deploy.first().map(|_| ("lease", "take")));
-        let query = query.finish();
+        let query = query.append_pair("wait", "true").finish();
         // A build that is deployed already cannot wait for its turn: the idle slot will be the other one then.
         let queues = |refused: &Refused| match (command, refused.code) {
             _ if refused.status == StatusCode::LOCKED => true,

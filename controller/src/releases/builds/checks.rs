@@ -28,10 +28,9 @@ impl Engine {
     ) -> Result<(), BuildError> {
         let spec = compiled.policy.planned_release_of(service);
         let spec = spec.ok_or_else(|| BuildError::NoSlots(service.to_owned()))?;
-        let is_new = request
-            .command
-            .build()
-            .is_none_or(|it| Some(it) != slots.stable.build.as_deref());
+        let build = request.command.build();
+        let is_new = !build.is_some_and(|build| slots.is_promoted(build));
+        let is_stable = build.is_some() && build == slots.stable.build.as_deref();
         match request.command {
             BuildCommand::Reserve { .. } if request.force => Ok(()),
             BuildCommand::Reserve { .. } => {
@@ -39,13 +38,22 @@ impl Engine {
                     self.check_home(service, slots)?;
                 }
                 self.check_vacated(service, slots)?;
-                let is_proven = self
-                    .handle
-                    .stable_watch(service)
-                    .is_some_and(|it| it.is_proven());
-                match slots.kept_until(self.release(service), is_proven) {
-                    Some(until) if until > self.now() => {
-                        Err(BuildError::Kept(slots.spare.to_string(), until))
+                let watch = self.handle.stable_watch(service).unwrap_or_default();
+                let unserved = if slots.is_on_trial(self.now()) {
+                    watch.unserved()
+                } else {
+                    None
+                };
+                if is_stable
+                    && slots.can_undo()
+                    && let Some(count) = watch.failing().or(unserved)
+                {
+                    return Err(BuildError::Failing(sentences::failed(slots, count)));
+                }
+                let is_going_back = !is_new && !is_stable;
+                match slots.kept_until(self.release(service), watch.is_proven()) {
+                    Some(until) if until > self.now() && !is_going_back => {
+                        Err(BuildError::Kept(slots.spare.name.clone(), until))
                     }
                     _ => Ok(()),
                 }
@@ -54,7 +62,7 @@ impl Engine {
                 Err(BuildError::NoEnvoy)
             }
             BuildCommand::Release { .. } => {
-                if is_new && !request.force {
+                if !is_stable && !request.force {
                     // The reservation was forced, or is older than the policy's `home`.
                     if !matches!(slots.usage, Usage::Reserved(_)) {
                         self.check_home(service, slots)?;

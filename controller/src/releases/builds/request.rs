@@ -12,6 +12,8 @@ pub(crate) struct SignedRequest {
     pub(crate) service: String,
     pub(crate) request: BuildRequest,
     pub(crate) intent: Intent,
+    /// Whether the client repeats a command that is delayed.
+    pub(crate) can_wait: bool,
     pub(crate) expected: Vec<ExpectedChange>,
     pub(crate) actor: String,
     pub(crate) reason: String,
@@ -81,9 +83,11 @@ pub(crate) enum BuildError {
     Leased(String, String),
     #[error("this pipeline no longer has the slot: run the command again")]
     LeaseLost,
+    #[error("{0}, so home keeps the previous build: go back with `--undo`, or pass `--force`")]
+    Failing(String),
     #[error("a release is running: end it with `ombre rollback`, or pass `--force`")]
     Releasing,
-    #[error("the pipeline of {0} has yet to bring it home: wait with `--idle --wait`")]
+    #[error("the pipeline of {0} has yet to bring it home")]
     Homecoming(String),
     #[error("{0}")]
     NeedsOperator(String),

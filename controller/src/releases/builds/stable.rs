@@ -78,7 +78,7 @@ impl Engine {
                 continue;
             };
             let release = self.fleet.member(service).map(|member| &member.release);
-            if !release.is_none_or(Release::is_out) {
+            if !release.is_none_or(Release::is_out) && !slots.is_return() {
                 // The release watches both slots.
                 slot.watch = StableWatch::default();
                 slot.counters = ReleaseCounters::default();
@@ -87,7 +87,9 @@ impl Engine {
             let sample = slot.counters.of_stable(service, &slot.spec, collected);
             slot.watch
                 .observe(&sample, slot.spec.settings.limits.errors, now);
-            let Some(count) = slot.watch.failing() else {
+            let is_undo = slots.is_on_trial(now) && slots.can_undo();
+            let refusing = if is_undo { slot.watch.refusing() } else { None };
+            let Some(count) = slot.watch.failing().or(refusing) else {
                 changes.extend(
                     slots
                         .settled(now)
@@ -96,7 +98,7 @@ impl Engine {
                 continue;
             };
             let may_revert = slots.is_on_trial(now) && !slot.spec.rules.sync_log;
-            if may_revert && slot.watch.is_worse() {
+            if may_revert && (slot.watch.is_worse() || refusing.is_some()) {
                 for name in moved_with(&compiled, service)
                     .into_iter()
                     .chain([service.as_str()])

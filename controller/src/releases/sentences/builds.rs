@@ -97,7 +97,7 @@ pub(in crate::releases) fn away(service: &str, slots: &Slots) -> String {
 
 pub(in crate::releases) fn recovered(service: &str, slots: &Slots) -> String {
     format!(
-        "the controller's state is older than that of the Envoys, which keep serving {}: restart it with its current state, or confirm with `ombre release {service} --stable {}`",
+        "the controller's state is older than that of the Envoys, where {} is stable: restart it with its current state, or confirm with `ombre release {service} --stable {}`",
         slots.stable, slots.stable.name
     )
 }

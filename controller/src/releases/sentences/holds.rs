@@ -212,7 +212,7 @@ pub(super) fn row(by: Hold, service: &str, member: &Member, around: &Surrounding
 pub(super) fn or_promote(member: &Member) -> &'static str {
     let is_broken =
         |it: &Judgement| it.candidate.errors * 2 > it.candidate.requests || !it.findings.is_empty();
-    if member.judgement.as_ref().is_some_and(is_broken) {
+    if member.terms.is_return || member.judgement.as_ref().is_some_and(is_broken) {
         ""
     } else {
         ", or run `ombre promote`"

@@ -4,7 +4,7 @@ use ombre_api::history::HistoryEvent;
 use ombre_api::records::HistoryEntry;
 use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
-use ombre_release::duration::Moment;
+use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::judge::{Assessment, Confidence};
 use ombre_release::machine::{
@@ -79,6 +79,16 @@ impl MoveContext<'_> {
             )),
             (Some(Event::Edited), _) => Some("the policy's `weight` was edited".to_owned()),
             (Some(Event::Group(moved)), _) => Some(self.with_group(moved, proposal)),
+            (_, before)
+                if proposal.after.record.inconclusive
+                    && before.share() > Share::ZERO
+                    && self.is_return() =>
+            {
+                Some("the return has stalled".to_owned())
+            }
+            (_, Phase::Stable { share: Share::FULL }) if proposal.after.record.inconclusive => {
+                Some("none of its requests has succeeded".to_owned())
+            }
             (_, Phase::Ramping { .. } | Phase::Suspect { .. })
                 if proposal.after.record.inconclusive =>
             {
@@ -259,6 +269,9 @@ impl MoveContext<'_> {
                 } else {
                     "all users"
                 };
+                if self.member.is_some_and(|it| it.terms.watch > Millis::ZERO) {
+                    return format!("{candidate} serves {whom}, and is being watched");
+                }
                 return format!("release complete: {candidate} serves {whom}");
             }
             (_, Phase::Stable { .. } | Phase::Ramping { .. }) if from == to => {

@@ -71,7 +71,8 @@ fn action(
         return "roll back if the test helps, otherwise continue".to_owned();
     }
     if release.is_out() && member.terms.is_return {
-        return "deploy the build to home again".to_owned();
+        return "deploy the build to home again, or leave it with `ombre release --undo -- DEPLOY`"
+            .to_owned();
     }
     if release.is_out() {
         return "release a fix, or retry this build manually".to_owned();
@@ -104,10 +105,15 @@ fn action(
         Phase::Stable { share } if *share < Share::FULL => {
             format!("hold at this weight until {by_person}")
         }
-        Phase::Stable { .. } if release.serial.is_some() => match member.watch_left(now) {
+        Phase::Stable { .. } if release.serial.is_some() => match member
+            .watch_left(now, around.blackout.is_some())
+        {
             _ if !release.promoted => "mark the build as stable if its requests succeed".to_owned(),
-            Millis::ZERO => "mark the build as stable".to_owned(),
-            left => format!(
+            None => "mark the build as stable".to_owned(),
+            Some(Millis::ZERO) => {
+                "end the watch when no failure, pause or blackout prolongs it".to_owned()
+            }
+            Some(left) => format!(
                 "mark the build as stable after its watch ({} left)",
                 span(left)
             ),

@@ -31,8 +31,10 @@ pub(super) fn affected(finding: &Finding, member: &Member) -> Option<String> {
         Measure::Unfinished => ("stalled".to_owned(), "for"),
         measure => (measure.to_string(), "for"),
     };
-    let build = member.attempt.build_id.as_ref();
-    let build = build.map_or(member.attempt.candidate.clone(), |id| format!("build {id}"));
+    let build = match &member.attempt.build_id {
+        Some(id) if !member.terms.is_return => format!("build {id}"),
+        _ => member.names().candidate.clone(),
+    };
     Some(format!(
         "{subject} {verb} {to} {} of {} users on {build}, and {to} {} of {} on stable",
         candidate.hits, candidate.trials, stable.hits, stable.trials

@@ -77,6 +77,7 @@ impl Fixture {
                 service: service.to_owned(),
                 request,
                 intent: Intent::Plain,
+                can_wait: true,
                 expected: Vec::new(),
                 actor: "ci".to_owned(),
                 reason: "merged".to_owned(),
@@ -109,7 +110,7 @@ impl Fixture {
         self.command_to(service, Command::SetWeight(Share::FULL))
             .await
             .unwrap();
-        self.pass(Millis::from_secs(10));
+        self.pass(Millis::from_secs(20));
         for service in ["api", "ui"] {
             self.engine.step(service, Event::Clock).await;
         }

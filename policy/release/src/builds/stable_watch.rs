@@ -21,6 +21,8 @@ pub struct StableWatch {
     /// The error ratio of the slot that was stable before, if that was failing.
     before: f64,
     is_proven: bool,
+    /// The successes among all its requests.
+    successes: Count,
 }
 
 impl StableWatch {
@@ -39,13 +41,16 @@ impl StableWatch {
         let Sample::Counted(counts) = sample else {
             return;
         };
+        let others = counts.errors.saturating_add(counts.client_errors);
+        self.successes =
+            self.successes + (counts.requests.saturating_sub(others), counts.requests).into();
         let window = &mut self.window;
         window.hits = window.hits.saturating_add(counts.errors);
         window.trials = window.trials.saturating_add(counts.requests);
         let failing = exceeds(*window, limit).then_some(*window);
         self.failing = failing.or(self.failing);
         if window.trials >= ENOUGH {
-            self.is_proven |= failing.is_none();
+            self.is_proven |= failing.is_none() && self.successes.hits > 0;
             if now.since(self.since) >= WINDOW {
                 self.failing = failing;
                 self.window = Count::default();
@@ -58,6 +63,20 @@ impl StableWatch {
     #[must_use]
     pub const fn failing(&self) -> Option<Count> {
         self.failing
+    }
+
+    /// Its requests, if there were some and none has succeeded.
+    #[must_use]
+    pub fn unserved(&self) -> Option<Count> {
+        let Count { hits, trials } = self.successes;
+        (hits == 0 && trials > 0).then(|| (trials, trials).into())
+    }
+
+    /// The same, once that is no chance and the slot before it did better. A stopped slot behind a proxy may answer 404.
+    #[must_use]
+    pub fn refusing(&self) -> Option<Count> {
+        self.unserved()
+            .filter(|count| count.trials >= ENOUGH && exceeds(*count, self.before))
     }
 
     /// Whether the slot has served well since it became stable.

@@ -226,7 +226,7 @@ fn cut_or_malformed_notes_are_left_out() {
     let whole = "shop green 17 3 7f3a;cart blue 0 1 ;";
     let read = |text| String::from_iter(SlotNote::parse_all(text).map(|note| note.to_string()));
     for end in 0..=whole.len() {
-        let cut = &whole[..end];
+        let (cut, _) = whole.split_at(end);
         assert_eq!(read(cut), cut.trim_end_matches(|it| it != ';'));
     }
     assert_eq!(read(";a;a b -1 2 ;a b 1 2 `c`;"), "a b 1 2 ;");

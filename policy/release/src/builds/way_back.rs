@@ -1,6 +1,6 @@
 //! Going back to the previous build, and how long the spare slot is kept for that.
 
-use super::{BuildState, ChangeKind, Slots, Usage};
+use super::{Build, BuildState, ChangeKind, Slots, Usage};
 use crate::duration::{Millis, Moment};
 use crate::machine::{Phase, Release};
 
@@ -37,7 +37,21 @@ impl Slots {
         }
     }
 
-    /// Whether the spare slot still has that build.
+    /// Whether a build was promoted, and not undone since.
+    #[must_use]
+    pub fn is_promoted(&self, build: &str) -> bool {
+        self.ended
+            .iter()
+            .any(|it| it.id == build && it.state == BuildState::Promoted)
+    }
+
+    /// Whether the policy sets a watch, or a home.
+    #[must_use]
+    pub const fn has_watch(&self) -> bool {
+        self.watch.is_some()
+    }
+
+    /// Whether the spare slot still has the previous build.
     #[must_use]
     pub fn can_undo(&self) -> bool {
         self.usage == Usage::Previous || self.has_undone_build()
@@ -89,7 +103,7 @@ impl Slots {
         let mut next = self.next(ChangeKind::Other, now);
         next.spare.build = Some(build.to_owned());
         next.usage = Usage::Previous;
-        (is_reserved && next.spare_state() == Some(BuildState::Promoted)).then_some(next)
+        (is_reserved && self.is_promoted(build)).then_some(next)
     }
 
     /// The slots as they were before a switch that has failed.
@@ -116,11 +130,9 @@ impl Slots {
     }
 
     fn has_undone_build(&self) -> bool {
-        self.usage == Usage::Free && self.spare_state() == Some(BuildState::Undone)
-    }
-
-    fn spare_state(&self) -> Option<BuildState> {
-        let build = self.spare.build.as_ref()?;
-        Some(self.ended.iter().find(|it| it.id == *build)?.state)
+        let is_undone = |it: &Build| {
+            Some(&it.id) == self.spare.build.as_ref() && it.state == BuildState::Undone
+        };
+        self.usage == Usage::Free && self.ended.iter().any(is_undone)
     }
 }

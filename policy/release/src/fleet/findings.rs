@@ -132,7 +132,7 @@ impl Member {
                 .map_or(&[], |judgement| &judgement.findings),
             may_test: self.is_judged() && self.spec.settings.checks(Check::Test),
             test: self.test.result,
-            is_overdue: self.clock.is_overdue,
+            is_overdue: self.clock.is_overdue || self.is_hopeless(now),
             is_unproven: self.is_unproven(now),
             // Other policies try such a candidate again after a rollback.
             is_unready: self.hosts.is_unready

@@ -4,6 +4,7 @@
 use ombre_plan::share::Share;
 
 use super::Member;
+use super::promotion::SILENT;
 use crate::duration::{Millis, Moment};
 use crate::finding::Level;
 use crate::judge::{Assessment, Confidence, missing};
@@ -19,8 +20,6 @@ const EXPECTED: f64 = 8.0;
 /// A candidate is cold while this fraction of its last [`RECENT`] requests takes clearly longer than stable's P95.
 const COLD: f64 = 0.25;
 const RECENT: f64 = 10.0;
-/// A home that is in doubt has this long to warm up.
-const LONGEST_RETURN: Millis = Millis::from_secs(300);
 
 /// The clock of a deadline.
 #[derive(Debug, Clone, Copy, Default)]
@@ -99,14 +98,14 @@ impl Member {
             self.clock.spent = self.clock.spent.saturating_add(elapsed);
         }
         let standing = match assessment? {
-            Assessment::Quiet(_) | Assessment::Idle => self.standing(holds),
+            Assessment::Quiet(_) | Assessment::Idle => self.standing(holds, now),
             Assessment::Breached | Assessment::Held(_) => Standing::Held,
             _ => return assessment,
         };
         self.clock.is_overdue = is_running
             && standing != Standing::Sound
             && self.time_left() == Some(Millis::ZERO)
-            && (!self.terms.is_return || self.clock.spent >= LONGEST_RETURN);
+            && !self.terms.is_return;
         let confidence = match assessment? {
             Assessment::Quiet(_) | Assessment::Idle if self.may_step(standing) => Confidence::Clear,
             Assessment::Quiet(_) => Confidence::Open,
@@ -134,7 +133,7 @@ impl Member {
         holds.iter().any(stops) || self.is_cold(now) || newest.absent > 0
     }
 
-    fn standing(&self, holds: &[Hold]) -> Standing {
+    fn standing(&self, holds: &[Hold], now: Moment) -> Standing {
         let findings = self.judgement.iter().flat_map(|it| &it.findings);
         let level = findings.map(|it| it.level).max().unwrap_or(Level::Clear);
         let successes = self
@@ -149,6 +148,7 @@ impl Member {
         match successes.pair() {
             _ if is_held || level >= Level::Hold => Standing::Held,
             (0, _) if failures.hits > 0 => Standing::Held,
+            (0, _) if self.terms.is_return && self.since_raise(now).0 < SILENT => Standing::Held,
             _ if self.terms.is_return && level == Level::Clear => Standing::Sound,
             (_, 0) if self.terms.promotes_unreached => Standing::Sound,
             (_, 0) => Standing::Unreached,

@@ -103,6 +103,7 @@ impl World {
                 force: false,
             },
             intent,
+            can_wait: true,
             expected: Vec::new(),
             actor: "ci".to_owned(),
             reason: "merged".to_owned(),
