@@ -177,7 +177,7 @@ async fn slot_that_refuses_everything_does_not_keep_the_users() -> Result<()> {
                 stack,
                 "release shop --build 1 --wait",
                 2,
-                "build 1 rolled back",
+                "failed: GET /shop/a -> 403",
             )
             .await?;
             stack.v2.set_forbidden(None);

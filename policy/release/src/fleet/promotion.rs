@@ -70,14 +70,21 @@ impl Member {
         if !self.needs_proof(now) || release.stable_failed.is_some() {
             return false;
         }
+        let (ticks, sum) = self.since_raise(now);
         if self.terms.is_return {
+            // A healthy return that is only held, such as by a pause, goes on later.
+            let is_doubtful = release.phase.name() != PhaseName::Ramping
+                || sum.errors > 0
+                || self
+                    .judgement
+                    .as_ref()
+                    .is_some_and(|it| !it.findings.is_empty());
             let is_moving = release.phase.share() > Share::ZERO
                 && !release.is_failing_back()
                 && release.phase.name() != PhaseName::Aborted;
             let since = release.raised.unwrap_or_default().max(self.started);
-            return is_moving && release.paused.is_none() && now.since(since) >= LONGEST_RETURN;
+            return is_moving && is_doubtful && now.since(since) >= LONGEST_RETURN;
         }
-        let (ticks, sum) = self.since_raise(now);
         release.phase == Phase::Stable { share: Share::FULL }
             && ticks >= QUIET
             && sum.requests >= HOPELESS
