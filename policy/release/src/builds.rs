@@ -58,9 +58,9 @@ pub struct Slots {
     /// Whether filters still count the requests of the stable slot.
     #[serde(default)]
     is_monitored: bool,
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     home: Option<String>,
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     watch: Option<Millis>,
 }
 

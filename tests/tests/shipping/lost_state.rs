@@ -234,6 +234,34 @@ mod long {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
+    async fn database_that_goes_back_moves_nobody() -> Result<()> {
+        let mut database = database()?;
+        let url = database.url();
+        quick("")
+            .arguments(&["--store", &url])
+            .run(async |stack| {
+                run(stack, "release shop --build good", 0, "is the candidate").await?;
+                database.save()?;
+                eventually(LONG, "the database is back", async || {
+                    set_weight(stack, 100.0).await
+                })
+                .await?;
+                prepare(stack).await?;
+                let load = traffic(stack)?;
+                database.go_back()?;
+                let accept = format!("accept-store --store {url} --stable shop --reason test");
+                eventually(LONG, "the loss is noticed", async || {
+                    offline(stack, &accept, 0, "accepted").await
+                })
+                .await?;
+                prints(stack, &["status"], CONFIRM).await?;
+                run(stack, "release shop --stable v2", 0, "all Envoys updated").await?;
+                load.stop().await?.check()
+            })
+            .await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
     async fn follower_tells_the_leader_of_a_new_database() -> Result<()> {
         let lost = database()?;
         let empty = database()?;

@@ -52,6 +52,7 @@ impl Publisher {
         if let Some(earlier) = earlier.and_then(|it| EarlierPlan::of(it, || None)) {
             self.documents.set_earlier(earlier.documents().clone());
         }
+        let note = self.served_note();
         self.write_copies(&pair);
         let revisions = (pair.policy.revision, pair.decisions.revision);
         pair.publish(&self.documents);
@@ -95,6 +96,7 @@ impl Publisher {
             loaded_at: SystemTime::now(),
         };
         self.change_status(|status| status.activate(active));
+        self.hear_notes(&note, |_| true);
         true
     }
 }

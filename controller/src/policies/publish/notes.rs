@@ -2,6 +2,7 @@
 //! loop has recovered those slots.
 
 use ombre_plan::document::Kind;
+use ombre_plan::plan::slot_note;
 use ombre_release::builds::SlotNote;
 use ombre_release::duration::Moment;
 
@@ -24,6 +25,14 @@ impl Publisher {
                 notes.insert(note.service.clone(), note);
             }
         }
+    }
+
+    /// The note of the policy that Envoys get now. Their pending polls and open streams do not repeat it.
+    pub(super) fn served_note(&self) -> String {
+        let served = self.documents.subscribe(Kind::Policy).borrow().clone();
+        served
+            .map(|it| slot_note(&it.bytes).to_owned())
+            .unwrap_or_default()
     }
 
     /// Whether the active policy's note begins with this text.

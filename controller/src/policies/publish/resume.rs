@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ombre_language::decisions::diverted;
 use ombre_language::decisions::{CandidateDecision, PlanNames};
 use ombre_plan::document::{Kind, open};
+use ombre_release::builds::SlotNote;
 use tracing::{error, warn};
 
 use super::{Publisher, State, commit, follow};
@@ -114,6 +115,15 @@ impl Publisher {
         state.earlier = earlier.max_by_key(|plan| plan.documents().policy.revision);
         match loaded {
             Ok(loaded) => {
+                // The store may have gone back in time under this controller.
+                for note in SlotNote::parse_all(&self.served_note()) {
+                    let slots = loaded.policy.slots_of(&note.service, &state.slots);
+                    let slots = slots.and_then(|slots| slots.recovered(&note, wall()));
+                    state
+                        .slots
+                        .builds
+                        .extend(slots.map(|slots| (note.service, slots)));
+                }
                 let compiled = Compiled::new(loaded, &state.slots);
                 if let Some(table) = stored.documents.as_ref().and_then(follow::table) {
                     compiled.adopt_lanes(&mut state.deciders, &table, wall());

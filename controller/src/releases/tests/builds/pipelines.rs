@@ -140,6 +140,8 @@ impl World {
     }
 
     async fn settle(&mut self) {
+        let deploying = self.pipelines.iter().filter(|it| it.deploys_to.is_some());
+        assert!(deploying.count() <= 1, "{:?}", self.pipelines);
         self.poll();
         self.fixture.engine.finish_builds(Millis::ZERO).await;
         self.poll();
@@ -162,8 +164,6 @@ impl World {
                 self.pipelines.push(pipeline);
             }
         }
-        let deploying = self.pipelines.iter().filter(|it| it.deploys_to.is_some());
-        assert!(deploying.count() <= 1, "{:?}", self.pipelines);
     }
 
     fn start(&mut self, build: &str, is_undo: bool) {
@@ -379,6 +379,22 @@ fn home_only_gets_promoted_builds_and_every_run_finishes() {
         Ok(())
     };
     TestRunner::new(config).run(&cases, case).unwrap();
+}
+
+#[test]
+fn state_from_before_a_rollback_gives_the_build_no_users() {
+    use Step::{Advance, Backup, Judge, Restart, Start};
+    run(
+        vec![
+            Start("broken"),
+            Advance,
+            Advance,
+            Backup,
+            Judge(1),
+            Restart(State::Old),
+        ],
+        true,
+    );
 }
 
 #[tokio::main(flavor = "current_thread")]
