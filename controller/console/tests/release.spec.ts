@@ -56,7 +56,12 @@ test("after a stepwise rollback, every part of a screen agrees", async ({ demo, 
   const moves = region(page, "History")
     .getByRole("listitem")
     .filter({ hasText: /roll(ed|ing) back/ });
-  await expect(moves.getByLabel("Evidence").locator("tbody tr:first-child td:first-of-type")).toHaveText([requests!]);
+  await expect(moves.getByLabel("Evidence")).toHaveCount(1);
+  const counts = moves
+    .getByLabel("Evidence")
+    .locator("tbody tr", { hasText: /^Requests/ })
+    .locator("td:first-of-type");
+  expect(await counts.allTextContents()).toContain(requests);
   await expect(region(page, "Now")).not.toContainText("`");
   for (const live of ["Triggers", "Details"]) await expect(region(page, live)).toHaveCount(0);
   await expect(commands(page)).toHaveText(["Retry now", "Pause", "Set weight"]);

@@ -8,8 +8,11 @@ import { Verbatim } from "../parts/Text";
 export function Evidence({ judgement, guardrails }: { judgement: Schema["Judgement"] } & Pick<Detail, "guardrails">) {
   const { candidate, stable, breach, drift, score, span, route } = judgement;
   const part = (count: number, of: number) => (of > 0 ? `${count} (${fraction(count / of)})` : undefined);
+  // The test on users counts from the start of a fault, not in a window.
+  const fired = judgement.findings?.find((it) => it.comparison && ["errors", "route"].includes(it.check));
   const rows = [
     ["Requests", candidate.requests, stable.requests],
+    fired && ["Requests since the fault began", fired.candidate.trials, fired.reference.trials],
     [
       "Errors",
       part(candidate.errors, candidate.requests),
