@@ -168,7 +168,8 @@ impl Installation {
 
     /// Promotes the candidate of a service with slots, step by step, until its slot is stable.
     async fn promote(&self, service: &str) -> Result<()> {
-        eventually(SOON, "the build is promoted", async || {
+        // Without traffic, a build at 100% is watched for 20 s, in case its requests hang.
+        eventually(2 * SOON, "the build is promoted", async || {
             let command = format!("promote {service} --actor ann --reason ready");
             let output = self.ombre(&command)?.output()?;
             let slots = self.get(&format!("/v1/services/{service}/builds")).await?;
