@@ -74,7 +74,7 @@ pub(super) struct StepArgs {
     /// systems, then to the actor.
     #[arg(long, value_name = "ID", env = "OMBRE_RUN")]
     pub(super) run: Option<String>,
-    /// Override another pipeline's reservation, Envoys that are behind, the wait for the way back, and the release group.
+    /// Override another pipeline's reservation, Envoys that are behind, the wait for the rollback target, and the release group.
     /// If home is the idle slot, ramp the build there.
     #[arg(long)]
     pub(super) force: bool,
