@@ -61,8 +61,12 @@ pub(super) async fn post(
     check_known(&app, &principal, &name)?;
     let action: &str = (&signed.request.command).into();
     let done = app.releases.build(signed).await.map_err(ApiError::from);
-    let idle =
-        done.inspect_err(|error| record_unstored(&app, &principal, action, Some(&name), error))?;
+    let idle = done.inspect_err(|error| {
+        // A delay is no refusal, and its retries would flood the audit log.
+        if error.status() != StatusCode::LOCKED {
+            record_unstored(&app, &principal, action, Some(&name), error);
+        }
+    })?;
     let mut status = view(&app, &principal, &name).await?;
     status.view.idle = idle;
     Ok(Json(status))

@@ -69,6 +69,11 @@ impl Polling {
         self.started.elapsed() >= self.timeout
     }
 
+    /// Whether the timeout comes before another look.
+    pub(super) fn is_last_look(&self) -> bool {
+        self.started.elapsed() + PAUSE >= self.timeout
+    }
+
     /// Looks until the wait has ended or timed out, and returns what it saw last. A server may restart meanwhile.
     pub(super) fn until<T>(
         &mut self,

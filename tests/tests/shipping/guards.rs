@@ -97,13 +97,7 @@ async fn stable_build_that_fails_raises_an_alert() -> Result<()> {
         .run(async |stack| {
             let _load = traffic(stack)?;
             run(stack, "release shop --build 1 --wait", 0, "is promoted").await?;
-            run(
-                stack,
-                "release shop --idle --wait --timeout 1s",
-                3,
-                "is kept as the rollback target until",
-            )
-            .await?;
+            let mut queued = start(stack, "release shop --idle --wait")?;
             stack.v2.set_faults(failing());
             for command in ["status", "history"] {
                 prints(stack, &[command, "shop"], "run `ombre release shop --undo`").await?;
@@ -113,7 +107,20 @@ async fn stable_build_that_fails_raises_an_alert() -> Result<()> {
             serves(stack, "v2").await?;
             run(stack, "rollback shop --reason errors", 0, "v1 is stable").await?;
             run(stack, "rollback shop --reason again", 1, "has no candidate").await?;
-            serves(stack, "v1").await
+            serves(stack, "v1").await?;
+            ensure!(
+                queued.try_wait()?.is_none(),
+                "another pipeline has taken the slot"
+            );
+            queued.kill()?;
+            queued.wait()?;
+            run(
+                stack,
+                "release shop --idle --timeout 3s",
+                0,
+                "is kept as the rollback target until",
+            )
+            .await
         })
         .await
 }

@@ -44,7 +44,7 @@ impl Sender<'_> {
         let mut query = form_urlencoded::Serializer::new(String::new());
         query.extend_pairs(step.expect.iter().map(|change| ("expect", change)));
         query.extend_pairs(step.deploy.first().map(|_| ("lease", "take")));
-        let query = query.append_pair("wait", "true").finish();
+        let query = query.finish();
         // A build that is deployed already cannot wait for its turn: the idle slot will be the other one then.
         let queues = |refused: &Refused| match (command, refused.code) {
             _ if refused.status == StatusCode::LOCKED => true,
@@ -63,7 +63,9 @@ impl Sender<'_> {
             GRACE
         };
         let mut since = Instant::now();
-        let (answer, _) = polling.until(|_| {
+        let (answer, _) = polling.until(|polling| {
+            // In a policy without a watch, keeping the slot must not fail a command that used to succeed.
+            let query = format!("{query}&wait={}", !polling.is_last_look());
             let error = match self.post(&request, &query) {
                 Err(error) => error,
                 answer => return Ok((answer, Progress::Ended(Ended::Done))),
