@@ -168,16 +168,17 @@ impl Installation {
 
     /// Promotes the candidate of a service with slots, step by step, until its slot is stable.
     async fn promote(&self, service: &str) -> Result<()> {
+        let mut refusal = String::new();
         // Without traffic, a build at 100% is watched for 20 s, in case its requests hang.
         eventually(2 * SOON, "the build is promoted", async || {
             let command = format!("promote {service} --actor ann --reason ready");
-            let output = self.ombre(&command)?.output()?;
+            // More refusals would push the other entries off the first page of the audit log.
+            if !refusal.contains("already at 100%") {
+                refusal = String::from_utf8(self.ombre(&command)?.output()?.stderr)?;
+            }
             let slots = self.get(&format!("/v1/services/{service}/builds")).await?;
             let slots = slots.text().await?;
-            ensure!(
-                slots.contains(r#""usage":"previous""#),
-                "{slots} {output:?}"
-            );
+            ensure!(slots.contains(r#""usage":"previous""#), "{slots} {refusal}");
             Ok(())
         })
         .await
