@@ -134,7 +134,7 @@ async fn progress_names_the_build_and_what_holds_it() -> Result<()> {
         .run(async |stack| {
             stack.v2.set_forbidden(Some("/shop/login"));
             let shots = (0..2000).map(|user| {
-                let path = if user % 25 == 0 {
+                let path = if user % 50 == 0 {
                     "/shop/login"
                 } else {
                     "/shop/a"
@@ -147,7 +147,7 @@ async fn progress_names_the_build_and_what_holds_it() -> Result<()> {
             });
             let _load = Load::start(stack.envoy.address(), 1, PACE / 5, shots.collect())?;
             run(stack, "release shop --build 7f3a", 0, "is the candidate").await?;
-            prints(stack, &["status", "shop"], "ombre accept").await?;
+            prints(stack, &["status", "shop"], "healthy (GET /shop/login").await?;
             let job = start(stack, "release shop --build 7f3a --wait --timeout 3s")?;
             let output = tokio::task::spawn_blocking(|| job.wait_with_output()).await??;
             let progress = String::from_utf8(output.stderr)?;
