@@ -235,6 +235,7 @@ impl From<BuildError> for ApiError {
             BuildError::Unavailable(_) => return Self::unavailable(error.to_string()),
             BuildError::Refused(BuildRefusal::Running { .. } | BuildRefusal::Reserved { .. })
             | BuildError::Leased(..)
+            | BuildError::PeerPending(_)
             | BuildError::Homecoming(_) => ErrorCode::SlotBusy,
             BuildError::NoEnvoy
             | BuildError::NoCluster(_)
@@ -245,12 +246,6 @@ impl From<BuildError> for ApiError {
             BuildError::Kept(..) | BuildError::Absent(..) => {
                 return Self::new(StatusCode::LOCKED, error.to_string())
                     .with_code(ErrorCode::SlotNotReady);
-            }
-            // The peer's pipeline may be about to deploy its previous build.
-            BuildError::PeerStays(_, ref cause)
-                if matches!(**cause, BuildError::Refused(BuildRefusal::NoPrevious(_))) =>
-            {
-                ErrorCode::SlotBusy
             }
             BuildError::Refused(_)
             | BuildError::SyncLog

@@ -8,7 +8,7 @@ mod stable;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ombre_release::builds::{BuildCommand, Slots, Usage};
+use ombre_release::builds::{BuildCommand, BuildRefusal, Slots, Usage};
 use ombre_release::duration::{Millis, Moment};
 use tracing::{debug, info, warn};
 
@@ -93,7 +93,13 @@ impl Engine {
                 };
                 let after = self
                     .change(&own, now)
-                    .map_err(|error| BuildError::PeerStays(peer.to_owned(), error.into()))?;
+                    .map_err(|error| match (error, intent) {
+                        // The peer's pipeline may be about to deploy its previous build.
+                        (BuildError::Refused(BuildRefusal::NoPrevious(_)), Intent::UndoTo(_)) => {
+                            BuildError::PeerPending(peer.to_owned())
+                        }
+                        (error, _) => BuildError::PeerStays(peer.to_owned(), error.into()),
+                    })?;
                 changed.extend(after.map(|after| (own.service, after)));
             }
         }

@@ -75,6 +75,10 @@ pub(crate) enum BuildError {
         "`{0}` is in the same release group, and cannot be reverted: {1}; use `--force` to revert only this service"
     )]
     PeerStays(String, Box<Self>),
+    #[error(
+        "`{0}` is in the same release group, and its previous build is not deployed: undo it too, or use `--force` to revert only this service"
+    )]
+    PeerPending(String),
     #[error("these Envoys have disconnected, and send users to the idle slot if they still run: {0}; waiting for them until {until}, or pass `--force`", until = short(*.1))]
     Absent(String, Moment),
     #[error("{0} is kept as the rollback target until {until}: wait, or pass `--force`", until = short(*.1))]

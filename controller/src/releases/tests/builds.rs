@@ -9,6 +9,7 @@ use ombre_release::machine::Permit;
 use ombre_release::triggers::Trigger;
 
 use super::*;
+use crate::api::errors::ApiError;
 use crate::policies::restore_changes::Changes;
 
 const GOOD: Assessment = Assessment::Quiet(Confidence::Clear);
@@ -259,6 +260,19 @@ async fn group_steps_when_every_candidate_has_the_evidence() {
         .await
         .unwrap();
     assert_eq!(fixture.green(), [0, 0]);
+}
+
+#[tokio::test]
+async fn undo_that_a_peer_cannot_follow_is_a_conflict() {
+    let mut fixture = Fixture::with(&policy(GROUP)).await;
+    fixture.ship("api", "1").await;
+    fixture.ship("ui", "1").await;
+    fixture.promote_fully("api").await;
+    fixture.pass(KEPT);
+    fixture.build("ui", RESERVE, false).await.unwrap();
+    let undone = fixture.build("api", BuildCommand::Undo, false).await;
+    let error = json!(ApiError::from(undone.unwrap_err()));
+    assert_eq!(error["code"], "conflict", "{error}");
 }
 
 #[tokio::test]

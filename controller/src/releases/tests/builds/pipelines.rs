@@ -213,6 +213,11 @@ impl World {
         }
     }
 
+    fn is_promoted(&self) -> bool {
+        let member = self.fixture.engine.fleet.member("api");
+        member.is_some_and(|it| it.release.promoted)
+    }
+
     async fn judge(&mut self) {
         let build = self
             .deployed
@@ -222,13 +227,7 @@ impl World {
             return self.fail().await;
         };
         self.fixture.judge("api", GOOD).await;
-        if self
-            .fixture
-            .engine
-            .fleet
-            .member("api")
-            .is_some_and(|it| it.release.promoted)
-        {
+        if self.is_promoted() {
             self.promoted.insert(build);
         }
     }
@@ -303,13 +302,7 @@ impl World {
                         .retain(|build| Some(build) != slots.spare.build.as_ref());
                 }
                 drop(self.fixture.command_to("api", command).await);
-                if self
-                    .fixture
-                    .engine
-                    .fleet
-                    .member("api")
-                    .is_some_and(|it| it.release.promoted)
-                {
+                if self.is_promoted() {
                     self.promoted.extend(slots.spare.build);
                 }
             }
