@@ -58,7 +58,31 @@ impl Shop {
 }
 
 mod long {
+    use std::io::{BufRead, BufReader};
+    use std::process::Stdio;
+
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn wait_fails_when_the_release_stops_naming_a_deployment() -> Result<()> {
+        let shop = Shop::start(WORKLOADS, json!({})).await?;
+        shop.roll_out("stable", "shop:1").await?;
+        shop.roll_out("candidate", "shop:2").await?;
+        let rollout = "rollout: { candidate: candidate, weight: 10 }";
+        shop.apply(&format!("{DEPLOYMENTS}, {rollout}")).await?;
+        shop.shows(CHECKOUT, "Progressing AtShare").await?;
+
+        let arguments = ["wait", CHECKOUT, "--timeout", "20s"];
+        let mut command = shop.cluster.tools.ombre(&arguments)?;
+        let mut wait = command.stderr(Stdio::piped()).spawn()?;
+        let mut lines = BufReader::new(wait.stderr.take().unwrap()).lines();
+        assert!(lines.next().unwrap()?.starts_with("waiting"));
+        shop.apply(rollout).await?;
+        let rest = lines.collect::<Result<String, _>>()?;
+        assert_eq!(wait.wait()?.code(), Some(1), "{rest}");
+        assert!(rest.contains("names no Deployment"), "{rest}");
+        Ok(())
+    }
 
     #[tokio::test]
     async fn next_build_before_the_finish_does_not_get_all_users() -> Result<()> {

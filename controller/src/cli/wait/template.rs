@@ -2,7 +2,7 @@
 
 use anyhow::{Context, ensure};
 use ombre_kubernetes::awaited::{self, DEPLOYMENT, Outcome, RELEASE};
-use ombre_kubernetes::client::Client;
+use ombre_kubernetes::client::{Client, Error};
 use ombre_kubernetes::names::{Key, is_label};
 use ombre_release::duration::Millis;
 use serde_json::{Value, json};
@@ -26,20 +26,24 @@ pub(super) fn wait(
     let client = runtime.block_on(Client::new())?;
     let (_, revision) = runtime.block_on(read(&client, &key))?;
     let (message, ended) = Polling::new(timeout, output).until(|_| {
-        let (outcome, message) = match runtime.block_on(read(&client, &key))? {
-            (release, present) if present == revision => awaited::outcome(&release, &revision),
-            (_, present) => (
+        let (outcome, message) = match runtime.block_on(read(&client, &key)) {
+            Ok((release, present)) if present == revision => awaited::outcome(&release, &revision),
+            Ok((_, present)) => (
                 Outcome::Failed,
                 format!("the template {present} has replaced it"),
             ),
+            // Only an error of the API server can be transient.
+            Err(error) if error.is::<Error>() => return Err(error),
+            Err(error) => return Ok((Err(error), Progress::Ended(Ended::Failed))),
         };
         let progress = match outcome {
             Outcome::Released => Progress::Ended(Ended::Done),
             Outcome::Failed => Progress::Ended(Ended::Otherwise),
             Outcome::Pending => Progress::waiting(format!("waiting: {message}")),
         };
-        Ok((message, progress))
+        Ok((Ok(message), progress))
     })?;
+    let message = message?;
     let state = match ended {
         Ended::Done => "is released",
         Ended::TimeUp => "timed out",
