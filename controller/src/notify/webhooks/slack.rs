@@ -28,7 +28,7 @@ enum Topic {
     Progress,
     Promoted,
     Alert,
-    /// A step on the way back, in which the release takes no `promote`.
+    /// A step on the way back, or an undo. The release takes no `promote` then.
     FailingBack,
     FailedBack,
 }
@@ -82,7 +82,7 @@ impl Topic {
         match event {
             HistoryEvent::Begun { .. } | HistoryEvent::Experiment { .. } => Some(Self::Progress),
             HistoryEvent::Promoted { .. } => Some(Self::Promoted),
-            HistoryEvent::Build { command, .. } if command == "undo" => Some(Self::FailedBack),
+            HistoryEvent::Build { command, .. } if command == "undo" => Some(Self::FailingBack),
             HistoryEvent::Alert(_) => Some(Self::Alert),
             // A command or an edit that moves users is told by the move.
             HistoryEvent::Transition { transition, .. } => {
