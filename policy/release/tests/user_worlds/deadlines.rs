@@ -1,5 +1,7 @@
 //! `rollout.within`, and the pace of a ramp without it.
 
+use ombre_release::machine::Serial;
+
 use super::*;
 
 #[test]
@@ -123,4 +125,18 @@ fn steps_share_the_evidence_of_their_build() {
     let mut run = Run::without_deadline(1, 10);
     run.expect(Promoted, 5 * 3600, |run| run.browse(1.0 / 3.0, [OK; 2]));
     assert!(run.site.member().seen().failures.trials >= 1077);
+}
+
+#[test]
+fn return_to_a_home_in_doubt_ends_after_three_minutes() {
+    let site = Site::new(1, |spec, terms| {
+        spec.rules.serial = Some(Serial::default());
+        terms.within = Some(Millis::from_secs(30));
+        terms.is_return = true;
+    });
+    let mut run = Run::of(1, site);
+    let traffic = |run: &mut Run| run.browse(100.0, [Reply { bytes: 300, ..OK }, OK]);
+    run.expect(Running, 170, traffic);
+    run.until_end(40, traffic);
+    assert!(run.site.member().release.is_out());
 }
