@@ -10,6 +10,7 @@ mod reporter;
 mod response;
 mod shared;
 mod stall;
+mod status_frame;
 mod uplink;
 mod uploader;
 

@@ -19,7 +19,11 @@ pub(crate) fn line(exemplar: &Exemplar) -> String {
         0 => format!("failed: {method} {path} -> no response"),
         status => format!("failed: {method} {path} -> {status}"),
     };
-    let ending = (*ending != Ending::ServerError).then(|| ending.name());
+    let ending = match (ending, status) {
+        (Ending::ServerError, 200) => Some("gRPC error"),
+        (Ending::ServerError, _) => None,
+        _ => Some(ending.name()),
+    };
     let flags = Some(flags.as_str()).filter(|flags| !flags.is_empty());
     let causes: Vec<&str> = ending.into_iter().chain(flags).collect();
     if !causes.is_empty() {

@@ -20,13 +20,13 @@ const FLAGS: &str = "LH UH UT LR UR UF UC UO NR DI FI RL UAEX RLSE DC URX SI IH 
 
 const GRPC: &[u8] = b"application/grpc";
 const GRPC_WEB: &[u8] = b"application/grpc-web";
+const CONNECT_STREAM: &[u8] = b"application/connect+";
 /// Media types whose responses stay open for as long as there is something to say.
-const STREAMS: [&[u8]; 6] = [
+const STREAMS: [&[u8]; 5] = [
     b"text/event-stream",
     b"application/x-ndjson",
     b"application/jsonl",
     b"application/stream+json",
-    b"application/connect+",
     b"multipart/x-mixed-replace",
 ];
 
@@ -101,8 +101,8 @@ pub(super) enum Body {
     Stream,
     /// A stream whose status comes in the trailers.
     Grpc,
-    /// A stream whose status may be in its last bytes, which the filter does not read.
-    GrpcWeb,
+    /// A stream whose status comes in its last frame.
+    Framed,
     /// Another protocol, whose ends all look alike to Envoy.
     Upgrade,
 }
@@ -115,7 +115,7 @@ impl Head {
         };
         let body = match status {
             101 => Body::Upgrade,
-            200 if is(GRPC_WEB) => Body::GrpcWeb,
+            200 if is(GRPC_WEB) || is(CONNECT_STREAM) => Body::Framed,
             200 if is(GRPC) => Body::Grpc,
             200 if STREAMS.into_iter().any(is) => Body::Stream,
             _ => Body::Whole,
@@ -148,6 +148,8 @@ impl Head {
             _ if self.has_grpc_status => self.status,
             Body::Grpc if self.is_complete => Ending::Broken,
             Body::Grpc => Ending::Stalled,
+            // A status that the filter cannot read is no success.
+            Body::Framed if self.is_complete => Ending::Stalled,
             _ if self.is_complete || self.has_data && flags & TIMED_OUT == 0 => self.status,
             _ => Ending::Stalled,
         }
@@ -268,7 +270,12 @@ mod tests {
                 timeout,
                 Ending::Stalled,
             ),
-            ("status in the body", stream(GRPC_WEB, true, true), 0, Ok),
+            (
+                "unreadable status",
+                stream(GRPC_WEB, true, true),
+                0,
+                Ending::Stalled,
+            ),
             ("stream that the version breaks", events, cut, Broken),
             ("socket", page(101), 0x40, Ok),
             ("call that fails", call(13), 0, ServerError),

@@ -1,9 +1,10 @@
-//! Follows a response from its head to its end. It reads a body only for the policy's own errors, and the prefix of the
-//! first gRPC message, which has its length.
+//! Follows a response from its head to its end. It reads a body only for the policy's own errors, for a status in its last
+//! frame, and for the prefix of the first gRPC message, which has its length.
 
 use ombre_plan::outcomes::{Content, CountedRequest, Ending, ErrorRule, Shape};
 
 use super::ending::{Body, Head};
+use super::status_frame::StatusFrame;
 use crate::host::{Exchange, ExchangeText};
 
 /// A flag, and the length of the message.
@@ -22,6 +23,7 @@ pub(super) struct Response {
     /// The start of the body, up to `wanted` bytes.
     start: Vec<u8>,
     wanted: usize,
+    last_frame: Option<Box<StatusFrame>>,
 }
 
 impl Response {
@@ -39,6 +41,7 @@ impl Response {
             buffer.make_ascii_lowercase();
         }
         let (head, content) = (Head::new(status, buffer), Content::of(buffer));
+        let last_frame = (head.body == Body::Framed).then(|| Box::new(StatusFrame::new(buffer)));
         let is_encoded = is_described && head.body == Body::Whole && {
             host.text(ExchangeText::Header("content-encoding"), buffer);
             !buffer.is_empty() && !buffer.eq_ignore_ascii_case(b"identity")
@@ -51,13 +54,16 @@ impl Response {
             first_data_us: (head.body == Body::Upgrade).then(|| host.now_us()),
             rules: 0,
             start: Vec::new(),
+            last_frame,
             wanted: if head.body == Body::Grpc {
                 GRPC_PREFIX
             } else {
                 0
             },
         };
-        response.read_grpc_status(host, ExchangeText::Header, buffer);
+        if response.is_call() {
+            response.read_grpc_status(host, ExchangeText::Header, buffer);
+        }
         response.select_rules(host, request, buffer);
         response
     }
@@ -78,6 +84,13 @@ impl Response {
             self.first_data_us = Some(host.now_us());
         }
         self.head.has_data = true;
+        if let Some(frame) = &mut self.last_frame {
+            host.body_start(bytes, buffer);
+            frame.read(buffer);
+            if let Some(code) = frame.status() {
+                self.head.set_grpc_status(code);
+            }
+        }
         let missing = self.wanted.saturating_sub(self.start.len());
         if missing > 0 {
             host.body_start(missing.min(bytes), buffer);
@@ -87,7 +100,10 @@ impl Response {
 
     pub(super) fn on_trailers(&mut self, host: &impl Exchange, buffer: &mut Vec<u8>) {
         self.head.is_complete = true;
-        self.read_grpc_status(host, ExchangeText::Trailer, buffer);
+        // A stream that is transcoded to JSON has its status only here.
+        if self.is_call() || self.content == Content::Json && self.head.code == 200 {
+            self.read_grpc_status(host, ExchangeText::Trailer, buffer);
+        }
     }
 
     /// Its head, with the policy's own errors.
@@ -159,7 +175,7 @@ impl Response {
         for (rule, bit) in request.error_rules().iter().zip(0..u16::BITS) {
             // The status of a gRPC call comes at its end.
             let may_match = rule.has_route(request.route())
-                && (self.head.body == Body::Grpc || rule.has_status(self.head.code))
+                && (self.is_call() || rule.has_status(self.head.code))
                 && (rule.json.is_empty() || is_readable)
                 && rule.header.as_ref().is_none_or(|name| {
                     host.response_header(name, buffer);
@@ -172,15 +188,17 @@ impl Response {
         }
     }
 
+    const fn is_call(&self) -> bool {
+        matches!(self.head.body, Body::Grpc | Body::Framed)
+    }
+
     fn read_grpc_status(
         &mut self,
         host: &impl Exchange,
         place: fn(&'static str) -> ExchangeText,
         buffer: &mut Vec<u8>,
     ) {
-        if matches!(self.head.body, Body::Grpc | Body::GrpcWeb)
-            && let Some(code) = number(host, place("grpc-status"), buffer)
-        {
+        if let Some(code) = number(host, place("grpc-status"), buffer) {
             self.head.set_grpc_status(code);
         }
     }
