@@ -173,6 +173,18 @@ impl ControllerClient {
         path: &str,
         request: impl Fn(Url) -> RequestBuilder,
     ) -> anyhow::Result<Response> {
+        let response = self.send_once(path, &request).await?;
+        if response.status() == StatusCode::UNAUTHORIZED && self.credential.lock().await.appears() {
+            return self.send_once(path, request).await;
+        }
+        Ok(response)
+    }
+
+    async fn send_once(
+        &self,
+        path: &str,
+        request: impl Fn(Url) -> RequestBuilder,
+    ) -> anyhow::Result<Response> {
         let authorization = self
             .credential
             .lock()

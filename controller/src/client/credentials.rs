@@ -55,6 +55,8 @@ pub(crate) enum Credential {
     AdminSocket(PathBuf),
     /// Nothing, and what to do about it.
     Missing(String),
+    /// The admin token, which a controller that is still starting has yet to write to this file, and the same advice.
+    Unwritten(PathBuf, String),
 }
 
 impl Credential {
@@ -104,7 +106,7 @@ impl Credential {
             .unwrap_or_else(|| STATE_DIR.into())
             .join(admin_token::FILE);
         Ok(Self::of_file(&path).or_else(|error| of_job.ok_or(error)).unwrap_or_else(|error| {
-            Self::Missing(format!(
+            Self::Unwritten(path, format!(
                 "{error:#}; pass --state-dir with the controller's state directory, or --token-file with your token"
             ))
         }))
@@ -151,12 +153,20 @@ impl Credential {
         Ok(Some(value))
     }
 
+    /// Reads an admin token that was missing, and returns whether it is there now.
+    pub(crate) fn appears(&mut self) -> bool {
+        let Self::Unwritten(path, _) = self else {
+            return false;
+        };
+        Self::of_file(path).map(|token| *self = token).is_ok()
+    }
+
     /// What to do when the controller does not accept it.
     pub(crate) fn hint(&self) -> String {
         match self {
             Self::Token { source, .. } => format!("the token was read from {source}"),
             Self::AdminSocket(path) => format!("connected through `{}`", path.display()),
-            Self::Missing(hint) => hint.clone(),
+            Self::Missing(hint) | Self::Unwritten(_, hint) => hint.clone(),
         }
     }
 }
@@ -249,7 +259,7 @@ mod tests {
             let found = match &found {
                 Credential::Token { secret, .. } => secret,
                 Credential::AdminSocket(_) => "socket",
-                Credential::Missing(_) => "missing",
+                Credential::Missing(_) | Credential::Unwritten(..) => "missing",
             };
             assert_eq!(found, expected, "{name}");
         }
