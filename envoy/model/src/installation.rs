@@ -90,6 +90,30 @@ impl Installation {
     }
 }
 
+/// The module's filter. The settings of delivery belong to its poller.
+pub(crate) fn module_entry(name: &str, settings: &Value) -> Value {
+    let settings = Part::root(settings).without(&["cluster", "originals"]);
+    json!({ "name": name, "typed_config": {
+        "@type": "type.googleapis.com/envoy.extensions.filters.http.dynamic_modules.v3.DynamicModuleFilter",
+        "dynamic_module_config": module(),
+        "filter_name": "ombre_worker",
+        "filter_config": string_value(&settings.into()),
+    } })
+}
+
+pub(crate) fn module_poller(settings: &Value) -> Value {
+    json!({ "name": "envoy.bootstrap.dynamic_modules", "typed_config": {
+        "@type": "type.googleapis.com/envoy.extensions.bootstrap.dynamic_modules.v3.DynamicModuleBootstrapExtension",
+        "dynamic_module_config": module(),
+        "extension_name": "ombre_poller",
+        "extension_config": string_value(settings),
+    } })
+}
+
+fn module() -> Value {
+    json!({ "name": "ombre", "do_not_close": true, "metrics_namespace": "wasmcustom" })
+}
+
 pub(crate) fn string_value(settings: &Value) -> Value {
     json!({ "@type": "type.googleapis.com/google.protobuf.StringValue", "value": settings.to_string() })
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use ombre_plan::filter_kind::FilterKind;
+
 use crate::configuration::{Configuration, managers};
 use crate::document::Part;
 use crate::filters::{Chain, Delivery, Filter, Ombre, Poller};
@@ -220,6 +222,13 @@ impl<'v> Model<'v> {
         self.own_filters().next().is_some() || self.controller().is_some()
     }
 
+    /// Whether its poller is that of the dynamic module.
+    pub(crate) fn has_module(&self) -> bool {
+        self.poller
+            .as_ref()
+            .is_some_and(|poller| poller.ombre.kind == FilterKind::Module)
+    }
+
     /// The secrets and tokens of ombre's filters and poller.
     pub fn secrets(&self) -> impl Iterator<Item = &str> {
         let filters = self
@@ -331,6 +340,12 @@ impl<'v> Manager<'v> {
         configs
             .flat_map(|config| config.items("mutations"))
             .collect()
+    }
+
+    /// Whether it removes a client's `x-traffic-tag`.
+    pub(crate) fn removes_tag(&self) -> bool {
+        let mut mutations = self.early_mutations().into_iter();
+        mutations.any(|mutation| mutation.text("remove") == Some("x-traffic-tag"))
     }
 
     /// The cluster that its early header mutation writes to `x-ombre-cluster`.

@@ -44,6 +44,34 @@ pub struct Placement {
 impl Placement {
     /// `edits_headers` says whether the policy lets the filter edit the headers of [`EDITED`].
     pub fn of(chain: &Chain<'_>, table: &Table<'_>, edits_headers: bool) -> Self {
+        // The module asks only the specifier again, and keeps the route.
+        let keeps_route = chain
+            .ombre()
+            .is_some_and(|(_, own)| own.kind == FilterKind::Module && own.has_specifier());
+        if keeps_route {
+            Self::last(chain)
+        } else {
+            Self::safe(chain, table, edits_headers)
+        }
+    }
+
+    /// Before the router, and before `grpc_stats`, which counts calls under the cluster that the route has at that time.
+    pub(crate) fn last(chain: &Chain<'_>) -> Self {
+        let filters = chain.filters.iter().enumerate().rev();
+        let others =
+            filters.filter(|(_, filter)| chain.own_filters().all(|own| own.name != filter.name));
+        let tail = others.take_while(|(at, filter)| {
+            at + 1 == chain.filters.len() || filter.kind == "grpc_stats"
+        });
+        Self {
+            before: tail.last().map_or(0, |(at, _)| at),
+            reason: None,
+            trusted: None,
+        }
+    }
+
+    fn safe(chain: &Chain<'_>, table: &Table<'_>, edits_headers: bool) -> Self {
+        let before = Self::last(chain).before;
         let inputs = Input::of(table);
         let maps = table.part.descendants();
         let overrides = Vec::from_iter(
@@ -55,20 +83,9 @@ impl Placement {
             .filters
             .iter()
             .enumerate()
+            .take(before)
             .filter(|(_, filter)| !own_names.contains(&filter.name));
-        let mut others = Vec::from_iter(others);
-        let mut before = others.pop().map_or(0, |(at, _)| at);
-        // It counts calls under the cluster that the route has at that time.
-        while let Some((at, _)) = others.pop_if(|(_, filter)| filter.kind == "grpc_stats") {
-            before = at;
-        }
-        // The module asks only the specifier again, and keeps the route.
-        if chain
-            .ombre()
-            .is_some_and(|(_, own)| own.kind == FilterKind::Module && own.has_specifier())
-        {
-            others.clear();
-        }
+        let others = Vec::from_iter(others);
         let is_checked = |name: &str| overrides.iter().any(|(key, _)| *key == name);
         let is_strict = others.iter().any(|(_, filter)| is_checked(filter.name));
         let edited = edited_inputs(&inputs, edits_headers).next();
@@ -90,17 +107,15 @@ impl Placement {
                 config: filter.config.clone(),
                 is_strict,
             };
-            let effects = if filter.part.has("config_discovery") {
-                Input::everything()
+            let changed = if filter.part.has("config_discovery") {
+                inputs.iter().collect()
             } else {
-                settings.effects()
+                settings.changed(&inputs)
             };
-            let changed = inputs
-                .iter()
-                .find(|input| effects.iter().any(|effect| effect.overlaps(input)));
-            let reason = match (changed, edited.filter(|_| is_checked(name))) {
+            let reason = match (changed.first(), edited.filter(|_| is_checked(name))) {
                 (Some(input), _) => format!(
-                    "`{name}` can change {input}, which routes match on, without clearing the route cache"
+                    "`{name}` can change {input}, which routes match on, without clearing the route cache ({})",
+                    settings.remedy(&changed)
                 ),
                 (None, Some(header)) => format!(
                     "routes have their own settings for `{name}`, and match on `{header}`, which ombre edits"
@@ -196,11 +211,15 @@ pub(crate) fn unseen(later: &[Filter<'_>]) -> Vec<String> {
     let missed = |filter: &Filter<'_>| {
         let name = filter.name;
         let sentence = match filter.kind {
-            "jwt_authn" | "ext_authz" | "oauth2" | "basic_auth" | "api_key_auth" => {
-                format!("units and rules do not see the user that `{name}` identifies")
+            "jwt_authn" | "ext_authz" | "ext_proc" | "oauth2" | "basic_auth" | "api_key_auth" => {
+                format!(
+                    "units and rules do not see the user that `{name}` identifies, so that unit is lost and users may flip between versions"
+                )
             }
-            "grpc_web" | "grpc_http1_bridge" | "connect_grpc_bridge" => {
-                format!("failed gRPC calls through `{name}` may count as successes")
+            "grpc_web" | "connect_grpc_bridge" => {
+                format!(
+                    "failed gRPC calls through `{name}` count as successes with an `ombre.wasm` of 5e5d1f5 or earlier"
+                )
             }
             _ => format!("rules do not see the edits of `{name}`"),
         };

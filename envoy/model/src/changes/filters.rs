@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Comparison, Goal, Kind, Scope};
 use crate::edits::{Edit, applied_within};
 use crate::filters::{Chain, Delivery, Filter, Ombre, SELECT_ROUTE};
-use crate::installation::{Form, select_route, string_value};
+use crate::installation::{Form, module_entry, select_route, string_value};
 use crate::placement::{Placement, edited_match, may_clear, unseen, unselected};
 use crate::removal::{header_routing, poller};
 use crate::target::Target;
@@ -23,7 +23,14 @@ impl<'c, 'v> Comparison<'c, 'v> {
                 .managers_of(scope.table)
                 .flat_map(|manager| &manager.chains);
             for chain in chains.filter(|chain| is_adopted || chain.ombre().is_some()) {
-                let placement = Placement::of(chain, scope.table, editor.is_some());
+                let placement = if model.has_module()
+                    && chain.ombre().is_none()
+                    && scope.form == Form::Specifier
+                {
+                    Placement::last(chain)
+                } else {
+                    Placement::of(chain, scope.table, editor.is_some())
+                };
                 let at = self.chain(scope, chain, &placement);
                 self.describe_exemptions(scope, chain);
                 last.extend(
@@ -179,10 +186,11 @@ impl<'c, 'v> Comparison<'c, 'v> {
             .zip(chain.filters.get(placement.before))
         {
             let follows = String::from_iter(missed.iter().map(|sentence| format!("; {sentence}")));
-            self.changes.notes.push(format!(
-                "in {place} the filter is placed before `{}`, because {reason}{follows}",
+            let sentence = format!(
+                "the filter is placed before `{}`, because {reason}{follows}",
                 filter.name
-            ));
+            );
+            self.push(Kind::FilterEarly, place, sentence, Vec::new());
         }
         if let Some(name) = placement
             .trusted
@@ -190,7 +198,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
             .filter(|_| next >= placement.before)
         {
             self.changes.notes.push(format!(
-                "in {place} the filter follows `{name}`: if its server rewrites the path or the host, requests now change their route, so move the filter before it"
+                "in {place} the filter follows `{name}`: if its server rewrites the path or the host, requests now change their route, so use `--filter module`"
             ));
         }
         placement.reason.is_none() && missed.is_empty()
@@ -207,6 +215,9 @@ impl<'c, 'v> Comparison<'c, 'v> {
             .filter(|_| scope.form == Form::Specifier)
         {
             fields.insert("specifier".to_owned(), true.into());
+        }
+        if self.model.has_module() {
+            return module_entry(self.model.filter_name, &settings);
         }
         self.installation.entry(self.model.filter_name, &settings)
     }

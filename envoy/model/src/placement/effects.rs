@@ -1,5 +1,7 @@
 //! What each of Envoy's filters may change in a request without clearing the route cache.
 
+use std::collections::BTreeSet;
+
 use super::inputs::Input;
 use crate::document::Part;
 use crate::filters::{Filter, kind_of};
@@ -60,6 +62,9 @@ pub(super) const SELECT_FIRST: [&str; 8] = [
     "rbac",
 ];
 
+/// Headers without which a request would be one of another protocol.
+const PROTOCOL: [&str; 3] = ["connection", "content-type", "upgrade"];
+
 /// Whether this is a JWT filter that writes headers. It removes the client's copies of them before it selects the route.
 pub(super) fn strips_claims(filter: &Filter<'_>) -> bool {
     let mut parts = filter.config.iter().flat_map(Part::descendants);
@@ -88,7 +93,84 @@ pub(super) struct Settings<'v> {
 }
 
 impl<'v> Settings<'v> {
-    pub(super) fn effects(&self) -> Vec<Input> {
+    /// Those of the inputs that it can change.
+    pub(super) fn changed<'i>(&self, inputs: &'i BTreeSet<Input>) -> Vec<&'i Input> {
+        let effects = self.effects();
+        let is_changed = |input: &&Input| {
+            effects.iter().any(|effect| effect.overlaps(input))
+                && !self.header_of(input).is_some_and(|name| self.keeps(name))
+        };
+        inputs.iter().filter(is_changed).collect()
+    }
+
+    /// The one setting with which ombre can follow a filter that changes these inputs.
+    pub(super) fn remedy(&self, changed: &[&Input]) -> String {
+        let headers: Option<Vec<_>> = changed.iter().map(|input| self.header_of(input)).collect();
+        match self.rules_field().zip(headers) {
+            Some((field, headers)) => format!(
+                "if it never does, set its `{field}: {{ disallow_expression: {{ regex: \"{}\" }} }}`",
+                headers.join("|")
+            ),
+            None if self.kind == "ext_authz" => {
+                "if it never does, set its `clear_route_cache: true`".to_owned()
+            }
+            None => "only `--filter module` can follow it".to_owned(),
+        }
+    }
+
+    fn rules_field(&self) -> Option<&'static str> {
+        match self.kind {
+            "ext_authz" => Some("decoder_header_mutation_rules"),
+            "ext_proc" => Some("mutation_rules"),
+            _ => None,
+        }
+    }
+
+    /// The header by which its server would change an input.
+    fn header_of<'i>(&self, input: &'i Input) -> Option<&'i str> {
+        match input {
+            Input::Header(name) => name.as_deref(),
+            Input::Path => Some(":path"),
+            Input::Query if self.kind == "ext_proc" => Some(":path"),
+            _ => None,
+        }
+    }
+
+    /// Whether its server is known to leave a header alone.
+    fn keeps(&self, header: &str) -> bool {
+        let rules = self
+            .rules_field()
+            .and_then(|field| self.config.as_ref()?.get(field));
+        let is_forbidden = rules.is_some_and(|rules| {
+            let lists = |field| {
+                rules
+                    .text(field)
+                    .map_or(Some(false), |regex| lists(regex, header))
+            };
+            lists("disallow_expression.regex") == Some(true)
+                || rules.flag("disallow_all") == Some(true)
+                    && lists("allow_expression.regex") == Some(false)
+        });
+        let allowed = [
+            "allowed_upstream_headers.patterns",
+            "allowed_upstream_headers_to_append.patterns",
+        ];
+        let mut patterns = self
+            .parts
+            .iter()
+            .flat_map(|part| allowed.map(|path| part.items(path)).concat());
+        let may_set = patterns.any(|pattern| {
+            let start = pattern
+                .text("exact")
+                .or(pattern.text("prefix"))
+                .unwrap_or_default();
+            header.starts_with(&start.to_ascii_lowercase())
+        });
+        let is_http = self.kind == "ext_authz" && !self.any("grpc_service");
+        is_forbidden || is_http && !may_set && PROTOCOL.contains(&header)
+    }
+
+    fn effects(&self) -> Vec<Input> {
         let own = Input::Metadata(Some(format!("envoy.filters.http.{}", self.kind)));
         let headers = |names: &[&str]| Vec::from_iter(names.iter().copied().map(Input::header));
         let mut found = match self.kind {
@@ -274,6 +356,7 @@ impl<'v> Settings<'v> {
         self.kind == "ext_authz"
             && self.any("grpc_service")
             && !is_restricted
+            && !self.keeps(":path")
             && !self.always_clears()
     }
 
@@ -285,7 +368,11 @@ impl<'v> Settings<'v> {
             self.any("receiving_namespaces")
                 .then_some(Input::Metadata(None)),
         );
-        if self.flag("mutation_rules.disallow_all") != Some(true) {
+        // That expression overrides the other rules.
+        if self.any("allow_expression") {
+            found.extend([Input::Header(None), Input::Query]);
+            found.extend([":path", ":authority", ":method", ":scheme"].map(Input::header));
+        } else if self.flag("mutation_rules.disallow_all") != Some(true) {
             found.push(Input::Header(None));
             if self.flag("mutation_rules.disallow_system") != Some(true) {
                 found.extend([Input::Path, Input::Query]);
@@ -345,4 +432,15 @@ fn names<'v>(parts: &[Part<'v>], paths: &[&str]) -> Vec<&'v str> {
         .iter()
         .flat_map(|part| paths.iter().filter_map(|path| part.text(path)))
         .collect()
+}
+
+/// Whether a regex matches a header. `None` unless it is a plain list, such as `^(a|b)$`.
+fn lists(regex: &str, header: &str) -> Option<bool> {
+    let list = regex
+        .trim_start_matches(['^', '('])
+        .trim_end_matches([')', '$']);
+    let is_plain = list
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"-_:.|".contains(&byte));
+    is_plain.then(|| list.split('|').any(|name| name == header))
 }

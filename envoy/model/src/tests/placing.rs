@@ -195,7 +195,7 @@ fn filter_is_last_unless_the_route_could_change() {
         } else {
             (
                 format!("cors ombre select_route {own} router"),
-                format!("in listener `l0` the filter is placed before `{own}`"),
+                format!("listener `l0`: the filter is placed before `{own}`"),
             )
         };
         assert_eq!(
@@ -410,5 +410,34 @@ fn rewrite_from_a_route_without_the_filter_is_named() {
             "{kind}: {}",
             found.notes
         );
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn filter_follows_a_server_that_cannot_change_the_route() {
+    let http = |allowed: &str| format!("http_service: {{ allowed_upstream_headers: {{ patterns: [{allowed}] }} }}");
+    let rules = |rules: &str| format!("mutation_rules: {{ {rules} }}");
+    for (kind, config, header, setting) in [
+        ("ext_authz", http("{ exact: x-user-id }, { prefix: x-auth- }"), "upgrade", None),
+        ("ext_authz", http("{ safe_regex: { regex: '.*' } }"), "upgrade", Some("upgrade")),
+        // It can still remove the header.
+        ("ext_authz", http("{ exact: x-user-id }"), "x-role", Some("x-role")),
+        ("ext_authz", "grpc_service: {}".to_owned(), "upgrade", Some("upgrade")),
+        ("ext_proc", rules(""), "upgrade", Some("upgrade|:path")),
+        ("ext_proc", rules("disallow_all: true, allow_expression: { regex: ^x-user-id$ }"), "upgrade", None),
+        ("ext_proc", rules("disallow_all: true, allow_expression: { regex: 'x-.*' }"), "x-role", Some("x-role|:path")),
+    ] {
+        let matching = with(route("/ws", "a"), "match.headers", json!([{ "name": header }]));
+        let place = |config: &Value| adopt(&envoy_of(&[], &[manager(&[filter(kind, config.clone())], &json!([matching, route("/", "a")]))]));
+        let mut config: Value = serde_saphyr::from_str(&config).unwrap();
+        if let Some(regex) = setting {
+            let notes = place(&config).notes;
+            assert!(notes.contains("that unit is lost") && notes.contains(&format!("\"{regex}\"")), "{notes}");
+            let advice = notes.split("set its `").nth(1).unwrap().split('`').next().unwrap();
+            let advice: serde_json::Map<String, Value> = serde_saphyr::from_str(advice).unwrap();
+            config.as_object_mut().unwrap().extend(advice);
+        }
+        assert!(filters(&place(&config).envoy).ends_with("ombre router"), "{config}");
     }
 }
