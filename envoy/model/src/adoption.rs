@@ -1,25 +1,27 @@
 //! From a configuration, and the policy if there is one, to the texts that `ombre init` writes.
 
+mod completion;
 mod existing;
 mod outputs;
+mod selection;
 
 use ombre_language::load::{SourceFile, load_text};
 use ombre_language::problem::Problems;
-use serde_json::Value;
 
 use crate::changes::{Changes, Goal, Kind, obstacle};
 use crate::configuration::Configuration;
-use crate::edits::{Edit, applied};
+use crate::edits::Edit;
 use crate::installation::{Form, Installation};
 use crate::model::{Model, Setup};
 use crate::policy::FirstPolicy;
 use crate::references;
 use crate::removal::{self, RemovalError};
-use crate::services::{Discovery, Service, VersionsError};
-use crate::target::Target;
+use crate::services::{Discovery, VersionsError};
+
 use crate::twins::differences;
 pub use existing::Existing;
 pub use outputs::Output;
+pub use selection::Selection;
 
 /// A configuration after `ombre init`.
 pub struct Adoption<'c> {
@@ -87,32 +89,19 @@ impl<'c> Adoption<'c> {
     ) -> Result<Self, Refusal> {
         let model = Model::of(configuration);
         let discovery = Discovery::of(&model, installation.form, versions)?;
-        let (model, services) = (&model, discovery.services.as_slice());
-        let policy = FirstPolicy {
-            model,
-            services,
-            warnings: &[],
-        };
-        let warnings = &load_text(&policy.to_string())
-            .map_err(Refusal::Policy)?
-            .warnings;
-        let target = |service: &Service<'_>| Target {
-            name: service.name.clone(),
-            versions: service
-                .versions()
-                .map(|version| version.cluster.to_owned())
-                .collect(),
-            bind: vec![service.stable.cluster.to_owned()],
-            stable: service.stable.cluster.to_owned(),
-            ..Target::default()
-        };
-        let targets = Vec::from_iter(services.iter().map(target));
-        let mut adoption = Self::changed(
+        let text = FirstPolicy::text(&model, &discovery.services, &[]).map_err(Refusal::Policy)?;
+        let policy = load_text(&text).map_err(Refusal::Policy)?.policy;
+        let files = [SourceFile {
+            name: String::new(),
+            text: text.clone(),
+        }];
+        let mut adoption = Self::update(
             configuration,
-            Changes::toward(Goal::Update, model, &targets, installation),
+            installation,
+            &Existing::new(&policy, &files, "", None),
         );
-        adoption.first_policy = Some(FirstPolicy { warnings, ..policy }.to_string());
-        adoption.notes.extend(discovery.notes(model));
+        adoption.first_policy = Some(text);
+        adoption.notes.extend(discovery.notes(&model));
         Ok(adoption)
     }
 
@@ -225,16 +214,13 @@ impl<'c> Adoption<'c> {
     }
 
     fn edited<'e>(before: &'c Configuration, edits: impl IntoIterator<Item = &'e Edit>) -> Self {
-        let documents: Value = applied(&before.documents, edits);
-        let is_redacted = documents.to_string().contains("[redacted]");
+        let after = before.edited(edits);
+        let is_redacted = after.documents.to_string().contains("[redacted]");
         let redacted =
             "Envoy does not show its secrets: replace each `[redacted]`, or use --envoy-config";
         Self {
             before,
-            after: Configuration {
-                documents,
-                files: before.files.clone(),
-            },
+            after,
             first_policy: None,
             edited_policies: Vec::new(),
             left: Vec::new(),

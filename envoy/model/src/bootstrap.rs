@@ -60,6 +60,11 @@ pub enum ControllerAddress {
 
 /// The bootstrap in YAML, with comments.
 pub fn write(args: &Bootstrap<'_>) -> String {
+    write_named(args, OWN_CLUSTER)
+}
+
+/// The same with this name for the controller's cluster.
+pub(crate) fn write_named(args: &Bootstrap<'_>, name: &str) -> String {
     let Bootstrap {
         token,
         id,
@@ -80,7 +85,7 @@ pub fn write(args: &Bootstrap<'_>) -> String {
             Quoted(&bearer)
         )
     });
-    let statistics = statistics(args, &token);
+    let statistics = statistics(args, name, &token);
     let api = if delta { "DELTA_GRPC" } else { "GRPC" };
     let tls = match (args.tls, controller) {
         (Some(tls), ControllerAddress::Network(host, _)) => tls_socket(tls, host),
@@ -103,7 +108,7 @@ dynamic_resources:
     set_node_on_first_message_only: true
     grpc_services:
       - envoy_grpc:
-          cluster_name: {OWN_CLUSTER}
+          cluster_name: {name}
           # How fast Envoy reconnects after the controller was away.
           retry_policy: {{ retry_back_off: {{ base_interval: 0.25s, max_interval: 5s }} }}
 {token}  # Envoy is ready (/ready) only when it has both. By default it would be ready after 15 s without them,
@@ -123,12 +128,12 @@ typed_dns_resolver_config:
 static_resources:
   clusters:
     # The controller. While it is away, Envoy keeps its configuration.
-    - name: {OWN_CLUSTER}
+    - name: {name}
       type: {kind}
       dns_lookup_family: V4_PREFERRED
       connect_timeout: 1s
       load_assignment:
-        cluster_name: {OWN_CLUSTER}
+        cluster_name: {name}
         endpoints: [{{ lb_endpoints: [{{ endpoint: {{ address: {address} }} }}] }}]
       typed_extension_protocol_options:
         envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -206,7 +211,7 @@ fn authorization(token: Option<&str>) -> String {
 
 /// The sink that sends the controller the statistics by which it judges releases. `token` is a line with the proof that
 /// Envoy needs, if any.
-fn statistics(args: &Bootstrap<'_>, token: &str) -> String {
+fn statistics(args: &Bootstrap<'_>, name: &str, token: &str) -> String {
     let (id, filter) = (Quoted(args.id), Quoted(args.statistics));
     format!(
         r#"# Sends the statistics by which the controller judges releases, and nothing else. The interval is that of all sinks of
@@ -217,7 +222,7 @@ stats_sinks:
     typed_config:
       "@type": type.googleapis.com/envoy.extensions.stat_sinks.open_telemetry.v3.SinkConfig
       grpc_service:
-        envoy_grpc: {{ cluster_name: {OWN_CLUSTER} }}
+        envoy_grpc: {{ cluster_name: {name} }}
 {token}      emit_tags_as_attributes: false
       use_tag_extracted_name: false
       resource_detectors:

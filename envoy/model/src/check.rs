@@ -16,11 +16,11 @@ use serde_json::Value;
 
 use crate::changes::{Changes, Kind};
 use crate::configuration::Configuration;
-use crate::document::Part;
+
 use crate::filters::{Delivery, Ombre};
 use crate::model::{Manager, Model, Setup, Table};
-use crate::references;
 use crate::target::Target;
+use crate::{references, requirements};
 use cluster_header::EARLY;
 pub use summary::Summary;
 
@@ -91,6 +91,8 @@ impl Findings {
             Evidence::Reports => !can_report(&model, dump),
             Evidence::Statistics => true,
         };
+        found.faults.extend(requirements::outdated(dump));
+        found.notes.extend(requirements::small_heap(&model));
         found.check_delivery(&model);
         for manager in &model.managers {
             found.check_manager(&model, manager, known);
@@ -204,17 +206,19 @@ impl Findings {
         let services = Vec::from_iter(
             services.filter(|service| table.is_none_or(|table| may_serve(table, &service.target))),
         );
-        let mutations = manager.early_mutations();
-        let removes_tag = mutations
-            .iter()
-            .any(|mutation| mutation.text("remove") == Some("x-traffic-tag"));
+
         if let Some(service) = services
             .iter()
-            .find(|service| service.reads_tag && !removes_tag)
+            .find(|service| service.reads_tag && !manager.removes_tag())
         {
             let name = &service.target.name;
+            let fix = if setup == Some(Setup::ClusterHeader) {
+                EARLY
+            } else {
+                "run `ombre init` again, and restart Envoy"
+            };
             self.fault(format!(
-                "{name} has the color source `tag`, and clients can set `x-traffic-tag`: {EARLY}"
+                "{name} has the color source `tag`, and clients can set `x-traffic-tag`: {fix}"
             ));
         }
         audiences::check(manager, &services, self);
@@ -301,9 +305,7 @@ fn may_serve(table: &Table<'_>, target: &Target) -> bool {
 
 /// The module cannot report outcomes on Envoy 1.38.
 fn can_report(model: &Model<'_>, dump: &Value) -> bool {
-    let configs = Part::root(dump).items("configs");
-    let minor = "bootstrap.node.user_agent_build_version.version.minor_number";
     let mut filters = model.managers.iter().filter_map(Manager::ombre);
-    configs.iter().find_map(|config| config.number(minor)) != Some(38)
+    requirements::minor_version(dump) != Some(38)
         || !filters.any(|ombre| ombre.kind == FilterKind::Module)
 }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::document::{Part, SyntaxError, parse};
+use crate::edits::{Edit, applied};
 
 /// A bootstrap, and the resources that belong to it.
 #[derive(Clone, Debug)]
@@ -120,6 +121,19 @@ impl Configuration {
         }
         self.files.push(File { path, text });
         Ok(())
+    }
+
+    /// Whether Envoy would read both as the same.
+    pub fn is_equivalent(&self, other: &Self) -> bool {
+        self.documents == other.documents
+    }
+
+    /// It keeps the texts of its sources.
+    pub(crate) fn edited<'e>(&self, edits: impl IntoIterator<Item = &'e Edit>) -> Self {
+        Self {
+            documents: applied(&self.documents, edits),
+            files: self.files.clone(),
+        }
     }
 
     pub(crate) fn is_dump(&self) -> bool {

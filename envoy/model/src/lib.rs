@@ -4,15 +4,18 @@
 //! what separates the model from a policy: `ombre init` applies that list, and `ombre doctor` prints it. Nothing here
 //! knows files, clocks or sockets.
 
+pub mod additions;
 pub mod adoption;
 mod binding;
 pub mod bootstrap;
+mod canary;
 pub mod changes;
 pub mod check;
 pub mod configuration;
 pub mod document;
 mod edits;
 pub mod filters;
+pub mod flags;
 pub mod installation;
 pub mod model;
 pub mod paths;
@@ -20,12 +23,14 @@ pub mod placement;
 pub mod policy;
 mod references;
 pub mod removal;
+pub mod requirements;
 pub mod rescue;
 mod rescue_safety;
 pub mod routes;
 pub mod services;
 pub mod setups;
 pub mod specifier;
+mod switches;
 pub mod target;
 #[cfg(test)]
 mod tests;

@@ -3,8 +3,9 @@
 use std::fmt::{self, Write as _};
 
 use ombre_language::compile::compile;
+use ombre_language::load::load_text;
 use ombre_language::policy::{Policy, SlotTables};
-use ombre_language::problem::Problem;
+use ombre_language::problem::{Problem, Problems};
 use ombre_language::raw::Hint;
 use ombre_plan::active::ActivePlan;
 use ombre_plan::decisions::DecisionTable;
@@ -52,10 +53,12 @@ pub const KEEPS_HEADERS: &str =
 
 /// What the policy is made from.
 pub(crate) struct FirstPolicy<'p, 'v> {
-    pub(crate) model: &'p Model<'v>,
-    pub(crate) services: &'p [Service<'v>],
+    model: &'p Model<'v>,
+    services: &'p [Service<'v>],
+    /// The clusters that have a canary.
+    homes: &'p [&'p str],
     /// The warnings that it would have. They are about Envoy's own routes, and so they are silenced.
-    pub(crate) warnings: &'p [Problem],
+    warnings: &'p [Problem],
 }
 
 /// What the listeners of a service say about its requests.
@@ -84,14 +87,18 @@ impl fmt::Display for FirstPolicy<'_, '_> {
                 f,
                 "    bind: [{stable}]\n    # After you add a version, run `ombre init` again.\n    versions:"
             )?;
-            for Version {
-                number, cluster, ..
-            } in service.versions()
-            {
+            let has_canary = self.homes.contains(&service.stable.cluster);
+            let name_of = |version: &Version<'_>| match version.cluster {
+                _ if !has_canary => format!("v{}", version.number),
+                cluster if cluster == service.stable.cluster => "home".to_owned(),
+                _ => "canary".to_owned(),
+            };
+            for version in service.versions() {
+                let cluster = plain(version.cluster);
                 writeln!(
                     f,
-                    "      - {{ name: v{number}, cluster: {} }}",
-                    plain(cluster)
+                    "      - {{ name: {}, cluster: {cluster} }}",
+                    name_of(version)
                 )?;
             }
             let is_routed = |at: usize| {
@@ -127,8 +134,8 @@ impl fmt::Display for FirstPolicy<'_, '_> {
             units.extend(units.is_empty().then_some(USER_HEADER));
             write!(
                 f,
-                "    default: v{}\n{}",
-                service.stable.number,
+                "    default: {}\n{}",
+                name_of(&service.stable),
                 users(&units)
             )?;
             if own.iter().any(|table| table.keeps_headers) {
@@ -142,13 +149,32 @@ impl fmt::Display for FirstPolicy<'_, '_> {
             {
                 writeln!(f, "    allow: [{hint}]")?;
             }
-            f.write_str(&release(service))?;
+            if has_canary {
+                f.write_str(&slots("home"))?;
+            } else {
+                f.write_str(&release(service))?;
+            }
         }
         Ok(())
     }
 }
 
-impl FirstPolicy<'_, '_> {
+impl<'v> FirstPolicy<'_, 'v> {
+    pub(crate) fn text(
+        model: &Model<'v>,
+        services: &[Service<'v>],
+        homes: &[&str],
+    ) -> Result<String, Problems> {
+        let policy = FirstPolicy {
+            model,
+            services,
+            homes,
+            warnings: &[],
+        };
+        let warnings = &load_text(&policy.to_string())?.warnings;
+        Ok(FirstPolicy { warnings, ..policy }.to_string())
+    }
+
     /// In the order of the tables.
     fn surroundings(&self) -> Vec<Surroundings> {
         let of_table = |table| {
@@ -214,6 +240,19 @@ pub fn activate(policy: &Policy) -> ActivePlan {
     let plan = compile(policy, &policy.slots(&SlotTables::default()));
     active.replace(plan, Revision::new(1), DecisionTable::default());
     active
+}
+
+/// The lines of a service with a canary. `home` is its default version.
+pub(crate) fn slots(home: &str) -> String {
+    let home = plain(home);
+    format!(
+        "    # `ombre release` gives a build 10% of the users, and promotes it or rolls it back within five minutes.
+    rollout: {{ slots: [{home}, canary], home: {home}, weight: 10, within: 5m }}
+    degrade: {{}}
+    # Each Envoy skips a canary that is down, even without the controller.
+    local_breaker: true
+"
+    )
 }
 
 /// The split of a service, or how to begin one.

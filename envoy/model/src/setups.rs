@@ -51,7 +51,7 @@ pub const FEATURES: &[Feature] = &[
     row("The fallback is", ["`on_no_match`", "the original route", "one default cluster", "`default_cluster`", "the rule's destination", "the original rule"], ""),
     row("Starting without the controller", [FALLBACK, FALLBACK, FALLBACK, "no listeners", "the fallback", "the fallback"], ""),
     row("A crashed filter is", ["bypassed", "bypassed", "reloaded", "reloaded", "bypassed", "bypassed"], "a panic affects one request"),
-    row("Color source `tag`", ["with the early mutation", "with the early mutation", YES, NO, "clients can set it", "clients can set it"], ""),
+    row("Color source `tag`", ["after `ombre init`", "after `ombre init`", YES, NO, "clients can set it", "clients can set it"], ""),
     row("`claim` conditions", [YES, YES, YES, NO, "not tested", "not tested"], "with a filter that copies them"),
     row("Retries, WebSocket, `CONNECT`, trusted proxies", [YES, YES, YES, NO, YES, YES], ""),
     row("[Local breaker](rescue.md)", [YES, YES, YES, YES, YES, YES], "not on Envoy 1.38"),

@@ -1,6 +1,7 @@
 //! Whole runs of `ombre init`, from text to text.
 
 mod adopting;
+mod deriving;
 mod maintaining;
 mod placing;
 mod rescuing;

@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use ombre_envoy::bootstrap::ControllerAddress;
-use ombre_language::policy::{AddressError, host_and_port, socket_address};
+use ombre_envoy::flags::address;
+use ombre_language::policy::AddressError;
 use ombre_listen::{SocketError, check_path};
 use ombre_plan::filter_kind::FilterKind;
 
@@ -90,15 +91,8 @@ fn controller(text: &str) -> Result<ControllerAddress, ControllerAddressError> {
         check_path(Path::new(text))?;
         return Ok(ControllerAddress::Socket(plain_text(text)?));
     }
-    if text.parse::<SocketAddr>().is_err() {
-        let (host, port) = host_and_port(text)?;
-        return Ok(ControllerAddress::Network(host, port));
-    }
-    let address = socket_address(text)?;
-    Ok(ControllerAddress::Network(
-        address.ip().to_string(),
-        address.port(),
-    ))
+    let (host, port) = address(text)?;
+    Ok(ControllerAddress::Network(host, port))
 }
 
 fn metadata(text: &str) -> Result<(String, String), TextError> {

@@ -16,7 +16,7 @@ use crate::text::{block, rewritten};
 
 /// A valid policy with its files.
 pub struct Existing<'p> {
-    policy: &'p Policy,
+    pub(super) policy: &'p Policy,
     files: &'p [SourceFile],
     /// The list of the files' values.
     values: Value,
@@ -70,7 +70,7 @@ impl<'p> Existing<'p> {
     }
 
     /// The items of `services` in all files.
-    fn services(&self) -> Vec<Part<'_>> {
+    pub(super) fn services(&self) -> Vec<Part<'_>> {
         let files = self.values.as_array().into_iter().flatten().enumerate();
         files
             .flat_map(|(at, value)| {
@@ -210,7 +210,21 @@ impl<'p> Existing<'p> {
                 )),
             }
         }
-        let edited = applied(&self.values, &edits);
+        self.edited(&edits)
+    }
+
+    /// The file that gets new services: the last one.
+    pub(super) fn last_file(&self) -> Option<Part<'_>> {
+        let (at, value) = self.values.as_array()?.iter().enumerate().next_back()?;
+        Some(Part {
+            value,
+            pointer: format!("/{at}"),
+        })
+    }
+
+    /// The files that these edits change.
+    pub(super) fn edited(&self, edits: &[Edit]) -> Vec<SourceFile> {
+        let edited = applied(&self.values, edits);
         let files = self
             .files
             .iter()

@@ -129,7 +129,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
             .find_map(|cluster| owner(self.targets, cluster))
         else {
             return Verdict::Leave(format!(
-                "no service of the policy has `{clusters}`: add one with `bind`, and run `ombre init` again"
+                "no service of the policy has `{clusters}`: add it with --canary or --service"
             ));
         };
         let (name, new) = (&target.name, self.new.get(target.name.as_str()));

@@ -144,7 +144,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
                     found.extend((!found.contains(&cluster.as_str())).then_some(cluster.as_str()));
                 } else if !self.changes.list.iter().any(|change| change.place == place) {
                     let sentence = format!(
-                        "it serves a version of {} and is missing, so no route can lead to it: add it, and run `ombre init` again",
+                        "it serves a version of {} and is missing, so no route can lead to it: add it, or derive it with --canary, and run `ombre init` again",
                         target.name
                     );
                     self.push(Kind::MissingCluster, &place, sentence, Vec::new());

@@ -1,0 +1,81 @@
+//! The last step of `ombre init`, which works on the adopted configuration.
+
+use std::collections::BTreeMap;
+
+use super::{Adoption, Existing};
+use crate::additions::LOCAL_NODE;
+use crate::configuration::Configuration;
+use crate::edits::Edit;
+use crate::flags::Flags;
+use crate::model::Model;
+use crate::target::owner;
+use crate::{canary, requirements, switches};
+
+impl<'c> Adoption<'c> {
+    /// Connects the switches, and notes what the result needs. `original` is the configuration before its
+    /// [additions](crate::additions). Returns the number of routes of each service.
+    pub fn complete(
+        &mut self,
+        original: &'c Configuration,
+        existing: &Existing<'_>,
+    ) -> BTreeMap<String, usize> {
+        let model = Model::of(&self.after);
+        let targets = existing.served_today();
+        let mut routes = BTreeMap::new();
+        for table in &model.tables {
+            for (host, route) in table.routes().filter(|(_, it)| table.follows_filter(it)) {
+                let fallback = table.specifier_of(route).and_then(|it| it.fallback);
+                let mut clusters = route.action.split().into_keys().chain(fallback);
+                let Some(target) = clusters.find_map(|it| owner(&targets, it)) else {
+                    continue;
+                };
+                *routes.entry(target.name.clone()).or_default() += 1;
+                if let Some(name) = route.part.text("route.host_rewrite_literal") {
+                    self.notes.push(format!(
+                        "{}: `host_rewrite_literal` gives every version the Host `{name}`. If the canary needs its own, use `auto_host_rewrite: true` and DNS clusters instead",
+                        table.place_of(host, route)
+                    ));
+                }
+            }
+        }
+        let mut edits = switches::variables(&model);
+        if existing.policy.needs().any(|needs| needs.reads_tag) {
+            edits.extend(switches::tag_guards(&model));
+        }
+        self.notes.extend(switches::unreached(&model));
+        self.notes.extend(requirements::small_heap(&model));
+        self.notes.push(requirements::envoy(&model));
+        self.after = self.after.edited(&edits);
+        self.before = original;
+        routes
+    }
+
+    /// After [`Self::remove`], removes what `--canary` has added, except for a cluster with the promoted build.
+    pub fn remove_canaries(&mut self, flags: &Flags) {
+        let model = Model::of(&self.after);
+        let node = model
+            .bootstrap
+            .get("node.id")
+            .filter(|id| id.value == LOCAL_NODE);
+        let mut edits = Edit::remove_from(&model.bootstrap, "node", node.as_slice());
+        for (name, cluster) in &model.clusters {
+            let mut routes = model.tables.iter().flat_map(|table| table.routes());
+            if flags.homes().all(|home| canary::name_of(home) != *name) {
+                continue;
+            }
+            if routes.any(|(_, route)| route.action.split().contains_key(name)) {
+                self.notes.push(format!(
+                    "routes lead to `{name}`, so keep the canary running"
+                ));
+            } else {
+                edits.push(Edit::remove(cluster));
+            }
+        }
+        self.after = self.after.edited(&edits);
+    }
+
+    /// The configuration that Envoy gets.
+    pub const fn result(&self) -> &Configuration {
+        &self.after
+    }
+}

@@ -1,0 +1,184 @@
+//! Gives the services that a command line names a policy, or adds them to the existing one.
+
+use ombre_language::load::SourceFile;
+use serde_json::json;
+
+use super::existing::Existing;
+use crate::canary;
+use crate::changes::adoptable;
+use crate::configuration::Configuration;
+use crate::document::{Part, parse};
+use crate::edits::Edit;
+use crate::flags::{FlagError, Flags};
+use crate::installation::Form;
+use crate::model::Model;
+use crate::policy::{FirstPolicy, slots};
+use crate::services::{Discovery, Service};
+
+/// `--canary`, `--service` and `--versions`. Without the first two, a first policy gets all services.
+pub struct Selection<'s> {
+    model: Model<'s>,
+    form: Form,
+    homes: Vec<&'s str>,
+    services: Vec<&'s str>,
+    versions: Vec<Vec<String>>,
+}
+
+impl<'s> Selection<'s> {
+    /// The configuration has the canaries' clusters already.
+    pub fn new(
+        configuration: &'s Configuration,
+        form: Form,
+        flags: &'s Flags,
+        services: &'s [String],
+        versions: &[String],
+    ) -> Self {
+        let clusters = |list: &String| list.split(',').map(|name| name.trim().to_owned()).collect();
+        let mut homes = Vec::from_iter(flags.homes());
+        homes.sort_unstable();
+        homes.dedup();
+        Self {
+            model: Model::of(configuration),
+            form,
+            homes,
+            services: services.iter().map(String::as_str).collect(),
+            versions: versions.iter().map(clusters).collect(),
+        }
+    }
+
+    /// The text of a first policy. `notes` get the clusters that may be further versions.
+    ///
+    /// # Errors
+    /// When a name is unknown, or no route to it can be adopted.
+    pub fn first_policy(&self, notes: &mut Vec<String>) -> Result<String, FlagError> {
+        let mut given = self.versions.clone();
+        for home in &self.homes {
+            if !adoptable(&self.model, self.form)
+                .any(|route| route.action.split().keys().eq([home]))
+            {
+                return Err(canary::error(
+                    home,
+                    "no route that ombre can adopt leads only to this cluster: without the flag, `ombre init` adopts weighted routes and explains the others",
+                ));
+            }
+            given.push(vec![(*home).to_owned(), canary::name_of(home)]);
+        }
+        let mut found = Discovery::of(&self.model, self.form, &given)
+            .map_err(|error| FlagError::new("cannot write a policy", error))?;
+        let has = |service: &Service<'_>, name: &str| {
+            service.name == name || service.versions().any(|it| it.cluster == name)
+        };
+        if let Some(name) = self
+            .services
+            .iter()
+            .find(|name| !found.services.iter().any(|it| has(it, name)))
+        {
+            let known =
+                Vec::from_iter(found.services.iter().map(|it| it.name.as_str())).join("`, `");
+            return Err(FlagError::new(
+                format!("--service {name}"),
+                format!(
+                    "no route that ombre can adopt leads to such a service or cluster: name one of `{known}`"
+                ),
+            ));
+        }
+        if self.is_empty() {
+            notes.extend(found.notes(&self.model));
+        } else {
+            let named = given
+                .iter()
+                .flatten()
+                .map(String::as_str)
+                .chain(self.services.iter().copied());
+            found
+                .services
+                .retain(|service| named.clone().any(|name| has(service, name)));
+        }
+        FirstPolicy::text(&self.model, &found.services, &self.homes).map_err(|problems| {
+            FlagError::new(
+                "these routes exceed what one policy can have, so choose some with --service",
+                problems,
+            )
+        })
+    }
+
+    /// The policy files that gain a service or a canary.
+    ///
+    /// # Errors
+    /// As [`Self::first_policy`], and when a service is released in another way.
+    pub fn extend(mut self, existing: &Existing<'_>) -> Result<Vec<SourceFile>, FlagError> {
+        let services = existing.services();
+        let owner = |cluster: &str| {
+            services
+                .iter()
+                .find(|it| it.texts("bind").contains(&cluster) || version(it, cluster).is_some())
+        };
+        if self
+            .versions
+            .drain(..)
+            .flatten()
+            .any(|cluster| owner(&cluster).is_none())
+        {
+            return Err(FlagError::new(
+                "--versions",
+                "it only applies to a new policy: add the clusters to `versions` in the existing one instead",
+            ));
+        }
+        let mut edits = Vec::new();
+        for home in &self.homes {
+            if let Some(service) = owner(home)
+                && owner(&canary::name_of(home)).is_none()
+            {
+                edits.extend(add_canary(service, home)?);
+            }
+        }
+        self.homes.retain(|home| owner(home).is_none());
+        self.services.retain(|name| {
+            owner(name).is_none() && services.iter().all(|it| it.text("name") != Some(name))
+        });
+        if let Some(file) = existing.last_file()
+            && !self.is_empty()
+        {
+            let policy = parse(&self.first_policy(&mut Vec::new())?).unwrap_or_default();
+            let added = Part::root(&policy).items("services");
+            edits.extend(
+                added
+                    .iter()
+                    .map(|it| Edit::append(&file, "services", it.value.clone())),
+            );
+        }
+        Ok(existing.edited(&edits))
+    }
+
+    const fn is_empty(&self) -> bool {
+        self.homes.is_empty() && self.services.is_empty()
+    }
+}
+
+/// The name of the version that a cluster serves.
+fn version<'v>(service: &Part<'v>, cluster: &str) -> Option<&'v str> {
+    let versions = service.items("versions");
+    versions
+        .iter()
+        .find(|it| it.text("cluster") == Some(cluster))?
+        .text("name")
+}
+
+fn add_canary(service: &Part<'_>, home: &str) -> Result<Vec<Edit>, FlagError> {
+    let default = service.text("default").unwrap_or_default();
+    if service.has("rollout") || version(service, home) != Some(default) {
+        return Err(canary::error(
+            home,
+            "its service has a `rollout` or another `default`: finish that release, make this cluster the `default`, and remove the `rollout`",
+        ));
+    }
+    let canary = json!({ "name": "canary", "cluster": canary::name_of(home) });
+    let keys = parse(&slots(default)).unwrap_or_default();
+    let missing = Part::root(&keys)
+        .fields()
+        .filter(|(key, _)| !service.has(key));
+    let edits = missing.map(|(key, value)| Edit::set(service, &[key], value.clone()));
+    Ok(edits
+        .chain([Edit::append(service, "versions", canary)])
+        .collect())
+}

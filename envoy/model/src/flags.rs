@@ -1,0 +1,141 @@
+//! The flags of `ombre init` that shape its output, as they were typed. Later runs remember them.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use ombre_language::policy::{AddressError, host_and_port, socket_address};
+use ombre_plan::filter_kind::FilterKind;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+/// The content of `ombre-init.yaml`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args, Serialize, Deserialize)]
+#[command(next_help_heading = "Remembered in ombre-init.yaml")]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[non_exhaustive]
+pub struct Flags {
+    /// Prepare a cluster for `ombre release`, with a copy of it at this address as its canary. May be repeated, also for
+    /// several hosts of one canary.
+    #[arg(long, value_name = "CLUSTER=HOST:PORT")]
+    pub canary: Vec<String>,
+    /// The path under which Envoy sees the output directory, such as `/etc/envoy` in a container.
+    #[arg(long, value_name = "DIRECTORY")]
+    pub envoy_dir: Option<PathBuf>,
+    /// The `--delivery-listen` address of a remote controller, instead of the local socket. Separate several with commas.
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    pub controller: Vec<String>,
+    /// Connect to the controller over TLS, and verify it against this CA bundle. This path, `--cert` and `--key` refer to
+    /// files on Envoy's machine.
+    #[arg(long, value_name = "FILE")]
+    pub ca: Option<String>,
+    /// Envoy's client certificate.
+    #[arg(long, value_name = "FILE")]
+    pub cert: Option<String>,
+    /// The private key of Envoy's client certificate.
+    #[arg(long, value_name = "FILE")]
+    pub key: Option<String>,
+    /// The name to expect in the controller's certificate. Defaults to the hosts of `--controller`.
+    #[arg(long, value_name = "NAME")]
+    pub san: Option<String>,
+    /// A file with the token of an `envoy` principal, which is embedded in the output. Without it, the filter reads
+    /// `OMBRE_ENVOY_TOKEN` from Envoy's environment.
+    #[arg(long, value_name = "FILE")]
+    pub token_file: Option<PathBuf>,
+    /// Set `node.id`, under which the controller lists this Envoy. Must be unique.
+    #[arg(long, value_name = "ID")]
+    pub node: Option<String>,
+    /// How Envoy runs the filter. Defaults to `wasm`.
+    #[arg(long, value_name = "wasm|module")]
+    pub filter: Option<FilterKind>,
+    /// Push Envoy's statistics to the controller every second, for shadow steps and the health of hosts.
+    #[arg(long)]
+    pub statistics: bool,
+    /// `--envoy-config`. This and the following flags are parsed with the other arguments of `ombre init`.
+    #[arg(skip)]
+    pub envoy_config: Option<PathBuf>,
+    /// `--local-socket`.
+    #[arg(skip)]
+    pub local_socket: Option<PathBuf>,
+    /// `--policy`.
+    #[arg(skip)]
+    pub policy: Vec<PathBuf>,
+    /// `--twins`.
+    #[arg(skip)]
+    pub twins: bool,
+    /// `--convert`.
+    #[arg(skip)]
+    pub convert: bool,
+}
+
+/// Why the flags do not fit the configuration or the policy.
+#[derive(Debug, thiserror::Error)]
+#[error("{flag}: {problem}")]
+pub struct FlagError {
+    flag: String,
+    problem: String,
+}
+
+impl FlagError {
+    pub(crate) fn new(flag: impl Into<String>, problem: impl ToString) -> Self {
+        Self {
+            flag: flag.into(),
+            problem: problem.to_string(),
+        }
+    }
+}
+
+impl Flags {
+    /// The flags that are set.
+    pub fn fields(&self) -> Map<String, Value> {
+        let Ok(Value::Object(mut fields)) = serde_json::to_value(self) else {
+            return Map::new();
+        };
+        fields.retain(|_, value| ![json!(null), json!(false), json!([])].contains(value));
+        fields
+    }
+
+    /// These flags, and the remembered ones that they do not replace. Canaries are replaced by cluster.
+    #[must_use]
+    pub fn over(&self, remembered: &Self) -> Self {
+        let fields = remembered.fields().into_iter().chain(self.fields());
+        let mut merged: Self = serde_json::from_value(fields.collect()).unwrap_or_default();
+        let kept = remembered
+            .canary
+            .iter()
+            .filter(|flag| self.homes().all(|home| home != split(flag).0));
+        merged.canary = kept.chain(&self.canary).cloned().collect();
+        merged.canary.sort();
+        merged.canary.dedup();
+        merged
+    }
+
+    /// The cluster of each `--canary`.
+    pub(crate) fn homes(&self) -> impl Iterator<Item = &str> {
+        self.canary.iter().map(|flag| split(flag).0)
+    }
+
+    /// The addresses of a cluster's canary.
+    pub(crate) fn hosts(&self, home: &str) -> Result<Vec<(String, u16)>, FlagError> {
+        let own = self.canary.iter().filter(|flag| split(flag).0 == home);
+        let advice = "write CLUSTER=HOST:PORT, such as `shop=127.0.0.1:9002`";
+        own.map(|flag| {
+            address(split(flag).1).map_err(|_| FlagError::new(format!("--canary {flag}"), advice))
+        })
+        .collect()
+    }
+}
+
+fn split(canary: &str) -> (&str, &str) {
+    canary.rsplit_once('=').unwrap_or((canary, ""))
+}
+
+/// Reads an IP address or a DNS name, with a port.
+///
+/// # Errors
+/// When it is neither.
+pub fn address(text: &str) -> Result<(String, u16), AddressError> {
+    if text.parse::<SocketAddr>().is_err() {
+        return host_and_port(text);
+    }
+    socket_address(text).map(|address| (address.ip().to_string(), address.port()))
+}
