@@ -82,21 +82,36 @@ pub struct Cli {
     pub subcommand: Subcommand,
 }
 
+/// The whole command line: [`Cli`], and the options that its released types have no field for.
+#[must_use]
+pub fn command() -> clap::Command {
+    Cli::command().mut_subcommands(|command| match command.get_name() {
+        "init" => init::Options::add_to(command),
+        _ => command,
+    })
+}
+
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> Ended {
     // `-h` keeps the flat list of commands, which scripts may read.
     let command = match env::args_os().any(|arg| arg == "-h") {
-        true => Cli::command(),
-        false => help::grouped(Cli::command()),
+        true => command(),
+        false => help::grouped(command()),
     };
     let matches = without_empty_variables(command).try_get_matches();
-    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => cli,
+    let (cli, matches) = match matches.and_then(|it| Ok((Cli::from_arg_matches(&it)?, it))) {
+        Ok(parsed) => parsed,
         Err(error) => return refuse(&hints::with_hint(error)),
     };
     let output = cli.output;
-    match cli.run() {
+    let result = match (&cli.subcommand, matches.subcommand()) {
+        (Subcommand::Init(args), Some((_, matches))) => {
+            init::run_matches(args, matches, output).map(|()| Ended::Done)
+        }
+        _ => cli.run(),
+    };
+    match result {
         Ok(ended) => ended,
         Err(error) if error.is::<Unread>() => Ended::Done,
         Err(error) => {
@@ -308,7 +323,7 @@ mod tests {
 
     #[test]
     fn command_line_is_consistent() {
-        Cli::command().debug_assert();
+        command().debug_assert();
     }
 
     #[test]

@@ -1,6 +1,9 @@
 //! What `ombre init` takes from the machine and leaves on it.
 
+pub(crate) mod checksums;
 pub(crate) mod copies;
+pub(crate) mod directory;
+pub(crate) mod inspection;
 pub(crate) mod source;
 
 use std::fs::{self, File, Metadata};
@@ -47,7 +50,7 @@ pub(crate) fn write(files: &[NewFile]) -> anyhow::Result<()> {
         let name = file.path.display();
         ensure!(
             file.may_exist || !file.path.exists(),
-            "`{name}` exists: remove it, or name another directory"
+            "`{name}` exists: remove it, name another directory, or pass --force"
         );
     }
     for file in files.iter().filter(|file| !file.is_there()) {
@@ -64,6 +67,15 @@ impl NewFile {
             bytes: bytes.into(),
             model: None,
             may_exist: false,
+        }
+    }
+
+    /// Replaces a file, and keeps its mode and owner.
+    pub(crate) fn replacing(path: PathBuf, bytes: impl Into<Vec<u8>>) -> Self {
+        Self {
+            model: path.metadata().ok(),
+            may_exist: true,
+            ..Self::new(path, bytes)
         }
     }
 

@@ -4,11 +4,9 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Context;
-use clap::CommandFactory;
 use clap_complete::Shell;
 use serde_json::json;
 
-use super::Cli;
 use super::output::OutputFormat;
 
 /// `ombre completions`.
@@ -28,7 +26,7 @@ pub struct ManArgs {
 /// Prints the script for a shell.
 pub fn run(args: &CompletionsArgs, output: OutputFormat) -> anyhow::Result<()> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Cli::command(), "ombre", &mut script);
+    clap_complete::generate(args.shell, &mut super::command(), "ombre", &mut script);
     let script = String::from_utf8(script)?;
     output.print_raw(&json!({ "script": script }), &script)
 }
@@ -37,7 +35,7 @@ pub fn run(args: &CompletionsArgs, output: OutputFormat) -> anyhow::Result<()> {
 pub fn man(args: &ManArgs, output: OutputFormat) -> anyhow::Result<()> {
     let directory = &args.directory;
     let written = fs::create_dir_all(directory)
-        .and_then(|()| clap_mangen::generate_to(Cli::command(), directory));
+        .and_then(|()| clap_mangen::generate_to(super::command(), directory));
     written.with_context(|| format!("cannot write to `{}`", directory.display()))?;
     let directory = directory.display().to_string();
     let text = format!("wrote the manual pages to `{directory}`: try `man {directory}/ombre.1`");

@@ -15,11 +15,13 @@ use super::exit::Ended;
 use super::output::OutputFormat;
 use super::values::address;
 use crate::client::{checkup, clocks};
+use crate::envoy_files::inspection::Inspection;
 use crate::http_clients::address::shown;
 use crate::terminal::escaped;
 
 /// How long an Envoy has to answer.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
+const NO_ENVOY: &str = "no Envoy is connected to the controller";
 
 /// `ombre doctor`.
 #[derive(Clone, Debug, clap::Args)]
@@ -64,8 +66,9 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     }
     let client = args.at.trust.clients()?.direct(TIME_LIMIT)?;
     let runtime = runtime()?;
+    let mut files = Inspection::default();
     for admin in &args.envoy_admins {
-        let found = runtime.block_on(checkup::check(&client, admin, &known));
+        let found = runtime.block_on(checkup::check(&client, admin, &known, &mut files));
         let admin = shown(admin);
         if found.faults.is_empty() {
             checkup
@@ -81,6 +84,11 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
             }
         }
     }
+    if let Some(text) = checkup.mend.iter_mut().find(|text| *text == NO_ENVOY) {
+        *text = format!("{NO_ENVOY}: {}", escaped(&files.connection_advice()));
+    }
+    checkup.mend.extend(files.outdated());
+    checkup.notes.extend(files.edited());
     let ended = match checkup.mend.is_empty() {
         true => Ended::Done,
         false => Ended::Otherwise,
@@ -132,7 +140,7 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
         .iter()
         .any(|it| it.presence == Presence::Serving)
     {
-        checkup.mend.push("no Envoy is connected to the controller: each needs the filter and the cluster `ombre_controller`, which `ombre init` adds".to_owned());
+        checkup.mend.push(NO_ENVOY.to_owned());
     }
     checkup.mend.extend(clocks::of_controller(&status));
     if checkup.mend.len() == before {

@@ -6,6 +6,7 @@ use reqwest::{Client, Url};
 use serde_json::Value;
 
 use super::clocks;
+use crate::envoy_files::inspection::Inspection;
 use crate::envoys::config_dump;
 use crate::evidence::statistics::scrape::stat_name;
 use crate::evidence::statistics::{ClusterReader, Statistic};
@@ -21,7 +22,12 @@ const REQUESTS: &str = "upstream_rq_completed";
 const LATENCY: &str = "upstream_rq_time";
 const CLASSES: &str = "upstream_rq_2xx to upstream_rq_5xx for some of its responses";
 
-pub(crate) async fn check(client: &Client, admin: &Url, known: &Known) -> Findings {
+pub(crate) async fn check(
+    client: &Client,
+    admin: &Url,
+    known: &Known,
+    files: &mut Inspection,
+) -> Findings {
     let ask = async |path: &str| get(client, admin_endpoint(admin, path), SIZE_LIMIT).await;
     let dump = match config_dump::read(client, admin).await {
         Ok(dump) => dump,
@@ -32,6 +38,7 @@ pub(crate) async fn check(client: &Client, admin: &Url, known: &Known) -> Findin
             };
         }
     };
+    files.add(&dump);
     let mut found = Findings::of_dump(&dump, known);
     if found.needs_statistics
         && let Ok(statistics) = ask("/stats").await

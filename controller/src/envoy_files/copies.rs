@@ -1,24 +1,26 @@
-//! Names the copies of a configuration's files, and decides which existing files they may replace.
+//! Names the copies of a configuration's files.
 
 use std::fs;
-use std::path::{Path, PathBuf, absolute};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ombre_envoy::adoption::Output;
 use similar::TextDiff;
 
 use super::NewFile;
+use super::directory::Directory;
 use super::source::{Source, Task, is_same};
 
 const DIFF_TIME: Duration = Duration::from_secs(5);
 
 pub(crate) struct Copies<'c> {
-    pub(crate) directory: &'c Path,
+    pub(crate) directory: &'c Directory,
     pub(crate) source: &'c Source,
-    /// The earlier copies that these replace, unless they are the source.
-    pub(crate) previous: Option<&'c Source>,
+
     pub(crate) task: Task,
     pub(crate) files: Vec<NewFile>,
+    /// The files that get a copy.
+    pub(crate) originals: Vec<PathBuf>,
     /// Between the sources and their copies, with secrets.
     pub(crate) difference: String,
 }
@@ -27,7 +29,10 @@ impl Copies<'_> {
     /// Returns the path by which Envoy finds the copy.
     pub(crate) fn add(&mut self, output: Output) -> anyhow::Result<String> {
         let Some(named) = output.source.as_deref() else {
-            let path = self.directory.join(format!("{}-envoy.yaml", self.prefix()));
+            let path = self
+                .directory
+                .path
+                .join(format!("{}-envoy.yaml", self.prefix()));
             self.push(self.source.files.first(), &path, &output);
             return Ok(path.display().to_string());
         };
@@ -40,14 +45,14 @@ impl Copies<'_> {
         }
         // A file below the output directory gets its copy beside it, so that a relative path stays relative.
         let [own, directory] =
-            [from.with_file_name("."), self.directory.join(".")].map(fs::canonicalize);
+            [from.with_file_name("."), self.directory.path.join(".")].map(fs::canonicalize);
         let is_beside =
             own.is_ok_and(|own| directory.is_ok_and(|directory| own.starts_with(directory)));
         let place = |name: String| {
             if is_beside {
                 from.with_file_name(name)
             } else {
-                self.directory.join(name)
+                self.directory.path.join(name)
             }
         };
         let mut path = place(format!("{}-{stem}", self.prefix()));
@@ -58,7 +63,7 @@ impl Copies<'_> {
         let found = if is_beside {
             named.with_file_name(path.file_name().unwrap_or_default())
         } else {
-            absolute(path)?
+            self.directory.for_envoy(&path)?.into()
         };
         Ok(found.display().to_string())
     }
@@ -85,29 +90,11 @@ impl Copies<'_> {
             .to_string();
         let mut file = NewFile::new(path.to_owned(), output.text.as_str());
         file.model = from.and_then(|from| from.metadata().ok());
-        file.may_exist = from.is_some_and(|from| is_same(from, path))
-            || self.is_previous(path)
-            || file.is_there();
+        let is_in_place = from.is_some_and(|from| is_same(from, path));
+        file.may_exist = is_in_place || file.is_there();
+        if !is_in_place {
+            self.originals.extend(from.cloned());
+        }
         self.files.push(file);
-    }
-
-    fn is_previous(&self, path: &Path) -> bool {
-        self.previous.is_some_and(|copy| copy.has(path))
-    }
-
-    /// The earlier copies that are made anew from their originals. They may have edits of their own.
-    pub(crate) fn backups(&self) -> Vec<NewFile> {
-        let replaced = self.files.iter().filter(|file| {
-            self.is_previous(&file.path) && !self.source.has(&file.path) && !file.is_there()
-        });
-        let backup = |file: &NewFile| {
-            Some(NewFile {
-                path: file.path.with_added_extension("bak"),
-                bytes: fs::read(&file.path).ok()?,
-                model: fs::metadata(&file.path).ok(),
-                may_exist: true,
-            })
-        };
-        replaced.filter_map(backup).collect()
     }
 }

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, bail};
 use ombre_envoy::configuration::Configuration;
-use ombre_envoy::model::Model;
+use ombre_envoy::requirements;
 use reqwest::Url;
 
 use super::read_bytes;
@@ -20,7 +20,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Task {
     Adopt,
-    Convert,
+
     Remove,
 }
 
@@ -29,6 +29,8 @@ pub(crate) struct Source {
     pub(crate) configuration: Configuration,
     /// The bootstrap, and the files that it names. Empty for a running Envoy.
     pub(crate) files: Vec<PathBuf>,
+    /// The directory of the bootstrap, as Envoy sees it.
+    envoy_dir: Option<PathBuf>,
 }
 
 impl Source {
@@ -39,43 +41,27 @@ impl Source {
         let dump = dump.with_context(|| {
             format!("cannot read the configuration from {name} (use --envoy-config to read a file)")
         })?;
+        if let Some(sentence) = requirements::outdated(&dump) {
+            bail!("{name}: {sentence}");
+        }
         Ok(Self {
             name,
             configuration: Configuration::of_dump(&dump),
             files: Vec::new(),
+            envoy_dir: None,
         })
     }
 
-    /// Also returns the earlier `output`, if the run replaces it. Of an original and its copy, the later edit counts.
-    pub(crate) fn choose(
-        path: &Path,
-        output: &Path,
-        task: Task,
-    ) -> anyhow::Result<(Self, Option<Self>)> {
-        let given = Self::read(path)?;
-        let original = Model::of(&given.configuration);
-        let is_copy = |copy: &Self| {
-            !given.has(output) && Model::of(&copy.configuration).may_stem_from(&original)
-        };
-        let Some(copy) = Self::read(output).ok().filter(is_copy) else {
-            return Ok((given, None));
-        };
-        let uses_copy = match task {
-            Task::Convert | Task::Remove if !original.has_ombre() => true,
-            Task::Remove => false,
-            Task::Adopt | Task::Convert => copy.edited(&given) > given.edited(&copy),
-        };
-        Ok(if uses_copy {
-            (copy, None)
-        } else {
-            (given, Some(copy))
-        })
-    }
-
-    fn read(path: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn read(path: &Path, envoy_dir: Option<&Path>) -> anyhow::Result<Self> {
         let text = |path: &Path| {
-            String::from_utf8(read_bytes(path)?)
-                .map_err(|_| anyhow!("it is not UTF-8: save it as UTF-8, in YAML or JSON"))
+            let text = String::from_utf8(read_bytes(path)?)
+                .map_err(|_| anyhow!("it is not UTF-8: save it as UTF-8, in YAML or JSON"))?;
+            if let Some(line) = requirements::template_line(&text) {
+                bail!(
+                    "line {line} has a template directive: render the template first, and run `ombre init` on the result"
+                );
+            }
+            Ok(text)
         };
         let name = path.display().to_string();
         let configuration = text(path).and_then(|text| Ok(Configuration::parse(&text)?));
@@ -84,11 +70,12 @@ impl Source {
             name,
             configuration,
             files: vec![path.to_owned()],
+            envoy_dir: envoy_dir.map(Path::to_owned),
         };
         while let Some(named) = source.configuration.missing_file() {
             let path = source.locate(&named);
             let context = format!(
-                "cannot read `{named}`, which `{}` refers to: run `ombre init` where Envoy runs, or use --envoy-admin",
+                "cannot read `{named}`, which `{}` refers to: if Envoy sees this directory under another path, name that with --envoy-dir",
                 source.name
             );
             text(&path)
@@ -101,6 +88,11 @@ impl Source {
 
     /// Envoy resolves a relative path from its working directory: this one, or else that of the bootstrap.
     pub(crate) fn locate(&self, named: &str) -> PathBuf {
+        if let (Some(directory), Some(bootstrap)) = (&self.envoy_dir, self.files.first())
+            && let Ok(inside) = Path::new(named).strip_prefix(directory)
+        {
+            return bootstrap.with_file_name(inside);
+        }
         let beside = self
             .files
             .first()
@@ -115,14 +107,14 @@ impl Source {
     }
 
     /// When a file that the other does not have last changed.
-    fn edited(&self, other: &Self) -> Option<SystemTime> {
+    pub(crate) fn edited(&self, other: &Self) -> Option<SystemTime> {
         let own = self.files.iter().filter(|path| !other.has(path));
         own.filter_map(|path| path.metadata().ok()?.modified().ok())
             .max()
     }
 }
 
-pub(super) fn is_same(first: &Path, second: &Path) -> bool {
+pub(crate) fn is_same(first: &Path, second: &Path) -> bool {
     first
         .canonicalize()
         .is_ok_and(|first| second.canonicalize().is_ok_and(|second| first == second))

@@ -1,7 +1,6 @@
 //! Every command line in the pages that answer questions, run beside a controller.
 
-use clap::CommandFactory;
-use ombre_controller::cli::Cli;
+use ombre_controller::cli;
 
 use super::*;
 
@@ -93,7 +92,7 @@ fn helps(command: &mut clap::Command) -> String {
 
 #[test]
 fn help_has_no_words_of_the_code() {
-    let help = helps(&mut Cli::command()).to_lowercase();
+    let help = helps(&mut cli::command()).to_lowercase();
     let internal = [
         "decisions",
         "documents",

@@ -1,7 +1,7 @@
 //! Renders `docs/reference/cli.md` from the definitions of the commands.
 
-use clap::{Arg, Command, CommandFactory};
-use ombre_controller::cli::Cli;
+use clap::{Arg, Command};
+use ombre_controller::cli;
 use ombre_tests::reference::{check, head, row};
 
 /// Options that most commands have. The page lists them once.
@@ -15,7 +15,7 @@ const SHARED: [&str; 5] = [
 
 #[test]
 fn cli_reference_is_current() {
-    let ombre = Cli::command();
+    let ombre = cli::command();
     let status = ombre.find_subcommand("status").unwrap().get_arguments();
     let shared = status.filter(|arg| arg.get_long().is_some_and(|it| SHARED.contains(&it)));
     let shared = Vec::from_iter(ombre.get_arguments().chain(shared));

@@ -43,8 +43,8 @@ pub struct MeshArgs {
     #[arg(long = "host", value_name = "HOST", requires = "mesh")]
     pub hosts: Vec<String>,
     /// Adopt only the rules that route to this Service. May be repeated. `NAME:PORT` also gives the port of Istio
-    /// destinations that have none, if the input lacks the Service.
-    #[arg(long = "service", value_name = "NAME", value_parser = service, requires = "mesh")]
+    /// destinations that have none, if the input lacks the Service. Without `--for`, adopt only this service or cluster.
+    #[arg(long = "service", value_name = "NAME")]
     pub services: Vec<String>,
     /// The namespace of the controller's `ombre` Service.
     #[arg(long, value_name = "NAME", default_value = "ombre", value_parser = label, requires = "mesh")]
@@ -83,6 +83,18 @@ impl Mesh {
 }
 
 impl MeshArgs {
+    /// Checks that each `--service` can name a Kubernetes Service.
+    ///
+    /// # Errors
+    /// When one cannot.
+    pub fn check_services(&self) -> anyhow::Result<()> {
+        for name in &self.services {
+            service(name)
+                .with_context(|| format!("invalid value '{name}' for '--service <NAME>'"))?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn includes(&self, namespace: &str) -> bool {
         self.namespace
             .as_ref()

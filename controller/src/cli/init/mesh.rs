@@ -24,6 +24,7 @@ pub(super) fn run(
     removes: bool,
     output: OutputFormat,
 ) -> anyhow::Result<()> {
+    args.check_services()?;
     let (kind, name) = (mesh.route_kind(), mesh.name());
     let input = input.with_context(|| {
         format!("name the file with the {kind}, or a directory: `ombre init --for {name} FILE`")

@@ -1,24 +1,18 @@
 //! Writes the result of `ombre init`, and prints it.
 
-use std::fs;
-use std::path::{PathBuf, absolute};
+use std::path::{Path, absolute};
 
-use ombre_envoy::adoption::Adoption;
+use ombre_envoy::model::Model;
 use serde_json::json;
 
-use super::{InitArgs, SOCKET};
+use super::draft::{Draft, Generator};
 use crate::cli::embedded;
 use crate::cli::output::OutputFormat;
-use crate::envoy_files::copies::Copies;
+use crate::envoy_files::directory::SOCKET;
 use crate::envoy_files::{NewFile, write};
 
-pub(super) struct Run<'r> {
-    pub(super) args: &'r InitArgs,
-    pub(super) copies: Copies<'r>,
-    pub(super) socket: &'r str,
-    pub(super) secrets: Vec<&'r str>,
-    pub(super) policies: Vec<PathBuf>,
-}
+/// A summary lists this many routes that are not adopted.
+const MOST_LEFT: usize = 5;
 
 /// One line for each sentence, with a label.
 pub(super) fn lines(label: &str, sentences: &[String]) -> String {
@@ -28,125 +22,173 @@ pub(super) fn lines(label: &str, sentences: &[String]) -> String {
         .collect()
 }
 
-impl Run<'_> {
-    pub(super) fn finish(
-        mut self,
-        mut adoption: Adoption<'_>,
-        format: OutputFormat,
-    ) -> anyhow::Result<()> {
-        let bootstrap = adoption.outputs(|output| self.copies.add(output))?;
-        let envoy = self.copies.add(bootstrap)?;
-        let backups = self.copies.backups();
-        let Copies {
-            directory,
-            source,
-            mut files,
-            difference,
-            ..
-        } = self.copies;
-        let [first, filter, dynamic] =
-            ["policy.yaml", "ombre.wasm", "ombre-dynamic.yaml"].map(|name| directory.join(name));
-        let (mut notes, is_update) = (
-            adoption.notes.clone(),
-            files.iter().any(|file| file.may_exist),
-        );
-        if let Some(text) = &adoption.first_policy {
-            files.push(NewFile::new(first.clone(), text.as_str()));
-            self.policies.push(first);
-        }
-        for file in &adoption.edited_policies {
-            let (path, model) = (PathBuf::from(&file.name), fs::metadata(&file.name).ok());
-            files.push(NewFile {
-                model,
-                may_exist: true,
-                ..NewFile::new(path, file.text.as_str())
-            });
-        }
-        let dynamic = adoption.dynamic().map(|text| NewFile::new(dynamic, text));
-        let dynamic_name = dynamic.as_ref().map(|file| file.path.display().to_string());
-        notes.extend(dynamic_name.iter().map(|name| {
-            format!("`{name}` has the listeners and routes that your control plane has to send")
-        }));
-        files.extend(dynamic);
-        if !self.args.remove {
-            let mut wasm = NewFile::new(filter.clone(), embedded::filter()?);
-            wasm.may_exist = is_update || self.args.convert || wasm.is_there();
-            files.insert(0, wasm);
-        }
-        notes.extend(backups.iter().map(|file| {
-            format!(
-                "`{}` is newer than its copy, which was regenerated; the previous copy is `{}`",
-                source.name,
-                file.path.display()
-            )
-        }));
-        let given = self
-            .args
-            .envoy_config
-            .as_deref()
-            .filter(|given| !source.has(given));
-        notes.extend(given.map(|given| {
-            format!(
-                "this run starts from `{}`, the copy of `{}`",
-                source.name,
-                given.display()
-            )
-        }));
-        files.splice(..0, backups);
-        let written = Vec::from_iter(
-            files
-                .iter()
-                .filter(|file| !file.is_there())
-                .map(|file| file.path.display().to_string()),
-        );
-        write(&files)?;
-
-        let difference = self
-            .secrets
-            .iter()
-            .fold(difference.replace('\r', ""), |text, secret| {
-                text.replace(secret, "<secret>")
-            });
-        let socket = self.socket;
-        let mut serve = String::from_iter(
-            self.policies
-                .iter()
-                .map(|path| [" --policy ", &path.to_string_lossy()].concat()),
-        );
-        if absolute(SOCKET)? != absolute(socket)? {
-            serve += &format!(" --local-socket {socket}");
-        }
-        let (result, next) = match written.join("`, `") {
-            names if names.is_empty() => (format!("`{envoy}` is up to date"), String::new()),
-            names if self.args.remove => (
-                format!("wrote `{names}`"),
-                format!("next: envoy -c {envoy}"),
-            ),
-            names if is_update => (
-                format!("wrote `{names}`"),
-                format!("next: restart Envoy with `envoy -c {envoy}`"),
-            ),
-            names => (
-                format!("wrote `{names}`"),
-                format!("next: ombre serve{serve}\n      envoy -c {envoy}"),
-            ),
-        };
-        let text = format!(
-            "{difference}\n{result}\n{}{}{next}",
-            lines("note", &notes),
-            lines("not adopted", &adoption.left)
-        );
-        let answer = json!({
-            "policy": self.policies.first().map(|path| path.display().to_string()),
-            "envoy": envoy,
-            "filter": filter.display().to_string(),
-            "dynamic": dynamic_name,
-            "local_socket": socket,
-            "difference": difference,
-            "written": written,
-            "notes": notes,
-            "left_to_envoy": adoption.left,
-        });
-        format.print(&answer, text.trim())
+pub(super) fn finish(
+    generator: &Generator<'_>,
+    mut draft: Draft<'_>,
+    format: OutputFormat,
+) -> anyhow::Result<()> {
+    let Generator {
+        args, directory, ..
+    } = generator;
+    let is_update = directory.output().exists();
+    let needs_restart = draft.copies.files.iter().any(|file| !file.is_there());
+    let [filter, dynamic] =
+        ["ombre.wasm", "ombre-dynamic.yaml"].map(|name| directory.path.join(name));
+    let mut files = std::mem::take(&mut draft.others);
+    if !args.remove {
+        files.push(NewFile::replacing(filter.clone(), embedded::filter()?));
     }
+    if let Some(text) = &draft.dynamic {
+        draft.notes.push(format!(
+            "`{}` has the listeners and routes that your control plane has to send",
+            dynamic.display()
+        ));
+        let mut file = NewFile::new(dynamic.clone(), text.as_str());
+        file.may_exist = generator.options.force || file.is_there();
+        files.push(file);
+    }
+    files.append(&mut draft.copies.files);
+    let changed = files.iter().filter(|file| !file.is_there());
+    let written = Vec::from_iter(changed.map(|file| file.path.display().to_string()));
+    let needs_restart = needs_restart || written.contains(&filter.display().to_string());
+    let next = if needs_restart {
+        next_commands(generator, &draft, is_update)?
+    } else {
+        Vec::new()
+    };
+    write(&files)?;
+
+    let models = [&draft.copies.source.configuration, &draft.result].map(Model::of);
+    let secrets = models
+        .iter()
+        .flat_map(Model::secrets)
+        .chain(generator.token.as_deref());
+    let difference = secrets.fold(draft.copies.difference.replace('\r', ""), |text, secret| {
+        text.replace(secret, "<secret>")
+    });
+    let mut text = summary(
+        &draft,
+        &written,
+        generator.options.diff.then_some(&difference),
+    );
+    if !next.is_empty() {
+        text += &format!("next: {}", next.join("\n      "));
+    }
+    let answer = json!({
+        "policy": generator.policies.first().filter(|path| path.exists()).map(|path| path.display().to_string()),
+        "envoy": draft.envoy,
+        "filter": filter.display().to_string(),
+        "dynamic": draft.dynamic.map(|_| dynamic.display().to_string()),
+        "local_socket": draft.socket,
+        "difference": difference,
+        "written": written,
+        "notes": draft.notes,
+        "warnings": draft.warnings,
+        "left_to_envoy": draft.left,
+        "next": next,
+    });
+    format.print(&answer, text.trim())
+}
+
+fn summary(draft: &Draft<'_>, written: &[String], difference: Option<&String>) -> String {
+    let result = match written {
+        [] if draft.warnings.is_empty() => format!("`{}` is up to date\n", draft.envoy),
+        [] => "no file was changed\n".to_owned(),
+        _ => format!("wrote `{}`\n", written.join("`, `")),
+    };
+    let service = |(name, count): (_, &usize)| {
+        format!(
+            "{name}, with {count} route{}",
+            if *count == 1 { "" } else { "s" }
+        )
+    };
+    let mut left = draft.left.clone();
+    if difference.is_none() && left.len() > MOST_LEFT {
+        // Routes of other services matter least.
+        left.sort_by_key(|reason| reason.ends_with("--service"));
+        let more = left.drain(MOST_LEFT - 1..).len();
+        left.push(format!("{more} more routes, which --diff lists"));
+    }
+    [
+        difference.cloned().unwrap_or_default(),
+        result,
+        lines("adopted", &Vec::from_iter(draft.routes.iter().map(service))),
+        lines("not adopted", &left),
+        lines("note", &draft.notes),
+        lines("warning", &draft.warnings),
+    ]
+    .concat()
+}
+
+fn next_commands(
+    generator: &Generator<'_>,
+    draft: &Draft<'_>,
+    is_update: bool,
+) -> anyhow::Result<Vec<String>> {
+    let directory = generator.directory;
+    let path = match directory.flags.envoy_dir {
+        Some(_) => directory.for_envoy(draft.envoy.as_ref())?,
+        None => draft.envoy.clone(),
+    };
+    let envoy = format!("envoy -c {}", quoted(path.as_ref())?);
+    let mut next = if generator.args.remove {
+        vec![envoy]
+    } else if is_update {
+        vec![format!("restart Envoy with `{envoy}`")]
+    } else {
+        vec![serve_command(generator, draft)?, envoy]
+    };
+    next.extend(
+        draft
+            .releasable
+            .iter()
+            .map(|service| format!("ombre release {service} --build BUILD -- ./deploy")),
+    );
+    Ok(next)
+}
+
+fn serve_command(generator: &Generator<'_>, draft: &Draft<'_>) -> anyhow::Result<String> {
+    let flags = &generator.directory.flags;
+    let mut words = vec!["ombre serve".to_owned()];
+    for path in &generator.policies {
+        words.push(format!("--policy {}", quoted(path)?));
+    }
+    if let Some((_, port)) = flags.controller.first().and_then(|it| it.rsplit_once(':')) {
+        words.push(format!("--delivery-listen 0.0.0.0:{port}"));
+        words.push(
+            if flags.ca.is_some() {
+                "--delivery-tls-cert FILE --delivery-tls-key FILE"
+            } else {
+                "--delivery-insecure"
+            }
+            .to_owned(),
+        );
+        words.extend(
+            flags
+                .cert
+                .iter()
+                .map(|_| "--delivery-tls-client-ca FILE".to_owned()),
+        );
+        words.push("--access FILE".to_owned());
+    } else {
+        let socket = if flags.envoy_dir.is_some() {
+            generator.directory.socket()
+        } else {
+            draft.socket.clone().into()
+        };
+        if absolute(SOCKET)? != absolute(&socket)? {
+            words.push(format!("--local-socket {}", quoted(&socket)?));
+        }
+        words.extend(
+            flags
+                .envoy_dir
+                .iter()
+                .map(|_| "--local-socket-group 101".to_owned()),
+        );
+    }
+    Ok(words.join(" "))
+}
+
+fn quoted(path: &Path) -> anyhow::Result<String> {
+    Ok(shlex::try_quote(&path.to_string_lossy())?.into_owned())
 }

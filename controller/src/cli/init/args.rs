@@ -1,0 +1,91 @@
+//! The arguments of `ombre init`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::ArgPredicate;
+use ombre_envoy::flags::Flags;
+use ombre_mesh::args::MeshArgs;
+use reqwest::Url;
+
+use crate::cli::controller_client::TrustArgs;
+use crate::cli::values::address;
+
+/// `ombre init`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct InitArgs {
+    /// The Envoy configuration file to read, in YAML or JSON. It is not modified, unless it is an earlier
+    /// run's `ombre-envoy.yaml`: that is brought up to date with the policy. Defaults to the file of the last run.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["envoy_admin", "mesh"])]
+    pub envoy_config: Option<PathBuf>,
+    /// Read the configuration from the running Envoy at this admin address instead. Envoy is not modified.
+    #[arg(
+        long = "envoy-admin",
+        value_name = "URL",
+        default_value = "http://127.0.0.1:9901",
+        value_parser = address,
+        conflicts_with = "mesh"
+    )]
+    pub envoy_admin: Url,
+    /// The output directory for `policy.yaml`, `ombre-envoy.yaml` and `ombre.wasm`. Only the files of an earlier
+    /// run are overwritten. With `--envoy-config`, defaults to that file's directory. With `--for`, pass a manifest
+    /// file or a directory of them instead, or `-` for standard input.
+    #[arg(
+        default_value = ".",
+        default_value_if("mesh", ArgPredicate::IsPresent, None),
+        default_value_if("envoy_config", ArgPredicate::IsPresent, None)
+    )]
+    pub directory: Option<PathBuf>,
+    /// The socket through which Envoy reaches the controller. Defaults to `ombre-run/delivery.sock` in the output
+    /// directory.
+    #[arg(long, value_name = "PATH", conflicts_with = "mesh")]
+    pub local_socket: Option<PathBuf>,
+    /// Give each route a twin for every version, instead of a cluster specifier.
+    #[arg(long, conflicts_with_all = ["convert", "remove", "mesh"])]
+    pub twins: bool,
+    /// The clusters of one service, the stable one first, such as `shop,shop_canary`. May be repeated.
+    #[arg(long, value_name = "CLUSTERS", conflicts_with_all = ["convert", "remove", "policy", "mesh"])]
+    pub versions: Vec<String>,
+    /// Replace twin routes or `cluster_header` with cluster specifiers, and add `bind` to the policy where that moves no
+    /// request. With `--for`, twins are always converted.
+    #[arg(long, conflicts_with = "remove")]
+    pub convert: bool,
+    /// Write `plain-envoy.yaml`: the configuration without ombre, leading to the current stable versions. With `--for`, write
+    /// the routes without ombre, and list the objects to delete.
+    #[arg(long)]
+    pub remove: bool,
+    /// An existing policy file. May be repeated. Defaults to `policy.yaml` in the output directory.
+    #[arg(long, value_name = "FILE", conflicts_with = "mesh")]
+    pub policy: Vec<PathBuf>,
+    /// Trusted certificate authorities.
+    #[command(flatten)]
+    pub trust: TrustArgs,
+    /// The options for Istio and Envoy Gateway.
+    #[command(flatten)]
+    pub meshes: MeshArgs,
+}
+
+/// Further options. New fields in [`InitArgs`] would break its struct literals.
+#[derive(Default, Args)]
+#[command(next_help_heading = None::<&str>)]
+pub(in crate::cli) struct Options {
+    /// Print how the output differs from the original.
+    #[arg(long, conflicts_with = "mesh")]
+    pub(super) diff: bool,
+    /// Replace output that was edited by hand, and keep it with the extension `.bak`.
+    #[arg(long, conflicts_with = "mesh")]
+    pub(super) force: bool,
+    #[command(flatten)]
+    pub(super) flags: Flags,
+    /// Whether the command line lacks `--envoy-admin`.
+    #[arg(skip)]
+    pub(super) prefers_file: bool,
+}
+
+impl Options {
+    pub(in crate::cli) fn add_to(command: clap::Command) -> clap::Command {
+        let about = command.get_about().cloned().unwrap_or_default();
+        let command = Self::augment_args(command).about(about);
+        command.mut_group("Flags", |flags| flags.conflicts_with("mesh"))
+    }
+}

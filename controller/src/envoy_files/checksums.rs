@@ -1,0 +1,97 @@
+//! What `ombre init` last read and wrote. It shows hand edits of the copies, and originals that Envoy no longer follows.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use super::directory::Directory;
+use super::{NewFile, read_bytes};
+
+const FILE: &str = "ombre-init.sum";
+
+/// SHA-256 by path from the directory. Empty for a directory of 5e5d1f5 or earlier.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Checksums {
+    originals: BTreeMap<PathBuf, String>,
+    copies: BTreeMap<PathBuf, String>,
+}
+
+impl Checksums {
+    pub(crate) fn read(directory: &Directory) -> Self {
+        let bytes = read_bytes(&directory.path.join(FILE)).unwrap_or_default();
+        serde_json::from_slice(&bytes).unwrap_or_default()
+    }
+
+    pub(crate) fn file(&self, directory: &Directory) -> anyhow::Result<NewFile> {
+        Ok(NewFile::replacing(
+            directory.path.join(FILE),
+            serde_json::to_string_pretty(self)? + "\n",
+        ))
+    }
+
+    pub(crate) fn add_original(&mut self, directory: &Directory, path: &Path) {
+        self.originals
+            .extend(of_file(path).map(|sum| (directory.relative(path), sum)));
+    }
+
+    pub(crate) fn add_copy(&mut self, directory: &Directory, file: &NewFile) {
+        self.copies.insert(
+            directory.relative(&file.path),
+            hex::encode(Sha256::digest(&file.bytes)),
+        );
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.copies.is_empty()
+    }
+
+    pub(crate) fn has_original(&self, directory: &Directory, path: &Path) -> bool {
+        self.originals.contains_key(&directory.relative(path))
+    }
+
+    /// Whether a copy is as `ombre init` wrote it.
+    pub(crate) fn is_intact(&self, directory: &Directory, path: &Path) -> bool {
+        of_file(path).is_some_and(|sum| self.copies.get(&directory.relative(path)) == Some(&sum))
+    }
+
+    /// The first copy that was edited by hand.
+    pub(crate) fn edited(&self, directory: &Directory) -> Option<PathBuf> {
+        changed(directory, &self.copies).next()
+    }
+
+    /// A sentence for each original that has changed since it was copied.
+    pub(crate) fn outdated(&self, directory: &Directory) -> Vec<String> {
+        let sentence = |path: PathBuf| {
+            format!(
+                "`{}` has changed, and Envoy reads a copy without that change: run `ombre init` on the original configuration again",
+                path.display()
+            )
+        };
+        // An operator may have installed the copy in its place.
+        let is_copy = |path: &PathBuf| {
+            of_file(path).is_some_and(|sum| self.copies.values().any(|copy| *copy == sum))
+        };
+        changed(directory, &self.originals)
+            .filter(|path| !is_copy(path))
+            .map(sentence)
+            .collect()
+    }
+}
+
+fn changed(
+    directory: &Directory,
+    sums: &BTreeMap<PathBuf, String>,
+) -> impl Iterator<Item = PathBuf> {
+    sums.iter().filter_map(|(name, sum)| {
+        let path = directory.path.join(name);
+        (of_file(&path)? != *sum).then_some(path)
+    })
+}
+
+/// `None` for a pipe, which cannot be read twice.
+fn of_file(path: &Path) -> Option<String> {
+    let bytes = path.is_file().then(|| read_bytes(path))?.ok()?;
+    Some(hex::encode(Sha256::digest(bytes)))
+}

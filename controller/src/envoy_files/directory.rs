@@ -1,0 +1,74 @@
+//! The output directory of `ombre init`, and the flags that it remembers.
+
+use std::path::{Path, PathBuf, absolute};
+
+use anyhow::{Context, anyhow};
+use ombre_envoy::flags::Flags;
+
+use super::NewFile;
+use crate::files::Reader;
+
+pub(crate) const SOCKET: &str = "ombre-run/delivery.sock";
+const FLAGS: &str = "ombre-init.yaml";
+const HEAD: &str = "# The flags that `ombre init` remembers. Commit this file, and delete an entry to drop its flag.\n";
+
+pub(crate) struct Directory {
+    pub(crate) path: PathBuf,
+    /// Paths on this machine are relative to the directory, so that it can be moved.
+    pub(crate) flags: Flags,
+}
+
+impl Directory {
+    pub(crate) fn open(path: &Path) -> anyhow::Result<Self> {
+        let file = path.join(FLAGS);
+        let mut flags = None;
+        if file.exists() {
+            let text = Reader::default()
+                .file(&file)
+                .text
+                .map_err(|problem| anyhow!("{problem}"))?;
+            let parsed = serde_saphyr::from_str(&text)
+                .map_err(|error| anyhow!("{}", error.without_snippet()));
+            flags = parsed.with_context(|| format!("cannot read `{}`", file.display()))?;
+        }
+        Ok(Self {
+            path: path.to_owned(),
+            flags: flags.unwrap_or_default(),
+        })
+    }
+
+    /// The file with the flags, unless it has them already.
+    pub(crate) fn flags_file(&self) -> anyhow::Result<Option<NewFile>> {
+        let text = HEAD.to_owned() + &serde_saphyr::to_string(&self.flags.fields())?;
+        let is_changed = Self::open(&self.path)?.flags != self.flags;
+        Ok(is_changed.then(|| NewFile::replacing(self.path.join(FLAGS), text)))
+    }
+
+    pub(crate) fn output(&self) -> PathBuf {
+        self.path.join("ombre-envoy.yaml")
+    }
+
+    /// The controller's socket on this machine.
+    pub(crate) fn socket(&self) -> PathBuf {
+        self.path.join(
+            self.flags
+                .local_socket
+                .as_deref()
+                .unwrap_or(SOCKET.as_ref()),
+        )
+    }
+
+    /// A path from this directory, or an absolute one if the file lies elsewhere.
+    pub(crate) fn relative(&self, path: &Path) -> PathBuf {
+        let [path, own] = [path, &self.path.join(".")].map(|it| absolute(it).unwrap_or_default());
+        path.strip_prefix(own).unwrap_or(&path).to_owned()
+    }
+
+    /// The absolute path by which Envoy finds a file.
+    pub(crate) fn for_envoy(&self, path: &Path) -> anyhow::Result<String> {
+        let root = self.flags.envoy_dir.as_ref().unwrap_or(&self.path);
+        Ok(absolute(root.join(self.relative(path)))?
+            .display()
+            .to_string())
+    }
+}

@@ -1,0 +1,102 @@
+//! What `ombre doctor` finds in the files of `ombre init` on this machine.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use ombre_envoy::configuration::Configuration;
+use ombre_envoy::installation::Installation;
+use ombre_envoy::model::Model;
+use serde_json::Value;
+
+use super::checksums::Checksums;
+use super::directory::Directory;
+
+/// The files that running Envoys name. The working directory counts too, because a container has other paths.
+#[derive(Default)]
+pub(crate) struct Inspection {
+    files: Vec<PathBuf>,
+    socket: Option<PathBuf>,
+}
+
+impl Inspection {
+    /// Takes the answer of an Envoy's `/config_dump`.
+    pub(crate) fn add(&mut self, dump: &Value) {
+        let configuration = Configuration::of_dump(dump);
+        let model = Model::of(&configuration);
+        for filter in model.own_filters() {
+            let code = filter
+                .config
+                .as_ref()
+                .and_then(|it| it.text("config.vm_config.code.local.filename"));
+            let socket = PathBuf::from(Installation::default().keeping(&model).socket);
+            self.files
+                .extend(code.map(Path::new).or(socket.parent()).map(Path::to_owned));
+            self.socket = Some(socket);
+        }
+    }
+
+    /// A sentence for each original whose copy is outdated.
+    pub(crate) fn outdated(&self) -> impl Iterator<Item = String> {
+        self.directories()
+            .flat_map(|it| Checksums::read(&it).outdated(&it))
+    }
+
+    /// A sentence for each directory with a hand edit.
+    pub(crate) fn edited(&self) -> impl Iterator<Item = String> {
+        let paths = self
+            .directories()
+            .filter_map(|it| Checksums::read(&it).edited(&it));
+        paths.map(|path| {
+            format!(
+                "`{}` was edited by hand, so `ombre init` cannot regenerate it",
+                path.display()
+            )
+        })
+    }
+
+    /// What to check when no Envoy is connected.
+    pub(crate) fn connection_advice(&self) -> String {
+        let mut sockets = self
+            .socket
+            .iter()
+            .cloned()
+            .chain(self.directories().map(|it| it.socket()));
+        let group = sockets.find_map(|path| {
+            Some(format!(
+                "group {} of `{}`",
+                path.metadata().ok()?.gid(),
+                path.display()
+            ))
+        });
+        let access = format!(
+            "Envoy's user must be in the {}: name Envoy's primary group in `ombre serve --local-socket-group` (101 in Envoy's image, which drops `group_add`)",
+            group
+                .as_deref()
+                .unwrap_or("group of the controller's socket")
+        );
+        match &self.socket {
+            Some(socket) if socket.as_os_str().is_empty() => {
+                "check the address and credentials of the controller's cluster, and Envoy's log"
+                    .to_owned()
+            }
+            Some(socket) => format!(
+                "check that Envoy finds its socket at `{}`. {access}",
+                socket.display()
+            ),
+            None => format!("start one with the configuration from `ombre init`. {access}"),
+        }
+    }
+
+    fn directories(&self) -> impl Iterator<Item = Directory> {
+        let paths = self
+            .files
+            .iter()
+            .filter_map(|file| file.parent())
+            .chain([Path::new(".")]);
+        let paths = BTreeSet::from_iter(paths.filter_map(|path| path.canonicalize().ok()));
+        paths
+            .into_iter()
+            .filter_map(|path| Directory::open(&path).ok())
+    }
+}
