@@ -15,6 +15,7 @@ pub mod file_server;
 pub mod fleet;
 pub mod forwarder;
 pub mod http;
+mod init;
 pub mod kubernetes;
 pub mod link;
 pub mod load;

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use ombre_plan::filter_kind::FilterKind;
-use serde_json::Value;
 
 use crate::binaries;
 
@@ -66,35 +65,6 @@ pub fn in_place_of_entry(config: &str) -> Result<String> {
         poller.replace("envoy-1", node),
     );
     Ok(format!("{config}\nbootstrap_extensions:\n  {poller}"))
-}
-
-/// What `ombre init` writes for the node `envoy-1` with only a router, with the poller and the filter of
-/// `envoy/native.yaml` in place of its filter entry.
-///
-/// # Errors
-/// When that file cannot be read, or one of the two lacks its part.
-pub fn in_place_of_adopted(config: &str) -> Result<String> {
-    const FILTER: &str = "/static_resources/listeners/0/filter_chains/0/filters/0/typed_config/http_filters/0/typed_config";
-    const POLLER: &str = "bootstrap_extensions";
-    let native = std::fs::read_to_string(binaries::workspace().join("envoy/native.yaml"))?;
-    let native: Value = serde_saphyr::from_str(&native)?;
-    let mut config: Value = serde_saphyr::from_str(config)?;
-    let filter = config.pointer_mut(FILTER).context("no filter entry")?;
-    let options = filter
-        .pointer("/config/configuration/value")
-        .and_then(Value::as_str);
-    let mut options: serde_json::Map<String, Value> =
-        serde_json::from_str(options.context("no options")?)?;
-    // The module refuses the other options of the wasm entry.
-    options.retain(|name, _| name == "secret" || name == "specifier");
-    filter.clone_from(native.pointer(FILTER).context("no filter")?);
-    *filter
-        .pointer_mut("/filter_config/value")
-        .context("no options")? = serde_json::to_string(&options)?.into();
-    let poller = native.get(POLLER).context("no poller")?;
-    let root = config.as_object_mut().context("not a mapping")?;
-    root.insert(POLLER.to_owned(), poller.clone());
-    Ok(format!("{config:#}"))
 }
 
 /// The lines of the item of a YAML list that has this name.

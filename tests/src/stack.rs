@@ -16,6 +16,7 @@ use crate::clock::Clock;
 use crate::controller::{self, Controller};
 use crate::envoy::{self, Config, ControllerAddress, Envoy, Example, Launcher, Listeners};
 use crate::feed::{self, Feed};
+use crate::init;
 use crate::poll::{SOON, eventually};
 use crate::postgres::Postgres;
 use crate::process::Group;
@@ -79,6 +80,7 @@ pub struct Setup {
     clock: Vec<(String, String)>,
     bootstrap: Vec<String>,
     program: Option<PathBuf>,
+    is_adopted: bool,
 }
 
 impl Setup {
@@ -100,6 +102,7 @@ impl Setup {
             clock: Vec::new(),
             bootstrap: Vec::new(),
             program: None,
+            is_adopted: false,
         }
     }
 
@@ -108,6 +111,13 @@ impl Setup {
     pub fn example(mut self, example: Example) -> Self {
         self.example = example;
         self
+    }
+
+    /// The same with what `ombre init` makes of `envoy/plain.yaml` and the policy. Edits apply to that original.
+    #[must_use]
+    pub fn adopted(mut self) -> Self {
+        self.is_adopted = true;
+        self.example(Example::Specifier).feed(Feed::File)
     }
 
     /// The same with Envoy fed in another way.
@@ -404,6 +414,7 @@ impl Stack {
             clock,
             bootstrap,
             program,
+            is_adopted,
         } = setup;
         let probe = headers.iter().fold(Ask::get(PROBE), |ask, (name, value)| {
             ask.header(name, value)
@@ -470,6 +481,20 @@ impl Stack {
                 listeners.admin.address(),
                 &bootstrap,
             )?),
+            false if is_adopted => {
+                let ports = [
+                    (8080, listeners.traffic.address()),
+                    (9901, listeners.admin.address()),
+                    (9001, v1.address()),
+                    (9002, v2.address()),
+                ];
+                let plain = edited(plain(&ports)?, edits)?;
+                Config::Bootstrap(init::adopt(
+                    &plain,
+                    dir.path(),
+                    &["--policy", "policies/policy.yaml"],
+                )?)
+            }
             false => Config::Example {
                 template: template(example, timeout, edits)?,
                 controller: ControllerAddress::Local(controller.local_socket()),
@@ -531,6 +556,25 @@ fn template(
             )
             .replace("  routes:\n", &routes);
     }
+    edited(template, edits)
+}
+
+/// An Envoy without ombre that answers [`PROBE`], with these addresses for its example ports.
+fn plain(ports: &[(u16, SocketAddr)]) -> Result<String> {
+    let text = std::fs::read_to_string(binaries::workspace().join("envoy/plain.yaml"))?;
+    let probe = format!(
+        "routes:\n{:24}- {{ match: {{ path: {PROBE} }}, direct_response: {{ status: 200 }} }}",
+        ""
+    );
+    let text = text
+        .replace("checkout_", "demo_")
+        .replace("routes:", &probe);
+    Ok(ports.iter().fold(text, |text, (example, address)| {
+        text.replace(&format!(": {example} "), &format!(":  {} ", address.port()))
+    }))
+}
+
+fn edited(mut template: String, edits: Vec<(String, String)>) -> Result<String> {
     for (piece, other) in edits {
         ensure!(
             template.contains(&piece),

@@ -1,4 +1,4 @@
-//! The gray release protocol, example by example, on a real Envoy. `docs/architecture.md` names its source.
+//! The gray release protocol, example by example, on what `ombre init` writes. `docs/architecture.md` names its source.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use ombre_release::settings::Score;
 use ombre_release::triggers::score::score;
 use ombre_tests::client::{Answer, Ask};
-use ombre_tests::envoy::Example;
+
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::eventually;
 use ombre_tests::release::{LONG, PACE, command, decisions_arrive, release, set_weight};
@@ -76,66 +76,70 @@ async fn requested_version_serves_at_any_share() -> Result<()> {
         ("/users", "X-API-Version: v2", "v2"),
     ];
     let replaced = cases.map(|(path, headers, _)| (path, headers, "v1"));
-    Stack::with(POLICY, async |stack| {
-        expect(stack, &cases).await?;
-        for share in [100.0, 20.0, 0.0] {
-            set_weight(stack, share).await?;
+    Setup::new(POLICY)
+        .adopted()
+        .run(async |stack| {
             expect(stack, &cases).await?;
-            command(stack, json!({ "rollback": { "force": false } })).await?;
+            for share in [100.0, 20.0, 0.0] {
+                set_weight(stack, share).await?;
+                expect(stack, &cases).await?;
+                command(stack, json!({ "rollback": { "force": false } })).await?;
+                decisions_arrive(stack).await?;
+                expect(stack, &replaced).await?;
+                set_weight(stack, 50.0).await?;
+            }
+            stack
+                .override_shop(json!({ "degraded": { "v2": "v1" } }))
+                .await?;
             decisions_arrive(stack).await?;
-            expect(stack, &replaced).await?;
-            set_weight(stack, 50.0).await?;
-        }
-        stack
-            .override_shop(json!({ "degraded": { "v2": "v1" } }))
-            .await?;
-        decisions_arrive(stack).await?;
-        expect(stack, &replaced).await
-    })
-    .await
+            expect(stack, &replaced).await
+        })
+        .await
 }
 
 #[tokio::test]
 async fn color_comes_from_header_then_cookie_then_query() -> Result<()> {
     let too_long = format!("x-envoy-traffic-color: {}", "a".repeat(33));
-    Stack::with(POLICY, async |stack| {
-        for (path, headers, color, version) in [
-            ("/a", "x-envoy-traffic-color: canary-v2", "canary-v2", "v2"),
-            ("/a", "Cookie: traffic_color=canary-v2", "canary-v2", "v2"),
-            ("/a?color=canary-v2", "", "canary-v2", "v2"),
-            (
-                "/a?color=stable",
-                "x-envoy-traffic-color: canary-v2 | Cookie: traffic_color=stable",
-                "canary-v2",
-                "v2",
-            ),
-            (
-                "/a?color=canary-v2",
-                "Cookie: traffic_color=stable",
-                "stable",
-                "v1",
-            ),
-            (
-                "/a",
-                "baggage: traffic-color=stable | Cookie: traffic_color=canary-v2",
-                "stable",
-                "v1",
-            ),
-            ("/a", "", "prod", "v1"),
-            ("/shirts?color=blue", "", "prod", "v1"),
-            ("/a", "x-envoy-traffic-color: Canary_V2", "prod", "v1"),
-            ("/a", &too_long, "prod", "v1"),
-        ] {
-            let echo = get(stack, path, headers).await?.echo()?;
-            let found = (echo.header("x-envoy-traffic-color"), echo.version.as_str());
-            ensure!(
-                found == (Some(color), version),
-                "{path} {headers}: {found:?}"
-            );
-        }
-        Ok(())
-    })
-    .await
+    Setup::new(POLICY)
+        .adopted()
+        .run(async |stack| {
+            for (path, headers, color, version) in [
+                ("/a", "x-envoy-traffic-color: canary-v2", "canary-v2", "v2"),
+                ("/a", "Cookie: traffic_color=canary-v2", "canary-v2", "v2"),
+                ("/a?color=canary-v2", "", "canary-v2", "v2"),
+                (
+                    "/a?color=stable",
+                    "x-envoy-traffic-color: canary-v2 | Cookie: traffic_color=stable",
+                    "canary-v2",
+                    "v2",
+                ),
+                (
+                    "/a?color=canary-v2",
+                    "Cookie: traffic_color=stable",
+                    "stable",
+                    "v1",
+                ),
+                (
+                    "/a",
+                    "baggage: traffic-color=stable | Cookie: traffic_color=canary-v2",
+                    "stable",
+                    "v1",
+                ),
+                ("/a", "", "prod", "v1"),
+                ("/shirts?color=blue", "", "prod", "v1"),
+                ("/a", "x-envoy-traffic-color: Canary_V2", "prod", "v1"),
+                ("/a", &too_long, "prod", "v1"),
+            ] {
+                let echo = get(stack, path, headers).await?.echo()?;
+                let found = (echo.header("x-envoy-traffic-color"), echo.version.as_str());
+                ensure!(
+                    found == (Some(color), version),
+                    "{path} {headers}: {found:?}"
+                );
+            }
+            Ok(())
+        })
+        .await
 }
 
 #[tokio::test]
@@ -152,25 +156,27 @@ async fn stage_and_metadata_headers_are_opt_in() -> Result<()> {
         .replace(": v2,", ": v2.1,")
         .replace(": v2 ", ": v2.1 ")
         + "    verification: open\n    headers: { version: X-Api-Version, stage: X-Env-Stage }\n";
-    Stack::with(POLICY, async |stack| {
-        let sent = format!("X-Stage: v2 | X-Request-ID: {id}");
-        let echo = get(stack, "/a", &sent).await?.echo()?;
-        let found = names.map(|name| echo.header(name));
-        ensure!(
-            echo.version == "v1" && found == [None, None, Some("bld-9a3f2e1"), Some(id)],
-            "{echo:?}"
-        );
+    Setup::new(POLICY)
+        .adopted()
+        .run(async |stack| {
+            let sent = format!("X-Stage: v2 | X-Request-ID: {id}");
+            let echo = get(stack, "/a", &sent).await?.echo()?;
+            let found = names.map(|name| echo.header(name));
+            ensure!(
+                echo.version == "v1" && found == [None, None, Some("bld-9a3f2e1"), Some(id)],
+                "{echo:?}"
+            );
 
-        stack.change_policy(&opted_in).await?;
-        let echo = get(stack, "/a", &sent).await?.echo()?;
-        let found = names.map(|name| echo.header(name));
-        ensure!(
-            echo.version == "v2" && found == [Some("v2.1"), Some("canary"), None, Some(id)],
-            "{echo:?}"
-        );
-        Ok(())
-    })
-    .await
+            stack.change_policy(&opted_in).await?;
+            let echo = get(stack, "/a", &sent).await?.echo()?;
+            let found = names.map(|name| echo.header(name));
+            ensure!(
+                echo.version == "v2" && found == [Some("v2.1"), Some("canary"), None, Some(id)],
+                "{echo:?}"
+            );
+            Ok(())
+        })
+        .await
 }
 
 /// How many of 500 users get the new cart.
@@ -200,23 +206,24 @@ async fn treated(stack: &Stack) -> Result<u32> {
 
 #[tokio::test]
 async fn tag_from_ext_authz_routes_and_reaches_the_upstream() -> Result<()> {
-    const KNOWN: &str = "Basic ZGVtbzpkZW1v";
     let tagging = Tagging::start("x-tester", "canary-v2").await?;
+    let service = json!({ "google_grpc": { "target_uri": format!("127.0.0.1:{}", tagging.port()), "stat_prefix": "tags" }, "timeout": "10s" });
+    let filter = json!({ "name": "tagging", "typed_config": {
+        "@type": "type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz",
+        "grpc_service": service,
+    } });
     Setup::new(&format!("{POLICY}    color_sources: [tag]\n"))
-        .example(Example::Lifecycle)
+        .adopted()
         .edit(
-            "port_value: 9003",
-            &format!("port_value: {}", tagging.port()),
+            "http_filters:",
+            &format!("http_filters:\n{:18}- {filter}", ""),
         )
-        .header("authorization", KNOWN)
         .run(async |stack| {
             for (sent, expected) in [
                 ("x-tester: 1", (Some("canary-v2"), "v2")),
                 ("X-Traffic-Tag: canary-v2", (None, "v1")),
             ] {
-                let echo = get(stack, "/a", &format!("authorization: {KNOWN} | {sent}"))
-                    .await?
-                    .echo()?;
+                let echo = get(stack, "/a", sent).await?.echo()?;
                 let found = (echo.header("x-traffic-tag"), echo.version.as_str());
                 ensure!(found == expected, "{sent}: {found:?}");
             }
@@ -229,6 +236,7 @@ async fn tag_from_ext_authz_routes_and_reaches_the_upstream() -> Result<()> {
 async fn environment_sets_the_default_and_disables_paths() -> Result<()> {
     let minors = "      - { name: v2.2, cluster: demo_v2 }\n      - { name: v2.3, cluster: demo_v2 }\n    default:";
     Setup::new(&POLICY.replace("    default:", minors))
+        .adopted()
         .environment("ROUTE_VERSION", "v2.2-stable")
         .environment("DISABLE_ROUTES", "/admin,/debug")
         .run(async |stack| {
@@ -262,47 +270,51 @@ async fn score_follows_its_formula() -> Result<()> {
             (row.score - expected).abs() < 1e-9 && row.above == degrades,
             "{row:?}"
         );
-        Stack::with(&policy, async |stack| {
-            // Equally bad versions are not failed back, so the candidate keeps its traffic.
-            for upstream in [&stack.v1, &stack.v2] {
-                upstream.set_faults(Faults {
-                    fail,
-                    delay_ms,
-                    ..Faults::default()
-                });
-            }
-            let shots = ["/api/v1/users", "/api/v2/users"]
-                .map(|path| Shot::new(path, Ask::get(path), None));
-            let load = Load::start(stack.envoy.address(), 100, PACE, shots.into())?;
-            eventually(
-                LONG,
-                "the controller scores the row's traffic",
-                async || {
-                    let now = release(stack).await?;
-                    let seen = now.pointer("/judgement/score").context("no score")?;
-                    let part = |name| seen.get(name).and_then(Value::as_f64).context("no score");
-                    let (qps, p95, errors) = (part("qps")?, part("p95_ms")?, part("error_rate")?);
-                    ensure!(
-                        p95 >= 0.9 * row.p95_ms && (errors - fail).abs() < 0.01,
-                        "{seen}"
-                    );
-                    let parts = [
-                        (qps / 1000.0, 0.3),
-                        (p95 / 800.0, 0.4),
-                        (errors / 0.05, 0.3),
-                    ];
-                    let sum: f64 = parts
-                        .map(|(part, weight)| part.min(1.0) * weight)
-                        .iter()
-                        .sum();
-                    ensure!((part("score")? - sum).abs() < 1e-9, "{sum}: {seen}");
-                    Ok(())
-                },
-            )
+        Setup::new(&policy)
+            .adopted()
+            .run(async |stack| {
+                // Equally bad versions are not failed back, so the candidate keeps its traffic.
+                for upstream in [&stack.v1, &stack.v2] {
+                    upstream.set_faults(Faults {
+                        fail,
+                        delay_ms,
+                        ..Faults::default()
+                    });
+                }
+                let shots = ["/api/v1/users", "/api/v2/users"]
+                    .map(|path| Shot::new(path, Ask::get(path), None));
+                let load = Load::start(stack.envoy.address(), 100, PACE, shots.into())?;
+                eventually(
+                    LONG,
+                    "the controller scores the row's traffic",
+                    async || {
+                        let now = release(stack).await?;
+                        let seen = now.pointer("/judgement/score").context("no score")?;
+                        let part =
+                            |name| seen.get(name).and_then(Value::as_f64).context("no score");
+                        let (qps, p95, errors) =
+                            (part("qps")?, part("p95_ms")?, part("error_rate")?);
+                        ensure!(
+                            p95 >= 0.9 * row.p95_ms && (errors - fail).abs() < 0.01,
+                            "{seen}"
+                        );
+                        let parts = [
+                            (qps / 1000.0, 0.3),
+                            (p95 / 800.0, 0.4),
+                            (errors / 0.05, 0.3),
+                        ];
+                        let sum: f64 = parts
+                            .map(|(part, weight)| part.min(1.0) * weight)
+                            .iter()
+                            .sum();
+                        ensure!((part("score")? - sum).abs() < 1e-9, "{sum}: {seen}");
+                        Ok(())
+                    },
+                )
+                .await?;
+                load.stop().await.map(drop)
+            })
             .await?;
-            load.stop().await.map(drop)
-        })
-        .await?;
     }
     Ok(())
 }
@@ -315,6 +327,7 @@ mod long {
         const FILE: &str = "ab-strategy.yaml";
         let setup = Setup::new(&format!("{POLICY}    experiment: {FILE}\n"));
         setup
+            .adopted()
             .file(FILE, EXPERIMENT)
             .run(async |stack| {
                 let before = treated(stack).await?;

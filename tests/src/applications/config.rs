@@ -2,17 +2,16 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use anyhow::{Result, ensure};
-use ombre_plan::filter_kind::FilterKind;
+use anyhow::Result;
+
 use serde_json::{Value, json};
 
 use super::application::Application;
 use crate::envoy::Listeners;
+use crate::init;
 use crate::ports::Port;
 use crate::test_ca::TestCa;
-use crate::{binaries, module};
 
 pub(super) const SERVICE: &str = "checkout";
 const TYPES: &str = "type.googleapis.com/envoy.extensions";
@@ -50,19 +49,7 @@ pub(super) fn plain_envoy(
 
 /// Runs `ombre init`, and returns the configuration that it writes, with the filter under test.
 pub(super) fn adopt(plain: &Value, dir: &Path) -> Result<String> {
-    fs::write(dir.join("plain.json"), format!("{plain:#}"))?;
-    let output = Command::new(binaries::ombre()?)
-        .current_dir(dir)
-        .args(["init", "--envoy-config", "plain.json", "--local-socket"])
-        .arg(dir.join("run/delivery.sock"))
-        .output()?;
-    ensure!(output.status.success(), "`ombre init` failed: {output:?}");
-    let config = fs::read_to_string(dir.join("ombre-envoy.yaml"))?;
-    if module::default_filter() == FilterKind::Module {
-        return module::in_place_of_adopted(&config);
-    }
-    fs::copy(binaries::wasm()?, dir.join("ombre.wasm"))?;
-    Ok(config)
+    init::adopt(&format!("{plain:#}"), dir, &[])
 }
 
 /// Replaces the policy by a rename, so that the controller never reads half of it. Returns its path.
