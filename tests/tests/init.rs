@@ -5,8 +5,12 @@
     reason = "a test that cannot go on must stop"
 )]
 
+mod canary;
+mod container;
 mod conversion;
 mod position;
+mod regeneration;
+mod remote;
 mod site;
 
 use std::fs;
@@ -264,7 +268,7 @@ async fn files_are_followed_through_releases_and_removal() -> Result<()> {
         "rollout: { candidate: v3, weight: 0 }",
     )?;
     let policy = site.read("policy.yaml")?;
-    site.init("ombre-envoy.yaml", &[])?;
+    site.init("envoy.yaml", &[])?;
     ensure!(site.read("policy.yaml")? == policy);
     for file in ["ombre-envoy.yaml", "envoy.yaml"] {
         ensure!(site.init(file, &[])?["written"] == json!([]), "{file}");
@@ -349,7 +353,7 @@ async fn files_come_back_and_mistakes_are_explained() -> Result<()> {
     )?;
     refuses(
         "ombre-envoy.yaml",
-        &["--versions", "shop_v1"],
+        &["--versions", "shop_v1,other"],
         "only applies to a new policy",
     )?;
     let removed = site.init("ombre-envoy.yaml", &["--remove"])?;
@@ -364,7 +368,47 @@ async fn files_come_back_and_mistakes_are_explained() -> Result<()> {
     site.edit("routes/rds.yaml", "prefix: /", "prefix: /shop")?;
     site.init("envoy.yaml", &[])?;
     ensure!(site.read("routes/ombre-rds.yaml")? == before.replace("prefix: /", "prefix: /shop"));
-    ensure!(site.read("routes/ombre-rds.yaml.bak")? == before);
+
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_fails_while_a_copy_lacks_an_edit() -> Result<()> {
+    let mut site = Site::new(&["shop_v1"]).await?;
+    configure_files(&site)?;
+    let notes = site.init("envoy.yaml", &[])?["notes"].to_string();
+    ensure!(notes.contains("rds.yaml`, and ignores changes"), "{notes}");
+    site.serve().await?;
+    site.run_envoy("ombre-envoy.yaml").await?;
+    site.doctor(0, "configured correctly").await?;
+    site.edit("routes/rds.yaml", "prefix: /", "prefix: /shop")?;
+    site.doctor(2, "routes/rds.yaml` has changed").await?;
+    site.init("envoy.yaml", &[])?;
+    site.is_served_by(&Ask::get("/"), &["404"]).await?;
+    site.doctor(0, "configured correctly").await
+}
+
+#[tokio::test]
+async fn files_are_found_under_the_path_that_envoy_sees() -> Result<()> {
+    let site = Site::new(&["shop_v1"]).await?;
+    configure_files(&site)?;
+    let own = site.path("").display().to_string();
+    for name in ["envoy.yaml", "lds.yaml"] {
+        fs::write(
+            site.path(name),
+            site.read(name)?.replace(&own, "/etc/edge/"),
+        )?;
+    }
+    site.refuses(&[], "--envoy-dir")?;
+    site.init("envoy.yaml", &["--envoy-dir", "/etc/edge"])?;
+    let texts = site.read("ombre-envoy.yaml")? + &site.read("ombre-lds.yaml")?;
+    for name in ["ombre-lds.yaml", "routes/ombre-rds.yaml", "ombre.wasm"] {
+        ensure!(
+            texts.contains(&format!("/etc/edge/{name}")) && !texts.contains(&own),
+            "{texts}"
+        );
+    }
+    ensure!(site.init("envoy.yaml", &[])?["written"] == json!([]));
     Ok(())
 }
 

@@ -27,16 +27,55 @@ async fn adopted_configurations_move_no_user() -> Result<()> {
         let (folder, unpacked) = (release.join(FOLDER), tempfile::tempdir()?);
         let released = unpacked.path().join("ombre.wasm");
         previous::gunzip(&release.join("ombre.wasm.gz"), &released)?;
-        let recorded: Transcript = serde_json::from_slice(&fs::read(folder.join(TRANSCRIPT))?)?;
+
         for filter in [binaries::wasm()?, released] {
-            let place = format!("{} with {}", folder.display(), filter.display());
-            let mut installation = start(&folder, &filter).await.context(place.clone())?;
-            for (step, facts) in &recorded {
-                let found = installation.step(step).await?.facts;
-                let missing = facts.difference(&found).next();
-                ensure!(missing.is_none(), "{place}: `{step}` lacks {missing:?}");
-            }
+            replay(&folder, &filter).await?;
         }
+    }
+    Ok(())
+}
+
+/// Whichever of the original and the output is newer.
+#[tokio::test(flavor = "multi_thread")]
+async fn init_in_a_released_directory_moves_no_user() -> Result<()> {
+    let folders = fixtures::releases()?
+        .into_iter()
+        .map(|path| path.join(FOLDER));
+    for folder in folders.filter(|path| path.exists()) {
+        for older in ["plain.yaml", CONFIG] {
+            let dir = tempfile::tempdir()?;
+            let absolute = format!("{}/", dir.path().canonicalize()?.display());
+            for name in [CONFIG, POLICY, TRANSCRIPT] {
+                let text = fs::read_to_string(folder.join(name))?
+                    .replace(WASM, &format!("{absolute}ombre.wasm"));
+                fs::write(
+                    dir.path().join(name),
+                    text.replace("ombre-run/", &format!("{absolute}ombre-run/")),
+                )?;
+            }
+            fs::copy(
+                fixtures::root().join("plain.yaml"),
+                dir.path().join("plain.yaml"),
+            )?;
+            fs::File::open(dir.path().join(older))?.set_modified(std::time::UNIX_EPOCH)?;
+            init(dir.path(), dir.path())?;
+            ensure!(fs::read_to_string(dir.path().join(CONFIG))?.contains("ROUTE_VERSION"));
+            replay(dir.path(), &binaries::wasm()?)
+                .await
+                .with_context(|| format!("{} with an older {older}", folder.display()))?;
+        }
+    }
+    Ok(())
+}
+
+async fn replay(folder: &Path, filter: &Path) -> Result<()> {
+    let recorded: Transcript = serde_json::from_slice(&fs::read(folder.join(TRANSCRIPT))?)?;
+    let place = format!("{} with {}", folder.display(), filter.display());
+    let mut installation = start(folder, filter).await.context(place.clone())?;
+    for (step, facts) in &recorded {
+        let found = installation.step(step).await?.facts;
+        let missing = facts.difference(&found).next();
+        ensure!(missing.is_none(), "{place}: `{step}` lacks {missing:?}");
     }
     Ok(())
 }
@@ -48,18 +87,8 @@ pub(super) async fn record(release: &Path) -> Result<()> {
         fixtures::root().join("plain.yaml"),
         dir.path().join("plain.yaml"),
     )?;
-    let mut init = Command::new(binaries::ombre()?);
-    output(
-        init.args(["init", "--envoy-config", "plain.yaml"])
-            .current_dir(&dir),
-    )?;
     fs::create_dir(&folder)?;
-    let absolute = format!("{}/", dir.path().canonicalize()?.display());
-    for name in [CONFIG, POLICY] {
-        let text = fs::read_to_string(dir.path().join(name))?;
-        let text = text.replace(&format!("{absolute}ombre.wasm"), WASM);
-        fs::write(folder.join(name), text.replace(&absolute, ""))?;
-    }
+    init(dir.path(), &folder)?;
     let mut installation = start(&folder, &binaries::wasm()?).await?;
     let mut transcript = Transcript::new();
     for step in STEPS {
@@ -76,4 +105,20 @@ async fn start(folder: &Path, filter: &Path) -> Result<Installation> {
     fs::copy(folder.join(POLICY), dir.path().join(POLICY))?;
     let config = fs::read_to_string(folder.join(CONFIG))?;
     Installation::start_with(dir, config, filter, SERVICE).await
+}
+
+/// Runs `ombre init` in `dir`, and writes the result to `folder` without the paths of this machine.
+fn init(dir: &Path, folder: &Path) -> Result<()> {
+    let mut init = Command::new(binaries::ombre()?);
+    output(
+        init.args(["init", "--envoy-config", "plain.yaml"])
+            .current_dir(dir),
+    )?;
+    let absolute = format!("{}/", dir.canonicalize()?.display());
+    for name in [CONFIG, POLICY] {
+        let text = fs::read_to_string(dir.join(name))?;
+        let text = text.replace(&format!("{absolute}ombre.wasm"), WASM);
+        fs::write(folder.join(name), text.replace(&absolute, ""))?;
+    }
+    Ok(())
 }

@@ -10,11 +10,12 @@ use ombre_tests::client::{Ask, ask};
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::release::LONG;
+use ombre_tests::tagging::Tagging;
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use super::site::{Site, filter, listener, route, table};
+use super::site::{Site, filter, listener, route, served, table};
 use super::{NO_ROLLOUT, rollout};
 use crate::adoption::filters::{bearer, descriptor, jwt};
 
@@ -22,10 +23,19 @@ const EMPTY_MESSAGE: &str = "\0\0\0\0\0";
 
 /// Adopts one route behind these filters, and starts everything with `policy` in place of the commented rollout.
 async fn adopt(site: &mut Site, filters: &[Value], prefix: &str, policy: &str) -> Result<()> {
-    let routes = table(&json!([route(prefix, "shop_v1")]));
+    adopt_routes(site, filters, &json!([route(prefix, "shop_v1")]), policy).await
+}
+
+async fn adopt_routes(
+    site: &mut Site,
+    filters: &[Value],
+    routes: &Value,
+    policy: &str,
+) -> Result<()> {
+    let routes = table(routes);
     let manager = json!({ "http_filters": filters, "route_config": routes });
     site.configure(&[listener(site.traffic, manager)])?;
-    if prefix.contains("Greeter") {
+    if routes.to_string().contains("Greeter") {
         for cluster in ["shop_v1", "shop_v2"] {
             let name = format!("    name: {cluster}\n");
             site.edit(
@@ -155,5 +165,93 @@ async fn rules_and_units_see_what_earlier_filters_wrote() -> Result<()> {
         versions.insert(own.pop_first().context("no version")?);
     }
     ensure!(versions.len() == 2, "all users get {versions:?}");
+    Ok(())
+}
+
+/// The route matches on what the bridge changes, so the filter sees only the bridge's responses.
+async fn judged_before(
+    bridge: Value,
+    content_type: &str,
+    status: u16,
+    outcome: &str,
+) -> Result<()> {
+    let mut site = Site::new(&["shop_v1", "shop_v2"]).await?;
+    let _servers = serve_grpc(&site, [0, status]).await?;
+    let any = route("/hello.Greeter/", "shop_v1");
+    let mut native = any.clone();
+    native["match"]["grpc"] = json!({});
+    let policy = "rollout: { candidate: v2, weight: 50, within: 8s }\n    degrade: {}";
+    adopt_routes(&mut site, &[bridge], &json!([native, any]), policy).await?;
+    site.doctor(0, "the filter is placed before").await?;
+    let body = if content_type.ends_with("text") {
+        "AAAAAAA="
+    } else {
+        EMPTY_MESSAGE
+    };
+    let call = Ask::new("POST", "/hello.Greeter/Say")
+        .header("content-type", content_type)
+        .header("accept", content_type)
+        .body(body);
+    let calls = (0..100).map(|user| {
+        Shot::new(
+            "call",
+            call.clone().header("x-user-id", user.to_string()),
+            None,
+        )
+    });
+    let _load = Load::start(site.traffic, 4, Duration::from_millis(20), calls.collect())?;
+    site.ombre(&["wait", "shop", "--for", outcome, "--timeout", "60s"])?;
+    if status != 0 {
+        site.prints("why shop", 0, "200 (gRPC error)")?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn status_in_the_body_decides_the_release() -> Result<()> {
+    let web = filter("grpc_web", "GrpcWeb", json!({}));
+    judged_before(web.clone(), "application/grpc-web+proto", 13, "failed-back").await?;
+    judged_before(web, "application/grpc-web-text", 0, "promoted").await?;
+    let connect = filter("connect_grpc_bridge", "FilterConfig", json!({}));
+    judged_before(connect, "application/connect+proto", 13, "failed-back").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn user_from_authorization_keeps_a_version() -> Result<()> {
+    let mut site = Site::new(&["shop_v1", "shop_v2"]).await?;
+    let server = Tagging::start("authorization", "one-user").await?;
+    let service = json!({ "google_grpc": { "target_uri": format!("127.0.0.1:{}", server.port()), "stat_prefix": "a" }, "timeout": "10s" });
+    let check = filter(
+        "ext_authz",
+        "ExtAuthz",
+        json!({ "grpc_service": service, "stat_prefix": "here" }),
+    );
+    let mut sockets = route("/ws", "shop_v1");
+    sockets["match"]["headers"] =
+        json!([{ "name": "upgrade", "string_match": { "exact": "websocket" } }]);
+    adopt_routes(
+        &mut site,
+        &[check],
+        &json!([sockets, route("/", "shop_v1")]),
+        &rollout(50),
+    )
+    .await?;
+    let setting = r#"decoder_header_mutation_rules: { disallow_expression: { regex: "upgrade" } }"#;
+    site.doctor(0, "that unit is lost").await?;
+    site.doctor(0, setting).await?;
+
+    site.edit("policy.yaml", "x-user-id", "x-traffic-tag")?;
+    site.edit("envoy.yaml", "stat_prefix: here", setting)?;
+    site.init("envoy.yaml", &[])?;
+    site.run_envoy("ombre-envoy.yaml").await?;
+    site.is_served_by(&Ask::get("/"), &["shop_v1", "shop_v2"])
+        .await?;
+    let versions = BTreeSet::from_iter(
+        served(site.traffic, &Ask::get("/").header("authorization", "a")).await?,
+    );
+    ensure!(
+        versions.len() == 1 && versions.iter().all(|it| it.starts_with("shop")),
+        "{versions:?}"
+    );
     Ok(())
 }

@@ -146,6 +146,57 @@ impl Site {
         Ok(serde_json::from_slice(&output.stdout)?)
     }
 
+    /// Writes an `envoy.yaml` with these routes.
+    pub(super) fn route(&self, routes: &Value) -> Result<()> {
+        self.configure(&[listener(
+            self.traffic,
+            json!({ "route_config": table(routes) }),
+        )])
+    }
+
+    /// Checks that `init` fails with this text, and writes nothing.
+    pub(super) fn refuses(&self, options: &[&str], expected: &str) -> Result<()> {
+        let files = || {
+            let paths = fs::read_dir(self.path(""))?
+                .flatten()
+                .map(|entry| entry.path());
+            anyhow::Ok(BTreeMap::from_iter(
+                paths.map(|path| (path.clone(), fs::read(path).ok())),
+            ))
+        };
+        let before = files()?;
+        let error = self
+            .init("envoy.yaml", options)
+            .err()
+            .context(expected.to_owned())?;
+        ensure!(error.to_string().contains(expected), "{error}");
+        ensure!(files()? == before, "files have changed: {error}");
+        Ok(())
+    }
+
+    pub(super) fn controller(&self) -> Result<&Controller> {
+        self.controller.as_ref().context("no controller")
+    }
+
+    /// Runs a command that ends with this code, and prints this text.
+    pub(super) fn prints(&self, line: &str, code: i32, expected: &str) -> Result<()> {
+        let output = self
+            .controller()?
+            .cli(&Vec::from_iter(line.split(' ')))?
+            .output()?;
+        let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+        ensure!(
+            output.status.code() == Some(code) && text.contains(expected),
+            "{line}: {text}"
+        );
+        Ok(())
+    }
+
+    pub(super) async fn doctor(&self, code: i32, expected: &str) -> Result<()> {
+        let line = format!("doctor --envoy-admin {}", self.admin);
+        eventually(LONG, expected, async || self.prints(&line, code, expected)).await
+    }
+
     /// Starts Envoy, or starts it again.
     pub(super) async fn run_envoy(&mut self, file: impl AsRef<Path>) -> Result<()> {
         let text = fs::read_to_string(self.path("").join(file))?;
@@ -171,12 +222,16 @@ impl Site {
     }
 
     pub(super) async fn serve(&mut self) -> Result<()> {
+        self.serve_with(Vec::new()).await
+    }
+
+    pub(super) async fn serve_with(&mut self, arguments: Vec<String>) -> Result<()> {
         let controller = Controller::start(Settings {
             program: None,
             policy: self.path("policy.yaml"),
             dir: self.dir.path().to_owned(),
             envoy_admin: String::new(),
-            arguments: Vec::new(),
+            arguments,
             environment: Vec::new(),
             group: Group::Shared,
         })?;

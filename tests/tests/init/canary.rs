@@ -1,0 +1,96 @@
+//! Releases on what `ombre init --canary` writes.
+
+use ombre_tests::load::Load;
+use ombre_tests::release::{PACE, users};
+use ombre_tests::upstream::{Faults, Upstream};
+
+use super::*;
+
+fn failing() -> Faults {
+    Faults {
+        fail: 1.0,
+        ..Faults::default()
+    }
+}
+
+/// Starts a service with short releases, and returns its canary.
+async fn start(site: &mut Site, manager: Value, note: &str) -> Result<Upstream> {
+    let canary = Upstream::start("canary", ([127, 0, 0, 1], 0).into()).await?;
+    site.configure(&[listener(site.traffic, manager)])?;
+    let written = site.init(
+        "envoy.yaml",
+        &["--canary", &format!("shop={}", canary.address())],
+    )?;
+    ensure!(written["notes"].to_string().contains(note), "{written:#}");
+    site.edit(
+        "policy.yaml",
+        "weight: 10, within: 5m",
+        "weight: 50, within: 8s, watch: 1s",
+    )?;
+    site.edit(
+        "policy.yaml",
+        "degrade: {}",
+        "degrade: { sustained: { latency: 20s } }",
+    )?;
+    site.serve().await?;
+    site.run_envoy("ombre-envoy.yaml").await?;
+    site.is_served_by(&Ask::get("/"), &["shop"]).await?;
+    Ok(canary)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn authorization_at_home_outlives_a_broken_canary() -> Result<()> {
+    let mut site = Site::new(&["shop"]).await?;
+    let server = json!({ "uri": "http://shop", "cluster": "shop", "timeout": "10s" });
+    let check = filter(
+        "ext_authz",
+        "ExtAuthz",
+        json!({ "http_service": { "server_uri": server } }),
+    );
+    let manager =
+        json!({ "http_filters": [check], "route_config": table(&json!([route("/", "shop")])) });
+    let note = "`ext_authz` uses `shop`, a slot of shop, and sees it restart";
+    let canary = start(&mut site, manager, note).await?;
+    site.doctor(0, note).await?;
+    let load = Load::start(site.traffic, 2, PACE, users())?;
+    site.prints("release shop --build good -- true", 0, "stable on home")?;
+    canary.set_faults(failing());
+    site.prints("release shop --build bad -- true", 2, "rolled back")?;
+    load.stop().await?;
+    site.is_served_by(&Ask::get("/"), &["shop"]).await?;
+    site.init("envoy.yaml", &["--remove"])?;
+    ensure!(site.read("plain-envoy.yaml")? == site.read("envoy.yaml")?);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retries_and_removal_stay_with_a_build_away_from_home() -> Result<()> {
+    let mut site = Site::new(&["shop"]).await?;
+    let mut retrying = route("/", "shop");
+    retrying["route"]["retry_policy"] =
+        json!({ "retry_on": "5xx", "refresh_cluster_on_retry": true });
+    let manager = json!({ "route_config": table(&json!([retrying])) });
+    let canary = start(&mut site, manager, "so that field is removed").await?;
+    let load = Load::start(site.traffic, 2, PACE, users())?;
+    site.prints("release shop --build good --wait", 0, "deploy it to home")?;
+    load.stop().await?;
+    canary.set_faults(failing());
+    ensure!(
+        ask(site.traffic, &Ask::get("/")).await?.status == 500,
+        "the retry went home"
+    );
+    canary.set_faults(Faults::default());
+
+    let removed = site.init("envoy.yaml", &["--remove"])?;
+    ensure!(
+        removed["notes"]
+            .to_string()
+            .contains("keep the canary running"),
+        "{removed:#}"
+    );
+    site.stop_controller()?;
+    site.run_envoy("plain-envoy.yaml").await?;
+    site.is_served_by(&Ask::get("/"), &["canary"])
+        .await
+        .map(drop)
+}
