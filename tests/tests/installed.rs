@@ -77,7 +77,7 @@ async fn tutorial_ships_a_good_a_broken_and_a_fixed_build() -> Result<()> {
         "envoy.md#Add a second service",
         "envoy.md#Remove ombre",
     ];
-    follow(code("sh", &places)?, 8).await
+    follow(code("sh", &places)?, 7).await
 }
 
 #[tokio::test]
@@ -85,14 +85,34 @@ async fn tutorial_finds_and_ships_a_winner() -> Result<()> {
     follow(code("sh", &["first-experiment.md"])?, 1).await
 }
 
+/// The README's four commands, on the tutorial's service with one cluster and no `node`. `before_serve` runs after `init`.
+async fn follow_readme(before_serve: &str) -> Result<()> {
+    let start = code("sh", &["first-canary.md#Start a service"])?;
+    let commands = code("sh", &["../README.md#Install"])?;
+    ensure!(commands.lines().count() == 4, "{commands}");
+    let commands = commands.replacen('\n', &format!("\n{before_serve}\n"), 1);
+    let script = format!(
+        "{start}sed -i -e '/name: checkout_v2/,$d' -e s/checkout_v1/checkout/ envoy.yaml
+curl -sN --rate 20/s '127.0.0.1:8080/?[1-100000]' > traffic.txt &
+COMMIT=7f3a
+{commands}curl -si 127.0.0.1:8080 | grep -c -e version=home -e 'build 7f3a' # prints: 2"
+    );
+    follow(script, 1).await
+}
+
+#[tokio::test]
+async fn readme_ships_a_first_build() -> Result<()> {
+    follow_readme("sed -i 's/within: 5m/within: 15s/' policy.yaml").await
+}
+
 /// One build fails in the shadow, and the next on the critical route alone.
 const RECIPES: &str = r#"
 sed -i 's/^class App.*/&\n    def do_POST(self): self.send_response(500 if sys.argv[2] == "unpaid" else 200); self.end_headers()/' app.py
 deploy() { OMBRE_SLOT=$1 OMBRE_BUILD=$2 ./deploy; }
-deploy v1 first
 echo "$mirror" | sed 's/^/                          /' | sed -i -e '/route: {/{r /dev/stdin' -e 'd}' envoy.yaml
-ombre init --envoy-config envoy.yaml
-echo '    rollout: { slots: [v1, v2], weight: 50, steps: [{ shadow: 50, for: 1m }, 50, 100] }
+ombre init --envoy-config envoy.yaml --canary checkout_v1=127.0.0.1:9002 
+sed -i '/rollout:/,$d' policy.yaml
+echo '    rollout: { slots: [home, canary], weight: 50, steps: [{ shadow: 50, for: 1m }, 50, 100] }
     degrade: { disable: [test], sustained: { errors: 0.3 } }' >> policy.yaml
 envoy -c ombre-envoy.yaml > envoy.log 2>&1 &
 curl -s 127.0.0.1:8080 # prints: build first
@@ -152,14 +172,14 @@ async fn follow(mut page: String, requests: usize) -> Result<()> {
     bash.env("OMBRE_LISTEN", api.address().to_string());
     bash.env("OMBRE_CONTROLLER", format!("http://{}", api.address()));
     let mut shell = Process::start("tutorial", bash, &bin.path().join("log"), Group::Own)?;
-    let ended = eventually(LONG * 5, "the tutorial ends", async || {
+    let ended = eventually(LONG * 12, "the tutorial ends", async || {
         shell.ended()?.context("it runs")
     })
     .await;
     // Its jobs, if it has ended early.
     kill_process_group(pid(&shell)?, Signal::KILL).ok();
     // The deploy script's servers are in other sessions.
-    for slot in ["v1", "v2", "blue", "green"] {
+    for slot in ["home", "canary", "search-home"] {
         let text = fs::read_to_string(dir.path().join(format!("{slot}.pid"))).unwrap_or_default();
         if let Some(server) = text.trim().parse().ok().and_then(Pid::from_raw) {
             kill_process(server, Signal::KILL).ok();
@@ -310,6 +330,11 @@ fn program_writes_the_filter_of_its_build() -> Result<()> {
 
 mod long {
     use super::*;
+
+    #[tokio::test]
+    async fn readme_ships_a_first_build_as_printed() -> Result<()> {
+        follow_readme("").await
+    }
 
     #[tokio::test]
     async fn shadow_and_critical_recipes_work_after_init() -> Result<()> {
