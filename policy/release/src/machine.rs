@@ -42,6 +42,7 @@ pub(crate) mod trial;
 mod weight;
 
 pub use crate::jitter::Jitter;
+pub use crate::table::SplitSessions;
 pub use action::{Action, Alert, CommandRefusal, Transition};
 pub use approval::{Approval, GateAnswer, StepApproval};
 pub use command::{Command, CommandRequest, Expected};

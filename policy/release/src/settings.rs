@@ -63,6 +63,8 @@ pub struct Terms {
     pub watch: Millis,
     /// Whether the candidate is the stable build, whose users return home.
     pub is_return: bool,
+    /// Whether open pages keep their build.
+    pub pins_pages: bool,
 }
 
 /// The weighted score. Each part is `min(value / full, 1) * weight`.

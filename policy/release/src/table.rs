@@ -8,6 +8,7 @@ mod load;
 mod odds;
 pub(crate) mod profile;
 mod scopes;
+mod strangers;
 mod summary;
 mod visitors;
 
@@ -27,6 +28,8 @@ pub(crate) use episode::Episode;
 pub(crate) use load::{FEW_USERS, Load};
 use profile::Counters;
 pub(crate) use profile::Profile;
+pub use strangers::SplitSessions;
+use strangers::Strangers;
 pub use summary::Seen;
 pub(crate) use summary::StoredTable;
 use visitors::SEVERAL;
@@ -44,6 +47,7 @@ const CROWD: usize = 20;
 pub(crate) struct Table {
     pub(crate) entries: BTreeMap<Scope, Entry>,
     pub(crate) load: Sides<Load>,
+    pub(crate) strangers: Strangers,
     /// All users that the candidate has had.
     users: UserSketch,
     /// The hashes of the endpoints that the candidate served before a restart.
@@ -86,7 +90,9 @@ impl Table {
             self.load.stable.users.merge(&details.stable_users);
         }
         for side in Side::BOTH {
+            self.load[side].has_others |= tick.rows[side].iter().any(|row| !row.decided);
             for row in tick.rows[side].iter().filter(|row| row.decided) {
+                self.strangers.add(side, row);
                 self.load[side].add(row);
                 self.is_sampled = tick.sample != Sides::default();
             }

@@ -277,9 +277,9 @@ fn failed(service: &str, member: &Member) -> String {
         }
         _ => command("promote", service),
     };
-    format!(
-        "{candidate} has failed and will not advance automatically: release a fix, or retry it with {retry}"
-    )
+    let advice = super::verdict::split_sessions(&member.release);
+    let advice = advice.as_deref().unwrap_or("release a fix, or retry it");
+    format!("{candidate} has failed and will not advance automatically: {advice} with {retry}")
 }
 
 fn pending(service: &str, member: &Member) -> Row {

@@ -70,6 +70,16 @@ impl MoveContext<'_> {
 
     /// Why a release moves.
     pub(in crate::releases) fn because(&self, proposal: &Proposal) -> Option<String> {
+        let cause = self.cause(proposal)?;
+        Some(match verdict::split_sessions(&proposal.after) {
+            Some(advice) if proposal.after.phase.share() == Share::ZERO => {
+                format!("{advice}. Evidence: {cause}")
+            }
+            _ => cause,
+        })
+    }
+
+    fn cause(&self, proposal: &Proposal) -> Option<String> {
         let before = proposal.before.as_ref().map(|before| &before.phase);
         let [lacked, lacks] = [proposal.before.as_ref()?, &proposal.after].map(hosts::lack);
         match (&proposal.event, before?) {

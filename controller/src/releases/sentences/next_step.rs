@@ -75,7 +75,8 @@ fn action(
             .to_owned();
     }
     if release.is_out() {
-        return "release a fix, or retry this build manually".to_owned();
+        return super::verdict::split_sessions(release)
+            .unwrap_or_else(|| "release a fix, or retry this build manually".to_owned());
     }
     if holds.contains(&Hold::Group) {
         return format!(

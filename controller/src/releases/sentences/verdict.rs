@@ -3,6 +3,7 @@
 use ombre_release::evidence::Sides;
 use ombre_release::finding::{Check, Finding, Measure, Scope};
 use ombre_release::fleet::Member;
+use ombre_release::machine::{Release, SplitSessions};
 use ombre_release::triggers::drift::AnswerKind;
 use ombre_release::wilson;
 
@@ -68,6 +69,21 @@ pub(super) fn doubt(member: &Member) -> Option<String> {
         .rev()
         .max_by_key(|it| (it.level, it.check == Check::Route))?;
     affected(finding, member).or_else(|| Some(findings::finding(finding, member.names())))
+}
+
+/// What to do if the split may have caused a rollback, and not the build.
+pub(super) fn split_sessions(release: &Release) -> Option<String> {
+    let cause = match release.record.split_sessions? {
+        SplitSessions::Seen => {
+            "the split breaks the sessions of clients that keep no cookie, and both versions refuse them"
+        }
+        _ => {
+            "only clients that keep no cookie were refused. If they have sessions, the split breaks these"
+        }
+    };
+    Some(format!(
+        "{cause}: replace `mint` in `unit` with `{{ header: \":address\" }}`, and retry this build"
+    ))
 }
 
 /// Why a build was withdrawn at its deadline.

@@ -1,5 +1,7 @@
 //! Completes a judgement with the findings that need more than the totals, and with what operators and tests have settled.
 
+use std::cmp::Ordering;
+
 use ombre_plan::share::Share;
 
 use super::{Member, Proposal};
@@ -154,7 +156,9 @@ impl Member {
             terms: &self.terms,
             share,
             // The share of an audience does not say how many requests it should bring.
+            // Open pages stay on the stable version, so the share says nothing about the volume.
             is_split: share > Share::ZERO
+                && !(self.terms.pins_pages && self.stage.table.load.stable.has_others)
                 && share < Share::FULL
                 && !self.spec.is_limited
                 && self.release.test().is_none(),
@@ -225,6 +229,12 @@ impl Member {
     /// Lets a proposal store the table and the clock, if that is due.
     pub(super) fn note_evidence(&self, proposal: &mut Proposal, now: Moment) {
         let after = &mut proposal.after;
+        let split = &mut after.record.split_sessions;
+        match after.phase.share().cmp(&self.release.phase.share()) {
+            Ordering::Less => *split = self.stage.table.strangers.verdict().or(*split),
+            Ordering::Greater => *split = None,
+            Ordering::Equal => {}
+        }
         let has_doubt = self
             .judgement
             .as_ref()

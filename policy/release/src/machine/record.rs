@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::duration::{Millis, Moment};
 use crate::finding::{Count, Finding, Measure, Subject};
-use crate::table::StoredTable;
+use crate::table::{SplitSessions, StoredTable};
 use crate::triggers::drift::NOTICEABLE;
 use crate::wilson;
 
@@ -18,6 +18,10 @@ const GROWTH: f64 = 1.5;
 pub struct BuildRecord {
     /// Whether the build was withdrawn at its deadline, without proof of a fault.
     pub inconclusive: bool,
+    /// Whether the split may have caused its rollback.
+    #[schemars(skip)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub split_sessions: Option<SplitSessions>,
     /// The part of the deadline that has passed.
     #[schemars(skip)]
     pub(crate) spent: Millis,

@@ -15,6 +15,8 @@ const HEAVY: f64 = 4.0;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Load {
     pub(crate) users: UserSketch,
+    /// Whether it has also had users whose version the share did not decide.
+    pub(crate) has_others: bool,
     /// The recent requests, and those of each named unit.
     requests: f64,
     units: BTreeMap<u32, f64>,
