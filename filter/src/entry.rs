@@ -109,9 +109,10 @@ impl ResponseHeaders {
         iter::from_fn(move || parts.next().zip(parts.next()))
     }
 
+    /// The last value. A minted cookie follows a pin.
     fn get(&self, wanted: &str) -> Option<&[u8]> {
-        let mut headers = self.iter();
-        headers.find_map(|(name, value)| (name == wanted.as_bytes()).then_some(value))
+        let found = self.iter().filter(|(name, _)| *name == wanted.as_bytes());
+        found.last().map(|(_, value)| value)
     }
 
     /// The filter's own headers replace those of the next hop. The others join the application's.

@@ -39,8 +39,7 @@ pub(super) enum Destination {
     Retried,
     /// To the candidate, and then to the stable version.
     Rescued,
-    /// The same, and then to the candidate again, by the route's own retries.
-    Returned,
+
     /// Not to the composite cluster of a rescuable request, which Envoy's configuration lacks.
     NoRescue,
     /// To the candidate in place of that composite cluster, because a rescue is not safe in this Envoy.
@@ -67,8 +66,7 @@ impl Destination {
             0 => Self::Nowhere,
             _ if !is_composite => Self::NoRescue,
             1 => Self::Chosen,
-            2 => Self::Rescued,
-            _ => Self::Returned,
+            _ => Self::Rescued,
         }
     }
 
@@ -183,8 +181,7 @@ pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -
         Destination::Chosen
         | Destination::Retried
         | Destination::Unrescued { .. }
-        | Destination::Rescued
-        | Destination::Returned => {}
+        | Destination::Rescued => {}
     }
     let (status, body) = head.map_or((Ending::Abandoned, Body::Whole), |it| (it.status, it.body));
     // Envoy's own answer to a gRPC call looks like a stream, and has a status that says that it failed.

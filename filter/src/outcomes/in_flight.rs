@@ -1,5 +1,7 @@
 //! A counted request that has not ended, and what the report, the experiments and the protector learn from it.
 
+use std::collections::BTreeMap;
+
 use ombre_plan::experiments::{Observer, Participation};
 use ombre_plan::outcomes::{Batch, CountedRequest, Ending, Sampler};
 use ombre_plan::protection::{Ended, Passage, Protector};
@@ -24,6 +26,8 @@ pub(super) struct Sinks<'s> {
     pub(super) stalls: &'s StallWatch,
     pub(super) observer: &'s mut Observer,
     pub(super) protector: Option<&'s mut Protector>,
+    /// By service, the release whose candidate has served a file with a content hash.
+    pub(super) serving_chunks: &'s mut BTreeMap<u64, u64>,
 }
 
 #[derive(Debug)]
@@ -150,7 +154,7 @@ impl InFlight {
             sinks
                 .observer
                 .on_request(self.experiments(), self.started_us / 1000);
-            if matches!(destination, Destination::Rescued | Destination::Returned) {
+            if destination == Destination::Rescued {
                 protector.on_rescue(protection);
             } else if let Destination::NoRescue | Destination::Unrescued { .. } = destination
                 && protector.on_unrouted(protection, host.now_us())
@@ -209,7 +213,8 @@ impl InFlight {
             .on_end(self.experiments(), ending, latency, now_us / 1000);
     }
 
-    /// Tells the protector, and returns how the request counts for its version. `None` if it was counted at its start.
+    /// Tells the protector, and returns how the request counts for its version. `None` if it does not, or was counted
+    /// at its start.
     fn covered(
         &self,
         sinks: &mut Sinks<'_>,
@@ -220,13 +225,23 @@ impl InFlight {
         let Some((passage, protection)) = self.request.protection() else {
             return Some(last);
         };
-        let has_returned = self.destination == Some(Destination::Returned);
-        let is_rescued = has_returned || self.is_rescued();
-        let (ending, counted) = match last {
-            _ if !is_rescued || protection.excuses(last) => (last, last),
-            _ if last.is_failure() => (last, Ending::ServerError),
-            _ if has_returned => (Ending::ServerError, Ending::Retried),
-            _ => (last, Ending::Rescued),
+        let is_rescued = self.is_rescued();
+        if passage == Passage::Rescuable && !last.is_failure() && self.request.is_chunk() {
+            if is_rescued {
+                // An old page has asked for it, unless the candidate has lost all its files.
+                let is_old = last.is_success()
+                    && sinks.serving_chunks.get(&protection.service) == Some(&protection.release);
+                return (!is_old).then_some(Ending::NotFound);
+            } else if last.is_success() {
+                sinks
+                    .serving_chunks
+                    .insert(protection.service, protection.release);
+            }
+        }
+        let counted = match last {
+            _ if !is_rescued || protection.excuses(last) => last,
+            _ if last.is_failure() => Ending::ServerError,
+            _ => Ending::Rescued,
         };
         if let Some(protector) = &mut sinks.protector {
             let (user, started) = (self.request.known_user(), self.started_us);
@@ -235,7 +250,7 @@ impl InFlight {
                 &Ended {
                     passage,
                     is_rescued,
-                    ending,
+                    ending: last,
                     user,
                     started,
                     latency,

@@ -1,5 +1,7 @@
 //! Follows the counted requests of one thread from their start to their end.
 
+use std::collections::BTreeMap;
+
 use ombre_plan::experiments::Observer;
 use ombre_plan::outcomes::{Batch, CountedRequest, Sampler};
 use ombre_plan::protection::{Passage, Protection, Protector, StateStore};
@@ -22,6 +24,7 @@ pub struct Recorder {
     ended: Batch,
     sampler: Sampler,
     stalls: StallWatch,
+    serving_chunks: BTreeMap<u64, u64>,
     /// The `x-ombre-decision` of the current response, if that is a rescue.
     rescued: Option<String>,
     swept_us: u64,
@@ -151,6 +154,7 @@ impl Recorder {
             batch: &mut self.ended,
             sampler: &mut self.sampler,
             stalls: &self.stalls,
+            serving_chunks: &mut self.serving_chunks,
             observer: &mut self.observer,
             protector: self.protector.as_mut(),
         };

@@ -64,8 +64,6 @@ fn covered_requests_count_against_the_candidate_and_for_no_group() {
             Some(Ending::NotFound),
             false,
         ),
-        (Rescuable, composite, 3, "200", Some(Ending::Retried), true),
-        (Rescuable, composite, 3, "404", Some(Ending::NotFound), true),
         (Rescuable, "b", 1, "200", Some(Ending::Ok), true),
         (Rescuable, "b", 2, "200", Some(Ending::Retried), true),
         (Rescuable, "b", 2, "404", Some(Ending::NotFound), true),

@@ -62,6 +62,18 @@ pub fn compile_part(
             }
         }
         counting::add(&mut plan, item);
+        if item
+            .rollout
+            .iter()
+            .chain(&item.slot_rollout)
+            .any(|rollout| rollout.pins_pages)
+        {
+            let builds = item
+                .versions
+                .iter()
+                .map(|it| it.build_id.as_deref().unwrap_or(&it.name));
+            plan.pin_pages(&item.name, &Vec::from_iter(builds));
+        }
         plan.service(service(item, slots));
     }
     for experiment in policy.experiments(slots) {

@@ -1,4 +1,4 @@
-//! Which requests `local_breaker` and `degrade.rescue` may take from the candidate.
+//! Which requests `local_breaker`, `degrade.rescue` and `rollout.pin_pages` may take from the candidate.
 
 use ombre_language::compile::compile;
 use ombre_language::load::load_text;
@@ -7,8 +7,9 @@ use ombre_plan::active::ActivePlan;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
 use ombre_plan::headers::HeaderMap;
+use ombre_plan::plan::Plan;
 use ombre_plan::protection::Passage::{Candidate, Rescuable, Stable};
-use ombre_plan::verdict::Verdict;
+use ombre_plan::verdict::{Edit, Verdict};
 
 const POLICY: &str = "apiVersion: ombre/v1
 services:
@@ -22,6 +23,150 @@ services:
     degrade: { rescue: {} }
 ";
 const SYNC_LOG: &str = "sync_log: { apply_url: 'http://shop.test/' }";
+
+fn activate(text: &str) -> ActivePlan {
+    let policy = load_text(text).expect(text).policy;
+    let body = compile(&policy, &policy.slots(&SlotTables::default()))
+        .with_slot_note("note".to_owned())
+        .encode(&DecisionTable::default());
+    let (plan, decisions) = Plan::decode(&body).expect("a plan");
+    let mut active = ActivePlan::default();
+    active.replace(plan, Revision::new(1), decisions);
+    active
+}
+
+/// The headers that a request gets, one on each line.
+fn written(policy: &str, headers: &[(&str, &str)]) -> String {
+    let mut active = activate(policy);
+    let headers = HeaderMap::encode(headers);
+    let mut text = String::new();
+    if let Verdict::Route(mut routed) = active.decide(HeaderMap::new(&headers), || [0; 16]) {
+        routed.protect(true, |_, allowed| Some(allowed));
+        routed.write(|edit| {
+            if let Edit::Set(name, value) = edit {
+                text += &format!("{name}: {}\n", value.escape_ascii());
+            }
+        });
+    }
+    text
+}
+
+#[test]
+fn unsafe_method_is_repeated_only_if_the_route_never_writes() {
+    for (writes, method, is_repeated) in [
+        ("[GET]", "POST", false),
+        ("[POST]", "DELETE", false),
+        ("[POST]", "GET", true),
+        ("never", "POST", true),
+    ] {
+        let policy = POLICY.replace("/shop }", &format!("/shop, writes: {writes} }}"));
+        let found = written(&policy, &[(":method", method), (":path", "/shop")]);
+        assert_eq!(
+            found.contains("x-envoy-max-retries: 1"),
+            is_repeated,
+            "{writes} {method}"
+        );
+    }
+}
+
+#[test]
+fn only_files_with_a_hash_are_fetched_from_the_other_build() {
+    for (path, is_fetched) in [
+        ("/cart-B-x3_aQz.js", true),
+        ("/7.3f2a9c1d.chunk.js", true),
+        ("/jquery-3.7.1.js", false),
+        ("/myComponent.js", false),
+        ("/order-12345678", false),
+    ] {
+        let found = written(
+            &POLICY.replace("/shop", path),
+            &[(":method", "GET"), (":path", path)],
+        );
+        assert_eq!(found.contains("status-codes: 404"), is_fetched, "{path}");
+    }
+}
+
+#[test]
+fn page_keeps_its_build_until_it_navigates() {
+    let ask = |weight: u8, headers: &[(&str, &str)]| {
+        let policy = POLICY.replace(
+            "100 }",
+            &format!("{weight}, pin_pages: true }}\n    unit: [{{ header: user }}]"),
+        );
+        written(
+            &policy,
+            &[&[(":method", "GET"), (":path", "/shop")], headers].concat(),
+        )
+    };
+    let pin_of = |text: &str| {
+        Some(
+            text.split_once("set-cookie: ")?
+                .1
+                .split(';')
+                .next()?
+                .to_owned(),
+        )
+    };
+    let page = ("sec-fetch-mode", "navigate");
+    let plain_page = ("accept", "text/html,application/xhtml+xml,*/*");
+    let old = pin_of(&ask(0, &[page])).expect("a pin");
+    let new = pin_of(&ask(99, &[plain_page, ("user", "1")])).expect("a pin");
+    let forged = format!("{}.0", new.split('.').next().unwrap_or_default());
+    for (name, weight, pin, headers, version, sets_pin, is_private) in [
+        ("old page", 100, old.as_str(), &[][..], "v1", false, true),
+        (
+            "its frame",
+            100,
+            &old,
+            &[page, ("sec-fetch-dest", "iframe")],
+            "v1",
+            false,
+            true,
+        ),
+        ("reload", 100, &old, &[page], "v2", true, true),
+        ("plain reload", 100, &old, &[plain_page], "v2", true, true),
+        (
+            "reload between releases",
+            0,
+            &old,
+            &[page],
+            "v1",
+            false,
+            false,
+        ),
+        (
+            "new page with another unit",
+            99,
+            &new,
+            &[],
+            "v2",
+            false,
+            true,
+        ),
+        ("no share", 0, &forged, &[], "v1", false, false),
+        ("tester", 100, &old, &[("x-stage", "v2")], "v2", false, true),
+        (
+            "API client",
+            100,
+            "a=b",
+            &[("accept", "text/html, */*")],
+            "v2",
+            false,
+            false,
+        ),
+    ] {
+        let text = ask(weight, &[headers, &[("cookie", pin)]].concat());
+        assert!(
+            text.contains(&format!("version={version}")),
+            "{name}: {text}"
+        );
+        assert_eq!(
+            (pin_of(&text).is_some(), text.contains("private")),
+            (sets_pin, is_private),
+            "{name}: {text}"
+        );
+    }
+}
 
 #[test]
 fn passage_depends_on_policy_and_request() {
@@ -56,13 +201,7 @@ fn passage_depends_on_policy_and_request() {
             None,
         ),
     ] {
-        let policy = load_text(&POLICY.replace(from, to)).expect(to).policy;
-        let mut active = ActivePlan::default();
-        active.replace(
-            compile(&policy, &policy.slots(&SlotTables::default())),
-            Revision::new(1),
-            DecisionTable::default(),
-        );
+        let mut active = activate(&POLICY.replace(from, to));
         let headers = HeaderMap::encode(&[(":method", "GET"), (":path", "/shop"), header]);
         let Verdict::Route(mut routed) = active.decide(HeaderMap::new(&headers), || [0; 16]) else {
             panic!("{to} {header:?} is not routed");
@@ -94,5 +233,26 @@ fn mistakes_name_their_place() {
             .expect_err(degrade)
             .to_string();
         assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn counted_call_with_a_status_in_its_body_is_not_compressed() {
+    for (kind, is_plain) in [
+        ("application/grpc-web+proto", true),
+        ("application/connect+json", true),
+        ("application/grpc", false),
+    ] {
+        let headers = [
+            (":method", "POST"),
+            (":path", "/shop"),
+            ("content-type", kind),
+            ("accept-encoding", "gzip"),
+        ];
+        assert_eq!(
+            written(POLICY, &headers).contains("accept-encoding: identity"),
+            is_plain,
+            "{kind}"
+        );
     }
 }

@@ -200,6 +200,8 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         if let Some(rollout) = rollout {
             bucketed.keep_unit(rollout.unit);
         }
+        let pinned = self.pinned(reason, request);
+        (version, reason) = pinned.unwrap_or((version, reason));
         let mut degraded = None;
         if reason != Reason::Verification
             && let Some(fallback) = self.decision.fallback(version)
@@ -226,7 +228,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         let shadow = rollout
             .and_then(|rollout| rollout.shadow)
             .filter(|_| matches!(reason, Reason::Default | Reason::RouteVersion))
-            .filter(|_| self.admission.is_eligible && !self.may_write());
+            .filter(|_| self.admission.is_eligible && self.may_repeat());
         // Compilation gives no number without a version, but a damaged plan must not panic here.
         let serving = self.service.version(version);
         let serving = serving.or_else(|| self.service.versions.first());
@@ -244,6 +246,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
                 matches!(rollout.unit, crate::verdict::ResolvedUnit::Minted(_))
             }),
             is_split: self.is_split(),
+            is_pinned: pinned.is_some(),
             allowed: self.passage(version, degraded.is_none().then_some(reason), request),
             is_staged: stage.is_some(),
             recolored_by: self.recolored_by(&color),
@@ -251,6 +254,12 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             admission: self.admission,
             rule,
         })
+    }
+
+    /// Whether a second version may get the request too. A list of writing methods does not make the unsafe ones safe.
+    fn may_repeat(&self) -> bool {
+        matches!(self.route.options.writes, Writes::Never)
+            || !self.may_write() && !is_unsafe_method(self.request.first(Field::Method))
     }
 
     /// Whether the request may change data: by its method, or through a connection that it upgrades.

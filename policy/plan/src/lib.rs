@@ -19,6 +19,7 @@ mod measuring;
 pub mod outcomes;
 mod path;
 pub mod pattern;
+mod pins;
 pub mod plan;
 pub mod protection;
 pub mod query;

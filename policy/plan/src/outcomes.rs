@@ -26,6 +26,7 @@ pub use counted::{
 };
 pub use ending::Ending;
 pub use endpoint::Endpoint;
+pub(crate) use endpoint::is_chunk;
 pub use error_rule::ErrorRule;
 pub use exemplar::Exemplar;
 pub use expected::{ExpectedChange, ExpectedChangeError};

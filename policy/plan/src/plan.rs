@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::headers::{HeaderMap, Single};
 use crate::measuring::MeasuringPlan;
 use crate::outcomes::CountingPlan;
+use crate::pins::PinPlan;
 use crate::request::{Field, RequestView};
 use crate::token::TokenPlan;
 use crate::vocabulary::{Caching, Methods, Writes};
@@ -49,6 +50,9 @@ pub struct Plan {
     pub(crate) measuring: MeasuringPlan,
     #[serde(skip)]
     bindings: Bindings,
+    /// In the order of the services, up to the last one that pins pages.
+    #[serde(skip)]
+    pins: Vec<Option<PinPlan>>,
     #[serde(skip)]
     slot_note: String,
 }
@@ -97,6 +101,10 @@ pub enum RewritePart {
 }
 
 impl Plan {
+    pub(crate) fn pins(&self, service: u32) -> Option<&PinPlan> {
+        self.pins.get(service as usize)?.as_ref()
+    }
+
     /// The headers of a request that carry a token, of whichever service. None may reach an upstream.
     pub(crate) fn sent_tokens(&self, headers: HeaderMap<'_>) -> impl Iterator<Item = &str> {
         let names = self.token_headers.iter().map(String::as_str);

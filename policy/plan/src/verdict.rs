@@ -77,6 +77,8 @@ pub(crate) struct Choice<'a> {
     pub(crate) is_minted: bool,
     /// Whether the candidate has some of the users now.
     pub(crate) is_split: bool,
+    /// Whether it goes to the build of its page, and not to that of its unit.
+    pub(crate) is_pinned: bool,
     /// Whether the request uses the verification channel, for a version or for a group.
     pub(crate) is_staged: bool,
     /// The source of its color, unless the URL alone gives the same color.
@@ -224,6 +226,8 @@ impl<'a> Routed<'a> {
             .filter_map(|(position, visit)| self.plan.measuring.participation(*position, *visit));
         let unit = self.choice.fingerprint;
         let decided = match self.choice.reason {
+            // Its user may count for the other version too.
+            Reason::Default if self.choice.is_pinned => false,
             Reason::Rollout | Reason::Diverted => true,
             Reason::Breaker => self.choice.rollout.is_some(),
             Reason::Default | Reason::RouteVersion => {

@@ -96,6 +96,16 @@ pub enum UnitSource {
     Host,
 }
 
+impl UnitSource {
+    /// The pseudo-header that stands for the client's IP address.
+    pub const ADDRESS: &str = ":address";
+
+    /// Whether it is that header.
+    pub fn is_address(&self) -> bool {
+        matches!(self, Self::Header(name) if name == Self::ADDRESS)
+    }
+}
+
 /// When the cookie of a minted unit gets the attribute `Secure`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Secure {

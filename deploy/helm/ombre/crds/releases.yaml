@@ -731,6 +731,9 @@ spec:
                     - withdraw
                     - promote
                     type: string
+                  pin_pages:
+                    description: "Keep the scripts and calls of an open page on the build that served it, by a cookie. Default: false."
+                    type: boolean
                   ramp:
                     description: "Who raises the share. Default: `automatic` with a `degrade` block, else an operator."
                     enum:

@@ -44,6 +44,7 @@ pub(super) fn names<'s>(service: &'s Service) -> VaryPlan {
 
 fn unit_header(unit: &UnitSource) -> Option<&str> {
     match unit {
+        UnitSource::Header(name) if name == UnitSource::ADDRESS => None,
         UnitSource::Header(name) => Some(name),
         UnitSource::Cookie(_) | UnitSource::Mint => Some("cookie"),
         UnitSource::Query(_) | UnitSource::Host => None,

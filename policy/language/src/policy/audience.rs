@@ -218,7 +218,9 @@ fn url_units(service: &Service) -> Vec<UnitSource> {
     let of_layers = service.layers.iter().flat_map(|layer| &layer.unit);
     let mut found = Vec::new();
     for source in service.units.iter().chain(of_layers) {
-        if matches!(source, UnitSource::Query(_) | UnitSource::Host) && !found.contains(source) {
+        let is_decoded =
+            matches!(source, UnitSource::Query(_) | UnitSource::Host) || source.is_address();
+        if is_decoded && !found.contains(source) {
             found.push(source.clone());
         }
     }

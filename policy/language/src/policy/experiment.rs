@@ -177,6 +177,7 @@ fn empty_layer(
 /// Checks unit sources and converts header names to lower case.
 pub(crate) fn units(at: &Field<'_>, raw: &[UnitSource]) -> Vec<UnitSource> {
     let sources = at.items(raw).map(|(at, source)| match source {
+        _ if source.is_address() => source.clone(),
         UnitSource::Header(name) => {
             UnitSource::Header(lenient_header_name(&at.key("header"), name))
         }

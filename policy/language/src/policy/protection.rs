@@ -21,6 +21,14 @@ pub(crate) struct Mechanisms {
 impl Mechanisms {
     /// An obstacle is no error for the breaker, which `ombre init` writes into every service.
     pub(super) fn validate(at: &Field<'_>, raw: &RawDegrade, service: &RawService) -> Self {
+        if raw.sync_log.is_some()
+            && service
+                .rollout
+                .as_ref()
+                .is_some_and(|it| it.pin_pages == Some(true))
+        {
+            at.key("sync_log").error("cannot be used with `rollout.pin_pages`, because a user would write to both versions: remove one of them");
+        }
         let (at, obstacle) = (at.key("rescue"), obstacle(raw, service));
         let rescue = raw.rescue.map(|raw| {
             if let Some(obstacle) = obstacle {

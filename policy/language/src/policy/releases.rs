@@ -81,6 +81,7 @@ impl Service {
         terms.within = rollout.within;
         terms.watch = rollout.watch.unwrap_or_default();
         terms.is_return = rollout.is_return;
+        terms.pins_pages = rollout.pins_pages;
         terms.promotes_unreached = rollout.promotes_unreached;
         Some(terms)
     }

@@ -51,6 +51,7 @@ pub(crate) struct Rollout {
     pub(crate) home: Option<String>,
     pub(crate) watch: Option<Millis>,
     pub(crate) is_return: bool,
+    pub(crate) pins_pages: bool,
 }
 
 impl Rollout {
@@ -128,6 +129,7 @@ impl Rollout {
             home: raw.home.clone(),
             watch: raw.watch.or(watch),
             is_return: false,
+            pins_pages: raw.pin_pages.unwrap_or_default(),
         })
     }
 }

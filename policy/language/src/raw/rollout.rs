@@ -27,6 +27,8 @@ pub struct RawRollout {
     /// How long a promoted build in a slot can still be rolled back. Default: with a `home`, five times `hold` and at most
     /// 2m; otherwise none.
     pub watch: Option<Millis>,
+    /// Keep the scripts and calls of an open page on the build that served it, by a cookie. Default: false.
+    pub pin_pages: Option<bool>,
     /// The release group. Its services give their candidates the same users, and step and roll back together.
     pub group: Option<String>,
     /// Who gives a failed candidate its next try. Default: `automatic`; with `slots` it is always `manual`.

@@ -6,6 +6,7 @@ use crate::request::RequestView;
 use crate::targeting::{
     Admission, Check, Client, Condition, ConditionId, Effect, Input, MAX_DEPTH, Targeting, Versions,
 };
+use crate::vocabulary::UnitSource;
 use crate::{claims, query};
 
 /// Finds audiences, in memory that all requests reuse.
@@ -40,13 +41,18 @@ impl Admitter {
         (client, named): (&dyn Client, Option<&[u8]>),
     ) -> &Admission {
         let found = &mut self.admission;
-        if targeting.reads_address {
+        if targeting.reads_address || targeting.url_units.iter().any(UnitSource::is_address) {
             client.address(&mut self.address);
         }
         if targeting.reads_claims {
             client.metadata(&mut self.metadata);
         }
-        UnitReader::decode(request, &targeting.url_units, &mut found.url_units);
+        UnitReader::decode(
+            request,
+            &self.address,
+            &targeting.url_units,
+            &mut found.url_units,
+        );
         found.findings.clear();
         found.findings.resize(targeting.conditions.len(), None);
         let mut evaluation = Evaluation {

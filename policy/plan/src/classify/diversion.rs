@@ -1,8 +1,10 @@
-//! Which of the candidate's requests the stable version may serve: in a test, in a rescue, or while the breaker is open.
+//! Which of the candidate's requests the stable version may serve: for an open page, in a test, in a rescue, or
+//! while the breaker is open.
 
 use super::Chooser;
 use crate::decisions::{Diversion, Diverted};
 use crate::outcomes::Fingerprint;
+use crate::pins::is_navigation;
 use crate::protection::Passage;
 use crate::verdict::{Reason, VersionRequest};
 
@@ -21,6 +23,27 @@ impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
             Diverted::Route(tested) => self.route_name == tested,
         };
         is_tested && self.may_move(candidate, diversion.to, request)
+    }
+
+    /// The version of the page that sends this request, if the rollout alone has chosen the other one.
+    pub(super) fn pinned(
+        &self,
+        reason: Reason,
+        request: Option<VersionRequest>,
+    ) -> Option<(u8, Reason)> {
+        let pins = self.plan.pins(self.route.service)?;
+        let below = self.rollout.get()?.slot.below;
+        let pin = pins.read(self.request)?;
+        let candidate = self.service.rollout.as_ref()?.candidate;
+        let stable = self.service.default;
+        let (from, to, reason) = match reason {
+            Reason::Rollout => (candidate, stable, Reason::Default),
+            Reason::Default if pin.slot? < below => (stable, candidate, Reason::Rollout),
+            _ => return None,
+        };
+        let is_its_build = pins.tag(to) == Some(pin.tag) && pins.tag(from) != Some(pin.tag);
+        (is_its_build && self.may_move(from, to, request) && !is_navigation(self.request))
+            .then_some((to, reason))
     }
 
     /// The most protection that the policy allows for this request. `reason` is `None` if its version replaces a degraded one.
@@ -45,7 +68,7 @@ impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
             name.starts_with(b"x-envoy-retr") || name == b"x-envoy-max-retries"
         };
         let is_rescuable = protection.rescue.is_some()
-            && !self.may_write()
+            && self.may_repeat()
             && self.route.rewrite_for(candidate) == self.route.rewrite_for(stable)
             && !self.request.headers.iter().any(sets_retries);
         Some(if is_rescuable {

@@ -5,6 +5,7 @@ use crate::plan::ServicePlan;
 use crate::plan::paths::bare_host;
 use crate::query;
 use crate::request::RequestView;
+use crate::targeting::client_address;
 use crate::verdict::ResolvedUnit;
 use crate::vocabulary::UnitSource;
 
@@ -18,10 +19,11 @@ pub(super) struct UnitReader<'a, 's> {
 }
 
 impl<'a> UnitReader<'a, '_> {
-    /// Decodes the units in the URL, one for each source, so that an id gets the same slot there as in a header. As with
+    /// Decodes the units in the URL or the address, one for each source, so that an id gets the same slot there as in a header. As with
     /// a header, a parameter with different values counts as missing.
     pub(super) fn decode(
         request: &RequestView<'_>,
+        address: &[u8],
         sources: &[UnitSource],
         units: &mut Vec<Vec<u8>>,
     ) {
@@ -31,6 +33,11 @@ impl<'a> UnitReader<'a, '_> {
                 UnitSource::Query(name) => {
                     let sent = query::single(request.query, name.as_bytes()).value();
                     query::decode(sent.unwrap_or_default(), unit);
+                }
+                UnitSource::Header(_) => {
+                    *unit = client_address(address)
+                        .map(|ip| ip.to_string().into_bytes())
+                        .unwrap_or_default()
                 }
                 _ => host_name(request.authority(), unit),
             }
@@ -51,7 +58,9 @@ impl<'a> UnitReader<'a, '_> {
         let found = sources.iter().find_map(|source| match source {
             UnitSource::Header(name) => {
                 let value = self.request.headers.single(name.as_bytes()).value();
-                let value = value.filter(|value| is_unit(value))?;
+                let value = value
+                    .filter(|value| is_unit(value))
+                    .or_else(|| self.in_url(source))?;
                 Some(ResolvedUnit::Header(name, value))
             }
             UnitSource::Cookie(name) => cookie(name),

@@ -202,6 +202,12 @@ impl CountedRequest {
         )
     }
 
+    /// Whether it asks for a script or a style sheet with a content hash.
+    pub fn is_chunk(&self) -> bool {
+        let [_, path] = self.details.summary.request_line();
+        super::is_chunk(path)
+    }
+
     /// Its unit, unless the filter minted it.
     pub fn known_user(&self) -> Option<Fingerprint> {
         self.unit.filter(|_| !self.details.minted)

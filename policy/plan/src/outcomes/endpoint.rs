@@ -82,6 +82,16 @@ pub(super) fn segments(target: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
     path.split(|byte| *byte == b'/').skip(1)
 }
 
+/// Whether a target is a script or a style sheet with a content hash, which only one build may have.
+pub(crate) fn is_chunk(target: &[u8]) -> bool {
+    let file = segments(target).last().and_then(split_extension);
+    file.is_some_and(|(stem, extension)| {
+  let is_hash = |part: &[u8]| part.len() >= 8 && part.iter().all(u8::is_ascii_hexdigit);
+  let ends_with_hash = matches!(stem.last_chunk::<9>(), Some([b'-' | b'.', hash @ ..]) if !hash.contains(&b'.'));
+  is_hashed(stem, extension) && (ends_with_hash || stem.split(|byte| b"-.".contains(byte)).any(is_hash))
+ })
+}
+
 /// Appends the name of a request's endpoint.
 pub(super) fn write_name(name: &mut String, method: &[u8], target: &[u8], is_grpc: bool) {
     if is_grpc && segments(target).count() == 2 && segments(target).all(is_identifier) {

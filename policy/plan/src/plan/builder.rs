@@ -12,6 +12,7 @@ use crate::measuring::{MeasuredExperiment, Tracking};
 use crate::outcomes::{CountedService, CountingOptions, ExpectedChange};
 use crate::path::folded;
 use crate::pattern::Pattern;
+use crate::pins::PinPlan;
 use crate::token::TokenPlan;
 use crate::vocabulary::Methods;
 
@@ -118,6 +119,12 @@ impl PlanBuilder {
             all.resize(self.plan.services.len(), None);
             all.push(Some(Arc::new(changes.to_vec())));
         }
+    }
+
+    /// Pins the pages of the service that is added next. `builds` identify those of its versions.
+    pub fn pin_pages(&mut self, service: &str, builds: &[&str]) {
+        self.plan.pins.resize(self.plan.services.len(), None);
+        self.plan.pins.push(Some(PinPlan::new(service, builds)));
     }
 
     /// Lets filters measure the experiment at these positions of service, layer and experiment.

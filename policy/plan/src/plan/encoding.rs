@@ -88,7 +88,8 @@ impl Plan {
                 !self.counting.expected.is_empty(),
                 encoded(&self.counting.expected),
             ),
-            // This one stays last.
+            (!self.pins.is_empty(), encoded(&self.pins)),
+            // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
                 [b"\0", self.slot_note.as_bytes(), NOTE_MARK].concat(),
@@ -139,7 +140,10 @@ impl Plan {
                 (plan.measuring.tracking, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                (plan.counting.expected, _) = postcard::take_from_bytes(rest)?;
+                (plan.counting.expected, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.pins, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

@@ -3,15 +3,18 @@
 use super::{Choice, Reason, ResolvedUnit};
 use crate::plan::ServicePlan;
 use crate::targeting::Effect;
-use crate::vocabulary::{ColorSource, Detector, VersionSource};
+use crate::vocabulary::{ColorSource, Detector, UnitSource, VersionSource};
 
 impl Choice<'_> {
     /// Whether no shared cache may store the response. `Vary` is not enough for a new cookie, a token, a tag that is set
-    /// behind the cache, a diversion, which ends unannounced, or a tester's color, which must not leak through a CDN that
+    /// behind the cache, an address, a pin or a diversion, which end
+    /// unannounced, or a tester's color, which must not leak through a CDN that
     /// ignores `Vary`.
     pub(super) fn is_personal(&self, service: &ServicePlan) -> bool {
         let is_lane = |source| self.reason == Reason::Color || source == &ColorSource::Tag;
         self.is_staged
+            || self.is_pinned
+            || matches!(self.unit, ResolvedUnit::Header(UnitSource::ADDRESS, _))
             || matches!(self.reason, Reason::Diverted | Reason::Breaker)
             || matches!(self.unit, ResolvedUnit::Minted(_))
             || self.recolored_by.is_some_and(is_lane)

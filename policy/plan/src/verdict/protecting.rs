@@ -1,6 +1,7 @@
 //! Applies a [`Passage`] to a decided request.
 
 use super::{Edit, Reason, Routed};
+use crate::outcomes::is_chunk;
 use crate::protection::{Passage, Protection};
 
 /// The statuses that count as server errors, as far as Envoy can retry them.
@@ -44,7 +45,10 @@ impl<'a> Routed<'a> {
             .protection(self.route.service)?
             .rescue
             .as_ref()?;
-        if rescue.not_found {
+        // The route's `num_retries` is for its own conditions.
+        edit(Edit::Set("x-envoy-max-retries", b"1"));
+        // A second tab moves the first one's pin too.
+        if rescue.not_found || is_chunk(self.request.path) {
             edit(Edit::Set("x-envoy-retry-on", b"5xx,retriable-status-codes"));
             edit(Edit::Set("x-envoy-retriable-status-codes", b"404"));
         } else {

@@ -2,10 +2,11 @@
 
 use std::io::Write;
 
-use super::{MINTED_LENGTH, ResolvedUnit, Routed};
+use super::{MINTED_LENGTH, Reason, ResolvedUnit, Routed};
 use crate::baggage;
 use crate::headers::Single;
 use crate::path;
+use crate::pins::{self, is_navigation};
 use crate::plan::RewritePart;
 use crate::request::{BAGGAGE_KEY, Field};
 use crate::switches::FeatureSwitch;
@@ -32,17 +33,20 @@ impl Routed<'_> {
             self.write_decision(&mut edit);
             self.write_color(&mut edit);
             self.write_metadata(&mut edit);
+            self.keep_status_readable(&mut edit);
             if !self.cohorts.is_empty() {
                 self.write_cohorts(&mut edit);
             }
         }
+        // A listener that copies the header to the response keeps only the last cookie.
+        let sets_pin = self.write_pin(&mut edit).is_some();
         if let ResolvedUnit::Minted(unit) = self.choice.unit {
             self.write_cookie(unit, &mut edit);
             if informs_upstream {
                 self.forward_cookie(unit, &mut edit);
             }
         }
-        self.write_caching(&mut edit);
+        self.write_caching(sets_pin, &mut edit);
         if self.route.options.rewrites.is_some() {
             self.write_path(&mut edit);
         }
@@ -93,6 +97,9 @@ impl Routed<'_> {
             // Writing to memory cannot fail.
             let _ = write!(self.buffer, ";rule={}", u32::from(rule) + 1);
         }
+        if choice.is_pinned {
+            put(self.buffer, &[";pinned=page"]);
+        }
         if let Some(degraded) = choice.degraded {
             put(self.buffer, &[";degraded=", &degraded.name]);
         }
@@ -128,6 +135,32 @@ impl Routed<'_> {
         edit(Edit::Set("baggage", self.buffer));
     }
 
+    /// The status of a gRPC-Web call or a Connect stream is in its body, so a counted one must not be compressed.
+    fn keep_status_readable(&self, edit: &mut impl FnMut(Edit<'_>)) {
+        if self.request.first(Field::Method) != b"POST"
+            || self.plan.counting.service(self.route.service).is_none()
+        {
+            return;
+        }
+        let kind = self
+            .request
+            .headers
+            .single(b"content-type")
+            .value()
+            .unwrap_or_default();
+        if kind.starts_with(b"application/grpc-web") || kind.starts_with(b"application/connect+") {
+            for name in [
+                "accept-encoding",
+                "grpc-accept-encoding",
+                "connect-accept-encoding",
+            ] {
+                if self.request.headers.single(name.as_bytes()) != Single::Absent {
+                    edit(Edit::Set(name, b"identity"));
+                }
+            }
+        }
+    }
+
     fn write_metadata(&mut self, edit: &mut impl FnMut(Edit<'_>)) {
         if self.switches.has(FeatureSwitch::Metadata) {
             for (name, value) in &self.choice.serving.metadata {
@@ -137,7 +170,7 @@ impl Routed<'_> {
     }
 
     /// Tells Envoy what caches must know of the response.
-    fn write_caching(&mut self, edit: &mut impl FnMut(Edit<'_>)) {
+    fn write_caching(&mut self, sets_pin: bool, edit: &mut impl FnMut(Edit<'_>)) {
         let caching = self.route.options.caching;
         let method = self.request.first(Field::Method);
         if caching == Caching::Untouched || !matches!(method, b"GET" | b"HEAD") {
@@ -145,7 +178,10 @@ impl Routed<'_> {
         }
         self.choice.list_deciding_headers(self.service, self.buffer);
         let varies = !self.buffer.is_empty();
-        if self.choice.is_personal(self.service) || caching == Caching::Private && varies {
+        if sets_pin
+            || self.choice.is_personal(self.service)
+            || caching == Caching::Private && varies
+        {
             edit(Edit::Set("x-ombre-cache-control", b"private"));
         }
         if caching == Caching::Vary && varies {
@@ -188,7 +224,34 @@ impl Routed<'_> {
         put(self.buffer, &[&mint.cookie, "="]);
         self.buffer.extend_from_slice(&unit);
         put(self.buffer, &[&mint.attributes]);
-        let is_secure = match mint.secure {
+        self.finish_cookie(edit);
+    }
+
+    /// Between releases, a pin is not renewed, so that shared caches can store the page.
+    fn write_pin(&mut self, edit: &mut impl FnMut(Edit<'_>)) -> Option<()> {
+        let pins = self.plan.pins(self.route.service)?;
+        if !is_navigation(&self.request) || self.route.options.caching == Caching::Untouched {
+            return None;
+        }
+        let tag = pins.tag(self.choice.version)?;
+        if !self.choice.is_split && pins.read(&self.request).is_some_and(|pin| pin.tag == tag) {
+            return None;
+        }
+        self.buffer.clear();
+        write!(self.buffer, "{}={tag}", pins.cookie).ok()?;
+        if let (Reason::Rollout, Some(slot)) = (
+            self.choice.reason,
+            self.choice.rollout.and_then(|it| it.slot),
+        ) {
+            write!(self.buffer, ".{slot}").ok()?;
+        }
+        put(self.buffer, &[pins::ATTRIBUTES]);
+        self.finish_cookie(edit);
+        Some(())
+    }
+
+    fn finish_cookie(&mut self, edit: &mut impl FnMut(Edit<'_>)) {
+        let is_secure = match self.service.mint.secure {
             Secure::Always => true,
             Secure::Never => false,
             // Load balancers write it in any case, and may list the protocols of several hops.

@@ -1,0 +1,68 @@
+//! Keeps the scripts and calls of an open page on the build that served it. A navigation leaves a cookie with that
+//! build's tag, and for a candidate with the user's slot. So a pin reaches no build that its slot would not reach.
+
+use serde::{Deserialize, Serialize};
+
+use crate::outcomes::build_tag;
+use crate::request::{Field, RequestView};
+
+/// The attributes of the cookie.
+pub(crate) const ATTRIBUTES: &str = "; Path=/; Max-Age=86400; HttpOnly; SameSite=Lax";
+
+/// The pins of one service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PinPlan {
+    pub(crate) cookie: String,
+    /// In the order of the versions. Two slots with one build have one tag.
+    tags: Vec<u32>,
+}
+
+/// The value of the cookie.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Pin {
+    pub(crate) tag: u32,
+    pub(crate) slot: Option<u32>,
+}
+
+impl PinPlan {
+    pub(crate) fn new(service: &str, builds: &[&str]) -> Self {
+        Self {
+            cookie: format!("ombre_page_{:08x}", build_tag(Some(service))),
+            tags: builds.iter().map(|build| build_tag(Some(build))).collect(),
+        }
+    }
+
+    pub(crate) fn tag(&self, version: u8) -> Option<u32> {
+        self.tags.get(usize::from(version)).copied()
+    }
+
+    /// Reads `TAG` or `TAG.SLOT`.
+    pub(crate) fn read(&self, request: &RequestView<'_>) -> Option<Pin> {
+        request.cookie(&self.cookie, |value| {
+            let mut numbers = str::from_utf8(value)
+                .ok()?
+                .split('.')
+                .map(|it| it.parse().ok());
+            Some(Pin {
+                tag: numbers.next()??,
+                slot: numbers.next().flatten(),
+            })
+        })
+    }
+}
+
+/// Whether a browser loads a new page. A frame and a prefetch belong to the open one. Over plain HTTP, browsers send no
+/// `Sec-Fetch-` headers, and only the `Accept` of a navigation begins like this.
+pub(crate) fn is_navigation(request: &RequestView<'_>) -> bool {
+    let value = |name: &[u8]| request.headers.single(name).value();
+    let loads_page = match value(b"sec-fetch-mode") {
+        Some(mode) => {
+            mode == b"navigate"
+                && !value(b"sec-fetch-dest").is_some_and(|it| it.ends_with(b"frame"))
+        }
+        None => request
+            .first(Field::Accept)
+            .starts_with(b"text/html,application/xhtml+xml"),
+    };
+    loads_page && value(b"sec-purpose") != Some(b"prefetch")
+}
