@@ -6,7 +6,7 @@
 )]
 
 mod clients;
-mod dice;
+pub(crate) mod dice;
 pub(crate) mod filters;
 mod tables;
 mod world;

@@ -11,6 +11,7 @@ mod conversion;
 mod position;
 mod regeneration;
 mod remote;
+mod rescue;
 mod site;
 
 use std::fs;

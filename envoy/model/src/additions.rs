@@ -240,6 +240,7 @@ fn controller(bootstraps: &[Value]) -> Option<Value> {
 fn statistics(model: &Model<'_>, source: &Part<'_>) -> Vec<Edit> {
     let root = &model.bootstrap;
     let mut edits = vec![Edit::set(root, &["stats_flush_interval"], "1s")];
+    edits.extend(root.get("stats_flush_on_admin").as_ref().map(Edit::remove));
     for list in ["stats_sinks", "stats_config.histogram_bucket_settings"] {
         let present = root.items(list);
         let missing = source

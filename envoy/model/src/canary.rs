@@ -65,7 +65,7 @@ pub(crate) fn derive(
         ));
     }
     for part in cluster.descendants() {
-        for field in ["sni", "hostname", "http_health_check.host"] {
+        for field in ["sni", "hostname", "http_health_check.host", "matcher.exact"] {
             if let Some(value) = part.text(field)
                 && hosts.iter().any(|(host, _)| host != value)
             {
@@ -88,7 +88,9 @@ fn find<'m, 'v>(
         let known = Vec::from_iter(model.clusters.keys().copied()).join("`, `");
         return Err(error(
             home,
-            format!("the configuration has no such cluster: name one of `{known}`"),
+            format!(
+                "the configuration has no such cluster: name one of `{known}`, also in `ombre-init.yaml` if that has the old name"
+            ),
         ));
     };
     let name = name_of(home);
@@ -132,11 +134,11 @@ fn discovery(cluster: &Part<'_>, hosts: &[(String, u16)]) -> Vec<Edit> {
     }
     // The canary's name may not resolve before its first deployment, which must not delay Envoy's start.
     let mut edits = vec![Edit::set(cluster, &["wait_for_warm_on_init"], false)];
-    if !was_dns || hosts.len() > 1 {
+    if !was_dns || hosts.len() > 1 && kind(cluster).ends_with("logical_dns") {
         edits.extend(without(cluster, &["cluster_type"]));
         edits.push(Edit::set(cluster, &["type"], "STRICT_DNS"));
     }
-    if !was_dns {
+    if !was_dns || hosts.iter().any(|(host, _)| host.contains(':')) {
         edits.push(Edit::set(cluster, &["dns_lookup_family"], "V4_PREFERRED"));
     }
     edits

@@ -92,7 +92,7 @@ impl Findings {
             Evidence::Statistics => true,
         };
         found.faults.extend(requirements::outdated(dump));
-        found.notes.extend(requirements::small_heap(&model));
+        found.notes.extend(requirements::hazards(&model));
         found.check_delivery(&model);
         for manager in &model.managers {
             found.check_manager(&model, manager, known);

@@ -229,6 +229,24 @@ impl<'v> Model<'v> {
             .is_some_and(|poller| poller.ombre.kind == FilterKind::Module)
     }
 
+    /// The path of the wasm filter.
+    pub fn filter_path(&self) -> Option<&'v str> {
+        self.own_filters().find_map(|it| {
+            it.config
+                .as_ref()?
+                .text("config.vm_config.code.local.filename")
+        })
+    }
+
+    /// The name of a gRPC bridge that rewrites responses before ombre's filter sees them.
+    pub fn later_bridge(&self) -> Option<&'v str> {
+        let chains = self.managers.iter().flat_map(|manager| &manager.chains);
+        let mut later =
+            chains.flat_map(|chain| chain.filters.iter().skip_while(|it| it.ombre.is_none()));
+        let bridges = ["grpc_web", "connect_grpc_bridge", "grpc_json_transcoder"];
+        Some(later.find(|it| bridges.contains(&it.kind))?.name)
+    }
+
     /// The secrets and tokens of ombre's filters and poller.
     pub fn secrets(&self) -> impl Iterator<Item = &str> {
         let filters = self

@@ -216,11 +216,7 @@ pub(crate) fn unseen(later: &[Filter<'_>]) -> Vec<String> {
                     "units and rules do not see the user that `{name}` identifies, so that unit is lost and users may flip between versions"
                 )
             }
-            "grpc_web" | "connect_grpc_bridge" => {
-                format!(
-                    "failed gRPC calls through `{name}` count as successes with an `ombre.wasm` of 5e5d1f5 or earlier"
-                )
-            }
+
             _ => format!("rules do not see the edits of `{name}`"),
         };
         if may_clear(filter) {

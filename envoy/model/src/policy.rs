@@ -56,9 +56,37 @@ pub(crate) struct FirstPolicy<'p, 'v> {
     model: &'p Model<'v>,
     services: &'p [Service<'v>],
     /// The clusters that have a canary.
-    homes: &'p [&'p str],
+    homes: &'p [Home<'p>],
     /// The warnings that it would have. They are about Envoy's own routes, and so they are silenced.
     warnings: &'p [Problem],
+}
+
+/// A cluster that has a canary.
+pub(crate) struct Home<'h> {
+    pub(crate) cluster: &'h str,
+    /// Why its service gets no rescue.
+    pub(crate) obstacle: Option<String>,
+}
+
+impl Home<'_> {
+    /// The lines of its service. `version` is the default one.
+    pub(crate) fn slots(&self, version: &str) -> String {
+        let home = plain(version);
+        let degrade = match self.obstacle {
+            None => {
+                "# The stable build answers the reads that a candidate fails.\n    degrade: { rescue: {} }"
+            }
+            Some(_) => "degrade: {}",
+        };
+        format!(
+            "    # `ombre release` gives a build 10% of the users, and promotes it or rolls it back within five minutes.
+    rollout: {{ slots: [{home}, canary], home: {home}, weight: 10, within: 5m, pin_pages: true }}
+    {degrade}
+    # Each Envoy skips a canary that is down, even without the controller.
+    local_breaker: true
+"
+        )
+    }
 }
 
 /// What the listeners of a service say about its requests.
@@ -87,9 +115,12 @@ impl fmt::Display for FirstPolicy<'_, '_> {
                 f,
                 "    bind: [{stable}]\n    # After you add a version, run `ombre init` again.\n    versions:"
             )?;
-            let has_canary = self.homes.contains(&service.stable.cluster);
+            let home = self
+                .homes
+                .iter()
+                .find(|it| it.cluster == service.stable.cluster);
             let name_of = |version: &Version<'_>| match version.cluster {
-                _ if !has_canary => format!("v{}", version.number),
+                _ if home.is_none() => format!("v{}", version.number),
                 cluster if cluster == service.stable.cluster => "home".to_owned(),
                 _ => "canary".to_owned(),
             };
@@ -149,8 +180,8 @@ impl fmt::Display for FirstPolicy<'_, '_> {
             {
                 writeln!(f, "    allow: [{hint}]")?;
             }
-            if has_canary {
-                f.write_str(&slots("home"))?;
+            if let Some(home) = home {
+                f.write_str(&home.slots("home"))?;
             } else {
                 f.write_str(&release(service))?;
             }
@@ -163,7 +194,7 @@ impl<'v> FirstPolicy<'_, 'v> {
     pub(crate) fn text(
         model: &Model<'v>,
         services: &[Service<'v>],
-        homes: &[&str],
+        homes: &[Home<'_>],
     ) -> Result<String, Problems> {
         let policy = FirstPolicy {
             model,
@@ -240,19 +271,6 @@ pub fn activate(policy: &Policy) -> ActivePlan {
     let plan = compile(policy, &policy.slots(&SlotTables::default()));
     active.replace(plan, Revision::new(1), DecisionTable::default());
     active
-}
-
-/// The lines of a service with a canary. `home` is its default version.
-pub(crate) fn slots(home: &str) -> String {
-    let home = plain(home);
-    format!(
-        "    # `ombre release` gives a build 10% of the users, and promotes it or rolls it back within five minutes.
-    rollout: {{ slots: [{home}, canary], home: {home}, weight: 10, within: 5m }}
-    degrade: {{}}
-    # Each Envoy skips a canary that is down, even without the controller.
-    local_breaker: true
-"
-    )
 }
 
 /// The split of a service, or how to begin one.

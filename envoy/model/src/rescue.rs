@@ -62,13 +62,15 @@ pub(crate) fn unsafe_use(composite: &str) -> String {
     )
 }
 
-/// Whether an existing cluster does what `wanted` does. Its limits are the operator's to change.
+/// Whether an existing cluster does what `wanted` does. Its limits are the operator's to change. Members
+/// beyond the second get no attempt.
 pub(crate) fn is_like<'v>(existing: &Part<'v>, wanted: &Part<'v>) -> bool {
     let members = |cluster: &Part<'v>| {
         Vec::from_iter(
             cluster
                 .items("cluster_type.typed_config.clusters")
                 .iter()
+                .take(2)
                 .map(|member| member.text("name")),
         )
     };

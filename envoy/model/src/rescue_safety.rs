@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::document::{Part, is_field};
 use crate::model::{Model, Table};
+use crate::requirements::has_other_prefix;
 use crate::rescue;
 use crate::routes::{Action, Route};
 
@@ -50,6 +51,9 @@ pub(crate) fn obstacle(
             "`{setting}` of {place} is not known to be safe with rescue"
         ))
     };
+    if has_other_prefix(model) {
+        return unknown("header_prefix", "the bootstrap");
+    }
     let mut filters = Vec::new();
     for name in [&pair.candidate, &pair.stable] {
         let Some(cluster) = model.clusters.get(name.as_str()) else {
@@ -82,6 +86,28 @@ pub(crate) fn obstacle(
             .or_else(|| exception(&host.part).or(exception(&table.part)))
     })?;
     unknown(setting, &format!("a route of {}", table.place))
+}
+
+/// Why a service gets no rescue unless its policy asks for it. A rescue would take the place of a route's own retries.
+pub(crate) fn default_obstacle(model: &Model<'_>, pair: &RescuePair) -> Option<String> {
+    let is_own = |name: &str| name == pair.stable;
+    model.tables.iter().find_map(|table| {
+        let mut own = table
+            .routes()
+            .filter(|(_, route)| leads_to(table, route, is_own))
+            .peekable();
+        own.peek()?;
+        let retrying = own.find(|(host, route)| {
+            route.part.has("route.retry_policy") || host.part.has("retry_policy")
+        });
+        let retries = retrying.map(|(host, route)| {
+            format!(
+                "it would replace the `retry_policy` of {} for reads",
+                table.place_of(host, route)
+            )
+        });
+        obstacle(model, table, pair, is_own).or(retries)
+    })
 }
 
 fn leads_to(table: &Table<'_>, route: &Route<'_>, is_own: impl Fn(&str) -> bool) -> bool {
@@ -124,6 +150,12 @@ fn exception<'v>(part: &Part<'v>) -> Option<&'v str> {
         _ => part.fields().find_map(|(key, value)| match key.as_str() {
             key if is_listed(UNSAFE_FIELDS, key) => Some(key),
             key if is_listed(SKIPPED, key) => None,
+            // The filter's limit of one retry would override it.
+            key if is_field(key, "retry_policy")
+                && Part::root(value).number("num_retries") == Some(0) =>
+            {
+                Some("num_retries: 0")
+            }
             _ => exception(&Part::root(value)),
         }),
     }

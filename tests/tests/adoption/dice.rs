@@ -2,22 +2,22 @@
 
 use xxhash_rust::xxh64::xxh64;
 
-pub(super) struct Dice {
+pub(crate) struct Dice {
     seed: u64,
     drawn: u64,
 }
 
 impl Dice {
-    pub(super) const fn new(seed: u64) -> Self {
+    pub(crate) const fn new(seed: u64) -> Self {
         Self { seed, drawn: 0 }
     }
 
-    pub(super) fn pick<T: Clone>(&mut self, among: &[T]) -> T {
+    pub(crate) fn pick<T: Clone>(&mut self, among: &[T]) -> T {
         self.drawn += 1;
         among[xxh64(&self.drawn.to_le_bytes(), self.seed) as usize % among.len()].clone()
     }
 
-    pub(super) fn one_in(&mut self, count: usize) -> bool {
+    pub(crate) fn one_in(&mut self, count: usize) -> bool {
         self.pick(&Vec::from_iter(0..count)) == 0
     }
 }

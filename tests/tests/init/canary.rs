@@ -29,8 +29,8 @@ async fn start(site: &mut Site, manager: Value, note: &str) -> Result<Upstream> 
     )?;
     site.edit(
         "policy.yaml",
-        "degrade: {}",
-        "degrade: { sustained: { latency: 20s } }",
+        "degrade: {",
+        "degrade: { sustained: { latency: 20s },",
     )?;
     site.serve().await?;
     site.run_envoy("ombre-envoy.yaml").await?;

@@ -182,7 +182,7 @@ impl<'g> Generator<'g> {
         let existing = Existing::new(&policy, &self.files, "", None);
         Ok(replaced(
             &self.files,
-            &select(&self.options.flags).extend(&existing)?,
+            &select(&self.options.flags).extend(&existing, notes)?,
         ))
     }
 

@@ -43,7 +43,7 @@ impl<'c> Adoption<'c> {
             edits.extend(switches::tag_guards(&model));
         }
         self.notes.extend(switches::unreached(&model));
-        self.notes.extend(requirements::small_heap(&model));
+        self.notes.extend(requirements::hazards(&model));
         self.notes.push(requirements::envoy(&model));
         self.after = self.after.edited(&edits);
         self.before = original;

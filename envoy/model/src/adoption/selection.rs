@@ -1,6 +1,7 @@
 //! Gives the services that a command line names a policy, or adds them to the existing one.
 
 use ombre_language::load::SourceFile;
+use ombre_plan::protection::RescuePair;
 use serde_json::json;
 
 use super::existing::Existing;
@@ -12,7 +13,8 @@ use crate::edits::Edit;
 use crate::flags::{FlagError, Flags};
 use crate::installation::Form;
 use crate::model::Model;
-use crate::policy::{FirstPolicy, slots};
+use crate::policy::{FirstPolicy, Home};
+use crate::rescue_safety::default_obstacle;
 use crate::services::{Discovery, Service};
 
 /// `--canary`, `--service` and `--versions`. Without the first two, a first policy gets all services.
@@ -94,7 +96,8 @@ impl<'s> Selection<'s> {
                 .services
                 .retain(|service| named.clone().any(|name| has(service, name)));
         }
-        FirstPolicy::text(&self.model, &found.services, &self.homes).map_err(|problems| {
+        let homes = Vec::from_iter(self.homes.iter().map(|home| self.home(home, notes)));
+        FirstPolicy::text(&self.model, &found.services, &homes).map_err(|problems| {
             FlagError::new(
                 "these routes exceed what one policy can have, so choose some with --service",
                 problems,
@@ -106,7 +109,11 @@ impl<'s> Selection<'s> {
     ///
     /// # Errors
     /// As [`Self::first_policy`], and when a service is released in another way.
-    pub fn extend(mut self, existing: &Existing<'_>) -> Result<Vec<SourceFile>, FlagError> {
+    pub fn extend(
+        mut self,
+        existing: &Existing<'_>,
+        notes: &mut Vec<String>,
+    ) -> Result<Vec<SourceFile>, FlagError> {
         let services = existing.services();
         let owner = |cluster: &str| {
             services
@@ -129,7 +136,11 @@ impl<'s> Selection<'s> {
             if let Some(service) = owner(home)
                 && owner(&canary::name_of(home)).is_none()
             {
-                edits.extend(add_canary(service, home)?);
+                let slot = version(service, home).unwrap_or_default();
+                notes.push(format!(
+                    "`{home}` keeps its version's name, so OMBRE_SLOT is `{slot}` or `canary`"
+                ));
+                edits.extend(add_canary(service, &self.home(home, notes))?);
             }
         }
         self.homes.retain(|home| owner(home).is_none());
@@ -139,7 +150,7 @@ impl<'s> Selection<'s> {
         if let Some(file) = existing.last_file()
             && !self.is_empty()
         {
-            let policy = parse(&self.first_policy(&mut Vec::new())?).unwrap_or_default();
+            let policy = parse(&self.first_policy(notes)?).unwrap_or_default();
             let added = Part::root(&policy).items("services");
             edits.extend(
                 added
@@ -148,6 +159,23 @@ impl<'s> Selection<'s> {
             );
         }
         Ok(existing.edited(&edits))
+    }
+
+    fn home(&self, cluster: &'s str, notes: &mut Vec<String>) -> Home<'s> {
+        let pair = RescuePair {
+            candidate: canary::name_of(cluster),
+            stable: cluster.to_owned(),
+        };
+        let obstacle = match self.form {
+            Form::Specifier => default_obstacle(&self.model, &pair),
+            Form::Twins => Some("twin routes do not support it".to_owned()),
+        };
+        notes.extend(
+            obstacle
+                .iter()
+                .map(|reason| format!("rescue is off for `{cluster}`, because {reason}")),
+        );
+        Home { cluster, obstacle }
     }
 
     const fn is_empty(&self) -> bool {
@@ -164,7 +192,8 @@ fn version<'v>(service: &Part<'v>, cluster: &str) -> Option<&'v str> {
         .text("name")
 }
 
-fn add_canary(service: &Part<'_>, home: &str) -> Result<Vec<Edit>, FlagError> {
+fn add_canary(service: &Part<'_>, prepared: &Home<'_>) -> Result<Vec<Edit>, FlagError> {
+    let home = prepared.cluster;
     let default = service.text("default").unwrap_or_default();
     if service.has("rollout") || version(service, home) != Some(default) {
         return Err(canary::error(
@@ -173,7 +202,7 @@ fn add_canary(service: &Part<'_>, home: &str) -> Result<Vec<Edit>, FlagError> {
         ));
     }
     let canary = json!({ "name": "canary", "cluster": canary::name_of(home) });
-    let keys = parse(&slots(default)).unwrap_or_default();
+    let keys = parse(&prepared.slots(default)).unwrap_or_default();
     let missing = Part::root(&keys)
         .fields()
         .filter(|(key, _)| !service.has(key));

@@ -12,9 +12,6 @@ use crate::rescue;
 use crate::rescue_safety::obstacle;
 use crate::target::Target;
 
-/// Each retry is a line of the cluster.
-const MOST_RETRIES: u64 = 100;
-
 impl<'c> Comparison<'c, '_> {
     /// The composite clusters that the filter may ask a specifier for, each with the cluster that it gets. That is the
     /// candidate where a rescue is not safe: without a key, the read would go to the fallback.
@@ -63,7 +60,7 @@ impl<'c> Comparison<'c, '_> {
         let mut wanted = BTreeMap::new();
         for pair in &self.rescues {
             let candidate = model.clusters.get(pair.candidate.as_str());
-            for cluster in rescue::clusters(pair, self.most_retries(candidate), candidate) {
+            for cluster in rescue::clusters(pair, 1, candidate) {
                 wanted.insert(
                     Part::root(&cluster)
                         .text("name")
@@ -95,7 +92,7 @@ impl<'c> Comparison<'c, '_> {
                 ),
                 Some(known) if rescue::is_like(known, &Part::root(&cluster)) => continue,
                 Some(known) => (
-                    "it does not match the routes' `num_retries`, or the candidate's protocol options",
+                    "it does not match the candidate's protocol options",
                     Edit::replace(known, cluster),
                 ),
             };
@@ -106,20 +103,6 @@ impl<'c> Comparison<'c, '_> {
                 vec![edit],
             );
         }
-    }
-
-    /// An attempt beyond the members of a composite cluster finds no host.
-    fn most_retries(&self, candidate: Option<&Part<'_>>) -> usize {
-        let parts = self
-            .model
-            .tables
-            .iter()
-            .map(|table| &table.part)
-            .chain(candidate);
-        let retries = parts
-            .flat_map(Part::descendants)
-            .filter_map(|map| map.number("retry_policy.num_retries"));
-        retries.max().unwrap_or(1).min(MOST_RETRIES) as usize
     }
 
     fn unsupported_rescues(&mut self) {

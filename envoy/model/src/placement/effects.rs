@@ -107,10 +107,14 @@ impl<'v> Settings<'v> {
     pub(super) fn remedy(&self, changed: &[&Input]) -> String {
         let headers: Option<Vec<_>> = changed.iter().map(|input| self.header_of(input)).collect();
         match self.rules_field().zip(headers) {
-            Some((field, headers)) => format!(
-                "if it never does, set its `{field}: {{ disallow_expression: {{ regex: \"{}\" }} }}`",
-                headers.join("|")
-            ),
+            Some((field, mut headers)) => {
+                let path = format!("{field}.disallow_expression.regex");
+                headers.extend(self.config.as_ref().and_then(|it| it.text(&path)));
+                let regex = headers.join("|");
+                format!(
+                    "if it never does, set its `{field}: {{ disallow_expression: {{ regex: {regex:?} }} }}`"
+                )
+            }
             None if self.kind == "ext_authz" => {
                 "if it never does, set its `clear_route_cache: true`".to_owned()
             }
@@ -434,13 +438,24 @@ fn names<'v>(parts: &[Part<'v>], paths: &[&str]) -> Vec<&'v str> {
         .collect()
 }
 
-/// Whether a regex matches a header. `None` unless it is a plain list, such as `^(a|b)$`.
+/// Whether a regex matches a header. `None` unless it begins with a plain list, such as `^(a|b)$`, that decides this.
 fn lists(regex: &str, header: &str) -> Option<bool> {
-    let list = regex
-        .trim_start_matches(['^', '('])
-        .trim_end_matches([')', '$']);
-    let is_plain = list
-        .bytes()
-        .all(|byte| byte.is_ascii_alphanumeric() || b"-_:.|".contains(&byte));
-    is_plain.then(|| list.split('|').any(|name| name == header))
+    let list = regex.trim_start_matches('^').trim_end_matches('$');
+    let inner = list.strip_prefix('(').and_then(|it| it.strip_suffix(')'));
+    for name in inner
+        .filter(|it| !it.contains(')'))
+        .unwrap_or(list)
+        .split('|')
+    {
+        if name == header {
+            return Some(true);
+        }
+        if !name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-_:".contains(&byte))
+        {
+            return None;
+        }
+    }
+    Some(false)
 }

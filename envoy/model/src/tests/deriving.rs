@@ -1,7 +1,7 @@
 use super::*;
 use crate::additions::Additions;
 use crate::flags::Flags;
-use crate::requirements::{outdated, small_heap, template_line};
+use crate::requirements::{hazards, outdated, template_line};
 
 const ENDPOINT: &str = "/load_assignment/endpoints/0/lb_endpoints/0";
 
@@ -84,7 +84,10 @@ fn templates_are_told_from_comments_and_formats() {
         ("port: #@ data.values.port", Some(1)),
         ("# {{ if .Tls }}\nb: 2\n# {{- end }}", Some(3)),
         ("a: 1\n{% if tls %}\nb: 2\n{% endif %}", Some(2)),
-        ("#@type: Router\na: 1 # ask ops@example.com", None),
+        (
+            "#@type: Router\n#@ owner: edge\n# {{ endpoint }} is replaced\na: 1 # ask ops@example.com",
+            None,
+        ),
         ("code: 'local t = {{1}}'\nport: ${PORT}", None),
     ] {
         assert_eq!(template_line(text), line, "{text}");
@@ -102,7 +105,9 @@ fn old_envoy_and_small_heap_are_named() {
         } }] });
         assert_eq!(outdated(&dump).is_some(), is_named);
         assert_eq!(
-            small_heap(&Model::of(&Configuration::of_dump(&dump))).is_some(),
+            hazards(&Model::of(&Configuration::of_dump(&dump)))
+                .concat()
+                .contains("32 MiB"),
             is_named
         );
     }

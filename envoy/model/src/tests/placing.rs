@@ -424,6 +424,7 @@ fn filter_follows_a_server_that_cannot_change_the_route() {
         // It can still remove the header.
         ("ext_authz", http("{ exact: x-user-id }"), "x-role", Some("x-role")),
         ("ext_authz", "grpc_service: {}".to_owned(), "upgrade", Some("upgrade")),
+        ("ext_proc", rules("disallow_expression: { regex: ':path|x-.*' }"), "upgrade", Some("upgrade|:path|x-.*")),
         ("ext_proc", rules(""), "upgrade", Some("upgrade|:path")),
         ("ext_proc", rules("disallow_all: true, allow_expression: { regex: ^x-user-id$ }"), "upgrade", None),
         ("ext_proc", rules("disallow_all: true, allow_expression: { regex: 'x-.*' }"), "x-role", Some("x-role|:path")),
