@@ -88,6 +88,9 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
         *text = format!("{NO_ENVOY}: {}", escaped(&files.connection_advice()));
     }
     checkup.mend.extend(files.outdated());
+    if let Ok(current) = super::embedded::filter() {
+        checkup.mend.extend(files.old_filters(current));
+    }
     checkup.notes.extend(files.edited());
     let ended = match checkup.mend.is_empty() {
         true => Ended::Done,

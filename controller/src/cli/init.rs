@@ -84,6 +84,14 @@ fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow:
             runtime()?.block_on(Source::of_envoy(&args.trust.clients()?, &args.envoy_admin))?
         }
     };
+    let is_elsewhere = |path: &PathBuf| directory.portable(path).components().count() > 1;
+    ensure!(
+        envoy_dir.is_none()
+            || given.files.len() < 2
+            || !given.files.first().is_some_and(is_elsewhere),
+        "with --envoy-dir, the output has to be beside the files that `{}` refers to: omit the output directory",
+        given.name
+    );
     let previous = Previous::find(&mut directory, &given, &typed);
     let has_ombre = Model::of(&given.configuration)
         .own_filters()
@@ -94,7 +102,7 @@ fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow:
         && path.is_file()
         && !given.has(&directory.output())
     {
-        directory.flags.envoy_config = Some(directory.relative(path));
+        directory.flags.envoy_config = Some(directory.portable(path));
         directory.flags.convert = has_ombre && (args.convert || flags.convert);
     }
     let generator = Generator::new(args, options, &directory, previous.secret()?)?;

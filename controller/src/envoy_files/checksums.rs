@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::directory::Directory;
+use super::directory::{Directory, FLAGS};
 use super::{NewFile, read_bytes};
 
 const FILE: &str = "ombre-init.sum";
@@ -33,14 +33,22 @@ impl Checksums {
 
     pub(crate) fn add_original(&mut self, directory: &Directory, path: &Path) {
         self.originals
-            .extend(of_file(path).map(|sum| (directory.relative(path), sum)));
+            .extend(of_file(path).map(|sum| (directory.portable(path), sum)));
     }
 
     pub(crate) fn add_copy(&mut self, directory: &Directory, file: &NewFile) {
         self.copies.insert(
-            directory.relative(&file.path),
+            directory.portable(&file.path),
             hex::encode(Sha256::digest(&file.bytes)),
         );
+    }
+
+    /// The remembered flags are an original too. `file` is their next content, if they change.
+    pub(crate) fn add_flags(&mut self, directory: &Directory, file: Option<&NewFile>) {
+        let sum = file
+            .map(|it| hex::encode(Sha256::digest(&it.bytes)))
+            .or_else(|| of_file(&directory.path.join(FLAGS)));
+        self.originals.extend(sum.map(|sum| (FLAGS.into(), sum)));
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -48,12 +56,12 @@ impl Checksums {
     }
 
     pub(crate) fn has_original(&self, directory: &Directory, path: &Path) -> bool {
-        self.originals.contains_key(&directory.relative(path))
+        self.originals.contains_key(&directory.portable(path))
     }
 
     /// Whether a copy is as `ombre init` wrote it.
     pub(crate) fn is_intact(&self, directory: &Directory, path: &Path) -> bool {
-        of_file(path).is_some_and(|sum| self.copies.get(&directory.relative(path)) == Some(&sum))
+        of_file(path).is_some_and(|sum| self.copies.get(&directory.portable(path)) == Some(&sum))
     }
 
     /// The first copy that was edited by hand.

@@ -9,7 +9,7 @@ use super::NewFile;
 use crate::files::Reader;
 
 pub(crate) const SOCKET: &str = "ombre-run/delivery.sock";
-const FLAGS: &str = "ombre-init.yaml";
+pub(crate) const FLAGS: &str = "ombre-init.yaml";
 const HEAD: &str = "# The flags that `ombre init` remembers. Commit this file, and delete an entry to drop its flag.\n";
 
 pub(crate) struct Directory {
@@ -62,6 +62,22 @@ impl Directory {
     pub(crate) fn relative(&self, path: &Path) -> PathBuf {
         let [path, own] = [path, &self.path.join(".")].map(|it| absolute(it).unwrap_or_default());
         path.strip_prefix(own).unwrap_or(&path).to_owned()
+    }
+
+    /// The same, but with `..` for a file elsewhere, so that it holds in another checkout.
+    pub(crate) fn portable(&self, path: &Path) -> PathBuf {
+        let resolved = |it: PathBuf| {
+            it.canonicalize()
+                .or_else(|_| absolute(it))
+                .unwrap_or_default()
+        };
+        let path = resolved(path.with_file_name(".")).join(path.file_name().unwrap_or_default());
+        let own = resolved(self.path.join("."));
+        let mut parents = own.ancestors().enumerate();
+        let found = parents.find_map(|(up, parent)| {
+            Some(Path::new(&"../".repeat(up)).join(path.strip_prefix(parent).ok()?))
+        });
+        found.unwrap_or(path)
     }
 
     /// The absolute path by which Envoy finds a file.

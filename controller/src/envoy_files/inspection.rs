@@ -11,12 +11,15 @@ use serde_json::Value;
 
 use super::checksums::Checksums;
 use super::directory::Directory;
+use super::read_bytes;
 
 /// The files that running Envoys name. The working directory counts too, because a container has other paths.
 #[derive(Default)]
 pub(crate) struct Inspection {
     files: Vec<PathBuf>,
     socket: Option<PathBuf>,
+    /// The filters that have to read statuses from the responses of a gRPC bridge.
+    bridged: Vec<PathBuf>,
 }
 
 impl Inspection {
@@ -24,11 +27,10 @@ impl Inspection {
     pub(crate) fn add(&mut self, dump: &Value) {
         let configuration = Configuration::of_dump(dump);
         let model = Model::of(&configuration);
-        for filter in model.own_filters() {
-            let code = filter
-                .config
-                .as_ref()
-                .and_then(|it| it.text("config.vm_config.code.local.filename"));
+        if model.own_filters().next().is_some() {
+            let code = model.filter_path();
+            self.bridged
+                .extend(model.later_bridge().and(code).map(PathBuf::from));
             let socket = PathBuf::from(Installation::default().keeping(&model).socket);
             self.files
                 .extend(code.map(Path::new).or(socket.parent()).map(Path::to_owned));
@@ -40,6 +42,17 @@ impl Inspection {
     pub(crate) fn outdated(&self) -> impl Iterator<Item = String> {
         self.directories()
             .flat_map(|it| Checksums::read(&it).outdated(&it))
+    }
+
+    /// A sentence for each such filter that is not `current`.
+    pub(crate) fn old_filters(&self, current: &[u8]) -> impl Iterator<Item = String> {
+        let is_other = move |path: &&PathBuf| {
+            read_bytes(path)
+                .or_else(|_| read_bytes("ombre.wasm".as_ref()))
+                .is_ok_and(|it| it != current)
+        };
+        self.bridged.iter().filter(is_other).map(|path| format!(
+  "`{}` is from another release, and before a gRPC bridge it may count failed calls as successes: run `ombre init` again, and restart Envoy", path.display()))
     }
 
     /// A sentence for each directory with a hand edit.

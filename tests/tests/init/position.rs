@@ -183,6 +183,9 @@ async fn judged_before(
     let policy = "rollout: { candidate: v2, weight: 50, within: 8s }\n    degrade: {}";
     adopt_routes(&mut site, &[bridge], &json!([native, any]), policy).await?;
     site.doctor(0, "the filter is placed before").await?;
+    std::fs::write(site.path("ombre.wasm"), "an earlier filter")?;
+    site.doctor(2, "may count failed calls as successes")
+        .await?;
     let body = if content_type.ends_with("text") {
         "AAAAAAA="
     } else {

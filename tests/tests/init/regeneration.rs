@@ -170,3 +170,79 @@ async fn what_cannot_work_is_said() -> Result<()> {
     site.edit("ombre-init.yaml", "canary:", "canry:")?;
     site.refuses(&[], "unknown field `canry`")
 }
+
+#[tokio::test]
+async fn settings_that_harm_good_releases_are_named() -> Result<()> {
+    let action = "cluster: shop";
+    let cluster = "name: shop";
+    let checks = "health_checks: [{ timeout: 1s }]\ncommon_lb_config: { healthy_panic_threshold: { value: 0 } }";
+    let sessions =
+        "typed_per_filter_config: { s: { stateful_session: { strict: true, session_state: {} } } }";
+    for (place, fields, note, rescues) in [
+        (cluster, checks, "`no_traffic_interval: 1s`", 1),
+        ("virtual_hosts:", sessions, "set `strict: false`", 1),
+        (action, "priority: HIGH", "because `priority`", 0),
+        (
+            action,
+            "retry_policy: { rate_limited_retry_back_off: {} }",
+            "because `rate_limited_retry_back_off`",
+            0,
+        ),
+        (
+            action,
+            "retry_policy: { num_retries: 0 }",
+            "because `num_retries: 0`",
+            0,
+        ),
+        (
+            action,
+            "retry_policy: { num_retries: 5 }",
+            "would replace the `retry_policy`",
+            0,
+        ),
+        (
+            "admin:",
+            "header_prefix: x-edge",
+            "cannot start from `last-known`",
+            0,
+        ),
+    ] {
+        let site = site().await?;
+        let text = site.read("envoy.yaml")?;
+        let line = text.lines().find(|it| it.trim() == place).context(place)?;
+        let lines = fields
+            .lines()
+            .map(|field| format!("{}\n", line.replace(line.trim(), field)));
+        site.edit("envoy.yaml", line, &(lines.collect::<String>() + line))?;
+        says(&site, &CANARY, note)?;
+        ensure!(has(&site, "policy.yaml", "rescue:")? == rescues, "{fields}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn new_flag_keeps_a_hand_edit_of_an_earlier_release() -> Result<()> {
+    let site = site().await?;
+    site.init("envoy.yaml", &[])?;
+    fs::remove_file(site.path("ombre-init.sum"))?;
+    fs::File::open(site.path("envoy.yaml"))?.set_modified(SystemTime::UNIX_EPOCH)?;
+    site.edit(OUTPUT, "prefix: /mail", "prefix: /post")?;
+    site.refuses(&CANARY, "move any hand edit")?;
+    site.edit(OUTPUT, "prefix: /post", "prefix: /mail")?;
+    says(&site, &CANARY, "OMBRE_SLOT is `v1` or `canary`")
+}
+
+#[tokio::test]
+async fn output_directory_remembers_its_input_in_any_checkout() -> Result<()> {
+    let site = site().await?;
+    site.init("envoy.yaml", &["out"])?;
+    ensure!(has(&site, "out/ombre-init.yaml", "../envoy.yaml")? == 1);
+    ensure!(site.init("envoy.yaml", &["out"])?["written"] == json!([]));
+    site.edit("out/ombre-envoy.yaml", "prefix: /mail", "prefix: /post")?;
+    site.edit(
+        "out/ombre-init.yaml",
+        "envoy-config:",
+        "node: edge\nenvoy-config:",
+    )?;
+    site.refuses(&["out"], "was edited by hand")
+}

@@ -1,6 +1,7 @@
 //! Decides what becomes of an earlier run's output. No hand edit is lost silently.
 
 use std::fs;
+use std::path::Path;
 
 use anyhow::ensure;
 use ombre_envoy::flags::Flags;
@@ -9,7 +10,7 @@ use ombre_envoy::model::Model;
 
 use super::draft::{Draft, Generator};
 use crate::envoy_files::checksums::Checksums;
-use crate::envoy_files::directory::Directory;
+use crate::envoy_files::directory::{Directory, SOCKET};
 use crate::envoy_files::source::Source;
 use crate::envoy_files::{NewFile, secret};
 
@@ -17,8 +18,15 @@ pub(super) struct Previous {
     /// The output that stems from the given configuration, unless it is that configuration.
     copy: Option<Source>,
     sums: Checksums,
-    /// Whether the original or the flags have changed since.
-    is_outdated: bool,
+    change: Change,
+}
+
+/// What has changed since the earlier run, apart from the policy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Change {
+    Nothing,
+    Flags,
+    Original,
 }
 
 impl Previous {
@@ -53,12 +61,18 @@ impl Previous {
             directory.flags.policy.clone_from(&typed.policy);
         }
         let flags = typed.over(&directory.flags);
-        is_outdated |= flags != directory.flags;
+        let change = if is_outdated {
+            Change::Original
+        } else if flags != directory.flags {
+            Change::Flags
+        } else {
+            Change::Nothing
+        };
         directory.flags = flags;
         Self {
             copy: if given.has(&output) { None } else { copy },
             sums,
-            is_outdated,
+            change,
         }
     }
 
@@ -97,41 +111,70 @@ impl Previous {
             return generator.adopt(installed, &directory.flags);
         }
         let fresh = generator.adopt(given, &directory.flags)?;
-        let edited = self.sums.edited(directory);
-        let is_intact = edited.is_none() && !self.sums.is_empty();
-        let is_replaceable = generator.options.force || is_intact && self.is_outdated;
-        let (Some(copy), false) = (copy, is_replaceable) else {
+        match copy {
+            Some(copy) if !generator.options.force => self.unless_lost(generator, fresh, copy),
+            _ => Ok(fresh),
+        }
+    }
+
+    fn unless_lost<'p>(
+        &self,
+        generator: &Generator<'p>,
+        fresh: Draft<'p>,
+        copy: &'p Source,
+    ) -> anyhow::Result<Draft<'p>> {
+        let kept = generator.adopt(copy, &Flags::default());
+        let Some(problem) = self.loss(generator, &fresh, kept.as_ref().ok()) else {
             return Ok(fresh);
         };
-        let mut kept = generator.adopt(copy, &Flags::default())?;
-        let lost = kept
-            .routes
-            .iter()
-            .find(|(name, count)| fresh.routes.get(*name) < Some(count));
-        let original = &given.name;
-        let output = &copy.name;
-        let problem = match (edited, lost) {
-            _ if fresh.result.is_equivalent(&kept.result) => return Ok(fresh),
-            (Some(path), _) => format!(
-                "`{}` was edited by hand: move the edit to the original or to a flag",
-                path.display()
-            ),
-            (None, Some((service, _))) if is_intact => format!(
-                "routes of `{original}` no longer lead to the default cluster of {service}: update them"
-            ),
-            _ if is_intact || self.is_outdated && delivery(&fresh) >= delivery(&kept) => {
-                return Ok(fresh);
-            }
-            _ => format!(
-                "`{output}` differs from what `{original}` gives: move any hand edit to the original or to a flag"
-            ),
-        };
         let advice = format!("{problem}, and regenerate the output with --force");
-        ensure!(!self.is_outdated, "nothing was written, because {advice}");
+        ensure!(
+            self.change == Change::Nothing,
+            "nothing was written, because {advice}"
+        );
+        let mut kept = kept?;
         kept.warnings.push(format!(
-            "{advice}. This run starts from `{output}`, and ignores `{original}`"
+            "{advice}. This run starts from `{}`, and ignores the original",
+            copy.name
         ));
         Ok(kept)
+    }
+
+    /// What the `fresh` output would lose of the copy, which is `kept` after an update in place.
+    fn loss(
+        &self,
+        generator: &Generator<'_>,
+        fresh: &Draft<'_>,
+        kept: Option<&Draft<'_>>,
+    ) -> Option<String> {
+        let is_kept =
+            |draft: &Draft<'_>| kept.is_some_and(|it| it.result.is_equivalent(&draft.result));
+        let original = fresh.copies.source;
+        if is_kept(fresh) {
+            return None;
+        }
+        if let Some(path) = self.sums.edited(generator.directory) {
+            return Some(format!(
+                "`{}` was edited by hand: move the edit to the original or to a flag",
+                path.display()
+            ));
+        }
+        if !self.sums.is_empty() {
+            let (service, _) = kept?
+                .routes
+                .iter()
+                .find(|(name, count)| fresh.routes.get(*name) < Some(count))?;
+            return (self.change != Change::Original).then(|| format!("routes of `{}` no longer lead to the default cluster of {service}: update them", original.name));
+        }
+        // Without checksums, a difference is a hand edit unless the change explains it.
+        let is_explained = match self.change {
+            Change::Nothing => false,
+            Change::Flags => generator
+                .adopt(original, &Flags::default())
+                .is_ok_and(|it| is_kept(&it)),
+            Change::Original => kept.is_some_and(|kept| delivery(fresh) >= delivery(kept)),
+        };
+        (!is_explained).then(|| format!("the output differs from what `{}` gives: move any hand edit to the original or to a flag", original.name))
     }
 
     /// Lets the draft replace earlier copies, with a backup of those that may have edits, and records its checksums.
@@ -161,7 +204,9 @@ impl Previous {
                 && bytes != file.bytes
             {
                 let mut backup = NewFile::replacing(file.path.clone(), bytes);
-                backup.path.add_extension("bak");
+                while backup.path.exists() {
+                    backup.path.add_extension("bak");
+                }
                 draft.warnings.push(format!(
                     "`{}` may have had hand edits, and is kept as `{}`",
                     file.path.display(),
@@ -170,11 +215,17 @@ impl Previous {
                 draft.others.push(backup);
             }
         }
+        // A canary follows its cluster, whose file may have no copy.
+        if !is_in_place && !directory.flags.canary.is_empty() {
+            draft.copies.originals.clone_from(&source.files);
+        }
         for path in &draft.copies.originals {
             sums.add_original(directory, path);
         }
         if !generator.args.remove {
-            draft.others.extend(directory.flags_file()?);
+            let flags = directory.flags_file()?;
+            sums.add_flags(directory, flags.as_ref());
+            draft.others.extend(flags);
             draft.others.push(sums.file(directory)?);
         }
         Ok(())
@@ -189,7 +240,9 @@ fn installation(source: &Source) -> Installation {
 fn recover_flags(directory: &mut Directory, copy: &Source, typed: &Flags) {
     let Installation { socket, form, .. } = installation(copy);
     directory.flags.twins |= form == Form::Twins;
-    if socket.is_empty() {
+    let filter = Model::of(&copy.configuration).filter_path().map(Path::new);
+    if socket.is_empty() || filter.is_some_and(|it| it.with_file_name(SOCKET) == Path::new(&socket))
+    {
         directory.flags.local_socket.clone_from(&typed.local_socket);
     } else {
         directory.flags.local_socket = Some(directory.relative(&copy.locate(&socket)));
