@@ -2,6 +2,8 @@
 
 use anyhow::{Result, ensure};
 use ombre_tests::applications::{Application, Shipment, Site, SiteSettings, Traffic, Verdict};
+use ombre_tests::poll::eventually;
+use ombre_tests::release::LONG;
 
 /// Five of the candidate's users reach the rare endpoint in about 15 s.
 const TRAFFIC: Traffic = Traffic {
@@ -73,6 +75,97 @@ async fn refused_grpc_method_is_named_and_rolled_back() -> Result<()> {
         shipment.explanation.contains("/shop.Orders/Place"),
         "{shipment}"
     );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn open_tabs_outlive_every_step_and_the_watch() -> Result<()> {
+    let mut site = Site::start(SiteSettings {
+        application: Application::ViteTabs,
+        stable: "first",
+        traffic: Traffic::QUIET,
+        within: Some("30s"),
+        has_home: true,
+    })
+    .await?;
+    site.deploy("label").await?;
+    site.ombre(&["release", "checkout", "--build", "label"])
+        .await?;
+    eventually(LONG * 2, "the build is promoted", async || {
+        let output = site.ombre(&["why", "checkout"]).await?;
+        let text = String::from_utf8(output.stdout)?;
+        ensure!(text.contains("is being watched"), "{text}");
+        Ok(())
+    })
+    .await?;
+    site.ombre(&["pause", "checkout", "--reason", "prolongs the watch"])
+        .await?;
+    logs(
+        &site,
+        &[
+            "single: route=checkout;version=v1;reason=default;pinned",
+            "first: route=checkout;version=v2",
+            "visitor: route=checkout;version=v2",
+        ],
+    )
+    .await?;
+    let log = site.client_log()?;
+    let wrong = log
+        .lines()
+        .find(|it| it.starts_with("lost") || it.starts_with("single: route=checkout;version=v2"));
+    ensure!(wrong.is_none(), "{wrong:?}");
+
+    site.ombre(&["rollback", "checkout", "--reason", "test"])
+        .await?;
+    logs(
+        &site,
+        &[
+            "first: route=checkout;version=v1",
+            "visitor: route=checkout;version=v1",
+        ],
+    )
+    .await
+}
+
+/// Waits for new lines of the clients that begin like these.
+async fn logs(site: &Site, starts: &[&str]) -> Result<()> {
+    let earlier = site.client_log()?.lines().count();
+    eventually(LONG, "the clients log", async || {
+        let log = site.client_log()?;
+        for start in starts {
+            ensure!(
+                log.lines().skip(earlier).any(|it| it.starts_with(start)),
+                "no {start}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn split_sessions_are_named_with_a_unit_that_works() -> Result<()> {
+    let mut site = start(Application::SocketIoAnonymous, "first", Traffic::BUSY).await?;
+    site.set_deadline("30s").await?;
+    site.deploy("next").await?;
+    let shipment = site.release("next", TIMEOUT).await?;
+    ensure!(
+        shipment.explanation.contains("the split breaks")
+            && shipment.explanation.contains(":address"),
+        "{shipment}"
+    );
+    let status = String::from_utf8(site.ombre(&["status", "checkout"]).await?.stdout)?;
+    ensure!(
+        status.contains(":address") && !status.contains("release a fix"),
+        "{status}"
+    );
+    drop(site);
+
+    let mut site = start(Application::SocketIoByAddress, "first", Traffic::BUSY).await?;
+    site.set_deadline("30s").await?;
+    site.deploy("next").await?;
+    let shipment = site.release("next", TIMEOUT).await?;
+    ensure!(shipment.verdict == Verdict::Promoted, "{shipment}");
     Ok(())
 }
 

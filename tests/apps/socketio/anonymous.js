@@ -1,5 +1,11 @@
-// Users without ids, so that ombre takes each request of a session for a new user.
+// Users without ids or cookies, at 2,000 private addresses.
 
+import { Agent } from "node:http";
 import { runSessions } from "./sessions.js";
 
-runSessions(() => ({}));
+const pick = (count) => 1 + Math.floor(Math.random() * count);
+
+runSessions(
+  () => ({}),
+  () => new Agent({ localAddress: `127.1.${pick(8)}.${pick(250)}` }),
+);

@@ -13,8 +13,8 @@ async function talk(socket) {
   }
 }
 
-function session(headers) {
-  const socket = io(url, { forceNew: true, reconnection: false, extraHeaders: { origin: url, ...headers } });
+function session(headers, agent) {
+  const socket = io(url, { agent, forceNew: true, reconnection: false, extraHeaders: { origin: url, ...headers } });
   return new Promise((resolve, reject) => {
     socket.on("connect", () => talk(socket).then(resolve, reject));
     socket.on("connect_error", reject);
@@ -22,7 +22,7 @@ function session(headers) {
   }).finally(() => socket.close());
 }
 
-/** Starts sessions, each with the headers that `identify` returns. */
-export function runSessions(identify) {
-  run(() => action("session", () => session(identify())), REQUESTS_PER_SESSION);
+/** Starts sessions, each with the headers that `identify` returns, and with the agent of `connect`. */
+export function runSessions(identify, connect) {
+  run(() => action("session", () => session(identify(), connect?.())), REQUESTS_PER_SESSION);
 }

@@ -1,23 +1,14 @@
 // New users in Chromium. Each opens the catalog, keeps the tab open for a while, and then opens the cart.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { chromium } from "playwright-core";
 import { action, run, timeout, url } from "../traffic.js";
+import { browser } from "./browser.js";
 
 const REQUESTS_PER_VISIT = 5;
 const READING_MS = 3000;
 // An overloaded machine skips visits, because further tabs would slow it down more.
 const MAX_VISITS = 8;
 
-const browser = await chromium.launch({
-  executablePath: process.env.CHROMIUM_PATH,
-  args: [
-    "--disable-gpu",
-    "--disable-quic",
-    "--no-proxy-server",
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-  ],
-});
 // A new tab costs far more CPU than a visit, so users take over idle ones.
 const idle = [];
 let visits = 0;

@@ -23,8 +23,12 @@ pub enum Application {
     SocketIo,
     /// The same chat with clients that have no unit.
     SocketIoAnonymous,
+    /// The same clients, with their address as the unit.
+    SocketIoByAddress,
     /// A single-page app in Chromium.
     Vite,
+    /// The same app in twenty tabs that stay open.
+    ViteTabs,
 }
 
 /// What the clients send.
@@ -74,7 +78,8 @@ impl Application {
 
     pub(super) fn client(self, dir: &Path, origin: &str, traffic: Traffic) -> Result<Command> {
         let program = match self {
-            Self::SocketIoAnonymous => "anonymous",
+            Self::SocketIoAnonymous | Self::SocketIoByAddress => "anonymous",
+            Self::ViteTabs => "tabs",
             _ => "client",
         };
         let mut command = self.command(dir, program)?;
@@ -88,8 +93,8 @@ impl Application {
             Self::FastApi => "fastapi",
             Self::Grpc => "grpc",
             Self::Plain => "plain",
-            Self::SocketIo | Self::SocketIoAnonymous => "socketio",
-            Self::Vite => "vite",
+            Self::SocketIo | Self::SocketIoAnonymous | Self::SocketIoByAddress => "socketio",
+            Self::Vite | Self::ViteTabs => "vite",
         };
         let mut command = Command::new(binaries::applications()?);
         // A killed client cannot remove Chromium's profile, so that goes into `dir` too.

@@ -49,12 +49,28 @@ pub(super) fn plain_envoy(
 
 /// Runs `ombre init`, and returns the configuration that it writes, with the filter under test.
 pub(super) fn adopt(plain: &Value, dir: &Path) -> Result<String> {
-    init::adopt(&format!("{plain:#}"), dir, &[])
+    init::adopt(
+        &format!("{plain:#}"),
+        dir,
+        &["--policy", "policy/policy.yaml"],
+    )
 }
 
 /// Replaces the policy by a rename, so that the controller never reads half of it. Returns its path.
-pub(super) fn write_policy(within: Option<&str>, has_home: bool, dir: &Path) -> Result<PathBuf> {
-    let within = within.map_or_else(String::new, |within| format!(", within: {within}"));
+pub(super) fn write_policy(
+    application: Application,
+    within: Option<&str>,
+    has_home: bool,
+    dir: &Path,
+) -> Result<PathBuf> {
+    // Earlier releases have neither a deadline nor pins.
+    let within = within.map_or_else(String::new, |within| {
+        format!(", within: {within}, pin_pages: true")
+    });
+    let unit = match application {
+        Application::SocketIoByAddress => r#"{ header: ":address" }"#,
+        _ => "mint",
+    };
     let home = if has_home { ", home: v1" } else { "" };
     let policy = format!(
         "apiVersion: ombre/v1
@@ -65,9 +81,10 @@ services:
       - {{ name: v1, cluster: checkout_v1 }}
       - {{ name: v2, cluster: checkout_v2 }}
     default: v1
-    unit: [{{ header: x-user-id }}, mint]
+    unit: [{{ header: x-user-id }}, {unit}]
     rollout: {{ slots: [v1, v2]{home}, weight: 10{within} }}
-    degrade: {{}}
+    degrade: {{ rescue: {{}} }}
+    local_breaker: true
 "
     );
     // The controller watches the policy's folder, so the logs stay out of it.

@@ -103,10 +103,16 @@ impl Site {
         let v1 = Port::free()?;
         let v2 = Port::free()?;
         let plain = config::plain_envoy(settings.application, &listeners, [&v1, &v2], dir.path())?;
+        let policy = config::write_policy(
+            settings.application,
+            settings.within,
+            settings.has_home,
+            dir.path(),
+        )?;
         let adopted = config::adopt(&plain, dir.path())?;
         let mut controller = Controller::start(controller::Settings {
             program: None,
-            policy: config::write_policy(settings.within, settings.has_home, dir.path())?,
+            policy,
             dir: dir.path().to_owned(),
             envoy_admin: String::new(),
             arguments: Vec::new(),
@@ -136,7 +142,12 @@ impl Site {
     /// # Errors
     /// When the controller refuses the policy.
     pub async fn set_deadline(&self, within: &str) -> Result<()> {
-        let policy = config::write_policy(Some(within), self.has_home, self.dir.path())?;
+        let policy = config::write_policy(
+            self.application,
+            Some(within),
+            self.has_home,
+            self.dir.path(),
+        )?;
         eventually(SOON, "the policy is active", async || {
             let output = self.ombre(&["plan", &policy.to_string_lossy()]).await?;
             ensure!(output.status.success(), "{output:?}");
@@ -181,6 +192,19 @@ impl Site {
     pub async fn ship(&mut self, options: &[&str]) -> Result<Shipment> {
         self.run_release(&[options, &["--", "sh", "-c", DEPLOY]].concat())
             .await
+    }
+
+    /// Replaces the serving build without a release, and returns what clients lose.
+    ///
+    /// # Errors
+    /// When the build does not start.
+    pub async fn restart(&mut self, build: &str) -> Result<Losses> {
+        // Sessions and tabs have to be open.
+        tokio::time::sleep(AFTERMATH).await;
+        let earlier = self.client_log()?.lines().count();
+        self.start_server("v1", build).await?;
+        tokio::time::sleep(AFTERMATH).await;
+        Ok(Losses::count(self.client_log()?.lines().skip(earlier)))
     }
 
     /// The address of the first slot, for clients that bypass Envoy.
@@ -276,7 +300,11 @@ impl Site {
         client.check()
     }
 
-    fn client_log(&self) -> Result<String> {
+    /// A line for each action of a client.
+    ///
+    /// # Errors
+    /// When the log cannot be read.
+    pub fn client_log(&self) -> Result<String> {
         Ok(fs::read_to_string(self.dir.path().join("client.log"))?)
     }
 
@@ -304,7 +332,11 @@ impl Site {
         Ok(levels.any(|level| level != "clear" && level != "watch"))
     }
 
-    async fn ombre(&self, arguments: &[&str]) -> Result<Output> {
+    /// Runs a command against its controller.
+    ///
+    /// # Errors
+    /// When the program does not start.
+    pub async fn ombre(&self, arguments: &[&str]) -> Result<Output> {
         let mut command = self.controller.cli(arguments)?;
         Ok(spawn_blocking(move || command.output()).await??)
     }
