@@ -8,7 +8,7 @@ use std::num::NonZeroUsize;
 use anyhow::{Result, ensure};
 use clap::Parser;
 use futures_util::{StreamExt, stream};
-use ombre_tests::applications::{Shipment, Site, SiteSettings};
+use ombre_tests::applications::{Losses, Shipment, Site, SiteSettings};
 use ombre_tests::binaries;
 use tokio::sync::Semaphore;
 
@@ -49,15 +49,15 @@ pub(crate) async fn measure(effort: Effort, options: &Options) -> Result<()> {
         std::iter::repeat_n(row, count)
     });
     let mut results = stream::iter(runs)
-        .map(async |row| (row, ship(row, options).await))
+        .map(async |row| (row, measure_row(row, options).await))
         .buffer_unordered(options.jobs.get());
     let mut summary = Summary::default();
     let mut failed = Vec::new();
     while let Some((row, result)) = results.next().await {
         match result {
-            Ok(shipment) => {
+            Ok((shipment, restart)) => {
                 println!("{}: {shipment}", row.name);
-                summary.add(row, shipment);
+                summary.add(row, shipment, restart);
             }
             Err(error) => {
                 eprintln!("{}: {error:#}", row.name);
@@ -75,16 +75,34 @@ pub(crate) async fn measure(effort: Effort, options: &Options) -> Result<()> {
     Ok(())
 }
 
-async fn ship(row: &Row, options: &Options) -> Result<Shipment> {
-    let permit = STARTING.acquire().await?;
-    let mut site = Site::start(SiteSettings {
+/// The release, and for a good build what clients lose in a plain restart instead.
+async fn measure_row(row: &Row, options: &Options) -> Result<(Shipment, Option<Losses>)> {
+    let shipment = ship(row, options).await?;
+    if row.change.defect.is_some() || row.runs > 1 {
+        return Ok((shipment, None));
+    }
+    let _permit = STARTING.acquire().await?;
+    let restart = start(row, options)
+        .await?
+        .restart(row.change.candidate)
+        .await?;
+    Ok((shipment, Some(restart)))
+}
+
+async fn start(row: &Row, options: &Options) -> Result<Site> {
+    Site::start(SiteSettings {
         application: row.change.application,
         stable: row.change.stable,
         traffic: row.traffic,
         within: row.within.or(options.within()),
         has_home: row.has_home,
     })
-    .await?;
+    .await
+}
+
+async fn ship(row: &Row, options: &Options) -> Result<Shipment> {
+    let permit = STARTING.acquire().await?;
+    let mut site = start(row, options).await?;
     if row.has_home {
         drop(permit);
         return site

@@ -1,7 +1,7 @@
 //! The releases that the benchmark runs.
 
 use ombre_tests::applications::Application::{
-    self, Django, FastApi, Grpc, Plain, SocketIo, SocketIoAnonymous, Vite,
+    self, Django, FastApi, Grpc, Plain, SocketIo, SocketIoByAddress, Vite,
 };
 use ombre_tests::applications::Traffic;
 
@@ -40,7 +40,7 @@ const CHANGES: [(&str, Change); 13] = [
     ("grpc/equal", good(Grpc, "next")),
     ("grpc/limit", broken(Grpc, "limit", "status")),
     ("socketio/equal", good(SocketIo, "next")),
-    ("socketio/anonymous", good(SocketIoAnonymous, "next")),
+    ("socketio/anonymous", good(SocketIoByAddress, "next")),
     ("socketio/origin", broken(SocketIo, "origin", "status")),
     ("vite/label", good(Vite, "label")),
     ("vite/fallback", broken(Vite, "fallback", "shape")),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use ombre_tests::applications::Shipment;
+use ombre_tests::applications::{Losses, Shipment};
 use serde::Serialize;
 
 use super::rows::Row;
@@ -18,14 +18,16 @@ struct Runs {
     defect: Option<&'static str>,
     requests_per_second: f64,
     shipments: Vec<Shipment>,
+    restart: Option<Losses>,
 }
 
 impl Summary {
-    pub(super) fn add(&mut self, row: &Row, shipment: Shipment) {
+    pub(super) fn add(&mut self, row: &Row, shipment: Shipment, restart: Option<Losses>) {
         let runs = self.0.entry(row.name.clone()).or_insert_with(|| Runs {
             defect: row.change.defect,
             requests_per_second: row.traffic.rate,
             shipments: Vec::new(),
+            restart,
         });
         runs.shipments.push(shipment);
     }
@@ -60,18 +62,22 @@ impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "| release | defect | requests/s | verdict | seconds | actions that clients lost |"
+            "| release | defect | requests/s | verdict | seconds | actions that clients lost | lost in a plain restart |"
         )?;
-        writeln!(f, "| --- | --- | --- | --- | --- | --- |")?;
+        writeln!(f, "| --- | --- | --- | --- | --- | --- | --- |")?;
         for (name, runs) in &self.0 {
             writeln!(
                 f,
-                "| {name} | {} | {:.1} | {} | {:.0} | {} |",
+                "| {name} | {} | {:.1} | {} | {:.0} | {} | {} |",
                 runs.defect.unwrap_or("none"),
                 runs.requests_per_second,
                 runs.verdicts(),
                 median(runs.shipments.iter().map(|run| run.seconds).collect()),
                 runs.losses(),
+                runs.restart
+                    .as_ref()
+                    .map(Losses::to_string)
+                    .unwrap_or_default(),
             )?;
         }
         Ok(())

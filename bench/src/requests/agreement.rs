@@ -48,6 +48,25 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
                 let got = received(address, &requests)?;
                 ensure!(!got.iter().any(is_decided), "`{}` decides", case.name);
             }
+            Kind::Ombre(policy @ (Policy::Idle | Policy::Releasing), _)
+            | Kind::Module {
+                policy: policy @ (Policy::Idle | Policy::Releasing),
+                ..
+            } => {
+                let own = received(address, &requests)?
+                    .iter()
+                    .filter(|lines| is_decided(lines))
+                    .count();
+                ensure!(
+                    own >= decided as usize,
+                    "`{}` decides only {own}",
+                    case.name
+                );
+                if policy == Policy::Releasing {
+                    wait_for(successes, own as u64 + 1)
+                        .with_context(|| format!("case `{}`", case.name))?;
+                }
+            }
             Kind::Ombre(Policy::Counted | Policy::Bound | Policy::Protected, _)
             | Kind::Module {
                 policy: Policy::Counted | Policy::Bound | Policy::Protected,

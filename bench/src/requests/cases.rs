@@ -153,6 +153,10 @@ pub(crate) enum Policy {
     Bound,
     /// The same with rescue and the local breaker.
     Protected,
+    /// What `ombre init --canary` writes, between releases.
+    Idle,
+    /// The same with half of the users on a candidate.
+    Releasing,
     /// The demo policy with `degrade` and the demo's experiment.
     Experiment,
     /// The demo policy with the routing header alone.

@@ -13,6 +13,18 @@ pub(crate) fn demo() -> Result<String> {
     Ok(bound()?.replace("    bind: [demo_v1]\n", ""))
 }
 
+/// The README's policy, for the demo's clusters.
+pub(crate) fn readme() -> Result<String> {
+    let mut blocks = include_str!("../../../README.md").split("```");
+    let policy = blocks
+        .find_map(|block| block.strip_prefix("yaml\n"))
+        .context("the README has no policy")?;
+    Ok(policy
+        .replace("name: checkout", "name: shop")
+        .replace("checkout_canary", "demo_v2")
+        .replace("checkout", "demo_v1"))
+}
+
 /// `envoy/demo-policy.yaml`.
 pub(crate) fn bound() -> Result<String> {
     let path = binaries::workspace().join("envoy/demo-policy.yaml");

@@ -1,4 +1,4 @@
-//! The cases of a service that is bound to its cluster, and the targets for their cost. All of them count outcomes.
+//! The cases of a service that is bound to its cluster, and the targets for their cost.
 
 use super::cases::{Build, Case, Frame, Kind, LUA_COUNTED, NONE, Policy};
 
@@ -6,18 +6,24 @@ pub(super) const BOUND: &str = "ombre wasm, specifier, 3 routes";
 pub(super) const MODULE_BOUND: &str = "ombre module, specifier, 3 routes";
 const PROTECTED: &str = "ombre wasm, rescue and breaker";
 const MODULE_PROTECTED: &str = "ombre module, rescue and breaker";
+const RELEASING: &str = "ombre wasm, README, during a release";
+const MODULE_RELEASING: &str = "ombre module, README, during a release";
+const IDLE: &str = "ombre wasm, README, between releases";
+const MODULE_IDLE: &str = "ombre module, README, between releases";
 const TWINS: &str = "ombre wasm, twins, 3 routes";
 const MANY_BOUND: &str = "ombre wasm, specifier, 500 routes";
 const MANY_TWINS: &str = "ombre wasm, twins, 500 routes";
 const NO_SERVICE: &str = "ombre wasm, request of no service";
 const EMPTY: &str = "no-op wasm, SDK, request of no service";
 
-pub(super) const TARGETS: [Target; 7] = [
+pub(super) const TARGETS: [Target; 9] = [
     Target::new(Cost::Total, BOUND, TWINS, 1.08),
     Target::new(Cost::Total, MANY_BOUND, MANY_TWINS, 0.8),
     Target::new(Cost::Added, NO_SERVICE, EMPTY, 1.5),
-    Target::new(Cost::Added, BOUND, LUA_COUNTED, 0.7),
-    Target::new(Cost::Added, MODULE_BOUND, LUA_COUNTED, 0.35),
+    Target::new(Cost::Added, RELEASING, LUA_COUNTED, 0.65),
+    Target::new(Cost::Added, IDLE, LUA_COUNTED, 0.5),
+    Target::new(Cost::Added, MODULE_RELEASING, LUA_COUNTED, 0.3),
+    Target::new(Cost::Added, MODULE_IDLE, LUA_COUNTED, 0.25),
     Target::new(Cost::Total, PROTECTED, BOUND, 1.03),
     Target::new(Cost::Total, MODULE_PROTECTED, MODULE_BOUND, 1.03),
 ];
@@ -63,7 +69,15 @@ pub(super) fn cases(builds: &[Build]) -> Vec<Case> {
             Frame::Specifier(3),
         ),
         (MODULE_BOUND, module(Policy::Bound), Frame::Specifier(3)),
+        (MODULE_IDLE, module(Policy::Idle), Frame::Specifier(3)),
+        (
+            MODULE_RELEASING,
+            module(Policy::Releasing),
+            Frame::Specifier(3),
+        ),
         (LUA_COUNTED, Kind::CountingLua, Frame::Full),
+        (RELEASING, wasm(Policy::Releasing), Frame::Specifier(3)),
+        (IDLE, wasm(Policy::Idle), Frame::Specifier(3)),
         (PROTECTED, wasm(Policy::Protected), Frame::Specifier(3)),
         (BOUND, wasm(Policy::Bound), Frame::Specifier(3)),
         (TWINS, wasm(Policy::Counted), Frame::Twins(3)),
@@ -76,7 +90,7 @@ pub(super) fn cases(builds: &[Build]) -> Vec<Case> {
         frame,
     });
     let builds = builds.iter().map(|build| {
-        let (name, kind) = build.case(Policy::Bound);
+        let (name, kind) = build.case(Policy::Releasing);
         Case {
             name,
             kind,

@@ -89,6 +89,11 @@ pub(super) fn of(
             Policy::Protected => {
                 policies::bound()? + "    degrade: { rescue: {} }\n    local_breaker: true\n"
             }
+            Policy::Idle => policies::readme()?,
+            Policy::Releasing => policies::readme()?.replace(
+                "slots: [home, canary], home: home, weight: 10",
+                "candidate: canary, weight: 50",
+            ),
             Policy::Routing => policies::routing()?,
             Policy::Large => policies::large()?,
             Policy::Rules => policies::rules()?,
