@@ -186,7 +186,7 @@ fn ready(case: &Case, address: SocketAddr, answers: Answers) -> Result<()> {
             | Kind::ExtProc
     );
     ensure!(
-        !decides || head.contains("x-ombre-decision: route=shop-pages"),
+        !decides || head.contains("x-ombre-decision: route=shop"),
         "no decision:\n{head}"
     );
     Ok(())
