@@ -24,6 +24,7 @@ services:
 ";
 const SYNC_LOG: &str = "sync_log: { apply_url: 'http://shop.test/' }";
 
+#[expect(clippy::expect_used, reason = "a test that cannot go on must stop")]
 fn activate(text: &str) -> ActivePlan {
     let policy = load_text(text).expect(text).policy;
     let body = compile(&policy, &policy.slots(&SlotTables::default()))
