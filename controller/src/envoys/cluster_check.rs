@@ -138,7 +138,10 @@ impl PolicyCheck for ClusterCheck {
         if !policy.clusters().is_empty() {
             return Ok(());
         }
-        let has_rescue = policy.needs().any(|needs| !needs.rescues.is_empty());
+        // Every `ombre init` that knows a home also checks these settings.
+        let mut services = policy.services().zip(policy.needs());
+        let has_rescue =
+            services.any(|((name, _), needs)| !needs.rescues.is_empty() && !policy.has_home(name));
         if has_rescue && self.admins.is_empty() && UNCHECKED.pass("rescue") {
             warn!(
                 "rescue is not checked without --envoy-admin, and with some Envoy settings it sends reads over another user's connection: run `ombre doctor --envoy-admin` for each Envoy"
