@@ -143,32 +143,6 @@ async fn logs(site: &Site, starts: &[&str]) -> Result<()> {
     .await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn split_sessions_are_named_with_a_unit_that_works() -> Result<()> {
-    let mut site = start(Application::SocketIoAnonymous, "first", Traffic::BUSY).await?;
-    site.set_deadline("30s").await?;
-    site.deploy("next").await?;
-    let shipment = site.release("next", TIMEOUT).await?;
-    ensure!(
-        shipment.explanation.contains("the split breaks")
-            && shipment.explanation.contains(":address"),
-        "{shipment}"
-    );
-    let status = String::from_utf8(site.ombre(&["status", "checkout"]).await?.stdout)?;
-    ensure!(
-        status.contains(":address") && !status.contains("release a fix"),
-        "{status}"
-    );
-    drop(site);
-
-    let mut site = start(Application::SocketIoByAddress, "first", Traffic::BUSY).await?;
-    site.set_deadline("30s").await?;
-    site.deploy("next").await?;
-    let shipment = site.release("next", TIMEOUT).await?;
-    ensure!(shipment.verdict == Verdict::Promoted, "{shipment}");
-    Ok(())
-}
-
 mod long {
     use std::time::Duration;
 
@@ -295,6 +269,31 @@ mod long {
             "{shipment}"
         );
         ensure!(shipment.losses.lost() > 0, "{shipment}");
+        Ok(())
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn split_sessions_are_named_with_a_unit_that_works() -> Result<()> {
+        let mut site = start(Application::SocketIoAnonymous, "first", Traffic::BUSY).await?;
+        site.deploy("next").await?;
+        let shipment = site.release("next", TIMEOUT).await?;
+        ensure!(
+            shipment.explanation.contains("the split breaks")
+                && shipment.explanation.contains(":address"),
+            "{shipment}"
+        );
+        let status = String::from_utf8(site.ombre(&["status", "checkout"]).await?.stdout)?;
+        ensure!(
+            status.contains(":address") && !status.contains("release a fix"),
+            "{status}"
+        );
+        drop(site);
+
+        let mut site = start(Application::SocketIoByAddress, "first", Traffic::BUSY).await?;
+        site.set_deadline("30s").await?;
+        site.deploy("next").await?;
+        let shipment = site.release("next", TIMEOUT).await?;
+        ensure!(shipment.verdict == Verdict::Promoted, "{shipment}");
         Ok(())
     }
 }

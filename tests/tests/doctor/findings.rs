@@ -178,7 +178,7 @@ async fn remote_envoy_with_a_missing_fallback_is_named() -> Result<()> {
             );
             report
                 .notes("if it starts while the controller is down, it sends requests to `gone`")?;
-            report.notes("failed gRPC calls through `web`")
+            report.notes("rules do not see the edits of `web`")
         });
     run.await
 }

@@ -135,9 +135,9 @@ async fn only_success_is_ok() -> Result<()> {
         ("no-status", (GRPC, &[MESSAGE, End]), Broken, false, None),
         ("cancelled", (GRPC, &[Status(1)]), Stalled, false, None),
         (
-            "web",
+            "web-without-status",
             ("application/grpc-web", &[MESSAGE, End]),
-            Ok,
+            Stalled,
             false,
             None,
         ),

@@ -242,3 +242,28 @@ mod long {
         super::scanned(200, 5000);
     }
 }
+
+#[test]
+fn split_sessions_are_told_from_a_broken_build() {
+    use ombre_release::machine::SplitSessions::{Possible, Seen};
+    let refused = reply(Ending::ClientError);
+    for (usual, rare, expected) in [
+        // One session in ten has begun at the candidate.
+        ([refused, OK], [OK, refused], Some(Seen)),
+        ([refused, OK], [refused, OK], Some(Possible)),
+        ([reply(ServerError), OK], [OK, refused], None),
+        ([reply(Forbidden), OK], [OK; 2], None),
+    ] {
+        let mut run = Run::new(1);
+        run.expect(RolledBack, 200, |run| {
+            for number in 0..200 {
+                run.site.send(
+                    None,
+                    "POST /chat",
+                    if number % 10 == 0 { rare } else { usual },
+                );
+            }
+        });
+        assert_eq!(run.site.member().release.record.split_sessions, expected);
+    }
+}
