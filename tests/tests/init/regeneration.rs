@@ -246,3 +246,52 @@ async fn output_directory_remembers_its_input_in_any_checkout() -> Result<()> {
     )?;
     site.refuses(&["out"], "was edited by hand")
 }
+
+#[tokio::test]
+async fn failed_write_is_not_taken_for_a_hand_edit() -> Result<()> {
+    let site = site().await?;
+    site.init("envoy.yaml", &CANARY)?;
+    site.edit("envoy.yaml", "/mail", "/post")?;
+    // The checksums fit into one block, and the output does not.
+    let output = Command::new("sh")
+        .args(["-c", r#"trap '' XFSZ; ulimit -f 1; exec "$0" init"#])
+        .arg(binaries::ombre()?)
+        .current_dir(site.path(""))
+        .output()?;
+    let error = String::from_utf8(output.stderr)?;
+    ensure!(
+        error.contains("cannot write") && error.contains(OUTPUT),
+        "{error}"
+    );
+
+    let answer = site.init("envoy.yaml", &[])?;
+    ensure!(answer["warnings"] == json!([]), "{answer}");
+    ensure!(has(&site, OUTPUT, "/post")? == 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_an_update_replaces_another_filter() -> Result<()> {
+    let site = site().await?;
+    fs::write(site.path("ombre.wasm"), "another filter")?;
+    site.refuses(&[], "ombre.wasm` exists")?;
+    for options in [&["--force"][..], &[]] {
+        fs::write(site.path("ombre.wasm"), "another filter")?;
+        site.init("envoy.yaml", options)?;
+        ensure!(fs::read(site.path("ombre.wasm"))?.starts_with(b"\0asm"));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_hand_edit_has_its_own_backup() -> Result<()> {
+    let site = site().await?;
+    site.init("envoy.yaml", &[])?;
+    for edit in ["/first", "/second"] {
+        site.edit(OUTPUT, "/mail", edit)?;
+        site.init("envoy.yaml", &["--force"])?;
+    }
+    ensure!(has(&site, "ombre-envoy.yaml.bak", "/first")? == 1);
+    ensure!(has(&site, "ombre-envoy.yaml.bak.bak", "/second")? == 1);
+    Ok(())
+}

@@ -41,6 +41,8 @@ pub(super) struct Draft<'d> {
     pub(super) socket: String,
     /// The files beside the copies.
     pub(super) others: Vec<NewFile>,
+    /// Written last, so that a copy that could not be replaced does not look edited.
+    pub(super) checksums: Option<NewFile>,
     pub(super) dynamic: Option<String>,
     /// The number of routes by service.
     pub(super) routes: BTreeMap<String, usize>,
@@ -245,6 +247,7 @@ impl<'g> Generator<'g> {
             result: adoption.result().clone(),
             socket: installation.socket,
             others: Vec::new(),
+            checksums: None,
             dynamic: adoption.dynamic(),
             routes: BTreeMap::new(),
             releasable: Vec::new(),

@@ -226,7 +226,7 @@ impl Previous {
             let flags = directory.flags_file()?;
             sums.add_flags(directory, flags.as_ref());
             draft.others.extend(flags);
-            draft.others.push(sums.file(directory)?);
+            draft.checksums = Some(sums.file(directory)?);
         }
         Ok(())
     }

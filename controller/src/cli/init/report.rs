@@ -36,7 +36,9 @@ pub(super) fn finish(
         ["ombre.wasm", "ombre-dynamic.yaml"].map(|name| directory.path.join(name));
     let mut files = std::mem::take(&mut draft.others);
     if !args.remove {
-        files.push(NewFile::replacing(filter.clone(), embedded::filter()?));
+        let mut file = NewFile::replacing(filter.clone(), embedded::filter()?);
+        file.may_exist = is_update || args.convert || generator.options.force || file.is_there();
+        files.push(file);
     }
     if let Some(text) = &draft.dynamic {
         draft.notes.push(format!(
@@ -48,6 +50,7 @@ pub(super) fn finish(
         files.push(file);
     }
     files.append(&mut draft.copies.files);
+    files.extend(draft.checksums.take());
     let changed = files.iter().filter(|file| !file.is_there());
     let written = Vec::from_iter(changed.map(|file| file.path.display().to_string()));
     let needs_restart = needs_restart || written.contains(&filter.display().to_string());
