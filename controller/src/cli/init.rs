@@ -93,10 +93,7 @@ fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow:
         given.name
     );
     let previous = Previous::find(&mut directory, &given, &typed);
-    let has_ombre = Model::of(&given.configuration)
-        .own_filters()
-        .next()
-        .is_some();
+    let has_ombre = Model::of(&given.configuration).has_filter();
     directory.flags.twins &= !args.convert;
     if let Some(path) = given.files.first()
         && path.is_file()

@@ -37,16 +37,14 @@ impl Checksums {
     }
 
     pub(crate) fn add_copy(&mut self, directory: &Directory, file: &NewFile) {
-        self.copies.insert(
-            directory.portable(&file.path),
-            hex::encode(Sha256::digest(&file.bytes)),
-        );
+        self.copies
+            .insert(directory.portable(&file.path), of_bytes(&file.bytes));
     }
 
     /// The remembered flags are an original too. `file` is their next content, if they change.
     pub(crate) fn add_flags(&mut self, directory: &Directory, file: Option<&NewFile>) {
         let sum = file
-            .map(|it| hex::encode(Sha256::digest(&it.bytes)))
+            .map(|it| of_bytes(&it.bytes))
             .or_else(|| of_file(&directory.path.join(FLAGS)));
         self.originals.extend(sum.map(|sum| (FLAGS.into(), sum)));
     }
@@ -101,5 +99,9 @@ fn changed(
 /// `None` for a pipe, which cannot be read twice.
 fn of_file(path: &Path) -> Option<String> {
     let bytes = path.is_file().then(|| read_bytes(path))?.ok()?;
-    Some(hex::encode(Sha256::digest(bytes)))
+    Some(of_bytes(&bytes))
+}
+
+fn of_bytes(bytes: &[u8]) -> String {
+    hex::encode(Sha256::digest(bytes))
 }

@@ -27,7 +27,7 @@ impl Inspection {
     pub(crate) fn add(&mut self, dump: &Value) {
         let configuration = Configuration::of_dump(dump);
         let model = Model::of(&configuration);
-        if model.own_filters().next().is_some() {
+        if model.has_filter() {
             let code = model.filter_path();
             self.bridged
                 .extend(model.later_bridge().and(code).map(PathBuf::from));
@@ -44,7 +44,7 @@ impl Inspection {
             .flat_map(|it| Checksums::read(&it).outdated(&it))
     }
 
-    /// A sentence for each such filter that is not `current`.
+    /// A sentence for each filter before a gRPC bridge whose code is not `current`.
     pub(crate) fn old_filters(&self, current: &[u8]) -> impl Iterator<Item = String> {
         let is_other = move |path: &&PathBuf| {
             read_bytes(path)

@@ -8,10 +8,11 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
+use ombre_envoy::requirements::OLDEST_MINOR;
 use rustix::process::{Pid, Signal, kill_process};
 
 /// The oldest Envoy that runs the filter.
-const OLDEST: (u32, u32) = (1, 37);
+const OLDEST: (u32, u32) = (1, OLDEST_MINOR);
 /// The newest tested one: the last of `envoy/versions.txt`.
 const NEWEST: &str = "1.40";
 /// How long Envoy has to end in order.

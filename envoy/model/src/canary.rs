@@ -104,9 +104,7 @@ fn find<'m, 'v>(
         })
     };
     let kind = kind(cluster);
-    let problem = if model.clusters.contains_key(name.as_str())
-        && model.own_filters().next().is_none()
-    {
+    let problem = if model.clusters.contains_key(name.as_str()) && !model.has_filter() {
         format!(
             "the configuration has a cluster `{name}` already: remove it, or use `--versions {home},{name}`"
         )

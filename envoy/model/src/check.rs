@@ -226,7 +226,7 @@ impl Findings {
 
     /// Sorts what `ombre init` would change into faults and notes.
     fn check_changes(&mut self, model: &Model<'_>, known: &Known) {
-        if model.own_filters().next().is_none() {
+        if !model.has_filter() {
             return;
         }
         let mut targets =

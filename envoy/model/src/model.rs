@@ -217,9 +217,14 @@ impl<'v> Model<'v> {
         self.clusters.get(self.controller_name().as_str())
     }
 
+    /// Whether any chain has ombre's filter.
+    pub fn has_filter(&self) -> bool {
+        self.own_filters().next().is_some()
+    }
+
     /// Whether it has ombre's filter or the controller's cluster.
     pub fn has_ombre(&self) -> bool {
-        self.own_filters().next().is_some() || self.controller().is_some()
+        self.has_filter() || self.controller().is_some()
     }
 
     /// Whether its poller is that of the dynamic module.

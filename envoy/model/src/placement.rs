@@ -4,6 +4,7 @@
 
 mod effects;
 mod inputs;
+mod mutation_rules;
 
 use std::collections::BTreeSet;
 

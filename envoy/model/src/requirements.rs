@@ -9,7 +9,8 @@ use crate::model::Model;
 const OPENERS: [&str; 4] = ["{{", "{%", "<%", "%{"];
 /// How long compiling the filter may block Envoy on a busy machine.
 const COMPILING_SECONDS: f64 = 10.0;
-const OLDEST_MINOR: u64 = 37;
+/// The minor version of the oldest Envoy that runs the filter.
+pub const OLDEST_MINOR: u32 = 37;
 /// Compiling the filter takes about 25 MiB of Envoy's heap, and each worker has a VM.
 const SMALLEST_HEAP_MIB: u64 = 128;
 
@@ -50,7 +51,7 @@ pub fn template_line(text: &str) -> Option<usize> {
 
 /// A sentence if the answer of `/config_dump` is from an Envoy that is too old.
 pub fn outdated(dump: &Value) -> Option<String> {
-    let minor = minor_version(dump).filter(|minor| *minor < OLDEST_MINOR)?;
+    let minor = minor_version(dump).filter(|minor| *minor < u64::from(OLDEST_MINOR))?;
     Some(format!(
         "this is Envoy 1.{minor}, and ombre needs 1.{OLDEST_MINOR} or later: upgrade Envoy first"
     ))

@@ -91,10 +91,7 @@ impl Previous {
         let Generator {
             args, directory, ..
         } = generator;
-        let has_ombre = Model::of(&given.configuration)
-            .own_filters()
-            .next()
-            .is_some();
+        let has_ombre = Model::of(&given.configuration).has_filter();
         let copy = if given.files.is_empty() {
             None
         } else {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::inputs::Input;
+use super::mutation_rules::MutationRules;
 use crate::document::Part;
 use crate::filters::{Filter, kind_of};
 
@@ -106,15 +107,11 @@ impl<'v> Settings<'v> {
     /// The one setting with which ombre can follow a filter that changes these inputs.
     pub(super) fn remedy(&self, changed: &[&Input]) -> String {
         let headers: Option<Vec<_>> = changed.iter().map(|input| self.header_of(input)).collect();
-        match self.rules_field().zip(headers) {
-            Some((field, mut headers)) => {
-                let path = format!("{field}.disallow_expression.regex");
-                headers.extend(self.config.as_ref().and_then(|it| it.text(&path)));
-                let regex = headers.join("|");
-                format!(
-                    "if it never does, set its `{field}: {{ disallow_expression: {{ regex: {regex:?} }} }}`"
-                )
-            }
+        match self.rules().zip(headers) {
+            Some((rules, headers)) => format!(
+                "if it never does, set its `{}`",
+                rules.setting_for(&headers)
+            ),
             None if self.kind == "ext_authz" => {
                 "if it never does, set its `clear_route_cache: true`".to_owned()
             }
@@ -122,12 +119,8 @@ impl<'v> Settings<'v> {
         }
     }
 
-    fn rules_field(&self) -> Option<&'static str> {
-        match self.kind {
-            "ext_authz" => Some("decoder_header_mutation_rules"),
-            "ext_proc" => Some("mutation_rules"),
-            _ => None,
-        }
+    fn rules(&self) -> Option<MutationRules<'v>> {
+        MutationRules::of(self.kind, self.config.as_ref())
     }
 
     /// The header by which its server would change an input.
@@ -142,19 +135,7 @@ impl<'v> Settings<'v> {
 
     /// Whether its server is known to leave a header alone.
     fn keeps(&self, header: &str) -> bool {
-        let rules = self
-            .rules_field()
-            .and_then(|field| self.config.as_ref()?.get(field));
-        let is_forbidden = rules.is_some_and(|rules| {
-            let lists = |field| {
-                rules
-                    .text(field)
-                    .map_or(Some(false), |regex| lists(regex, header))
-            };
-            lists("disallow_expression.regex") == Some(true)
-                || rules.flag("disallow_all") == Some(true)
-                    && lists("allow_expression.regex") == Some(false)
-        });
+        let is_forbidden = self.rules().is_some_and(|rules| rules.forbid(header));
         let allowed = [
             "allowed_upstream_headers.patterns",
             "allowed_upstream_headers_to_append.patterns",
@@ -436,26 +417,4 @@ fn names<'v>(parts: &[Part<'v>], paths: &[&str]) -> Vec<&'v str> {
         .iter()
         .flat_map(|part| paths.iter().filter_map(|path| part.text(path)))
         .collect()
-}
-
-/// Whether a regex matches a header. `None` unless it begins with a plain list, such as `^(a|b)$`, that decides this.
-fn lists(regex: &str, header: &str) -> Option<bool> {
-    let list = regex.trim_start_matches('^').trim_end_matches('$');
-    let inner = list.strip_prefix('(').and_then(|it| it.strip_suffix(')'));
-    for name in inner
-        .filter(|it| !it.contains(')'))
-        .unwrap_or(list)
-        .split('|')
-    {
-        if name == header {
-            return Some(true);
-        }
-        if !name
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"-_:".contains(&byte))
-        {
-            return None;
-        }
-    }
-    Some(false)
 }
