@@ -42,7 +42,7 @@ const fn row(
 /// The rows.
 #[rustfmt::skip]
 pub const FEATURES: &[Feature] = &[
-    row("Start with", ["`ombre init`", "`ombre init --twins`", "`ombre example eight-places`", "`ombre bootstrap`", "`ombre init --for istio`", "`ombre init --for envoy-gateway`"], "`native.yaml`, or `--filter module`"),
+    row("Start with", ["`ombre init`", "`ombre init --twins`", "`ombre example eight-places`", "`ombre bootstrap`", "`ombre init --for istio`", "`ombre init --for envoy-gateway`"], "`--filter module`, or `native.yaml`"),
     row("The dynamic module", [YES, YES, YES, YES, NO, NO], ""),
     row("Services with `bind`", [YES, YES, "only for the default cluster", "only for the default cluster", YES, YES], ""),
     row("A new version needs a cluster and", ["a key in the specifier", "a twin of each route", "nothing", "nothing", "a key in the EnvoyFilter", "a twin of each rule"], ""),
@@ -57,7 +57,7 @@ pub const FEATURES: &[Feature] = &[
     row("[Local breaker](rescue.md)", [YES, YES, YES, YES, YES, YES], "not on Envoy 1.38"),
     row("[Rescue](rescue.md)", ["with `bind`", NO, NO, YES, NO, NO], "not on Envoy 1.38"),
     row("Shadow steps", ["with a mirror policy", "with a mirror policy", "with a mirror policy", YES, NO, NO], ""),
-    row("Statistics, for `on_no_hosts` and shadows", ["if configured", "if configured", "if configured", YES, ENDPOINTS, ENDPOINTS], "required on Envoy 1.38"),
+    row("Statistics, for `on_no_hosts` and shadows", ["with `--statistics`", "with `--statistics`", "if configured", YES, ENDPOINTS, ENDPOINTS], "required on Envoy 1.38"),
     row("Critical routes judged by statistics", [NO, NO, "with extra routes", YES, NO, NO], "without `routes_by_cluster_only`"),
     row("`backend_header`", [YES, YES, "in a filter entry", NO, "not needed", "required"], NO),
     row("`ombre doctor --envoy-admin` checks routes", [YES, YES, YES, "not needed", DRIFT, DRIFT], ""),

@@ -114,8 +114,7 @@ pub struct ServeArgs {
     /// xDS, for Envoys that get their whole configuration from here.
     #[command(flatten)]
     pub xds: XdsListenerArgs,
-    /// The path of `ombre.wasm` on the machines of xDS-managed Envoys. If omitted, every update embeds the filter
-    /// (about 600 KiB).
+    /// The path of `ombre.wasm` on the machines of xDS-managed Envoys. If omitted, every update embeds the filter.
     #[arg(long, value_name = "FILE", env = "OMBRE_XDS_WASM")]
     pub xds_wasm: Option<String>,
     /// Post every release transition, alert and command to this URL as JSON. May be repeated.
