@@ -112,3 +112,42 @@ fn covered_requests_count_against_the_candidate_and_for_no_group() {
         assert_eq!(!recorder.observer.is_empty(), is_observed, "{ending:?}");
     }
 }
+
+#[test]
+fn missing_chunk_is_excused_once_the_candidate_has_served_one() {
+    const CHUNK: &str = "/cart-3f2a9c1d.js";
+    let policy = load_text(&POLICY.replace("/shop", CHUNK)).unwrap().policy;
+    let plan = compile(&policy, &policy.slots(&SlotTables::default()));
+    let mut active = ActivePlan::default();
+    active.replace(plan, Revision::new(1), DecisionTable::default());
+    let headers = HeaderMap::encode(&[(":method", "GET"), (":path", CHUNK), ("x-user-id", "7")]);
+    let (mut recorder, host) = (Recorder::protecting(Forgetful), FakeHost::default());
+    for (attempts, status, ending) in [
+        (2, "200", Some(Ending::NotFound)),
+        (1, "200", Some(Ending::Ok)),
+        (2, "200", None),
+        (2, "404", Some(Ending::NotFound)),
+    ] {
+        let Verdict::Route(mut routed) = active.decide(HeaderMap::new(&headers), || [0; 16]) else {
+            panic!("it is not routed");
+        };
+        routed.protect(true, |_, allowed| Some(allowed));
+        host.texts.replace(vec![
+            (ExchangeText::Header(":status"), status),
+            (ExchangeText::Cluster, "ombre_rescue_b_by_a"),
+        ]);
+        host.attempts.set(Some(attempts));
+        recorder.on_request(&host, 1, routed.counted().unwrap());
+        recorder.on_response_headers(&host, 1);
+        recorder.on_end(&host, 1);
+        let batch = recorder.take(0);
+        let mut outcomes = batch
+            .service("shop")
+            .flat_map(|(_, _, tally)| tally.outcomes());
+        assert_eq!(
+            outcomes.next().map(|(outcome, _)| outcome.ending),
+            ending,
+            "{attempts} attempts, {status}"
+        );
+    }
+}

@@ -257,3 +257,15 @@ fn counted_call_with_a_status_in_its_body_is_not_compressed() {
         );
     }
 }
+
+#[test]
+fn pins_are_refused_with_a_sync_log() {
+    let policy = POLICY
+        .replace("rescue: {}", SYNC_LOG)
+        .replace("100 }", "100, pin_pages: true }");
+    let error = load_text(&policy).map(drop).expect_err(&policy).to_string();
+    assert!(
+        error.contains("sync_log: cannot be used with `rollout.pin_pages`"),
+        "{error}"
+    );
+}
