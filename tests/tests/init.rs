@@ -389,6 +389,26 @@ async fn doctor_fails_while_a_copy_lacks_an_edit() -> Result<()> {
     site.doctor(0, "configured correctly").await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_fails_while_a_canary_lacks_an_edit_of_its_cluster() -> Result<()> {
+    let mut site = Site::new(&["shop_v1"]).await?;
+    configure_files(&site)?;
+    let canary = ombre_tests::ports::Port::free()?;
+    site.init(
+        "envoy.yaml",
+        &["--canary", &format!("shop_v1={}", canary.address())],
+    )?;
+    site.serve().await?;
+    site.run_envoy("ombre-envoy.yaml").await?;
+    site.doctor(0, "configured correctly").await?;
+    site.edit(
+        "cds.json",
+        r#""name":"#,
+        r#""max_requests_per_connection":1,"name":"#,
+    )?;
+    site.doctor(2, "cds.json` has changed").await
+}
+
 #[tokio::test]
 async fn files_are_found_under_the_path_that_envoy_sees() -> Result<()> {
     let site = Site::new(&["shop_v1"]).await?;
@@ -401,6 +421,10 @@ async fn files_are_found_under_the_path_that_envoy_sees() -> Result<()> {
         )?;
     }
     site.refuses(&[], "--envoy-dir")?;
+    site.refuses(
+        &["--envoy-dir", "/etc/edge", "out"],
+        "omit the output directory",
+    )?;
     site.init("envoy.yaml", &["--envoy-dir", "/etc/edge"])?;
     let texts = site.read("ombre-envoy.yaml")? + &site.read("ombre-lds.yaml")?;
     for name in ["ombre-lds.yaml", "routes/ombre-rds.yaml", "ombre.wasm"] {
