@@ -9,14 +9,14 @@ use ombre_tests::client::Ask;
 use ombre_tests::feed::Feed;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::eventually;
-use ombre_tests::release::{LONG, release, text};
+use ombre_tests::release::{LONG, prints, release, text};
 use ombre_tests::rescue;
-use ombre_tests::stack::Stack;
+use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::Faults;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::requests::Effort;
+use crate::requests::{Effort, policies};
 use crate::{failback, report};
 
 const BREAKER: &str = "    local_breaker: true\n";
@@ -31,12 +31,18 @@ const HEAD: &str = "| fault | rounds | failed without | failed with | ratio | fa
 
 struct Case {
     name: &'static str,
-    /// The lines of the policy that switch the mechanisms on.
-    lines: &'static [&'static str],
+    mechanisms: Mechanisms,
     /// The part of the candidate's requests that fail.
     fail: f64,
     end: End,
     rounds: usize,
+}
+
+enum Mechanisms {
+    /// Those of the README's policy, at its first step.
+    Readme,
+    /// These lines, in a policy that gives the candidate half of the users.
+    Lines(&'static [&'static str]),
 }
 
 #[derive(Clone, Copy)]
@@ -57,22 +63,22 @@ struct Harm {
 pub(crate) async fn measure(effort: Effort) -> Result<()> {
     let case = |name, lines, fail, end, rounds| Case {
         name,
-        lines,
+        mechanisms: Mechanisms::Lines(lines),
         fail,
         end,
         rounds,
     };
     let cases = [
+        Case {
+            name: "all fail, the README's policy",
+            mechanisms: Mechanisms::Readme,
+            fail: 1.0,
+            end: End::FailBack,
+            rounds: effort.of(12, 4),
+        },
         case(
             "all fail, breaker",
             &[BREAKER][..],
-            1.0,
-            End::FailBack,
-            effort.of(12, 4),
-        ),
-        case(
-            "all fail, breaker and rescue",
-            &[RESCUE, BREAKER],
             1.0,
             End::FailBack,
             effort.of(12, 4),
@@ -94,12 +100,13 @@ pub(crate) async fn measure(effort: Effort) -> Result<()> {
     ];
     let (mut markdown, mut rows) = (HEAD.to_owned(), Vec::new());
     for case in cases {
-        let (Case { name, rounds, .. }, lines) = (&case, case.lines.concat());
+        let Case { name, rounds, .. } = &case;
+        let [without, with] = case.mechanisms.setups()?;
         let (mut off, mut on) = (Harm::default(), Harm::default());
         for round in 0..*rounds {
             tokio::try_join!(
-                case.run("", round, &mut off),
-                case.run(&lines, round, &mut on)
+                case.run(without.clone(), round, &mut off),
+                case.run(with.clone(), round, &mut on)
             )?;
         }
         let (ratio, delay) = (on.failed / off.failed, on.seconds / off.seconds);
@@ -115,12 +122,34 @@ pub(crate) async fn measure(effort: Effort) -> Result<()> {
     report::write("harm", &markdown, &Value::Array(rows))
 }
 
+impl Mechanisms {
+    /// A stack without them, and one with them.
+    fn setups(&self) -> Result<[Setup; 2]> {
+        Ok(match self {
+            Self::Readme => {
+                let with = policies::readme()?;
+                let without = with.replace(BREAKER, "").replace("rescue: {}", "");
+                [without, with].map(|policy| Setup::new(&policy).adopted())
+            }
+            Self::Lines(lines) => ["", &lines.concat()]
+                .map(|lines| rescue::setup(Feed::File, &format!("{}{lines}", failback::POLICY))),
+        })
+    }
+}
+
 impl Case {
-    async fn run(&self, lines: &str, round: usize, harm: &mut Harm) -> Result<()> {
-        let setup = rescue::setup(Feed::File, &format!("{}{lines}", failback::POLICY));
+    async fn run(&self, setup: Setup, round: usize, harm: &mut Harm) -> Result<()> {
         setup
             .admin(String::new())
             .run(async |stack| {
+                if let Mechanisms::Readme = self.mechanisms {
+                    prints(
+                        stack,
+                        &["release", "shop", "--build", &round.to_string()],
+                        "is the candidate",
+                    )
+                    .await?;
+                }
                 let loads = traffic(stack).await?;
                 // So that the faults do not synchronize with the controller's ticks.
                 sleep(Duration::from_millis(round as u64 * 377 % 1000)).await;
@@ -181,7 +210,7 @@ async fn traffic(stack: &Stack) -> Result<Vec<Load>> {
     eventually(LONG, "both versions are judged", async || {
         let now = release(stack).await?;
         ensure!(
-            now.pointer("/judgement/candidate/requests")
+            now.pointer("/judgement/stable/requests")
                 .and_then(Value::as_u64)
                 > Some(500),
             "{now:#}"

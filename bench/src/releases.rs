@@ -30,8 +30,8 @@ pub(crate) struct Options {
     /// How long to wait for each verdict.
     #[arg(long, value_name = "DURATION", default_value = "9m")]
     timeout: String,
-    /// The number of releases that run at once.
-    #[arg(long, default_value = "20")]
+    /// The number of releases that run at once. More overload two cores, which slows good builds down.
+    #[arg(long, default_value = "9")]
     jobs: NonZeroUsize,
     /// Run each row this many times. By default only the rows of `plain` are repeated.
     #[arg(long)]

@@ -268,9 +268,9 @@ fn compared<'m>(measured: &'m [Measured<'_>]) -> Vec<(&'m str, &'m str)> {
     let builds = all.filter(|case| case.name.starts_with(cases::BUILD));
     let builds = builds.map(|build| {
         let own = match (&build.kind, build.frame.has_specifier()) {
-            (Kind::Module { .. }, true) => targets::MODULE_BOUND,
+            (Kind::Module { .. }, true) => targets::MODULE_RELEASING,
             (Kind::Module { .. }, false) => cases::MODULE,
-            (_, true) => targets::BOUND,
+            (_, true) => targets::RELEASING,
             (_, false) => cases::DEMO,
         };
         (own, build.name.as_str())

@@ -226,6 +226,23 @@ mod long {
         Ok(())
     }
 
+    #[tokio::test(flavor = "multi_thread")]
+    async fn rescued_chunks_of_open_tabs_do_not_stop_a_promotion() -> Result<()> {
+        let mut site = start(Application::ViteTabs, "first", Traffic::QUIET).await?;
+        site.edit_policy("5m, pin_pages: true", "45s").await?;
+        site.edit_policy("rescue: {}", "rescue: { not_found: true }")
+            .await?;
+        site.deploy("label").await?;
+        let shipment = site.release("label", TIMEOUT).await?;
+        ensure!(shipment.verdict == Verdict::Promoted, "{shipment}");
+        // Such a tab has loaded its old chunk while its user was on the new build.
+        ensure!(
+            site.client_log()?
+                .contains("single: route=checkout;version=v2;reason=rollout")
+        );
+        Ok(())
+    }
+
     #[tokio::test]
     async fn harmless_django_upgrade_is_promoted() -> Result<()> {
         let mut site = start(Application::Django, "4.2-trusted", Traffic::BUSY).await?;

@@ -148,6 +148,22 @@ impl Site {
             self.has_home,
             self.dir.path(),
         )?;
+        self.loaded(&policy).await
+    }
+
+    /// Replaces a piece of the policy, and waits until the controller has loaded it.
+    ///
+    /// # Errors
+    /// When the policy lacks the piece, or the controller refuses the result.
+    pub async fn edit_policy(&self, piece: &str, other: &str) -> Result<()> {
+        let policy = self.dir.path().join("policy/policy.yaml");
+        let text = std::fs::read_to_string(&policy)?;
+        ensure!(text.contains(piece), "the policy has no `{piece}`");
+        crate::stack::replace(&policy, text.replace(piece, other).as_bytes())?;
+        self.loaded(&policy).await
+    }
+
+    async fn loaded(&self, policy: &std::path::Path) -> Result<()> {
         eventually(SOON, "the policy is active", async || {
             let output = self.ombre(&["plan", &policy.to_string_lossy()]).await?;
             ensure!(output.status.success(), "{output:?}");
