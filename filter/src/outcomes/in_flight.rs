@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ombre_plan::experiments::{Observer, Participation};
+use ombre_plan::experiments::Observer;
 use ombre_plan::outcomes::{Batch, CountedRequest, Ending, Sampler};
 use ombre_plan::protection::{Ended, Passage, Protector};
 
@@ -48,16 +48,14 @@ impl InFlight {
         started_us: u64,
         sinks: &mut Sinks<'_>,
     ) -> Self {
-        match request.protection() {
-            // At once, so that the stable version's latency does not delay the fail-back.
-            Some((Passage::ShortCircuited, _)) => {
-                request.count(sinks.batch, Ending::ShortCircuited, 0)
-            }
-            // It is an exposure only if the candidate answers.
-            Some((Passage::Rescuable, _)) => {}
-            _ => sinks
+        let parts = request.experiments();
+        sinks.observer.on_request(parts, started_us / 1000);
+        // At once, so that the stable version's latency does not delay the fail-back.
+        if let Some((Passage::ShortCircuited, _)) = request.protection() {
+            request.count(sinks.batch, Ending::ShortCircuited, 0);
+            sinks
                 .observer
-                .on_request(request.experiments(), started_us / 1000),
+                .on_end(parts, Ending::ShortCircuited, 0, started_us / 1000);
         }
         Self {
             request,
@@ -107,7 +105,7 @@ impl InFlight {
         }
         if let Some(head) = head {
             sinks.observer.on_status(
-                self.experiments(),
+                self.request.experiments(),
                 self.request.route(),
                 head.code,
                 self.started_us / 1000,
@@ -151,9 +149,6 @@ impl InFlight {
         if let (Some((Passage::Rescuable, protection)), Some(protector)) =
             (self.request.protection(), &mut sinks.protector)
         {
-            sinks
-                .observer
-                .on_request(self.experiments(), self.started_us / 1000);
             if destination == Destination::Rescued {
                 protector.on_rescue(protection);
             } else if let Destination::NoRescue | Destination::Unrescued { .. } = destination
@@ -169,13 +164,6 @@ impl InFlight {
 
     fn is_rescued(&self) -> bool {
         self.destination == Some(Destination::Rescued)
-    }
-
-    fn experiments(&self) -> &[Participation] {
-        match self.destination {
-            Some(Destination::Rescued | Destination::NoRescue) => &[],
-            _ => self.request.experiments(),
-        }
     }
 
     fn head(&self) -> Option<Head> {
@@ -210,7 +198,7 @@ impl InFlight {
         }
         sinks
             .observer
-            .on_end(self.experiments(), ending, latency, now_us / 1000);
+            .on_end(self.request.experiments(), ending, latency, now_us / 1000);
     }
 
     /// Tells the protector, and returns how the request counts for its version. `None` if it does not, or was counted

@@ -40,43 +40,22 @@ impl StateStore for Forgetful {
 }
 
 #[test]
-fn covered_requests_count_against_the_candidate_and_for_no_group() {
+fn covered_requests_count_against_the_candidate_and_their_group() {
     use Passage::{Rescuable, ShortCircuited};
     let (policy, mut slots) = (load_text(POLICY).unwrap().policy, SlotTables::default());
     slots.secret = Some(UnitKey::new([7; 16]));
     let composite = "ombre_rescue_b_by_a";
-    for (passage, cluster, attempts, status, ending, is_observed) in [
-        (Rescuable, composite, 1, "200", Some(Ending::Ok), true),
-        (Rescuable, composite, 2, "200", Some(Ending::Rescued), false),
-        (
-            Rescuable,
-            composite,
-            2,
-            "503",
-            Some(Ending::ServerError),
-            false,
-        ),
-        (
-            Rescuable,
-            composite,
-            2,
-            "404",
-            Some(Ending::NotFound),
-            false,
-        ),
-        (Rescuable, "b", 1, "200", Some(Ending::Ok), true),
-        (Rescuable, "b", 2, "200", Some(Ending::Retried), true),
-        (Rescuable, "b", 2, "404", Some(Ending::NotFound), true),
-        (Rescuable, "b", 2, "500", Some(Ending::ServerError), true),
-        (Rescuable, "a", 1, "200", None, false),
-        (
-            ShortCircuited,
-            "a",
-            1,
-            "200",
-            Some(Ending::ShortCircuited),
-            false,
-        ),
+    for (passage, cluster, attempts, status, ending) in [
+        (Rescuable, composite, 1, "200", Some(Ending::Ok)),
+        (Rescuable, composite, 2, "200", Some(Ending::Rescued)),
+        (Rescuable, composite, 2, "503", Some(Ending::ServerError)),
+        (Rescuable, composite, 2, "404", Some(Ending::NotFound)),
+        (Rescuable, "b", 1, "200", Some(Ending::Ok)),
+        (Rescuable, "b", 2, "200", Some(Ending::Retried)),
+        (Rescuable, "b", 2, "404", Some(Ending::NotFound)),
+        (Rescuable, "b", 2, "500", Some(Ending::ServerError)),
+        (Rescuable, "a", 1, "200", None),
+        (ShortCircuited, "a", 1, "200", Some(Ending::ShortCircuited)),
     ] {
         let mut active = ActivePlan::default();
         active.replace(
@@ -109,7 +88,18 @@ fn covered_requests_count_against_the_candidate_and_for_no_group() {
             Vec::from_iter(counted.filter(|(version, ..)| *version != "v2 sampled")),
             Vec::from_iter(ending.map(|ending| ("v2", ending, 1)))
         );
-        assert_eq!(!recorder.observer.is_empty(), is_observed, "{ending:?}");
+        let mut observed = Vec::new();
+        recorder.observer.take(&mut observed, &mut 1000);
+        let buckets = observed
+            .iter()
+            .flat_map(|it| &it.groups)
+            .flat_map(|it| &it.buckets);
+        let failed = buckets.filter(|[_, failed, _]| *failed == 1).count();
+        assert_eq!(
+            failed,
+            usize::from(ending.is_some_and(Ending::is_failure)),
+            "{ending:?}"
+        );
     }
 }
 

@@ -158,7 +158,12 @@ fn diverted_answer_is_private_and_keeps_its_group() {
 
 #[test]
 fn diversions_follow_what_earlier_filters_read() {
-    let (plan, usual) = compiled(ServiceDecisions::default());
+    // The names for the verification channel are a later section.
+    let policy = load_text(&POLICY.replace("verification:", "#"))
+        .unwrap()
+        .policy;
+    let plan = compile(&policy, &policy.slots(&SlotTables::default()));
+    let (_, usual) = compiled(ServiceDecisions::default());
     let (_, table) = compiled(diverting(Diverted::Route("login".to_owned())));
     assert!(table.encode().starts_with(&usual.encode()));
     assert!(plan.encode(&table).starts_with(&plan.encode(&usual)));

@@ -23,7 +23,9 @@ use crate::routing::Routing;
 use crate::snapshot::PlanSnapshot;
 use crate::switches::Switches;
 use crate::targeting::{Admission, Client, EVERYONE, KnownClient, Versions};
-use crate::verdict::{Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, Routed, Verdict};
+use crate::verdict::{
+    Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, ResolvedUnit, Routed, Verdict,
+};
 use crate::vocabulary::{Writes, is_unsafe_method};
 use admission::Admitter;
 use cohort::{Cohorts, Rollout};
@@ -185,8 +187,9 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             None => self.version_request(),
         };
         let mut bucketed = self.bucket(stage, cohorts);
+        let is_unserved = request.is_some_and(|it| self.is_left_to_builds(it));
         let offers = Offers {
-            request,
+            request: if is_unserved { None } else { request },
             color: &color,
             group_version: bucketed.group_version,
         };
@@ -199,6 +202,8 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         let rollout = self.rollout.get();
         if let Some(rollout) = rollout {
             bucketed.keep_unit(rollout.unit);
+        } else if is_unserved && matches!(reason, Reason::Default | Reason::RouteVersion) {
+            reason = Reason::UnknownVersion;
         }
         let pinned = self.pinned(reason, request);
         (version, reason) = pinned.unwrap_or((version, reason));
@@ -209,7 +214,8 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             degraded = self.service.version(version);
             version = fallback;
         }
-        let fingerprint = self.fingerprint();
+        let counted = self.counted_unit();
+        let fingerprint = self.fingerprint(counted);
         if let Some(diversion) = &self.decision.diversion
             && reason == Reason::Rollout
             && degraded.is_none()
@@ -242,9 +248,8 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             unit: bucketed.unit,
             rollout: rollout.map(|rollout| rollout.slot),
             fingerprint,
-            is_minted: rollout.is_some_and(|rollout| {
-                matches!(rollout.unit, crate::verdict::ResolvedUnit::Minted(_))
-            }),
+            is_minted: matches!(counted, ResolvedUnit::Minted(_)),
+            is_unserved,
             is_split: self.is_split(),
             is_pinned: pinned.is_some(),
             allowed: self.passage(version, degraded.is_none().then_some(reason), request),

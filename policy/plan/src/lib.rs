@@ -25,6 +25,7 @@ pub mod protection;
 pub mod query;
 mod request;
 pub mod robots;
+mod roles;
 pub mod routing;
 pub mod share;
 pub mod slots;

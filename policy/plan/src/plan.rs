@@ -16,6 +16,7 @@ use crate::measuring::MeasuringPlan;
 use crate::outcomes::CountingPlan;
 use crate::pins::PinPlan;
 use crate::request::{Field, RequestView};
+use crate::roles::RolePlan;
 use crate::token::TokenPlan;
 use crate::vocabulary::{Caching, Methods, Writes};
 pub(crate) use bindings::Binding;
@@ -53,6 +54,8 @@ pub struct Plan {
     /// In the order of the services, up to the last one that pins pages.
     #[serde(skip)]
     pins: Vec<Option<PinPlan>>,
+    #[serde(skip)]
+    roles: Vec<Option<RolePlan>>,
     #[serde(skip)]
     slot_note: String,
 }
@@ -103,6 +106,10 @@ pub enum RewritePart {
 impl Plan {
     pub(crate) fn pins(&self, service: u32) -> Option<&PinPlan> {
         self.pins.get(service as usize)?.as_ref()
+    }
+
+    pub(crate) fn roles(&self, service: u32) -> Option<&RolePlan> {
+        self.roles.get(service as usize)?.as_ref()
     }
 
     /// The headers of a request that carry a token, of whichever service. None may reach an upstream.

@@ -75,6 +75,8 @@ pub(crate) struct Choice<'a> {
     pub(crate) fingerprint: Option<Fingerprint>,
     /// Whether the filter minted the rollout's unit.
     pub(crate) is_minted: bool,
+    /// Whether it was split although it asks for a version, because none has that number.
+    pub(crate) is_unserved: bool,
     /// Whether the candidate has some of the users now.
     pub(crate) is_split: bool,
     /// Whether it goes to the build of its page, and not to that of its unit.
@@ -216,8 +218,7 @@ impl<'a> Routed<'a> {
     /// What to remember until the request ends, if its service is counted or it takes part in a measured experiment.
     pub fn counted(&self) -> Option<CountedRequest> {
         let service = self.plan.counting.service(self.route.service);
-        let is_detour = matches!(self.passage, Some(Passage::ShortCircuited | Passage::Scout));
-        let visits = if is_detour { &[] } else { self.visits };
+        let visits = self.visits;
         if service.is_none() && visits.is_empty() {
             return None;
         }
@@ -229,7 +230,9 @@ impl<'a> Routed<'a> {
             // Its user may count for the other version too.
             Reason::Default if self.choice.is_pinned => false,
             Reason::Rollout | Reason::Diverted => true,
-            Reason::Breaker => self.choice.rollout.is_some(),
+            Reason::Breaker if self.choice.rollout.is_some() => true,
+            // A hash has chosen the group too.
+            Reason::Experiment | Reason::Breaker => unit.is_some() && !self.choice.is_staged,
             Reason::Default | Reason::RouteVersion => {
                 unit.is_some() && self.choice.admission.is_eligible
             }
@@ -264,7 +267,7 @@ impl Choice<'_> {
     /// A bit for each [`Count`].
     fn counts(&self) -> u8 {
         Count::InvalidColor.bit(self.color.invalid > 0)
-            | Count::UnknownVersion.bit(self.reason == Reason::UnknownVersion)
+            | Count::UnknownVersion.bit(self.is_unserved || self.reason == Reason::UnknownVersion)
             | Count::MetadataTruncated.bit(self.serving.metadata_truncated)
             | Count::Minted.bit(matches!(self.unit, ResolvedUnit::Minted(_)))
             | Count::NoUnit.bit(matches!(self.unit, ResolvedUnit::Missing))

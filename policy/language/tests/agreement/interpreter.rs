@@ -95,9 +95,9 @@ pub(crate) fn decide_minting(model: &Model, request: &Request, new_unit: &str) -
     let color = color(service, request, on("baggage"));
     let mut minted = false;
     let mut by_rollout = None;
+    let takes_part = on("rollout") && service.rollout_audience.as_ref().is_none_or(is_in);
     let mut rollout = || {
         *by_rollout.get_or_insert_with(|| {
-            let takes_part = on("rollout") && service.rollout_audience.as_ref().is_none_or(is_in);
             let (candidate, share) = service.rollout.filter(|_| takes_part)?;
             let share = service.decision.weight.unwrap_or(share);
             let is_given = match share {
@@ -150,7 +150,7 @@ pub(crate) fn decide_minting(model: &Model, request: &Request, new_unit: &str) -
             by_group = by_group.or(group.version.filter(|_| takes_part));
         }
     }
-    let offers = Offers {
+    let mut offers = Offers {
         service,
         wanted,
         takes_any: takes_any(request),
@@ -159,6 +159,14 @@ pub(crate) fn decide_minting(model: &Model, request: &Request, new_unit: &str) -
         by_group,
         switched,
     };
+    let has_default_number =
+        |name: &&&str| number(name) == number(service.versions[service.default]);
+    let is_unserved = service.versions.iter().filter(has_default_number).count() > 1
+        && wanted.is_some_and(|(_, asked)| serving(service, asked, &[], &mut rollout).is_none())
+        && offers.choose(&[], &mut rollout).is_ok();
+    if is_unserved {
+        offers.wanted = None;
+    }
     let mut choice = match verified {
         Some(version) => Ok((version, "verification")),
         None => offers.choose(&[], &mut rollout),
@@ -181,7 +189,11 @@ pub(crate) fn decide_minting(model: &Model, request: &Request, new_unit: &str) -
         });
     }
     let minted = minted || minted_by_layer;
+    let is_split = takes_part && service.rollout.is_some() && by_rollout.is_some();
     let (chosen, reason) = match choice {
+        Ok((version, "default" | "route_version")) if is_unserved && !is_split => {
+            (version, "unknown_version")
+        }
         Ok(choice) => choice,
         Err(status) => {
             return Outcome::Refuse {

@@ -162,20 +162,21 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         self.decision.share.unwrap_or(plan.share)
     }
 
-    /// The fingerprint of the rollout's unit, if the service is counted. Counting mints no unit.
-    pub(super) fn fingerprint(&self) -> Option<Fingerprint> {
-        self.plan.counting.service(self.route.service)?;
-        let unit = match self.rollout.get().map(|rollout| rollout.unit) {
-            None | Some(ResolvedUnit::Unneeded) => self.units().first(&self.service.units, || None),
+    /// The rollout's unit, if the service is counted. Counting mints no unit, but an experiment may have.
+    pub(super) fn counted_unit(&self) -> ResolvedUnit<'a> {
+        if self.plan.counting.service(self.route.service).is_none() {
+            return ResolvedUnit::Unneeded;
+        }
+        let minted = || self.minted.get().copied().map(ResolvedUnit::Minted);
+        match self.rollout.get().map(|rollout| rollout.unit) {
+            None | Some(ResolvedUnit::Unneeded) => self.units().first(&self.service.units, minted),
             Some(unit) => unit,
-        };
-        Some(
-            self.service
-                .rollout
-                .as_ref()?
-                .seed
-                .fingerprint(unit.bytes()?),
-        )
+        }
+    }
+
+    pub(super) fn fingerprint(&self, unit: ResolvedUnit<'_>) -> Option<Fingerprint> {
+        let rollout = self.service.rollout.as_ref()?;
+        Some(rollout.seed.fingerprint(unit.bytes()?))
     }
 
     /// The first unit that the sources have.

@@ -106,6 +106,14 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     #[inline(never)]
     fn switched(&self, name: &str) -> Option<u8> {
         let named = self.service.version_named(name.as_bytes());
-        named.or_else(|| self.service.version_for(self.switches.route_version?))
+        let version = named.or_else(|| self.service.version_for(self.switches.route_version?))?;
+        // The variable outlasts a release, and must not give the next build all users.
+        let roles = self.plan.roles(self.route.service);
+        let is_spare = roles.is_some_and(|it| it.spare == Some(version));
+        Some(if is_spare {
+            self.service.default
+        } else {
+            version
+        })
     }
 }

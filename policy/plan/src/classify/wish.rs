@@ -27,7 +27,12 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     /// The version that `X-Stage` names, whatever the release says of it.
     pub(super) fn verified(&self, stage: &[u8]) -> Option<u8> {
         let mut names = stage.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
-        let named = names.clone().find_map(|it| self.service.version_named(it));
+        let roles = self.plan.roles(self.route.service);
+        let named = names.clone().find_map(|it| {
+            self.service
+                .version_named(it)
+                .or_else(|| roles?.version(it))
+        });
         named.or_else(|| {
             self.service
                 .version_for(names.find_map(RequestedVersion::parse)?)
@@ -95,6 +100,26 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             (OnUnknown::Reject, Detector::Header | Detector::Query) => 400,
         };
         Err(self.unknown(status))
+    }
+
+    /// Whether the request would get the default version for lack of a better one, and other versions have the same
+    /// number, or none either. They serve it equally well, so it is split like a request that asks for nothing.
+    #[inline(never)]
+    pub(super) fn is_left_to_builds(&self, request: VersionRequest) -> bool {
+        let default = self
+            .service
+            .version(self.service.default)
+            .map(|it| it.number);
+        let mut equals = self
+            .service
+            .versions
+            .iter()
+            .filter(|it| Some(it.number) == default);
+        equals.nth(1).is_some()
+            && matches!(
+                self.requested(request, Versions::NONE),
+                Ok((_, Reason::UnknownVersion))
+            )
     }
 
     /// 406 is for clients that accept nothing else (RFC 9110, 15.5.7).

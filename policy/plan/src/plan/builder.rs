@@ -13,6 +13,7 @@ use crate::outcomes::{CountedService, CountingOptions, ExpectedChange};
 use crate::path::folded;
 use crate::pattern::Pattern;
 use crate::pins::PinPlan;
+use crate::roles::RolePlan;
 use crate::token::TokenPlan;
 use crate::vocabulary::Methods;
 
@@ -125,6 +126,12 @@ impl PlanBuilder {
     pub fn pin_pages(&mut self, service: &str, builds: &[&str]) {
         self.plan.pins.resize(self.plan.services.len(), None);
         self.plan.pins.push(Some(PinPlan::new(service, builds)));
+    }
+
+    /// Gives the next service its spare slot, and more names for `X-Stage`, each with its version.
+    pub fn roles(&mut self, spare: Option<u8>, aliases: &[(&str, u8)]) {
+        self.plan.roles.resize(self.plan.services.len(), None);
+        self.plan.roles.push(Some(RolePlan::new(spare, aliases)));
     }
 
     /// Lets filters measure the experiment at these positions of service, layer and experiment.

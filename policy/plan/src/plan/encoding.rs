@@ -89,6 +89,7 @@ impl Plan {
                 encoded(&self.counting.expected),
             ),
             (!self.pins.is_empty(), encoded(&self.pins)),
+            (!self.roles.is_empty(), encoded(&self.roles)),
             // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
@@ -143,7 +144,10 @@ impl Plan {
                 (plan.counting.expected, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                (plan.pins, _) = postcard::take_from_bytes(rest)?;
+                (plan.pins, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.roles, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

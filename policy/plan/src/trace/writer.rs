@@ -148,7 +148,7 @@ impl Bytes {
             bytes.number(request.detector as u32);
             bytes.number(request.version.major);
             bytes.optional(request.version.minor, Self::number);
-            bytes.number((choice.reason != Reason::UnknownVersion).into());
+            bytes.number((!choice.is_unserved && choice.reason != Reason::UnknownVersion).into());
         });
         self.unit(&choice.unit);
         self.groups(routed);
