@@ -23,8 +23,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::duration::{Millis, Moment};
-use crate::fleet::Attempt;
-use crate::machine::{Release, Serial};
+use crate::fleet::{Attempt, Member};
+use crate::machine::{Outside, Release, Serial};
 pub use home::HomeState;
 pub use note::SlotNote;
 pub use request::{BuildCommand, BuildRefusal, BuildRequest};
@@ -80,6 +80,8 @@ enum ChangeKind {
     Other,
     /// The spare slot was reserved by a pipeline that sends heartbeats.
     Leased,
+    /// The candidate has yet to be let into an experiment.
+    Waiting,
     /// The candidate was rolled back.
     Failed,
     Promoted,
@@ -256,9 +258,41 @@ impl Slots {
     pub fn following(&self, release: &Release, now: Moment) -> Option<Self> {
         match (self.own(Some(release))?.is_out(), self.last.kind) {
             (false, ChangeKind::Failed) => Some(self.next(ChangeKind::Other, now)),
-            (true, ChangeKind::Other) => Some(self.next(ChangeKind::Failed, now)),
+            (true, ChangeKind::Other | ChangeKind::Waiting) => {
+                Some(self.next(ChangeKind::Failed, now))
+            }
             _ => None,
         }
+    }
+
+    /// The candidate's build, while an experiment may give it users.
+    #[must_use]
+    pub fn testable(&self) -> Option<&str> {
+        let is_running =
+            self.serial().is_some() && self.last.kind == ChangeKind::Other && !self.is_return();
+        if is_running {
+            self.spare.build.as_deref()
+        } else {
+            None
+        }
+    }
+
+    /// These slots with a candidate that experiments leave alone until it is [admitted](Self::admitted).
+    #[must_use]
+    pub const fn waiting(mut self) -> Self {
+        self.last.kind = ChangeKind::Waiting;
+        self
+    }
+
+    /// The slots once a waiting candidate may get users. Whatever holds its first share also holds its experiment.
+    #[must_use]
+    pub fn admitted(&self, member: &Member, outside: Outside, now: Moment) -> Option<Self> {
+        let release = self.own(Some(&member.release))?;
+        let rules = &member.spec.rules;
+        let is_held =
+            release.waits || rules.closed(outside, now).is_some() || rules.has_gate_before_users();
+        (self.last.kind == ChangeKind::Waiting && (release.has_users() || !is_held))
+            .then(|| self.next(ChangeKind::Other, now))
     }
 
     /// When the stable build was promoted, if the history of the slots has that.

@@ -88,6 +88,8 @@ pub(crate) struct Evidence<'a> {
     pub(crate) is_unready: bool,
     /// Whether a build in a slot has yet to show that it can serve all users.
     pub(crate) is_unproven: bool,
+    /// Whether an experiment gives the candidate users.
+    pub(crate) has_group: bool,
 }
 
 /// A step under way.
@@ -134,6 +136,7 @@ pub(crate) fn step_by(
     };
     // Readiness lasts until the next judgement. A release that waits is asked again on each tick.
     step.release.approval.awaits_group &= matches!(event, Event::Clock) && !before.is_unused();
+    step.release.record.has_group = evidence.has_group;
     step.end_observation(event);
     step.follow_ramp_mode();
     step.release

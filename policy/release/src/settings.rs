@@ -65,6 +65,10 @@ pub struct Terms {
     pub is_return: bool,
     /// Whether open pages keep their build.
     pub pins_pages: bool,
+    /// Whether an experiment takes users out of the rollout.
+    pub groups_have_versions: bool,
+    /// Whether it gives some of them to the candidate, whatever its share.
+    pub group_has_candidate: bool,
 }
 
 /// The weighted score. Each part is `min(value / full, 1) * weight`.

@@ -136,6 +136,7 @@ impl Member {
             test: self.test.result,
             is_overdue: self.clock.is_overdue || self.is_hopeless(now),
             is_unproven: self.is_unproven(now),
+            has_group: self.terms.group_has_candidate,
             // Other policies try such a candidate again after a rollback.
             is_unready: self.hosts.is_unready
                 && (self.spec.rules.retry == Retry::Manual || self.terms.within.is_some()),
@@ -160,6 +161,7 @@ impl Member {
             is_split: share > Share::ZERO
                 && !(self.terms.pins_pages && self.stage.table.load.stable.has_others)
                 && share < Share::FULL
+                && !self.terms.groups_have_versions
                 && !self.spec.is_limited
                 && self.release.test().is_none(),
             now,
@@ -247,7 +249,7 @@ impl Member {
         let is_due = now.since(self.recorded) >= period
             && matches!(proposal.event, Some(Event::Judged { .. }));
         if after.promoted
-            || after.phase.share() == Share::ZERO
+            || !after.has_users()
             || proposal.actions.contains(&Action::ForgetEvidence)
         {
             after.record.table = Default::default();

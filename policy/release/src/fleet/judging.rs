@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use ombre_plan::share::Share;
-
 use super::critical::CriticalRoutes;
 use super::{Member, Proposal, ReleaseSamples, RouteSamples, Samples};
 use crate::duration::Moment;
@@ -112,7 +110,7 @@ impl Member {
             of_all = Some(judgement.fired_by(finding, settings.limits.errors));
         }
         let fired = self.guardrails.fired(&self.spec.rules.guardrails, now);
-        let fired = fired.filter(|_| self.release.phase.share() > Share::ZERO);
+        let fired = fired.filter(|_| self.release.has_users());
         // A guardrail speaks with the evidence of all requests: a critical route may say something more urgent.
         let of_all = of_all.map(|of_all| match fired {
             Some(fired) => of_all.broken_by(fired, settings.limits.errors),

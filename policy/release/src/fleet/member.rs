@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use ombre_plan::share::Share;
-
 use super::concerns::ConcernAlerts;
 use super::critical::CriticalRoutes;
 use super::hosts::HostWatch;
@@ -140,7 +138,7 @@ impl Member {
         let is_good =
             |it: &&Judgement| matches!(it.assessment, Assessment::Quiet(_) | Assessment::Idle);
         let judgement = self.judgement.as_ref().filter(is_good);
-        let judgement = judgement.filter(|_| is_tried && !self.release.is_unused());
+        let judgement = judgement.filter(|_| is_tried && !self.release.is_idle());
         judgement.into_iter().flat_map(Judgement::concerns)
     }
 
@@ -175,7 +173,7 @@ impl Member {
             false => Vec::new(),
         };
         // After an abort a person decides, and while a person has switched fail-backs off, gates have no say either.
-        let is_released = release.phase.share() > Share::ZERO
+        let is_released = release.has_users()
             && !release.promoted
             && !release.is_failing_back()
             && release.phase.name() != PhaseName::Aborted
@@ -188,7 +186,7 @@ impl Member {
     /// What is known from elsewhere, with the guardrails. Without users there is nothing that they could measure.
     #[must_use]
     pub fn outside(&self, outside: Outside, now: Moment) -> Outside {
-        let has_users = self.release.phase.share() > Share::ZERO;
+        let has_users = self.release.has_users();
         let hold = || self.guardrails.hold(&self.spec.rules.guardrails, now);
         Outside {
             guardrail: has_users.then(hold).flatten(),
@@ -205,7 +203,7 @@ impl Member {
     /// Takes over what other systems measured.
     pub(super) fn observe(&mut self, new: Option<&BTreeMap<String, Reading>>, now: Moment) {
         let users = Sides {
-            candidate: self.release.phase.share() > Share::ZERO,
+            candidate: self.release.has_users(),
             stable: self.stable_serves,
         };
         let rules = &self.spec.rules.guardrails;

@@ -36,7 +36,7 @@ impl Step<'_> {
         self.release.unknown = None;
         self.release.unknown_alerted = false;
         self.keep_evidence();
-        if self.release.is_unused() {
+        if self.release.is_idle() {
             return;
         }
         let broken = self.context.circuits.stable == Circuit::Open;

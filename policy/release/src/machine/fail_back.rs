@@ -79,7 +79,8 @@ impl Step<'_> {
         if cause == Cause::Command {
             self.release.reach.blame = Blame::Version;
         }
-        if self.release.is_unused() {
+        let decision = self.release.decision();
+        if decision.share == Share::ZERO && !decision.degraded {
             // Nobody gave it users, and so it ramps to none.
             self.release.target = Share::ZERO;
         }

@@ -35,6 +35,10 @@ pub struct BuildRecord {
     #[schemars(skip)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) promoted: Option<Moment>,
+    /// Whether an experiment gives it users.
+    #[schemars(skip)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_group: bool,
 }
 
 /// A difference as the operator saw it.

@@ -317,13 +317,23 @@ impl Release {
             self.phase,
             Phase::Stable { .. } | Phase::Suspect { .. } | Phase::Ramping { .. }
         );
-        movable && !self.is_unused() && self.is_guarded(now, trigger)
+        movable && !self.is_idle() && self.is_guarded(now, trigger)
     }
 
     /// Whether the candidate keeps a share of 0 %: only who asks for it gets it.
     #[must_use]
     pub fn is_unused(&self) -> bool {
         self.phase == Phase::Stable { share: Share::ZERO }
+    }
+
+    /// Whether users get the candidate by chance: through its share, or through an experiment.
+    pub(crate) fn has_users(&self) -> bool {
+        self.phase.share() > Share::ZERO || self.record.has_group && !self.decision().degraded
+    }
+
+    /// Whether there is nothing to judge, because only testers reach the candidate.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.is_unused() && !self.has_users()
     }
 
     /// Since when traffic is split as it is, if that is watched: a probe, or a fail-back.
