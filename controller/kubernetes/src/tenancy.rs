@@ -40,8 +40,8 @@ impl Tenant<'_> {
         let Some(degrade) = &service.degrade else {
             return;
         };
-        if let Some(url) = degrade.sync_log.iter().flat_map(|it| &it.apply_url).next() {
-            self.check_url(&at.key("degrade.sync_log.apply_url"), url);
+        for (key, url) in degrade.sync_log.iter().flat_map(|it| it.urls()) {
+            self.check_url(&at.key("degrade.sync_log").key(key), url);
         }
         if !degrade.guardrails.is_empty() && !self.grant().is_some_and(|it| it.guardrails) {
             let message = "can read the metrics of all namespaces";

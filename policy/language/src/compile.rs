@@ -1,6 +1,7 @@
 //! Compiles a policy to a plan: names become numbers, weights slot ranges, and metadata headers.
 
 mod counting;
+mod roles;
 mod vary;
 
 use ombre_plan::hash::{Purpose, Seed};
@@ -62,6 +63,7 @@ pub fn compile_part(
             }
         }
         counting::add(&mut plan, item);
+        roles::add(&mut plan, item, slots);
         if item
             .rollout
             .iter()
@@ -185,7 +187,7 @@ fn service(written: &Service, slots: &SlotTables) -> ServicePlan {
         },
         vary: vary::names(written),
         rollout,
-        layers: layers.map(|it| layer(it, &written.name, slots)).collect(),
+        layers: layers.map(|it| layer(it, written, slots)).collect(),
         verification: written.verification.clone(),
         extension: ServiceExtension {
             new_major: written.new_major,
@@ -253,7 +255,7 @@ fn parts(rewrite: &[PathPart], template: &Template) -> Vec<RewritePart> {
     parts.collect()
 }
 
-fn layer(written: &Layer, service: &str, slots: &SlotTables) -> LayerPlan {
+fn layer(written: &Layer, service: &Service, slots: &SlotTables) -> LayerPlan {
     let experiments = written
         .experiments
         .iter()
@@ -268,13 +270,13 @@ fn layer(written: &Layer, service: &str, slots: &SlotTables) -> LayerPlan {
 
 /// The slots of stopped groups go to a copy of the group that replaces them. The copy comes after the experiment's own
 /// groups, where nothing is measured, and `X-Stage` still finds the stopped group. Filters of every release follow that.
-fn experiment(written: &Experiment, service: &str, slots: &SlotTables) -> ExperimentPlan {
+fn experiment(written: &Experiment, service: &Service, slots: &SlotTables) -> ExperimentPlan {
     let plan = |group: &Group| GroupPlan {
         label: format!("{}={}", written.name, group.name),
         features: features::members(&group.features),
-        version: group.version,
+        version: service.version_of(written, group),
     };
-    let (key, names) = (written.table_key(service), written.group_names());
+    let (key, names) = (written.table_key(&service.name), written.group_names());
     let (mut ranges, mut replacing) = (slots.ranges(&key), None);
     if let Some(decided) = slots.interventions.get(&key) {
         for range in &mut ranges {

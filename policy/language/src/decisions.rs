@@ -347,9 +347,18 @@ fn override_with(
         if !service.has_version(version) {
             at.key("frozen").key(version).warning(NO_VERSION);
         } else if now < freeze.until {
-            let Freezes(freezes) = holds.frozen.entry(version.clone()).or_default();
-            let end = FreezeEnd::At(freeze.until.unix_millis());
-            freezes.push((end, freeze.retry_after));
+            // A release must not thaw the stable slot's users.
+            let is_stable = service.stable().is_some_and(|it| it.name == *version);
+            let spare = if is_stable {
+                service.candidate().and(service.spare())
+            } else {
+                None
+            };
+            for version in spare.map(|it| &it.name).into_iter().chain([version]) {
+                let Freezes(freezes) = holds.frozen.entry(version.clone()).or_default();
+                let end = FreezeEnd::At(freeze.until.unix_millis());
+                freezes.push((end, freeze.retry_after));
+            }
         }
     }
     for (route, disabled) in &overrides.disabled_routes {

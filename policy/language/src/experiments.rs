@@ -13,7 +13,7 @@ use ombre_release::duration::Millis;
 
 use crate::interventions::Interventions;
 use crate::policy::experiment::{Experiment, Layer};
-use crate::policy::{Evaluation, GoalTrigger, Policy, Protocol, Service, SlotTables};
+use crate::policy::{Evaluation, GoalTrigger, Policy, Protocol, Service, SlotTables, TestedBuild};
 use crate::problem::Problem;
 use crate::raw::{Feature, GoalValue};
 use crate::report::Place;
@@ -48,6 +48,8 @@ pub struct ExperimentSpec {
     pub audience: Option<String>,
     /// For each group, the version that serves it.
     pub versions: Vec<Option<String>>,
+    /// The build that it tests, if a group gets the candidate of slots or of a workload.
+    pub tested: Option<TestedBuild>,
     pub(crate) tracking: Option<Arc<Tracking>>,
     pub(crate) key: String,
 }
@@ -154,6 +156,7 @@ fn spec(
         share: written.share,
         audience: audience(service, position),
         versions: versions.collect(),
+        tested: written.tested.clone(),
         tracking: (!written.evaluation.goals.is_empty()).then(|| tracking(layer, written)),
         measured: secret.map(|it| measured(it.derive(&key), service, written, &interventions)),
         interventions,
@@ -194,7 +197,8 @@ fn measured(
         .degrade
         .as_ref()
         .map_or(SLOW, |it| it.settings.limits.latency);
-    let has_goals = !written.evaluation.goals.is_empty() && decided.end.is_none();
+    let has_goals =
+        !written.evaluation.goals.is_empty() && decided.end.is_none() && written.is_live();
     Arc::new(MeasuredExperiment {
         stratum: Arc::new(stratum),
         key,

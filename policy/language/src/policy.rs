@@ -32,6 +32,8 @@ pub(crate) mod route;
 pub(crate) mod service;
 pub(crate) mod sources;
 mod successor;
+mod sync_log;
+mod tested_build;
 pub(crate) mod token;
 pub(crate) mod version;
 
@@ -63,6 +65,8 @@ pub use needs::EnvoyNeeds;
 pub use protocol::{GoalLimits, PlannedEnd, Protocol};
 pub(crate) use route::{Host, Route};
 pub(crate) use service::Service;
+pub use sync_log::SyncTarget;
+pub use tested_build::TestedBuild;
 pub(crate) use version::Version;
 
 /// Checks an address that the controller calls.
@@ -99,6 +103,9 @@ pub struct SlotTables {
     /// What was decided about experiments, by the keys of their tables.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) interventions: BTreeMap<String, Interventions>,
+    /// By the same keys, the builds that experiments test.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    tested: BTreeMap<String, TestedBuild>,
     /// The secret behind the hashes of reported units. A controller draws it once; without it nothing is measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<UnitKey>,
@@ -114,6 +121,11 @@ impl Policy {
     /// What its files say otherwise than their authors probably expect. Unlike a warning, a note fails no check.
     pub fn notes(&self) -> &[Problem] {
         &self.notes
+    }
+
+    /// By service, its features that do not work together, in sentences. They are among the notes too.
+    pub fn conflicts(&self) -> impl Iterator<Item = (&str, &[String])> {
+        self.services.iter().map(|it| (&*it.name, &*it.conflicts))
     }
 
     /// The service with this name.
@@ -194,6 +206,7 @@ impl Policy {
     pub fn slots(&self, previous: &SlotTables) -> SlotTables {
         // Decisions outlast the removal of an experiment as its data does: a revert must not bring a harmful group back.
         let (mut tables, mut interventions) = (BTreeMap::new(), previous.interventions.clone());
+        let mut tested = previous.tested.clone();
         let mut plan = |key: String, wanted: Vec<(String, u32)>| {
             // Validation has refused sums above the number of slots.
             if let Ok(table) = SlotTable::plan(previous.tables.get(&key), &wanted) {
@@ -212,6 +225,7 @@ impl Policy {
                     if let Some(decided) = previous.interventions.get(&key) {
                         interventions.insert(key.clone(), decided.under(&experiment.group_names()));
                     }
+                    tested.extend(experiment.tested.clone().map(|it| (key.clone(), it)));
                     plan(key, weights.collect());
                 }
             }
@@ -220,6 +234,7 @@ impl Policy {
             tables,
             imported: previous.imported.under(&self.services),
             interventions,
+            tested,
             secret: previous.secret,
             builds: self.builds(previous),
             groups: groups::salts(&self.services, previous),

@@ -22,6 +22,7 @@ const PAGE: &str = concat!(
     include_str!("../../../docs/analysis.md"),
     include_str!("../../../docs/rollouts.md"),
     include_str!("../../../docs/xds.md"),
+    include_str!("../../../docs/sync-log.md"),
     include_str!("../../../docs/older-setups.md")
 );
 

@@ -83,11 +83,11 @@ fn parts<'s>(service: &'s Service, decisions: &ServiceDecisions) -> Vec<Part<'s>
     for layer in &service.layers {
         let before = left;
         for experiment in &layer.experiments {
-            for group in &experiment.groups {
-                let Some(version) = group.version else {
+            for (weight, group) in experiment.served_groups() {
+                let Some(version) = service.version_of(experiment, group) else {
                     continue;
                 };
-                let fraction = before * experiment.share.fraction() * group.weight.fraction();
+                let fraction = before * experiment.share.fraction() * weight.fraction();
                 left -= fraction;
                 parts.push(Part {
                     version: name(version),

@@ -125,7 +125,7 @@ pub(super) fn has_inline(policy: &RawPolicy) -> bool {
     });
     let degrade = services.filter_map(|service| service.degrade.as_ref());
     let logs = degrade.filter_map(|degrade| degrade.sync_log.as_ref());
-    let mut urls = logs.filter_map(|log| log.apply_url.as_deref());
+    let mut urls = logs.flat_map(|log| log.urls().map(|(_, url)| url));
     tokens.chain(&policy.debug).any(token::is_inline) || urls.any(|url| url.contains(['@', '?']))
 }
 

@@ -16,6 +16,7 @@ impl Policy {
             if let Some(slots) = service.slots(stored) {
                 service.assign(&slots);
             }
+            service.resolve_experiments(stored);
         }
         self
     }

@@ -4,13 +4,15 @@ mod checks;
 mod counting;
 mod settings;
 
+use std::collections::BTreeMap;
+
 use ombre_plan::outcomes::CountingOptions;
 use ombre_release::guardrail::Guardrail;
 use ombre_release::settings::{Settings, Terms};
 
-use super::guardrail;
 use super::protection::Mechanisms;
 use super::version::find_version;
+use super::{guardrail, sync_log};
 use crate::raw::{RawDegrade, RawService};
 use crate::report::Field;
 
@@ -26,6 +28,8 @@ pub(crate) struct Degrade {
     pub(crate) guardrails: Vec<Guardrail>,
     pub(crate) counting: CountingOptions,
     pub(crate) mechanisms: Mechanisms,
+    /// By version, if the sync log runs in both directions.
+    pub(crate) apply_urls: Option<BTreeMap<String, String>>,
 }
 
 impl Degrade {
@@ -56,8 +60,13 @@ impl Degrade {
         let mut terms = Terms::default();
         terms.lasting = raw.sustained.and_then(|it| it.lasting).unwrap_or_default();
         terms.min_requests = raw.guards.and_then(|it| it.min_requests).unwrap_or(0);
+        let stable = raw.fallback.as_ref().unwrap_or(&service.default);
         Self {
             settings,
+            apply_urls: raw
+                .sync_log
+                .as_ref()
+                .and_then(|log| sync_log::apply_urls(at, log, service, stable)),
             terms,
             fallback,
             counting: counting::options(at, raw, service),

@@ -9,7 +9,8 @@ use super::goal::Evaluation;
 use super::names::{Unique, check_name, checked_name, lenient_header_name};
 use super::protocol::Protocol;
 use super::version::find_version;
-use super::{features, login, mint};
+use super::{TestedBuild, features, login, mint};
+use crate::interventions::Interventions;
 use crate::raw::{Feature, Hint, OnLogin, RawExperiment, RawGroup, RawService};
 use crate::report::{Field, Place};
 
@@ -53,6 +54,9 @@ pub(crate) struct Experiment {
 
     /// Where its groups are written.
     pub(crate) place: Place,
+    /// `None` unless a group gets the candidate of slots or of a workload.
+    pub(crate) tested: Option<TestedBuild>,
+    pub(super) decided: Interventions,
 }
 
 /// A group. The weights of an experiment's groups sum to 100 %.
@@ -72,6 +76,20 @@ impl Layer {
 }
 
 impl Experiment {
+    /// The weight of each group that has users, and the group that they get.
+    pub(crate) fn served_groups(&self) -> impl Iterator<Item = (Share, &Group)> {
+        let names = self.group_names();
+        let groups = self
+            .groups
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| it.weight > Share::ZERO);
+        groups.filter_map(move |(at, own)| {
+            let served = self.decided.replacement(at, &names).unwrap_or(at);
+            Some((own.weight, self.groups.get(served)?))
+        })
+    }
+
     pub(crate) fn group_names(&self) -> Vec<&str> {
         self.groups.iter().map(|it| it.name.as_str()).collect()
     }
@@ -235,6 +253,8 @@ fn experiment(at: &Field<'_>, service: &RawService, raw: &RawExperiment) -> Opti
         place: groups_at.place.clone(),
         share: share?,
         groups,
+        tested: None,
+        decided: Interventions::default(),
     })
 }
 

@@ -4,6 +4,7 @@ use ombre_plan::plan::VerificationPlan;
 use ombre_plan::vocabulary::{ColorSource, UnitSource, VersionSource};
 
 use super::Service;
+use super::protection::obstacle;
 use crate::raw::{Hint, RawService};
 use crate::report::Field;
 use crate::template::{SegmentKind, Template};
@@ -15,6 +16,32 @@ pub(super) fn check(at: &Field<'_>, raw: &RawService, service: &Service) {
     colors_without_rollout(at, raw, service);
     trailing_slashes(at, raw, service);
     unreachable_versions(at, raw, service);
+}
+
+/// Notes the features that load together and do not work together, and returns the same for the status.
+pub(super) fn conflicts(at: &Field<'_>, raw: &RawService, service: &Service) -> Vec<String> {
+    let mut found = Vec::new();
+    let mut note = |key, message: &str| {
+        at.key(key).note(message);
+        found.push(format!("`{key}` {message}"));
+    };
+    let degrade = raw.degrade.as_ref();
+    if raw.local_breaker
+        && let Some(obstacle) = degrade.and_then(|it| obstacle(it, raw))
+    {
+        note(
+            "local_breaker",
+            &format!("has no effect with {obstacle}: remove it"),
+        );
+    }
+    let log = degrade.and_then(|it| it.sync_log.as_ref());
+    if log.is_some_and(|it| it.apply_urls.is_none()) && service.tested_versions().next().is_some() {
+        note(
+            "degrade.sync_log",
+            "is not applied when an experiment moves users to another version: write `apply_urls` to sync both directions",
+        );
+    }
+    found
 }
 
 /// Envoy drops headers with a `_` in their name by default, because some servers take them for one with a `-`.

@@ -55,7 +55,7 @@ impl Mechanisms {
     }
 }
 
-fn obstacle(raw: &RawDegrade, service: &RawService) -> Option<&'static str> {
+pub(super) fn obstacle(raw: &RawDegrade, service: &RawService) -> Option<&'static str> {
     if raw.sync_log.is_some() {
         Some("`sync_log`, because the stable version lacks the candidate's writes")
     } else if service

@@ -82,6 +82,8 @@ impl Service {
         terms.watch = rollout.watch.unwrap_or_default();
         terms.is_return = rollout.is_return;
         terms.pins_pages = rollout.pins_pages;
+        terms.groups_have_versions = self.tested_versions().next().is_some();
+        terms.group_has_candidate = self.tested_versions().any(|it| it == rollout.candidate);
         terms.promotes_unreached = rollout.promotes_unreached;
         Some(terms)
     }

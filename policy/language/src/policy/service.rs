@@ -63,6 +63,8 @@ pub(crate) struct Service {
     pub(crate) secret: Vec<Metadata>,
     /// The warnings that are silenced.
     pub(crate) allow: Vec<Hint>,
+    /// Its features that do not work together, in sentences.
+    pub(super) conflicts: Vec<String>,
 }
 
 /// The content of the files that a service names.
@@ -210,10 +212,12 @@ impl Service {
             verification,
             secret: raw.secret.clone(),
             allow: raw.allow.clone(),
+            conflicts: Vec::new(),
         };
         let (experiments, files) = (&included.experiments, included.files);
         service.audiences = Audiences::validate(at, raw, experiments, files, &service, matchers);
         hints::check(at, raw, &service);
+        service.conflicts = hints::conflicts(at, raw, &service);
         Some(service)
     }
 }

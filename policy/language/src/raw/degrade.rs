@@ -1,5 +1,7 @@
 //! The `degrade` block.
 
+use std::collections::BTreeMap;
+
 use ombre_release::duration::Millis;
 use ombre_release::finding::Check;
 use ombre_release::settings::{EvidenceSource, IdleStable};
@@ -262,4 +264,16 @@ pub struct RawDrain {
 pub struct RawSyncLog {
     /// The `http` or `https` address that applies one entry to the version that takes over.
     pub apply_url: Option<String>,
+    /// Syncs in both directions, in place of `apply_url`: for the two versions or slots by name, the address that applies
+    /// one entry to its store.
+    pub apply_urls: Option<BTreeMap<String, String>>,
+}
+
+impl RawSyncLog {
+    /// Its addresses, each with the name of its field.
+    pub fn urls(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let one = self.apply_url.iter().map(|url| ("apply_url", url.as_str()));
+        let both = self.apply_urls.iter().flat_map(BTreeMap::values);
+        one.chain(both.map(|url| ("apply_urls", url.as_str())))
+    }
 }

@@ -249,7 +249,12 @@ fn drain(at: &Field<'_>, raw: RawDrain) -> Drain {
 }
 
 fn sync_log(at: &Field<'_>, raw: &RawSyncLog) -> SyncLog {
-    let apply_url = raw.apply_url.clone().unwrap_or_default();
-    check_url(&at.key("sync_log.apply_url"), &apply_url);
-    SyncLog { apply_url }
+    let mut urls = raw.urls();
+    let first @ (_, apply_url) = urls.next().unwrap_or(("apply_url", ""));
+    for (key, url) in urls.chain([first]) {
+        check_url(&at.key("sync_log").key(key), url);
+    }
+    SyncLog {
+        apply_url: apply_url.to_owned(),
+    }
 }
