@@ -70,7 +70,9 @@ fn save(
     let is_other = versions.is_some_and(|(candidate, stable)| {
         (&candidate, &stable) != (&attempt.candidate, &attempt.stable)
     });
-    if is_other || entries.iter().any(|entry| entry.kind == EntryKind::Begun) {
+    let is_new = is_other || entries.iter().any(|entry| entry.kind == EntryKind::Begun);
+    // Slots keep their stores from one release to the next.
+    if is_new && record.release.serial.is_none() {
         sync_log::begin(change, &record.service)?;
     }
     write(change, record)?;
@@ -132,6 +134,7 @@ pub(crate) fn forget_dormant(change: &Transaction<'_>, policies: &[PolicyFile]) 
         .iter()
         .filter(|service| !words.contains(service.as_str()));
     for service in dormant.skip(DORMANT) {
+        sync_log::remove_cursors(change, service)?;
         for table in ["releases", "sync_log", "sync_state"] {
             let sql = format!("DELETE FROM {table} WHERE service = ?1");
             change.execute(&sql, &[service])?;

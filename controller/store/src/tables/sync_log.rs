@@ -2,14 +2,18 @@
 //! repeated one alter nothing, so that a batch may be sent again (`order.rs` says which change is the newest). Numbers rise with every row that is new or replaced:
 //! rows that are applied in their order end at the newest state. Each release has a log of its own. Numbers go on over
 //! all of them, so that none is given twice; rows up to `begun` are of earlier releases and only wait to be deleted.
+//!
+//! A two-way log outlasts its releases. Each of its two versions has a cursor, so that a store which is down does not
+//! hold up the other one.
 
 mod apply;
+mod cursor;
 mod order;
 mod quota;
 
 pub use ombre_api::records::Backlog;
 use ombre_release::duration::Moment;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 use serde_json::Value;
 use utoipa::ToSchema;
 use xxhash_rust::xxh64::xxh64;
@@ -17,10 +21,11 @@ use xxhash_rust::xxh64::xxh64;
 use crate::sql::{Db, Parameter, SqlResult, Transaction};
 use crate::tables::columns::{signed, unsigned};
 use crate::{Store, StoreError};
+pub(crate) use cursor::remove_all as remove_cursors;
 use ombre_api::schemas;
 use order::{Clock, Known, Time};
 
-/// A write of the candidate.
+/// A write of one version.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Change {
@@ -28,7 +33,8 @@ pub struct Change {
     pub src_ver: String,
     /// The version that lacks the write.
     pub dst_ver: String,
-    /// The primary key of what was written.
+    /// The primary key of what was written. An integer counts as its digits.
+    #[serde(deserialize_with = "key")]
     pub pk: String,
     /// The whole new value.
     #[schema(schema_with = schemas::any)]
@@ -73,10 +79,6 @@ impl Store {
         batch: &[Change],
         now: Moment,
     ) -> Result<Option<Logged>, StoreError> {
-        let clock = Clock {
-            now,
-            max_ahead: self.settings.sync_log_max_ahead,
-        };
         self.write_with_space(|write| {
             let versions = versions(write, service)?;
             let of_release = |change: &Change| {
@@ -87,16 +89,46 @@ impl Store {
             if !batch.iter().all(of_release) {
                 return Ok(Ok(None));
             }
-            write.execute("SAVEPOINT batch", &[])?;
-            let logged = insert(write, service, batch, clock)?;
-            if logged.news > 0
-                && let Some(exceeded) = quota::exceeded(write, service, &self.settings)?
-            {
-                write.execute("ROLLBACK TO batch", &[])?;
-                return Ok(Err(exceeded));
-            }
-            Ok(Ok(Some(logged)))
+            cursor::remove_all(write, service)?;
+            Ok(self.append(write, service, batch, now)?.map(Some))
         })?
+    }
+
+    /// Stores a batch in a two-way log, all of it or nothing. The caller checks its versions.
+    pub fn log_two_way(
+        &self,
+        service: &str,
+        batch: &[Change],
+        now: Moment,
+    ) -> Result<Logged, StoreError> {
+        self.write_with_space(|write| {
+            if let Some(first) = batch.first() {
+                cursor::advance(write, service, &first.dst_ver, 0)?;
+            }
+            self.append(write, service, batch, now)
+        })?
+    }
+
+    fn append(
+        &self,
+        write: &Transaction<'_>,
+        service: &str,
+        batch: &[Change],
+        now: Moment,
+    ) -> SqlResult<Result<Logged, StoreError>> {
+        let clock = Clock {
+            now,
+            max_ahead: self.settings.sync_log_max_ahead,
+        };
+        write.execute("SAVEPOINT batch", &[])?;
+        let logged = insert(write, service, batch, clock)?;
+        if logged.news > 0
+            && let Some(exceeded) = quota::exceeded(write, service, &self.settings)?
+        {
+            write.execute("ROLLBACK TO batch", &[])?;
+            return Ok(Err(exceeded));
+        }
+        Ok(Ok(logged))
     }
 
     /// The newest sequence number. 0 for an empty log.
@@ -132,8 +164,19 @@ pub(crate) fn versions(db: &Db<'_>, service: &str) -> SqlResult<Option<(String, 
 
 /// Begins the log of a release: the rows that are there are of the releases before it.
 pub(crate) fn begin(change: &Transaction<'_>, service: &str) -> SqlResult<()> {
+    if cursor::any(change, service)? {
+        return Ok(());
+    }
     let sql = "UPDATE sync_state SET begun = top, applied = top WHERE service = ?1";
     change.execute(sql, &[&service]).map(drop)
+}
+
+fn key<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    match Value::deserialize(deserializer)? {
+        Value::String(text) => Ok(text),
+        Value::Number(number) if !number.is_f64() => Ok(number.to_string()),
+        _ => Err(de::Error::custom("must be a string or a 64-bit integer")),
+    }
 }
 
 /// Stores the changes that are newer than the known ones of their keys.
@@ -145,7 +188,8 @@ fn insert(
 ) -> SqlResult<Logged> {
     let state = state(write, service)?;
     let begun = signed(state.begun);
-    let known = "SELECT ts, payload = ?4, ahead IS NOT DISTINCT FROM ?5 FROM sync_log
+    let known = "SELECT ts, payload = ?4 AND dst_ver = ?6, ahead IS NOT DISTINCT FROM ?5,
+        payload = ?4 AND src_ver = ?6 FROM sync_log
         WHERE service = ?1 AND pk = ?2 AND seq > ?3";
     let sql =
         "INSERT INTO sync_log (service, pk, seq, ts, src_ver, dst_ver, payload, received, ahead)
@@ -158,12 +202,20 @@ fn insert(
     for change in batch {
         let payload = change.payload.to_string();
         let fingerprint = xxh64(payload.as_bytes(), change.ts).cast_signed();
-        let row: [&dyn Parameter; 5] = [&service, &change.pk, &begun, &payload, &fingerprint];
+        let row: [&dyn Parameter; 6] = [
+            &service,
+            &change.pk,
+            &begun,
+            &payload,
+            &fingerprint,
+            &change.dst_ver,
+        ];
         let known = write.query_first(known, &row, |row| {
             Ok(Known {
                 ts: unsigned(row.get(0)?),
                 is_same: row.get(1)?,
                 is_repeated: row.get(2)?,
+                is_echo: row.get(3)?,
             })
         })?;
         let (ts, ahead) = match clock.order(change.ts, known) {
@@ -196,9 +248,9 @@ fn insert(
 
 /// How many rows come after `applied`, and when the oldest of them came.
 fn waiting(db: &Db<'_>, service: &str, applied: u64) -> SqlResult<(u64, Option<Moment>)> {
-    let sql = "SELECT COUNT(*), (
-            SELECT received FROM sync_log WHERE service = ?1 AND seq > ?2 ORDER BY seq LIMIT 1
-        ) FROM sync_log WHERE service = ?1 AND seq > ?2";
+    let sql = "SELECT COUNT(*), MIN(received) FROM sync_log AS entry
+        LEFT JOIN sync_state AS target ON target.service = entry.service || '/' || entry.dst_ver
+        WHERE entry.service = ?1 AND seq > ?2 AND seq > COALESCE(target.applied, 0)";
     let found = db.query_first(sql, &[&service, &signed(applied)], |row| {
         let oldest: Option<i64> = row.get(1)?;
         let oldest = oldest.map(unsigned).map(Moment::from_unix_millis);

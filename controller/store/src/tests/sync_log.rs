@@ -6,6 +6,7 @@ on_both_databases!(
     newest_change_of_a_key_wins_in_any_order,
     change_between_other_versions_is_refused,
     each_release_has_its_own_log,
+    two_way_log_has_a_cursor_for_each_version,
     ended_logs_go_at_once_and_applied_rows_after_a_day,
     release_between_other_versions_has_another_log,
     full_log_takes_nothing_new_until_changes_are_applied,
@@ -52,6 +53,47 @@ fn waiting(store: &Store, service: &str) -> Vec<Value> {
     let Backlog { top, applied, .. } = store.backlog(service).unwrap();
     let pending = store.pending(service, applied, top, 99).unwrap();
     pending.into_iter().map(|p| p.change.payload).collect()
+}
+
+fn two_way_log_has_a_cursor_for_each_version(place: &Place) {
+    let store = released(place);
+    let back = |change: Change| Change {
+        src_ver: "v1".to_owned(),
+        dst_ver: "v2".to_owned(),
+        ..change
+    };
+    for (case, change, news) in [
+        ("candidate", change("a", 5, 1.into()), 1),
+        ("echo", back(change("a", 5, 1.into())), 0),
+        ("echo with a new time", back(change("a", 6, 1.into())), 0),
+        (
+            "earlier write of the other store",
+            back(change("a", 4, 2.into())),
+            0,
+        ),
+        ("later one", back(change("a", 7, 3.into())), 1),
+        ("another key", change("b", 1, 4.into()), 1),
+    ] {
+        assert_eq!(
+            store.log_two_way("shop", &[change], NOW).unwrap().news,
+            news,
+            "{case}"
+        );
+    }
+    for seq in [3, 1] {
+        store.advance("shop", Some("v1"), seq).unwrap();
+    }
+    let next = StoredRelease {
+        service: "shop".to_owned(),
+        ..record(2)
+    };
+    store
+        .save_release(&next, &[entry(EntryKind::Begun)])
+        .unwrap();
+    let cursors = [Some("v1"), Some("v2"), None].map(|it| store.cursor("shop", it).unwrap());
+    assert_eq!(cursors, [3, 0, 0]);
+    assert_eq!(store.backlog("shop").unwrap().waiting, 1);
+    assert_eq!(waiting(&store, "shop"), [3, 4]);
 }
 
 fn rows(store: &Store) -> i64 {

@@ -19,6 +19,8 @@ pub(super) struct Known {
     pub(super) is_same: bool,
     /// Whether this very change came before with a time that did not count.
     pub(super) is_repeated: bool,
+    /// Whether the destination itself has written this value last.
+    pub(super) is_echo: bool,
 }
 
 /// The time of a change that is to be stored.
@@ -34,6 +36,9 @@ impl Clock {
     /// The time of a change that is newer than what is stored, `None` for any other. Of two changes with the same time,
     /// the one that arrives later is the newer one.
     pub(super) fn order(self, ts: u64, known: Option<Known>) -> Option<Time> {
+        if known.is_some_and(|known| known.is_echo) {
+            return None;
+        }
         let latest = self.now.after(self.max_ahead).unix_millis();
         // A time that is ahead now was stored when this clock was, or by an earlier release. It says nothing.
         let before = known.map_or(0, |known| if known.ts > latest { 0 } else { known.ts });
@@ -60,6 +65,7 @@ mod tests {
             ts,
             is_same: false,
             is_repeated: false,
+            is_echo: false,
         };
         let same = |ts| Known {
             is_same: true,
@@ -78,6 +84,15 @@ mod tests {
                 7,
                 Some(known(7)),
                 Some(Time::Writers(7)),
+            ),
+            (
+                "echo with a new time",
+                8,
+                Some(Known {
+                    is_echo: true,
+                    ..known(7)
+                }),
+                None,
             ),
             ("sent again", 7, Some(same(7)), None),
             (
