@@ -16,6 +16,7 @@ mod preview;
 mod reconcile;
 pub mod recording;
 mod release_metrics;
+mod replication;
 mod runtime;
 mod sampler;
 mod sentences;
@@ -32,13 +33,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ombre_language::policy::SyncTarget;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::Fleet;
-use ombre_release::machine::CommandRequest;
+use ombre_release::machine::{CommandRequest, DecisionId};
 use reqwest::Client;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::access::ServicePatterns;
 use crate::clock::Clock;
 use crate::envoys::Envoys;
 use crate::evidence::cluster_traffic::ClusterTraffic;
@@ -53,8 +56,9 @@ pub use crate::notify::{BusEvent, EventBus, webhooks};
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EnvoyName, Role, Store, StoreError};
-pub(crate) use builds::{BuildError, Intent, SignedRequest, behind};
+pub(crate) use builds::{BuildError, Intent, SignedRequest, behind, moved_with};
 pub use commands::CommandError;
+pub(crate) use commands::ForeignPeer;
 use gates::{GateAnswered, GateClient, Gates};
 pub use handle::Handle;
 pub(crate) use handle::Inbox;
@@ -68,7 +72,6 @@ pub use sentences::{
     given as command_sentence, state_after,
 };
 pub use snapshot::{BreakerView, HOLDS, ReleaseSnapshot, Running, ServiceView};
-use sync_log_applier::Applied;
 
 /// The time between two checks whether every Envoy is prepared for a switch.
 const SWITCH_CHECK: Duration = Duration::from_millis(50);
@@ -78,8 +81,13 @@ type Reply<T> = oneshot::Sender<Result<T, CommandError>>;
 
 /// What the loop receives.
 pub(crate) enum Message {
-    /// A person's command for a service.
-    Command(String, CommandRequest, Reply<()>),
+    /// A command for a service, and the services that its sender may operate.
+    Command(
+        String,
+        CommandRequest,
+        ServicePatterns,
+        Reply<Result<Vec<String>, ForeignPeer>>,
+    ),
     /// A command that is only tried.
     Preview(String, CommandRequest, Reply<ServiceView>),
     /// Which commands apply to a release.
@@ -88,8 +96,8 @@ pub(crate) enum Message {
     Build(SignedRequest, Reply<Result<Option<String>, BuildError>>),
     /// The counters of all Envoys.
     Sampled(Collected),
-    /// A sync log has been applied, or cannot be.
-    Applied(Applied),
+    /// A rollback has applied the sync log up to this entry, or cannot.
+    Drained(String, DecisionId, Option<u64>),
     /// A gate was asked.
     Gate(GateAnswered),
     /// An Envoy runs a new configuration of a cluster.
@@ -111,6 +119,7 @@ pub struct Engine {
     /// What is known of each release beside what is stored.
     runtimes: BTreeMap<String, Runtime>,
     stable_slots: BTreeMap<String, builds::StableSlot>,
+    replicas: BTreeMap<SyncTarget, replication::Replica>,
     /// By service, when the pipeline that is to deploy was last heard.
     pipelines: BTreeMap<String, Moment>,
     started: Moment,
@@ -195,6 +204,7 @@ impl Engine {
         }
         self.publisher.know_hosts(|hosts| hosts.envoys.clear());
         self.metrics.stable_builds_failing.set(0);
+        self.handle.late_stores.write().clear();
         for runtime in self.runtimes.values_mut() {
             runtime.stop_applier().await;
         }
@@ -203,8 +213,8 @@ impl Engine {
     /// Handles a message. After samples it returns the time until the next ones are due.
     async fn receive(&mut self, message: Message) -> Option<Duration> {
         match message {
-            Message::Command(service, request, reply) => {
-                let result = self.command(&service, request).await;
+            Message::Command(service, request, scope, reply) => {
+                let result = self.command_within(&service, request, &scope).await;
                 // The client reads the release as it is then.
                 self.publish_snapshot();
                 // The client may have disconnected; the command holds anyway.
@@ -221,7 +231,9 @@ impl Engine {
             }
             Message::Cluster(accepted) => self.cluster_accepted(&accepted).await,
             Message::Gate(answered) => self.gate_answered(answered).await,
-            Message::Applied(applied) => self.applied(applied).await,
+            Message::Drained(service, decision, applied) => {
+                self.drained(&service, decision, applied).await
+            }
             Message::Sampled(sampled) => {
                 let begun = Instant::now();
                 let pause = self.tick(sampled).await;

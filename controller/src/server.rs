@@ -225,7 +225,9 @@ fn start_monitor(app: &App) {
         app.releases.events.clone(),
         Arc::clone(&app.releases.harmful_groups),
     );
-    tokio::spawn(Monitor::new(experiments, publisher, events, harmful).run());
+    let releases = app.releases.clone();
+    let is_worse = Box::new(move |service: &str| releases.is_candidate_worse(service));
+    tokio::spawn(Monitor::new(experiments, publisher, events, harmful, is_worse).run());
 }
 
 /// Starts the exchange with other controllers.

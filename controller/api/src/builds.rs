@@ -82,6 +82,9 @@ pub struct BuildsStatus {
     /// What an operator should know.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// After an undo, the other members of the release group that went back too.
+    #[serde(default)]
+    pub peers: Vec<String>,
 }
 
 impl From<BuildsView> for BuildsStatus {
@@ -93,6 +96,7 @@ impl From<BuildsView> for BuildsStatus {
             can_undo: false,
             on_trial: false,
             warnings: Vec::new(),
+            peers: Vec::new(),
         }
     }
 }

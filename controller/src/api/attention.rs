@@ -8,6 +8,7 @@ mod traffic;
 pub(super) use ombre_api::messages::Attention;
 
 use ombre_kubernetes::names::DOCUMENTS;
+use ombre_language::policy::SyncTarget;
 use strum::VariantArray;
 
 use super::App;
@@ -45,6 +46,7 @@ pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec
         );
         found.extend(of_service(service, need.as_slice()));
     }
+    found.extend(late_stores(app, principal));
     let refused = status.rejected.iter();
     found.extend(refused.flat_map(|file| refusal(file, principal)));
     found.extend(envoys::all(envoys));
@@ -84,6 +86,18 @@ fn experiments(app: &App, principal: &Principal) -> Vec<Attention> {
     let needs = own
         .iter()
         .flat_map(|it| of_service(&it.service, &it.needs_person));
+    needs.collect()
+}
+
+fn late_stores(app: &App, principal: &Principal) -> Vec<Attention> {
+    let late = app.releases.late_stores.read();
+    let own = late
+        .iter()
+        .filter(|it| principal.services.contain(&it.service));
+    let needs = own.map(|SyncTarget { service, version, .. }| {
+        let store = version.as_deref().unwrap_or("the stable version");
+        Attention::new(service, format!("{service}: {store} has not applied the sync log for over a minute: fix it before the log is full; the controller's log has the error"))
+    });
     needs.collect()
 }
 
@@ -147,5 +161,11 @@ fn warnings(active: &ActivePolicy, principal: &Principal) -> Vec<Attention> {
         let about = service.unwrap_or(&problem.file);
         Attention::new(about, format!("without effect: {problem}"))
     });
-    warnings.chain(overrides).collect()
+    let conflicts = active
+        .compiled
+        .policy
+        .conflicts()
+        .filter(|(service, _)| principal.services.contain(service))
+        .flat_map(|(service, texts)| of_service(service, texts));
+    warnings.chain(overrides).chain(conflicts).collect()
 }

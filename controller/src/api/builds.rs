@@ -21,7 +21,8 @@ use crate::access::Principal;
 use crate::envoys::{AppliedDecisions, Presence};
 use crate::policies::compiled::Compiled;
 use crate::releases::{
-    BuildError, Intent, ReleaseSnapshot, Running, SignedRequest, behind, slots_need, slots_view,
+    BuildError, Intent, ReleaseSnapshot, Running, SignedRequest, behind, moved_with, slots_need,
+    slots_view,
 };
 
 /// `GET /v1/services/{service}/builds`.
@@ -60,6 +61,15 @@ pub(super) async fn post(
     begun(&app).await?;
     check_known(&app, &principal, &name)?;
     let action: &str = (&signed.request.command).into();
+    let peers = if signed.moves_group() {
+        Vec::from_iter(
+            moved_with(&app.active()?.compiled, &name)
+                .into_iter()
+                .map(str::to_owned),
+        )
+    } else {
+        Vec::new()
+    };
     let done = app.releases.build(signed).await.map_err(ApiError::from);
     let idle = done.inspect_err(|error| {
         // A delay is no refusal, and its retries would flood the audit log.
@@ -69,6 +79,7 @@ pub(super) async fn post(
     })?;
     let mut status = view(&app, &principal, &name).await?;
     status.view.idle = idle;
+    status.peers = peers;
     Ok(Json(status))
 }
 
@@ -200,6 +211,7 @@ fn signed(
         intent,
         can_wait: query.split('&').any(|pair| pair == "wait=true"),
         expected: expected(query)?,
+        scope: principal.services.clone(),
         actor,
         reason,
     })
@@ -232,6 +244,7 @@ impl From<BuildError> for ApiError {
     fn from(error: BuildError) -> Self {
         let code = match error {
             BuildError::NoSlots(_) => return Self::not_found(error.to_string()),
+            BuildError::Foreign(_) => return Self::forbidden(error.to_string()),
             BuildError::Unavailable(_) => return Self::unavailable(error.to_string()),
             BuildError::Refused(BuildRefusal::Running { .. } | BuildRefusal::Reserved { .. })
             | BuildError::Leased(..)
@@ -241,6 +254,7 @@ impl From<BuildError> for ApiError {
             | BuildError::NoCluster(_)
             | BuildError::NoHost(_)
             | BuildError::Behind(_)
+            | BuildError::Unsynced(_)
             | BuildError::Starting => ErrorCode::SlotNotReady,
             // These end at a known time, so every command waits for them.
             BuildError::Kept(..) | BuildError::Absent(..) => {
@@ -257,6 +271,8 @@ impl From<BuildError> for ApiError {
             | BuildError::NotPrevious(_)
             | BuildError::PeerOut(_)
             | BuildError::Overridden(_)
+            | BuildError::LeavesOverride(_)
+            | BuildError::PeerAhead(_)
             | BuildError::PeerStays(..) => ErrorCode::Conflict,
         };
         Self::new(StatusCode::CONFLICT, error.to_string()).with_code(code)

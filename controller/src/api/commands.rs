@@ -76,7 +76,24 @@ pub async fn post(
     };
     let before = find(&app, &principal, &name).await.ok();
     let given = request.clone();
-    let done = app.releases.command(name.clone(), request).await;
+    let mut peers = Vec::new();
+    let scope = principal.services.clone();
+    let done = match app
+        .releases
+        .command_within(name.clone(), request, scope)
+        .await
+    {
+        Ok(Ok(moved)) => {
+            peers = moved;
+            Ok(())
+        }
+        Ok(Err(foreign)) => {
+            let error = ApiError::forbidden(foreign.to_string());
+            record_unstored(&app, &principal, command.into(), Some(&name), &error);
+            return Err(error);
+        }
+        Err(error) => Err(error),
+    };
     app.metrics.commands(command.into(), result(&done)).inc();
     let repeated = match done {
         Ok(()) => None,
@@ -103,13 +120,16 @@ pub async fn post(
         .active()
         .ok()
         .and_then(|it| Some(it.compiled.slots.builds.get(&name)?.names()));
-    let done = repeated.unwrap_or_else(|| match moved {
+    let mut done = repeated.unwrap_or_else(|| match moved {
         true => release.why.clone(),
         false => command_sentence(
             &given,
             &names.unwrap_or_else(|| release.attempt()).candidate,
         ),
     });
+    if !peers.is_empty() {
+        done = format!("{done}; also applied to {}", peers.join(", "));
+    }
     Ok(Json(CommandResponse {
         done,
         moved,

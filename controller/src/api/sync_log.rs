@@ -1,5 +1,4 @@
-//! `GET` and `POST /v1/services/{service}/sync-log`: the writes of the candidate that the stable version does not have
-//! yet. They are applied to it before a fail-back switches.
+//! `GET` and `POST /v1/services/{service}/sync-log`: the writes of one version that the other does not have yet.
 
 use std::sync::Arc;
 
@@ -12,12 +11,12 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::errors::{ApiError, Full, Invalid, NotFound, TooLarge, Unavailable};
-use super::services::{backlog, find};
+use super::services::{backlog, begun, find};
 use super::store_queue::SYNC_LOGS;
 use super::{App, body};
 use crate::access::Principal;
 use crate::clock::wall;
-use crate::store::{Backlog, Change, StoreError};
+use crate::store::{Backlog, Change, Store, StoreError};
 
 const LONGEST_KEY: usize = 1024;
 /// Changes in one request. Other writes wait until all of them are stored.
@@ -48,7 +47,7 @@ pub async fn post(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<BatchResult>, ApiError> {
     let batch: Vec<Change> = body::json(body, "a batch of changes")?;
-    let release = find(&app, &principal, &name).await?;
+    let directions = directions(&app, &principal, &name).await?;
     if batch.is_empty() {
         return Err(ApiError::bad_request("the batch is empty: send a change"));
     }
@@ -60,9 +59,16 @@ pub async fn post(
         return Err(ApiError::bad_request(detail));
     }
     for (number, change) in batch.iter().enumerate() {
-        if (&change.src_ver, &change.dst_ver) != (&release.candidate, &release.stable) {
-            let (from, to) = (&release.candidate, &release.stable);
-            let detail = format!("[{number}]: changes must go from `{from}` to `{to}`");
+        if !directions
+            .iter()
+            .any(|[from, to]| *from == change.src_ver && *to == change.dst_ver)
+        {
+            let allowed = Vec::from_iter(
+                directions
+                    .iter()
+                    .map(|[from, to]| format!("from `{from}` to `{to}`")),
+            );
+            let detail = format!("[{number}]: changes must go {}", allowed.join(" or "));
             return Err(ApiError::bad_request(detail));
         }
         if change.pk.is_empty() || change.pk.len() > LONGEST_KEY {
@@ -71,8 +77,12 @@ pub async fn post(
         }
     }
     let received = batch.len();
+    let log = move |store: &Store| match directions.len() {
+        1 => store.log(&name, &batch, wall()),
+        _ => store.log_two_way(&name, &batch, wall()).map(Some),
+    };
     let logged = SYNC_LOGS.run(&app, move |store| {
-        store.write(|store| match store.log(&name, &batch, wall()) {
+        store.write(|store| match log(store) {
             Err(full @ StoreError::SyncLogFull { .. }) => Ok(Err(full)),
             logged => logged.map(Ok),
         })
@@ -102,6 +112,24 @@ pub async fn get(
     Extension(principal): Extension<Arc<Principal>>,
     Path(name): Path<String>,
 ) -> Result<Json<Backlog>, ApiError> {
-    find(&app, &principal, &name).await?;
+    directions(&app, &principal, &name).await?;
     backlog(&app, name).await.map(Json)
+}
+
+/// The source and the destination that a change may have. Only a one-way log needs a release.
+async fn directions(
+    app: &App,
+    principal: &Principal,
+    name: &str,
+) -> Result<Vec<[String; 2]>, ApiError> {
+    begun(app).await?;
+    let targets = app
+        .active()
+        .map(|it| it.compiled.policy.sync_targets_of(name));
+    let mut versions = targets.into_iter().flatten().filter_map(|it| it.version);
+    if let Some((one, other)) = versions.next().zip(versions.next()) {
+        return Ok(vec![[one.clone(), other.clone()], [other, one]]);
+    }
+    let release = find(app, principal, name).await?;
+    Ok(vec![[release.candidate, release.stable]])
 }

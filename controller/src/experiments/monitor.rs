@@ -27,11 +27,18 @@ const CLEAN_UP: Duration = Duration::from_secs(3600);
 /// A group is stopped or reported once it has been harmful for this long. An outage of all groups can look like one
 /// group's for a moment.
 const CONFIRMATION: Duration = Duration::from_secs(3);
+/// During a release, that takes until the judge has seen the same requests.
+const JUDGED: Duration = Duration::from_secs(10);
+/// The failures of a candidate take this long to fade from a group's health.
+const FADED: Duration = Duration::from_secs(60);
 /// A group that stays harmful, or is so again, raises no further alert within this time.
 const QUIET: Duration = Duration::from_secs(3600);
 
 /// By service, the name of a harmful group. It explains a fault that both versions of a release share.
 pub(crate) type HarmfulGroups = Arc<RwLock<BTreeMap<String, String>>>;
+
+/// Whether a service's candidate fails far more than its stable version, if it has one.
+pub(crate) type CandidateCheck = Box<dyn Fn(&str) -> Option<bool> + Send + Sync>;
 
 /// Watches all experiments.
 pub(crate) struct Monitor {
@@ -39,7 +46,8 @@ pub(crate) struct Monitor {
     publisher: Arc<Publisher>,
     events: EventBus,
     harmful: HarmfulGroups,
-    /// Since when each group of each run has been harmful.
+    is_candidate_worse: CandidateCheck,
+    /// When each harmful group of each run is confirmed.
     suspects: Mutex<BTreeMap<(u64, String), Instant>>,
     /// When it was last reported.
     alerted: Mutex<BTreeMap<(u64, String), Instant>>,
@@ -51,6 +59,7 @@ impl Monitor {
         publisher: Arc<Publisher>,
         events: EventBus,
         harmful: HarmfulGroups,
+        is_candidate_worse: CandidateCheck,
     ) -> Arc<Self> {
         let (suspects, alerted) = Default::default();
         Arc::new(Self {
@@ -58,6 +67,7 @@ impl Monitor {
             publisher,
             events,
             harmful,
+            is_candidate_worse,
             suspects,
             alerted,
         })
@@ -143,9 +153,9 @@ impl Monitor {
                     format!("group {group} of experiment {}", spec.name),
                 );
                 let key = (run, group.clone());
-                let since = suspects.get(&key).copied().unwrap_or_else(Instant::now);
-                self.suspects.lock().insert(key.clone(), since);
-                if since.elapsed() < CONFIRMATION {
+                let due = self.confirmation(spec, at, suspects.get(&key).copied());
+                self.suspects.lock().insert(key.clone(), due);
+                if Instant::now() < due {
                     continue;
                 }
                 if at > 0 && spec.evaluation.on_harm == OnHarm::Stop {
@@ -156,6 +166,18 @@ impl Monitor {
             }
         }
         *self.harmful.write() = harmful;
+    }
+
+    /// A build that fails for one group is rolled back. Stopping the group first would hide the fault, unless the group
+    /// chooses its version.
+    fn confirmation(&self, spec: &ExperimentSpec, group: usize, known: Option<Instant>) -> Instant {
+        let has_version = spec.versions.get(group).is_some_and(Option::is_some);
+        let now = Instant::now();
+        match (self.is_candidate_worse)(&spec.service) {
+            Some(true) if !has_version => now + FADED,
+            Some(false) if !has_version => known.unwrap_or(now + JUDGED),
+            _ => known.unwrap_or(now + CONFIRMATION),
+        }
     }
 
     fn stop(&self, spec: &ExperimentSpec, group: String, reason: String) {

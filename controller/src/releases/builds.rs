@@ -1,7 +1,8 @@
-//! Carries out commands for the slots of a service, and lets the slots follow their releases. It runs in the release loop,
-//! so no release moves between a check and the change.
+//! Carries out commands for the slots of a service. It runs in the release loop, so no release
+//! moves between a check and the change.
 
 mod checks;
+mod promotion;
 mod request;
 mod stable;
 
@@ -10,16 +11,17 @@ use std::sync::Arc;
 
 use ombre_release::builds::{BuildCommand, BuildRefusal, Slots, Usage};
 use ombre_release::duration::{Millis, Moment};
-use tracing::{debug, info, warn};
+use tracing::info;
 
 use super::sentences::builds::{self as sentences, Commanded};
-use super::{CommandError, Engine, Handle, Message};
+use super::{CommandError, Engine, ForeignPeer, Handle, Message};
 use crate::experiments::commands::announce;
 use crate::policies::compiled::Compiled;
 use crate::store::NewEntry;
 pub(crate) use checks::behind;
 pub(crate) use request::{BuildError, Intent, SignedRequest};
 pub(super) use stable::StableSlot;
+pub(crate) use stable::moved_with;
 
 /// A pipeline that has been silent for this long has ended.
 const LEASE: Millis = Millis::from_secs(20);
@@ -51,6 +53,7 @@ impl Engine {
             ..
         } = signed;
         self.reconcile().await;
+        self.replicate().await;
         self.finish_builds(Millis::ZERO).await;
         let now = self.now();
         let (compiled, slots) = self.slots(service)?;
@@ -81,11 +84,13 @@ impl Engine {
         };
         let reserved = matches!(after.usage, Usage::Reserved(_)).then(|| after.spare.name.clone());
         let mut changed = vec![(service.clone(), after)];
-        if request.command == BuildCommand::Undo
-            && !request.force
-            && !matches!(intent, Intent::Stable { .. })
-        {
-            for peer in stable::moved_with(&compiled, service) {
+        if signed.moves_group() {
+            let peers = moved_with(&compiled, service);
+            self.check_later_builds(&compiled, service, &peers)?;
+            for peer in peers {
+                if !signed.scope.contain(peer) {
+                    return Err(ForeignPeer(peer.to_owned()).into());
+                }
                 let own = SignedRequest {
                     service: peer.to_owned(),
                     intent: Intent::Plain,
@@ -115,61 +120,12 @@ impl Engine {
             (service, (after, Some(entry)))
         });
         self.publish_builds(compiled, changes.collect()).await?;
+        self.finish_builds(Millis::ZERO).await;
         info!(%service, command = ?request.command, %actor, %reason, "command applied");
         Ok(reserved)
     }
 
-    /// Makes the builds stable whose watch is over, and that were promoted at least this long ago. Those of a group become
-    /// stable together. Slots that Envoys know better are recovered instead.
-    pub(super) async fn finish_builds(&mut self, ago: Millis) {
-        let Some(compiled) = self.compiled() else {
-            return;
-        };
-        let now = self.now();
-        let promoted = |service: &str| {
-            let member = self.fleet.member(service)?;
-            let slots = compiled
-                .slots
-                .builds
-                .get(service)?
-                .promoted(&member.release, now)?;
-            let is_shown = now.since(self.runtimes.get(service)?.metrics.moved) >= ago;
-            (is_shown && member.watch_left(now, self.blackout().is_some()).is_none())
-                .then_some(slots)
-        };
-        let followed = compiled.slots.builds.iter().filter_map(|(service, slots)| {
-            if let Some(slots) = slots.following(self.release(service)?, now) {
-                return Some((service.clone(), (slots, None)));
-            }
-            let slots = promoted(service)?;
-            let mut peers = self.fleet.peers(service);
-            let is_group_done =
-                peers.all(|(name, peer)| peer.release.has_ended() || promoted(name).is_some());
-            let entry = sentences::stabilized(&slots, now);
-            is_group_done.then(|| (service.clone(), (slots, Some(entry))))
-        });
-        let mut changes = if self.is_starting() {
-            Changes::new()
-        } else {
-            followed.collect()
-        };
-        for note in self.publisher.newer_notes() {
-            let slots = compiled.policy.slots_of(&note.service, &compiled.slots);
-            if let Some(slots) = slots.and_then(|slots| slots.recovered(&note, now)) {
-                let text = sentences::recovered(&note.service, &slots);
-                warn!(service = note.service, "{text}");
-                changes.insert(
-                    note.service,
-                    (slots, Some(sentences::alert("state_lost", &text, now))),
-                );
-            }
-        }
-        if let Err(error) = self.publish_builds(compiled, changes).await {
-            debug!(%error, "cannot update the slots yet; retrying");
-        }
-    }
-
-    fn compiled(&self) -> Option<Arc<Compiled>> {
+    pub(super) fn compiled(&self) -> Option<Arc<Compiled>> {
         Some(Arc::clone(&self.followed.as_ref()?.compiled))
     }
 
@@ -255,6 +211,8 @@ impl Engine {
         let after = after.expecting(signed.expected.clone());
         Ok(Some(if *intent == Intent::Lease {
             after.leased()
+        } else if after.testable().is_some() && compiled.policy.awaits_build(service) {
+            after.waiting()
         } else {
             after
         }))

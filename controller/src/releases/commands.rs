@@ -8,6 +8,7 @@ use tracing::info;
 
 use super::Engine;
 use super::carry_out::StepOutcome;
+use crate::access::ServicePatterns;
 use crate::store::EntryKind;
 use crate::timestamp::short;
 
@@ -37,7 +38,53 @@ pub enum CommandError {
     Stopped,
 }
 
+/// A member of the release group that the sender of a command may not operate.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the command would also move `{0}` of the same release group: it needs the operator role for `{0}` too"
+)]
+pub(crate) struct ForeignPeer(pub(super) String);
+
 impl Engine {
+    /// Carries out a command of an operator of the services in `scope`, and returns the other services that it has moved.
+    /// Anybody's pause, rollback or lower share takes the whole group along, because that only protects users.
+    pub(super) async fn command_within(
+        &mut self,
+        service: &str,
+        request: CommandRequest,
+        scope: &ServicePatterns,
+    ) -> Result<Result<Vec<String>, ForeignPeer>, CommandError> {
+        self.reconcile().await;
+        let event = Event::Command(request.clone());
+        let mut moved = Vec::new();
+        for proposal in
+            self.fleet
+                .step_with_group(service, &event, &self.circumstances(Some(service)))
+        {
+            let Proposal {
+                service: peer,
+                before: Some(before),
+                after,
+                event,
+                ..
+            } = proposal
+            else {
+                continue;
+            };
+            if peer == service || before == after || moved.contains(&peer) {
+                continue;
+            }
+            let protects = matches!(request.command, Command::Pause | Command::Rollback { .. })
+                || after.phase.share() < before.phase.share() && after.paused == before.paused;
+            if matches!(event, Some(Event::Command(_))) && !protects && !scope.contain(&peer) {
+                return Ok(Err(ForeignPeer(peer)));
+            }
+            moved.push(peer);
+        }
+        self.command(service, request).await?;
+        Ok(Ok(moved))
+    }
+
     /// Carries out a command, unless that was done before.
     pub(super) async fn command(
         &mut self,

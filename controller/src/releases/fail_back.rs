@@ -1,14 +1,13 @@
 //! What a fail-back waits for: every Envoy refuses writes, those that were under way have ended, the sync log is
-//! applied, and every Envoy is prepared for the switch. Writes that took longer reach the log later; they are applied for as long as the stable
-//! version owns writes.
+//! applied, and every Envoy is prepared for the switch.
 
-use std::sync::Arc;
-
+use ombre_language::policy::SyncTarget;
 use ombre_release::machine::{DecisionId, Event, PhaseName, WriteOwner};
-use tracing::{error, warn};
+use tracing::{info, warn};
 
-use super::Engine;
-use super::sync_log_applier::{Applied, SyncLogApplier};
+use super::runtime::Drain;
+use super::sync_log_applier::SyncLogApplier;
+use super::{Engine, Message};
 
 impl Engine {
     /// Continues the fail-backs whose last decision every Envoy has confirmed.
@@ -68,52 +67,38 @@ impl Engine {
     }
 
     /// The sync log was applied to its end, or cannot be. Remembered until what follows is stored.
-    pub(super) async fn applied(&mut self, applied: Applied) {
-        let Applied {
-            service,
-            decision_id,
-            result,
-        } = applied;
-        let event = match result {
-            Ok(applied_seq) => Event::Drained {
+    pub(super) async fn drained(
+        &mut self,
+        service: &str,
+        decision_id: DecisionId,
+        applied: Option<u64>,
+    ) {
+        let event = match applied {
+            Some(applied_seq) => Event::Drained {
                 decision_id,
                 applied_seq,
             },
-            Err(reason) => {
-                error!(%service, reason, "the sync log cannot be applied");
-                Event::DrainFailed { decision_id }
-            }
+            None => Event::DrainFailed { decision_id },
         };
-        let runtime = self.runtimes.get_mut(&service);
-        let applier = runtime.and_then(|runtime| runtime.applier.as_mut());
-        if let Some(applier) = applier.filter(|applier| applier.decision_id == decision_id) {
-            applier.ended = Some(event.clone());
+        let drain = self
+            .runtimes
+            .get_mut(service)
+            .and_then(|it| it.drain.as_mut());
+        if let Some(drain) = drain.filter(|it| it.decision_id == decision_id) {
+            drain.ended = Some(event.clone());
         }
-        self.step(&service, event).await;
+        self.step(service, event).await;
     }
 
-    /// Repeats an end that could not be stored, and applies what reached the log late.
+    /// Repeats an end that could not be stored, and applies what no rollback waits for.
     pub(super) async fn continue_sync_logs(&mut self) {
-        let members = self.fleet.members();
-        let owners: Vec<(String, WriteOwner)> = members
-            .map(|(service, member)| (service.to_owned(), member.release.phase.owner()))
-            .collect();
-        for (service, owner) in owners {
-            let Some(runtime) = self.runtimes.get_mut(&service) else {
-                continue;
-            };
-            match owner {
-                WriteOwner::None => {
-                    let applier = runtime.applier.as_ref();
-                    if let Some(event) = applier.and_then(|applier| applier.ended.clone()) {
-                        self.step(&service, event).await;
-                    }
-                }
-                WriteOwner::Stable => self.apply_late_writes(&service).await,
-                // What the candidate writes from now on is its own.
-                WriteOwner::Candidate => runtime.stop_applier().await,
+        for service in self.in_phase(&[PhaseName::Draining]) {
+            let drain = self.runtimes.get(&service).and_then(|it| it.drain.as_ref());
+            if let Some(event) = drain.and_then(|it| it.ended.clone()) {
+                self.step(&service, event).await;
             }
         }
+        self.replicate().await;
     }
 
     /// Whether the candidate has writes that the stable version lacks.
@@ -126,8 +111,16 @@ impl Engine {
 
     /// Gives up what waits in a sync log, as a person commanded.
     pub(super) async fn give_up(&mut self, service: &str) {
-        let name = service.to_owned();
-        let given_up = self.write_store(move |store| store.give_up(&name));
+        let Some(target) = self.drain_target(service) else {
+            return;
+        };
+        let given_up = self.write_store(move |store| {
+            store.advance(
+                &target.service,
+                target.version.as_deref(),
+                store.log_top(&target.service)?,
+            )
+        });
         if let Err(error) = given_up.await {
             warn!(%service, %error, "cannot discard the sync log: its writes will still be applied");
         }
@@ -140,49 +133,41 @@ impl Engine {
         decision_id: DecisionId,
         freeze_seq: u64,
     ) {
-        let runtime = self.runtimes.get(service);
-        let applier = runtime.and_then(|runtime| runtime.applier.as_ref());
-        if applier.is_none_or(|applier| applier.decision_id != decision_id) {
-            self.start_applier(service, decision_id, freeze_seq).await;
-        }
-    }
-
-    async fn apply_late_writes(&mut self, service: &str) {
-        let Some(member) = self.fleet.member(service) else {
+        // This stops the replication to the stable version.
+        self.replicate().await;
+        let (Some(target), Some(runtime)) =
+            (self.drain_target(service), self.runtimes.get_mut(service))
+        else {
             return;
         };
-        let decision_id = member.release.decision_id;
-        let runtime = self.runtimes.get(service);
-        let applier = runtime.and_then(|runtime| runtime.applier.as_ref());
-        let is_running = applier.is_some_and(|applier| applier.ended.is_none());
-        if member.spec.settings.sync_log.is_none() || is_running {
-            return;
-        }
-        // After a failure it is tried again when there is something new.
-        let tried = applier.map_or(0, |applier| applier.until);
-        let log = service.to_owned();
-        let ends =
-            self.read_store(move |store| Ok((store.log_applied(&log)?, store.log_top(&log)?)));
-        if let Ok((applied, top)) = ends.await
-            && top > applied.max(tried)
+        if runtime
+            .drain
+            .as_ref()
+            .is_some_and(|it| it.decision_id == decision_id)
         {
-            self.start_applier(service, decision_id, top).await;
+            return;
         }
+        runtime.stop_applier().await;
+        info!(%service, until = freeze_seq, "applying the sync log");
+        let outbox = self.outbox.clone();
+        let service = service.to_owned();
+        let on_end = async move |result: Result<u64, String>| {
+            drop(
+                outbox
+                    .send(Message::Drained(service, decision_id, result.ok()))
+                    .await,
+            )
+        };
+        let applier = SyncLogApplier::start(target, freeze_seq, &self.client, &self.store, on_end);
+        runtime.drain = Some(Drain {
+            decision_id,
+            applier,
+            ended: None,
+        });
     }
 
-    async fn start_applier(&mut self, service: &str, decision_id: DecisionId, until: u64) {
-        let member = self.fleet.member(service);
-        let Some(log) = member.and_then(|member| member.spec.settings.sync_log.as_ref()) else {
-            return;
-        };
-        let url = log.apply_url.clone();
-        let (client, store) = (self.client.clone(), Arc::clone(&self.store));
-        let outbox = self.outbox.clone();
-        if let Some(runtime) = self.runtimes.get_mut(service) {
-            runtime.stop_applier().await;
-            let parts = (client, store, outbox);
-            let applier = SyncLogApplier::start(service, decision_id, until, url, parts);
-            runtime.applier = Some(applier);
-        }
+    /// An edit of the policy waits for the rollback, which keeps the target of its own release meanwhile.
+    fn drain_target(&self, service: &str) -> Option<SyncTarget> {
+        self.runtimes.get(service)?.sync_target.clone()
     }
 }

@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ombre_language::policy::SyncTarget;
 use ombre_release::builds::StableWatch;
 use ombre_release::duration::Moment;
 use ombre_release::machine::CommandRequest;
+use ombre_release::samples::Sum;
 use parking_lot::RwLock;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use super::recording::{Input, Line, RecordedRelease};
 use super::series::SeriesRecorder;
-use super::{CommandError, Message, ReleaseSnapshot, Reply};
+use super::{CommandError, ForeignPeer, Message, ReleaseSnapshot, Reply};
+use crate::access::ServicePatterns;
 use crate::clock::Clock;
 use crate::experiments::monitor::HarmfulGroups;
 use crate::notify::{BusEvent, EventBus};
@@ -33,6 +36,8 @@ pub struct Handle {
     pub series: Arc<SeriesRecorder>,
     /// The groups of experiments that may explain a fault of both versions.
     pub(crate) harmful_groups: HarmfulGroups,
+    /// The stores that do not keep up with their sync logs.
+    pub(crate) late_stores: Arc<RwLock<Vec<SyncTarget>>>,
     pub(super) stable_watches: Arc<RwLock<BTreeMap<String, StableWatch>>>,
     clock: Clock,
 }
@@ -47,6 +52,7 @@ impl Handle {
             series: Arc::default(),
             harmful_groups: Arc::default(),
             stable_watches: Arc::default(),
+            late_stores: Arc::default(),
             clock,
         }
     }
@@ -142,8 +148,33 @@ impl Handle {
         service: String,
         request: CommandRequest,
     ) -> Result<(), CommandError> {
-        let message = |reply| Message::Command(service, request, reply);
-        self.ask(message).await
+        self.command_within(service, request, ServicePatterns::all())
+            .await
+            .map(drop)
+    }
+
+    /// The same for an operator of the services in `scope`. Returns the other members of the group that it has moved.
+    pub(crate) async fn command_within(
+        &self,
+        service: String,
+        request: CommandRequest,
+        scope: ServicePatterns,
+    ) -> Result<Result<Vec<String>, ForeignPeer>, CommandError> {
+        self.ask(|reply| Message::Command(service, request, scope, reply))
+            .await
+    }
+
+    /// Whether a service's candidate fails far more than its stable version. `None` unless it has users and is on trial.
+    pub(crate) fn is_candidate_worse(&self, service: &str) -> Option<bool> {
+        let snapshot = self.snapshot();
+        let view = snapshot.service(service)?;
+        let release = &view.state;
+        let is_on_trial = (!release.promoted || release.serial.is_some())
+            && release.fails_back_by_itself(self.now());
+        let judgement = view.judgement.as_ref()?;
+        let bad = |sum: &Sum| (sum.errors + sum.slow) as f64 / sum.requests.max(1) as f64;
+        (is_on_trial && judgement.candidate.requests > 0)
+            .then(|| bad(&judgement.candidate) > 3.0 * bad(&judgement.stable))
     }
 
     /// Forwards every accepted configuration of a cluster to the loop, until there are no more.

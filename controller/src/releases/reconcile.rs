@@ -56,6 +56,14 @@ impl Engine {
         for proposal in &reconciled.proposals {
             self.prepare(proposal).await;
         }
+        for target in active.compiled.policy.sync_targets() {
+            if let Some(runtime) = self.runtimes.get_mut(&target.service)
+                && target.is_stable
+                && !reconciled.waiting.contains(&target.service)
+            {
+                runtime.sync_target = Some(target);
+            }
+        }
         for service in reconciled.waiting.iter().filter(|_| !is_known) {
             warn!(%service, "policy change deferred until the rollback finishes");
         }
@@ -81,6 +89,7 @@ impl Engine {
     /// Takes up what is in the store, when that is something else than what is known: a backup was restored, or PostgreSQL
     /// did not say whether it has stored a change.
     pub(super) async fn reload(&mut self) {
+        self.replicas.clear();
         for runtime in self.runtimes.values_mut() {
             runtime.stop_applier().await;
         }
@@ -172,18 +181,26 @@ impl Engine {
     /// Stops the sync logs of releases that the policy does not have any more.
     async fn forget_runtimes(&mut self) {
         for (service, runtime) in &mut self.runtimes {
-            if self.fleet.member(service).is_none() && runtime.applier.is_some() {
+            if self.fleet.member(service).is_none() && runtime.drain.is_some() {
                 info!(%service, "the rollout was removed from the policy");
                 runtime.stop_applier().await;
             }
         }
     }
 
-    /// Ends the log of a release before another one begins: its versions may be others.
+    /// Ends the one-way log of a release before another one begins: its versions may be others.
     async fn end_sync_log(&mut self, service: &str) {
         if let Some(runtime) = self.runtimes.get_mut(service) {
             runtime.stop_applier().await;
         }
+        if self
+            .replicas
+            .keys()
+            .any(|it| it.service == service && it.version.is_some())
+        {
+            return;
+        }
+        self.replicas.retain(|it, _| it.service != service);
         let name = service.to_owned();
         if let Ok(Backlog { waiting, .. }) = self.read_store(move |it| it.backlog(&name)).await
             && waiting > 0

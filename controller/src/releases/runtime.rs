@@ -1,9 +1,11 @@
 //! What the loop knows of one release beside what is stored. A restart begins it anew.
 
+use ombre_language::policy::SyncTarget;
 use ombre_plan::document::Revision;
 use ombre_release::breaker::Circuit;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{Attempt, Member, Samples};
+use ombre_release::machine::{DecisionId, Event};
 use ombre_release::samples::Ending;
 
 use super::release_metrics::ReleaseMetrics;
@@ -30,14 +32,26 @@ pub(super) struct Runtime {
     pub(super) confirmed: Option<Moment>,
     /// History that could not be stored with what it is about.
     pub(super) unwritten: Vec<NewEntry>,
-    /// The sync log that is being applied, or was applied last.
-    pub(super) applier: Option<SyncLogApplier>,
+    /// Where a rollback applies the sync log.
+    pub(super) sync_target: Option<SyncTarget>,
+    /// The drain that is running, or ran last.
+    pub(super) drain: Option<Drain>,
+    /// When an override last held its promotion.
+    pub(super) overridden: Moment,
     /// When a filter last reported that its local breaker is open.
     pub(super) short_circuited: Option<Moment>,
     /// What it did last.
     pub(super) last_move: LastMove,
     /// Counted since the start.
     pub(super) metrics: ReleaseMetrics,
+}
+
+/// A rollback that applies the sync log.
+pub(super) struct Drain {
+    pub(super) decision_id: DecisionId,
+    pub(super) applier: SyncLogApplier,
+    /// The event of its end, once it has ended.
+    pub(super) ended: Option<Event>,
 }
 
 impl Runtime {
@@ -79,8 +93,8 @@ impl Runtime {
 
     /// Stops applying the sync log, and waits until no entry is in flight.
     pub(super) async fn stop_applier(&mut self) {
-        if let Some(applier) = self.applier.take() {
-            applier.stop().await;
+        if let Some(drain) = self.drain.take() {
+            drain.applier.stop().await;
         }
     }
 }

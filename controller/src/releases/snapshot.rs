@@ -221,6 +221,7 @@ impl Engine {
             circuits: self.fleet.circuits(member),
             unseen: &self.unseen,
             bypassed: &self.bypassed,
+            swap_obstacle: self.swap_obstacle(service),
             harmful_group: self.handle.harmful_groups.read().get(service).cloned(),
             fault: self
                 .publisher

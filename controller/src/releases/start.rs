@@ -52,6 +52,7 @@ impl Engine {
             sampler,
             started: parts.clock.now(),
             stable_slots: BTreeMap::new(),
+            replicas: BTreeMap::new(),
             pipelines: BTreeMap::new(),
             clock: parts.clock,
             fleet: Default::default(),

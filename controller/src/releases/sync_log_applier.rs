@@ -1,4 +1,4 @@
-//! Applies a sync log to the stable version, up to where it was frozen. The log has one entry for each key, so
+//! Applies a sync log to one store, up to a given entry. The log has one entry for each key, so
 //! that several can be in flight at once and the changes of a key never overtake each other. An entry counts
 //! as applied when it and all before it were answered with 2xx. Applying one again after a crash changes
 //! nothing: each entry is the whole new state of its key.
@@ -8,14 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use ombre_release::machine::{DecisionId, Event};
+use ombre_language::policy::SyncTarget;
 use reqwest::{Client, StatusCode};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use tracing::{info, warn};
+use tracing::{error, warn};
 
-use super::Message;
 use crate::http_clients::body::BodyError;
 use crate::logging::LogLimit;
 use crate::store::access::StoreAccess;
@@ -38,23 +37,9 @@ static STORE_WAITS: LogLimit = LogLimit::new();
 
 /// A sync log that is being applied.
 pub(super) struct SyncLogApplier {
-    /// The decision that started it.
-    pub(super) decision_id: DecisionId,
-    /// The last entry to apply.
-    pub(super) until: u64,
-    /// The event of its end, once it has ended.
-    pub(super) ended: Option<Event>,
     /// Applying stops when this is gone.
     running: watch::Sender<()>,
     task: JoinHandle<()>,
-}
-
-/// The end of applying a sync log.
-pub(crate) struct Applied {
-    pub(super) service: String,
-    pub(super) decision_id: DecisionId,
-    /// The last entry that was applied, or why one cannot be.
-    pub(super) result: Result<u64, String>,
 }
 
 /// Why an entry was not applied.
@@ -68,58 +53,50 @@ enum Failure {
 }
 
 struct Work {
-    service: String,
+    target: SyncTarget,
     until: u64,
-    url: String,
     client: Client,
     store: Arc<StoreAccess>,
     running: watch::Receiver<()>,
 }
 
 impl SyncLogApplier {
-    /// Applies the entries up to `until`, and sends a message when that is done.
-    pub(super) fn start(
-        service: &str,
-        decision_id: DecisionId,
+    /// Applies the entries up to `until`. Unless it is stopped, `on_end` then gets that number, or why an entry failed.
+    pub(super) fn start<F: Future<Output = ()> + Send>(
+        target: SyncTarget,
         until: u64,
-        url: String,
-        (client, store, outbox): (Client, Arc<StoreAccess>, mpsc::Sender<Message>),
+        client: &Client,
+        store: &Arc<StoreAccess>,
+        on_end: impl FnOnce(Result<u64, String>) -> F + Send + 'static,
     ) -> Self {
         let (running, mut is_running) = watch::channel(());
-        let service = service.to_owned();
         let work = Work {
-            service: service.clone(),
+            target,
             until,
-            url,
-            client,
-            store,
+            client: client.clone(),
+            store: Arc::clone(store),
             running: is_running.clone(),
         };
         let task = tokio::spawn(async move {
-            info!(%service, until, "applying the sync log");
             let result = match work.run().await {
                 Ok(()) => Ok(until),
-                Err(Failure::Final(reason) | Failure::Passing(reason)) => Err(reason),
+                Err(Failure::Final(reason) | Failure::Passing(reason)) => {
+                    error!(service = %work.target.service, reason, "the sync log cannot be applied");
+                    Err(reason)
+                }
                 Err(Failure::Stopped) => return,
-            };
-            let applied = Applied {
-                service,
-                decision_id,
-                result,
             };
             // The loop reads no messages while it waits for this task to stop.
             tokio::select! {
-                _ = outbox.send(Message::Applied(applied)) => {}
+                () = on_end(result) => {}
                 _ = is_running.changed() => {}
             }
         });
-        Self {
-            decision_id,
-            until,
-            ended: None,
-            running,
-            task,
-        }
+        Self { running, task }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        !self.task.is_finished()
     }
 
     /// Stops, and waits until no entry is being sent.
@@ -133,16 +110,16 @@ impl SyncLogApplier {
 
 impl Work {
     async fn run(&self) -> Result<(), Failure> {
-        let mut applied = self
-            .ask_store(|store, service| store.log_applied(service))
-            .await?;
+        let mut applied = self.ask_store(Store::cursor).await?;
         while applied < self.until {
             let (after, until) = (applied, self.until);
-            let batch = self
-                .ask_store(move |store, service| store.pending(service, after, until, BATCH))
+            let mut batch = self
+                .ask_store(move |store, service, _| store.pending(service, after, until, BATCH))
                 .await?;
             // Entries that were replaced after the freeze have moved behind its end.
             let whole = batch.last().map_or(until, |last| last.seq);
+            let version = self.target.version.as_ref();
+            batch.retain(|it| version.is_none_or(|version| *version == it.change.dst_ver));
             let mut failure = None;
             let failed = AtomicBool::new(false);
             let answers: Vec<_> = batch
@@ -165,7 +142,7 @@ impl Work {
                 applied = whole;
             }
             let reached = applied;
-            self.ask_store(move |store, service| store.applied(service, reached))
+            self.ask_store(move |store, service, version| store.advance(service, version, reached))
                 .await?;
             if let Some(failure) = failure {
                 return Err(failure);
@@ -187,8 +164,8 @@ impl Work {
             }
             match self.apply(entry).await {
                 Ok(()) => return Ok(()),
-                Err(Failure::Passing(reason)) if RETRIED.pass(&self.service) => {
-                    warn!(service = %self.service, seq = entry.seq, reason, "retrying a sync log entry");
+                Err(Failure::Passing(reason)) if RETRIED.pass(&self.target.service) => {
+                    warn!(service = %self.target.service, seq = entry.seq, reason, "retrying a sync log entry");
                 }
                 Err(Failure::Passing(_)) => {}
                 Err(failure) => {
@@ -203,8 +180,11 @@ impl Work {
     }
 
     async fn apply(&self, entry: &PendingChange) -> Result<(), Failure> {
-        let key = format!("{}-{}", self.service, entry.seq);
-        let request = self.client.post(&self.url).header("idempotency-key", key);
+        let key = format!("{}-{}", self.target.service, entry.seq);
+        let request = self
+            .client
+            .post(&self.target.url)
+            .header("idempotency-key", key);
         let answer = match request.json(&entry.change).send().await {
             Ok(answer) => answer,
             Err(error) => {
@@ -240,18 +220,23 @@ impl Work {
     /// Works on the store, with as many tries as needed: a full disk may have room again.
     async fn ask_store<T: Send + 'static>(
         &self,
-        work: impl Fn(&Store, &str) -> Result<T, StoreError> + Clone + Send + 'static,
+        work: impl Fn(&Store, &str, Option<&str>) -> Result<T, StoreError> + Clone + Send + 'static,
     ) -> Result<T, Failure> {
         let mut pause = FIRST_PAUSE;
         loop {
-            let (work, service) = (work.clone(), self.service.clone());
-            let write = move |store: &StoreAccess| store.write(|store| work(store, &service));
+            let work = work.clone();
+            let SyncTarget {
+                service, version, ..
+            } = self.target.clone();
+            let write = move |store: &StoreAccess| {
+                store.write(|store| work(store, &service, version.as_deref()))
+            };
             let error = match self.store.run(write).await {
                 Ok(value) => return Ok(value),
                 Err(error) => error.to_string(),
             };
-            if STORE_WAITS.pass(&self.service) {
-                warn!(service = %self.service, error, "sync log replay is waiting for the store");
+            if STORE_WAITS.pass(&self.target.service) {
+                warn!(service = %self.target.service, error, "sync log replay is waiting for the store");
             }
             self.wait(&mut pause).await?;
         }

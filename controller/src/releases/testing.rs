@@ -147,6 +147,7 @@ impl Story {
             harmful_group: None,
             awaited_peers: Vec::new(),
             fault: None,
+            swap_obstacle: None,
             bypassed: &[],
             now: self.now,
             circuits: Circuits::default(),

@@ -114,7 +114,7 @@ pub(crate) fn served(publisher: &Publisher, path: &str) -> BTreeMap<String, usiz
 }
 
 /// A filter that starts now.
-fn filter(publisher: &Publisher) -> ActivePlan {
+pub(crate) fn filter(publisher: &Publisher) -> ActivePlan {
     let mut filter = ActivePlan::default();
     for kind in [Kind::Policy, Kind::Decisions] {
         let document = publisher.documents().subscribe(kind).borrow().clone();

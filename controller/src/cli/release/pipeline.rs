@@ -61,6 +61,9 @@ impl<'a> Pipeline<'a> {
             };
         }
         if step.idle {
+            if step.build.is_none() {
+                self.output.warn("without `--build`, two pipelines can get the same slot: pass the ID of the build");
+            }
             let status = self.reserve()?;
             if status.view.idle.is_none() {
                 self.output
@@ -146,6 +149,11 @@ impl<'a> Pipeline<'a> {
         let ReleaseArgs { service, step, .. } = self.args;
         let client = &self.sender.client;
         let wanted = &switched.view.slots.stable;
+        for peer in &switched.peers {
+            self.output.remark(format_args!(
+                "{peer}: went back too, because it is in the same release group"
+            ));
+        }
         let until = Instant::now()
             + if step.waits() {
                 PROOF_WHILE_WAITING

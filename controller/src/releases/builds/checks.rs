@@ -16,6 +16,8 @@ use crate::releases::sentences::builds as sentences;
 const MOST_NAMED: usize = 5;
 /// How long a slot that has lost its users waits for Envoys that have disconnected.
 const RECONNECT: Millis = Millis::from_secs(120);
+/// A slot gets no users while its store is further behind the sync log.
+const SYNC_LAG: Millis = Millis::from_secs(5);
 
 impl Engine {
     /// Checks a command that the slots allow against the Envoys, the overrides and the release group.
@@ -69,10 +71,20 @@ impl Engine {
                     }
                     self.check_peers((service, &spec), slots, request)?;
                 }
+                let lag = SYNC_LAG.max(spec.settings.evidence.interval.saturating_mul(3));
+                if !request.force && self.lacks_changes(service, self.now().before(lag)) {
+                    return Err(BuildError::Unsynced(slots.spare.name.clone()));
+                }
                 self.check_reachable(compiled, service, &spec)?;
                 self.check_overrides(service, slots)
             }
             BuildCommand::Undo if spec.rules.sync_log => Err(BuildError::SyncLog),
+            BuildCommand::Undo
+                if !request.force
+                    && let Some(slot) = self.overridden_slot(service) =>
+            {
+                Err(BuildError::LeavesOverride(slot))
+            }
             BuildCommand::Undo => self.check_reachable(compiled, service, &spec),
         }
     }
@@ -172,7 +184,36 @@ impl Engine {
         })
     }
 
-    pub(super) fn release(&self, service: &str) -> Option<&Release> {
+    /// A member's build that came after the one that is undone probably needs it. `peers` go back too.
+    pub(super) fn check_later_builds(
+        &self,
+        compiled: &Compiled,
+        service: &str,
+        peers: &[&str],
+    ) -> Result<(), BuildError> {
+        let builds = &compiled.slots.builds;
+        let mut all = compiled.policy.with_slots();
+        let group = all
+            .find(|(name, _)| *name == service)
+            .and_then(|(_, group)| group);
+        let undone = builds.get(service).filter(|it| it.usage == Usage::Previous);
+        let Some(promoted) = group.and(undone).and_then(Slots::promoted_at) else {
+            return Ok(());
+        };
+        let later = compiled.policy.with_slots().find(|(name, own)| {
+            let is_later =
+                |slots: &Slots| slots.testable().is_some() || slots.promoted_at() >= Some(promoted);
+            *own == group
+                && *name != service
+                && !peers.contains(name)
+                && builds.get(*name).is_some_and(is_later)
+        });
+        later.map_or(Ok(()), |(name, _)| {
+            Err(BuildError::PeerAhead(name.to_owned()))
+        })
+    }
+
+    pub(in crate::releases) fn release(&self, service: &str) -> Option<&Release> {
         Some(&self.fleet.member(service)?.release)
     }
 }

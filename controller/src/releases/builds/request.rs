@@ -1,9 +1,11 @@
 //! What the release loop is asked to do with a service's slots, and why it refuses.
 
 use ombre_plan::outcomes::ExpectedChange;
-use ombre_release::builds::{BuildRefusal, BuildRequest};
+use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest};
 use ombre_release::duration::Moment;
 
+use crate::access::ServicePatterns;
+use crate::releases::ForeignPeer;
 use crate::timestamp::short;
 
 /// A request for a service, with what the history needs.
@@ -15,8 +17,19 @@ pub(crate) struct SignedRequest {
     /// Whether the client repeats a command that is delayed.
     pub(crate) can_wait: bool,
     pub(crate) expected: Vec<ExpectedChange>,
+    /// The services that its sender may operate.
+    pub(crate) scope: ServicePatterns,
     pub(crate) actor: String,
     pub(crate) reason: String,
+}
+
+impl SignedRequest {
+    /// Whether it is an undo that takes the release group along.
+    pub(crate) fn moves_group(&self) -> bool {
+        self.request.command == BuildCommand::Undo
+            && !self.request.force
+            && !matches!(self.intent, Intent::Stable { .. })
+    }
 }
 
 /// What a command means beyond its [`BuildRequest`].
@@ -79,6 +92,20 @@ pub(crate) enum BuildError {
         "`{0}` is in the same release group, and its previous build is not deployed: undo it too, or use `--force` to revert only this service"
     )]
     PeerPending(String),
+    #[error(
+        "`{0}` is in the same release group, and has a later build that may need this one: take that back first, or pass `--force`"
+    )]
+    PeerAhead(String),
+    #[error(transparent)]
+    Foreign(#[from] ForeignPeer),
+    #[error(
+        "the override of {0} would no longer apply to its users: end it with `ombre override end`, or pass `--force`"
+    )]
+    LeavesOverride(String),
+    #[error(
+        "the store of {0} has yet to apply the sync log: see the controller's log if this lasts, or pass `--force`"
+    )]
+    Unsynced(String),
     #[error("these Envoys have disconnected, and send users to the idle slot if they still run: {0}; waiting for them until {until}, or pass `--force`", until = short(*.1))]
     Absent(String, Moment),
     #[error("{0} is kept as the rollback target until {until}: wait, or pass `--force`", until = short(*.1))]

@@ -149,7 +149,7 @@ impl Engine {
 }
 
 /// The members of a service's group whose stable builds took over together with its own.
-pub(super) fn moved_with<'c>(compiled: &'c Compiled, service: &str) -> Vec<&'c str> {
+pub(crate) fn moved_with<'c>(compiled: &'c Compiled, service: &str) -> Vec<&'c str> {
     let promotion = |(name, group): (&str, Option<&'c str>)| {
         group.zip(compiled.slots.builds.get(name)?.stable_since())
     };

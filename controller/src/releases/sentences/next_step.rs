@@ -110,6 +110,9 @@ fn action(
             .watch_left(now, around.blackout.is_some())
         {
             _ if !release.promoted => "mark the build as stable if its requests succeed".to_owned(),
+            _ if let Some(obstacle) = &around.swap_obstacle => {
+                format!("mark the build as stable when {obstacle}")
+            }
             None => "mark the build as stable".to_owned(),
             Some(Millis::ZERO) => {
                 "end the watch when no failure, pause or blackout prolongs it".to_owned()

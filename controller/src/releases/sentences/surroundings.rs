@@ -26,6 +26,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) harmful_group: Option<String>,
     /// What keeps a mesh from following the filter, and the fix.
     pub(crate) fault: Option<String>,
+    /// What its promoted build waits for before it becomes stable.
+    pub(crate) swap_obstacle: Option<String>,
     /// Whether its versions are the two `deployments` of a Release.
     pub(crate) has_deployments: bool,
     /// What the release knows from elsewhere.

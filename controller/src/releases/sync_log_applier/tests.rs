@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use crate::http_clients::Clients;
 use crate::store::access::StoreAccess;
 use crate::store::{Change, StoredRelease};
+use crate::testing::policies::{compiled_of, text};
 use crate::testing::redirecting::Redirecting;
 use crate::testing::tls_server::TlsServer;
 
@@ -57,18 +58,22 @@ async fn sync_log_is_applied_over_https() {
     store.write(|store| store.log("shop", &batch, at)).unwrap();
     let clients = Clients::new(Some(&server.ca_file())).unwrap();
     let client = clients.direct(TIME_LIMIT).unwrap();
-    let decision_id = record.release.decision_id;
-    let (outbox, mut inbox) = mpsc::channel(1);
+
     let at = |path: &str| format!("{}/{path}", server.url);
-    let mut end_at = async |url: String| {
-        let work = (client.clone(), Arc::clone(&store), outbox.clone());
-        let applier = SyncLogApplier::start("shop", decision_id, 2, url, work);
-        let message = timeout(Duration::from_secs(20), inbox.recv()).await;
-        let Some(Message::Applied(applied)) = message.expect("an end") else {
-            panic!("another message");
-        };
-        applier.stop().await;
-        applied.result
+    let end_at = async |url: String| {
+        let policy = format!(
+            "{}    degrade: {{ sync_log: {{ apply_url: '{url}' }} }}",
+            text("canary")
+        );
+        let target = compiled_of(&policy).policy.sync_targets().next().unwrap();
+        let (sender, result) = tokio::sync::oneshot::channel();
+        let _applier = SyncLogApplier::start(target, 2, &client, &store, async |it| {
+            sender.send(it).unwrap()
+        });
+        timeout(Duration::from_secs(20), result)
+            .await
+            .unwrap()
+            .unwrap()
     };
     let refused = end_at(at("nothing?token=secret")).await.unwrap_err();
     assert!(refused.contains("404"), "{refused}");

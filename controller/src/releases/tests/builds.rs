@@ -1,5 +1,6 @@
 //! Builds in slots, and release groups. Users are routed by the published documents, as a filter does it.
 
+mod combinations;
 mod interleaving;
 mod pipelines;
 
@@ -80,6 +81,7 @@ impl Fixture {
                 intent: Intent::Plain,
                 can_wait: true,
                 expected: Vec::new(),
+                scope: ServicePatterns::all(),
                 actor: "ci".to_owned(),
                 reason: "merged".to_owned(),
             })
@@ -432,4 +434,91 @@ async fn stable_build_is_monitored_for_an_hour() {
         fixture.tick().await;
         assert_eq!(fixture.handle.stable_watch("api").is_some(), is_monitored);
     }
+}
+
+#[tokio::test]
+async fn undo_does_not_leave_a_later_build_of_the_group_behind() {
+    let mut fixture = Fixture::with(&policy(GROUP)).await;
+    for build in ["1", "2"] {
+        fixture.ship("api", build).await;
+        fixture.promote_fully("api").await;
+        fixture.ship("ui", build).await;
+        let while_running = fixture.build("api", BuildCommand::Undo, false).await;
+        fixture.promote_fully("ui").await;
+        for refused in [
+            while_running,
+            fixture.build("api", BuildCommand::Undo, false).await,
+        ] {
+            assert!(
+                matches!(&refused, Err(BuildError::PeerAhead(peer)) if peer == "ui"),
+                "{refused:?}"
+            );
+        }
+    }
+    for service in ["ui", "api"] {
+        fixture
+            .build(service, BuildCommand::Undo, false)
+            .await
+            .unwrap();
+    }
+    assert_eq!(fixture.green(), [10, 10]);
+}
+
+#[tokio::test]
+async fn store_that_is_behind_gets_no_promotion_and_no_build() {
+    let mut fixture =
+        Fixture::with(&policy(SLOTS).replace("degrade: {}", &format!("degrade: {LOG}"))).await;
+    fixture.ship("api", "1").await;
+    let batch = [serde_json::from_value(
+        json!({ "src_ver": "blue", "dst_ver": "green", "pk": 1001, "payload": 1, "ts": 1 }),
+    )
+    .unwrap()];
+    fixture
+        .engine
+        .store
+        .write(|store| store.log_two_way("api", &batch, Moment::default()))
+        .unwrap();
+    fixture.pass(KEPT);
+    fixture.promote_fully("api").await;
+    fixture.tick().await;
+    assert_eq!(
+        fixture.view().next,
+        "mark the build as stable when its store has applied the sync log"
+    );
+    assert_eq!(fixture.handle.late_stores.read().len(), 1);
+    fixture
+        .command_to("api", Command::Rollback { force: true })
+        .await
+        .unwrap();
+    let refused = fixture.build("api", release("2"), false).await;
+    assert!(
+        matches!(refused, Err(BuildError::Unsynced(_))),
+        "{refused:?}"
+    );
+}
+
+#[tokio::test]
+async fn stored_experiment_without_a_build_gets_only_the_running_one() {
+    let groups = "[{ name: old, weight: 50 }, { name: new, weight: 50, version: candidate }]";
+    let text = format!(
+        "{}    experiment: {{ experiment: look, groups: {groups} }}",
+        policy(SLOTS)
+    );
+    let mut fixture = Fixture::with(&text).await;
+    let upgraded = |fixture: &Fixture| {
+        let compiled = fixture.engine.compiled().unwrap();
+        let mut stored = json!(compiled.slots);
+        stored.as_object_mut().unwrap().remove("tested").unwrap();
+        json!(
+            compiled
+                .replanned(&serde_json::from_value(stored).unwrap())
+                .experiments[0]
+                .tested
+        )
+    };
+    assert_eq!(upgraded(&fixture), "next");
+    fixture.ship("ui", "1").await;
+    assert_eq!(upgraded(&fixture), json!({ "running": "1" }));
+    fixture.promote_fully("ui").await;
+    assert!(upgraded(&fixture).get("ended").is_some());
 }

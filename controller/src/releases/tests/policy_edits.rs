@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::releases::sync_log_applier::Applied;
 use crate::testing::policies::{USERS, served};
 
 /// A sync log that is empty, and writes that take no time.
@@ -318,12 +317,8 @@ async fn abort_that_cannot_be_stored_holds_at_once_and_is_stored_later() {
         }
         sent
     };
-    let failed = Applied {
-        service: "shop".to_owned(),
-        decision_id: fixture.release().decision_id,
-        result: Err("refused".to_owned()),
-    };
-    fixture.engine.receive(Message::Applied(failed)).await;
+    let failed = Message::Drained("shop".to_owned(), fixture.release().decision_id, None);
+    fixture.engine.receive(failed).await;
     assert_eq!(fixture.shown(), (PhaseName::Aborted, 100.0));
     assert_eq!(sent(), ["alert", "transition"]);
     fixture.tick().await;

@@ -190,13 +190,14 @@ async fn what_is_logged_after_the_switch_is_brought_over_until_the_candidate_wri
         until(&mut fixture, |it| waiting(it) == 0).await;
         assert_eq!(shared.lock().unwrap().newest[pk], ts);
     }
-    // What cannot be applied is tried again when something new has come.
+    // What cannot be applied is tried again after a pause.
     let refused = ("poison".to_owned(), StatusCode::CONFLICT);
     shared.lock().unwrap().poison = Some(refused);
+    fixture.tick().await;
     logged(&fixture, "poison", 1);
     let ended = |it: &Fixture| {
-        let applier = it.engine.runtimes["shop"].applier.as_ref();
-        applier.is_some_and(|applier| matches!(applier.ended, Some(Event::DrainFailed { .. })))
+        let mut rounds = it.engine.replicas.values().flat_map(|it| &it.round);
+        rounds.any(|round| !round.applier.is_running()) && waiting(it) == 1
     };
     until(&mut fixture, ended).await;
     shared.lock().unwrap().poison = None;
@@ -204,6 +205,7 @@ async fn what_is_logged_after_the_switch_is_brought_over_until_the_candidate_wri
     assert!(ended(&fixture));
     assert_eq!(waiting(&fixture), 1);
     logged(&fixture, "newer", 2);
+    fixture.pass(Millis::from_secs(10));
     until(&mut fixture, |it| waiting(it) == 0).await;
 
     fixture.command(Command::Resume).await.unwrap();
@@ -215,7 +217,7 @@ async fn what_is_logged_after_the_switch_is_brought_over_until_the_candidate_wri
     for _ in 0..3 {
         fixture.tick().await;
     }
-    assert!(fixture.engine.runtimes["shop"].applier.is_none());
+    assert!(fixture.engine.replicas.is_empty());
     assert_eq!(waiting(&fixture), 1);
     assert_eq!(fail_back(&mut fixture).await, PhaseName::FailedBack);
     assert_eq!(shared.lock().unwrap().newest["its own"], 3);

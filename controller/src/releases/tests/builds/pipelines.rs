@@ -105,6 +105,7 @@ impl World {
             intent,
             can_wait: true,
             expected: Vec::new(),
+            scope: ServicePatterns::all(),
             actor: "ci".to_owned(),
             reason: "merged".to_owned(),
         };
