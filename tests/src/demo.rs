@@ -25,7 +25,7 @@ use crate::poll::{SOON, eventually};
 use crate::ports::Port;
 use crate::process::{Group, Interrupt};
 use crate::upstream::Upstream;
-use crate::{binaries, client, rescue};
+use crate::{binaries, client, orders, rescue};
 
 pub use args::Args;
 use lines::LINES;
@@ -284,8 +284,9 @@ impl Demo {
         ticks.tick().await;
         let mut before = self.totals().await?;
         let mut refused = Vec::new();
-        for _ in 0..seconds.unwrap_or(u64::MAX) {
+        for second in 0..seconds.unwrap_or(u64::MAX) {
             ticks.tick().await;
+            let orders = self.place_orders(second);
             self.tour
                 .follow(&self.policy, [&self.v1, &self.v2], &mut self.controller)?;
             match &mut self.several {
@@ -295,16 +296,29 @@ impl Demo {
             self.envoy.process().check()?;
             let now = self.totals().await?;
             println!(
-                "{:>5} s   v1 {:>5}   v2 {:>5}   errors {:>5}",
+                "{:>5} s   v1 {:>5}   v2 {:>5}   errors {:>5}{}",
                 start.elapsed().as_secs(),
                 now.v1 - before.v1,
                 now.v2 - before.v2,
                 now.errors.saturating_sub(before.errors),
+                orders.unwrap_or_default(),
             );
             before = now;
             refused = self.print_refused(refused).await;
         }
         Ok(())
+    }
+
+    /// Places five orders if the versions have their own stores, and says how many each has.
+    fn place_orders(&self, second: u64) -> Option<String> {
+        if !self.tour.has_stores {
+            return None;
+        }
+        for id in 5 * second..5 * (second + 1) {
+            tokio::spawn(orders::put(self.envoy.address(), id, id));
+        }
+        let [v1, v2] = [self.v1.orders()?, self.v2.orders()?].map(|it| it.content().rows.len());
+        Some(format!("   orders in v1 {v1:>5}, in v2 {v2:>5}"))
     }
 
     /// Prints why an edited policy file is refused, once for each reason, and when none is any more.

@@ -22,6 +22,7 @@ pub mod load;
 pub mod misbehaving;
 pub mod module;
 pub mod network;
+pub mod orders;
 pub mod poll;
 pub mod ports;
 pub mod postgres;

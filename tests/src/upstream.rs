@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::client::{self, Ask};
+use crate::orders::{self, Entry, Orders};
 
 /// The request header whose values are counted apart, so that a test can prove which of its
 /// requests came here.
@@ -121,6 +122,7 @@ struct Shared {
 struct Serving {
     faults: Faults,
     relay: Option<Relay>,
+    orders: Option<Arc<Orders>>,
     /// The value of `cache-control` in its answers.
     caching: Option<&'static str>,
     /// The path that it answers with 403.
@@ -211,6 +213,16 @@ impl Upstream {
     /// Sets the address that it calls, from the next request on.
     pub fn set_relay(&self, relay: Relay) {
         self.shared.serving().relay = Some(relay);
+    }
+
+    /// Gives it a store, from the next request on.
+    pub fn set_orders(&self, orders: Arc<Orders>) {
+        self.shared.serving().orders = Some(orders);
+    }
+
+    /// Its store, if it has one.
+    pub fn orders(&self) -> Option<Arc<Orders>> {
+        self.shared.serving().orders.clone()
     }
 
     /// Lets caches store its answers, as `cache-control` says.
@@ -318,6 +330,7 @@ fn app(shared: Arc<Shared>) -> Router {
     Router::new()
         .route("/control", post(control))
         .route("/counts", get(counts))
+        .route(orders::APPLY, post(apply))
         .fallback(echo)
         .with_state(shared)
 }
@@ -336,6 +349,15 @@ async fn counts(State(shared): State<Arc<Shared>>) -> Json<Counts> {
     Json(shared.serving().counts.clone())
 }
 
+async fn apply(State(shared): State<Arc<Shared>>, Json(entry): Json<Entry>) -> StatusCode {
+    let orders = shared.serving().orders.clone();
+    let is_dead = shared.serving().faults.fail >= 1.0;
+    match orders {
+        Some(orders) if !is_dead && orders.apply(entry).await.is_ok() => StatusCode::OK,
+        _ => StatusCode::SERVICE_UNAVAILABLE,
+    }
+}
+
 async fn echo(State(shared): State<Arc<Shared>>, request: Request) -> Response {
     let treatment =
         shared
@@ -351,6 +373,13 @@ async fn echo(State(shared): State<Arc<Shared>>, request: Request) -> Response {
     let relay = shared.serving().relay.clone();
     if let Some(relay) = relay.filter(|relay| relay.from == request.uri().path()) {
         return relayed(&relay, request.headers()).await;
+    }
+    let orders = shared.serving().orders.clone();
+    if let Some((orders, target)) = orders.zip(request.uri().path().strip_prefix(orders::PATH))
+        && !treatment.fail
+        && let Err(error) = orders.write(target).await
+    {
+        return (StatusCode::SERVICE_UNAVAILABLE, error.to_string()).into_response();
     }
     let kind = request.headers().get(header::CONTENT_TYPE);
     if treatment.fail && kind.is_some_and(|kind| kind == GRPC) {

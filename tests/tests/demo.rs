@@ -102,7 +102,19 @@ async fn break_checkout(demo: &Process, dir: &Path) -> Result<()> {
     prints(
         "release shop --build broken --timeout 2m -- ./deploy",
         verdict,
-    )
+    )?;
+    http::client()?
+        .post(&page)
+        .json("two_stores")
+        .send()
+        .await?;
+    eventually(SOON, "the idle slot gets the orders", async || {
+        let log = demo.log();
+        let (_, count) = log.rsplit_once(", in v2").context("no orders")?;
+        ensure!(count.trim().parse::<u32>()? >= 10, "{count}");
+        Ok(())
+    })
+    .await
 }
 
 async fn printed_address(demo: &Process, label: &str) -> Result<String> {

@@ -1,8 +1,10 @@
 //! `ombre release` as pipelines use it, with a real Envoy under load.
 
+mod combinations;
 mod guards;
 mod home;
 mod lost_state;
+mod stores;
 mod verdicts;
 
 use std::process::{Child, Stdio};

@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 
 use super::shoppers;
 use crate::controller::Controller;
+use crate::orders::{self, Orders};
 use crate::upstream::{Faults, Upstream};
 
 const PAGE: &str = include_str!("tour.html");
@@ -37,6 +38,8 @@ const BUILD: &str = "bld-b71c004";
 pub(super) struct Tour {
     pub(super) address: SocketAddr,
     pressed: mpsc::Receiver<Button>,
+    /// Whether the policy has a sync log.
+    pub(super) has_stores: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -51,6 +54,7 @@ enum Button {
     Healthy,
     Restart,
     Pipeline,
+    TwoStores,
     /// The demo's deploy script presses this one.
     Deploy {
         slot: String,
@@ -71,7 +75,11 @@ impl Tour {
         let page = Html(PAGE.replace("CONSOLE", &console.to_string()));
         let router = Router::new().route("/", get(page).post(press));
         tokio::spawn(axum::serve(listener, router).into_future());
-        Ok(Self { address, pressed })
+        Ok(Self {
+            address,
+            pressed,
+            has_stores: false,
+        })
     }
 
     /// Does what the buttons have asked for since the last call.
@@ -90,6 +98,12 @@ impl Tour {
             })
         };
         while let Ok(button) = self.pressed.try_recv() {
+            if matches!(
+                button,
+                Button::Release | Button::ProtectedRelease | Button::Pipeline | Button::TwoStores
+            ) {
+                self.has_stores = matches!(button, Button::TwoStores);
+            }
             match button {
                 Button::Release => std::fs::write(policy, new_release("")?)?,
                 Button::ProtectedRelease => {
@@ -105,7 +119,18 @@ impl Tour {
                 Button::Dead => faults(1.0, 0),
                 Button::Healthy => faults(0.0, 0),
                 Button::Restart => controller.restart()?,
-                Button::Pipeline => self.prepare_pipeline(policy)?,
+                Button::Pipeline => self.prepare_pipeline(policy, PIPELINE)?,
+                Button::TwoStores => {
+                    let log = orders::sync_log(v1.address(), v2.address());
+                    self.prepare_pipeline(
+                        policy,
+                        &PIPELINE.replace("degrade: {}", &format!("degrade: {{ {log} }}")),
+                    )?;
+                    if v1.orders().is_none() {
+                        v1.set_orders(Orders::new("v1", "v2", controller)?);
+                        v2.set_orders(Orders::new("v2", "v1", controller)?);
+                    }
+                }
                 Button::Deploy { slot, build } => {
                     let upstream = if slot == v1.version() { v1 } else { v2 };
                     upstream.set_faults(Faults::default());
@@ -118,14 +143,14 @@ impl Tour {
     }
 
     /// Writes the policy with a home slot, and a deploy script beside it.
-    fn prepare_pipeline(&self, policy: &Path) -> Result<()> {
+    fn prepare_pipeline(&self, policy: &Path, text: &str) -> Result<()> {
         let script = policy.with_file_name("deploy");
         std::fs::write(
             &script,
             DEPLOY.replace("ADDRESS", &self.address.to_string()),
         )?;
         std::fs::set_permissions(script, Permissions::from_mode(0o755))?;
-        Ok(std::fs::write(policy, PIPELINE)?)
+        Ok(std::fs::write(policy, text)?)
     }
 }
 
