@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{Observations, Participation, Sighted, Sighting, Stratum};
 use crate::measuring::MintedCookie;
 use crate::outcomes::{Ending, Latency};
+use crate::share::Share;
 
 /// The number of recent sightings that are remembered, so that a unit's further requests report nothing.
 const REMEMBERED: usize = 1 << 15;
@@ -111,7 +112,13 @@ impl Observer {
     }
 
     fn sight(&mut self, part: &Participation, unit: u64, what: Sighted, at_ms: u64) {
-        if self.is_repeated(unit, what, at_ms) {
+        // An exposure does not count while its group has all slots, so it must not hide the first one that does.
+        let group = match what {
+            Sighted::Exposure(group) => part.experiment.stratum.groups.get(usize::from(group)),
+            _ => None,
+        };
+        let is_void = group.is_some_and(|(_, slots)| *slots == Share::FULL.slots());
+        if self.is_repeated(if is_void { !unit } else { unit }, what, at_ms) {
             return;
         }
         let has_room = self.waiting < Self::CAPACITY;
