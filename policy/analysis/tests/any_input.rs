@@ -9,6 +9,8 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
+use crate::world::Results;
+
 fn number() -> impl Strategy<Value = f64> {
     let edges = vec![
         0.0,
@@ -72,7 +74,7 @@ proptest! {
                 tally.add(Unit { stratum, group, exposed_ms, saw_several: copy == 0, actions: &mut actions });
             }
         }
-        let analysis = tally.analyze(lost_share);
+        let analysis = tally.results(lost_share);
         let text = format!("{analysis:?}");
         prop_assert!(!text.contains("NaN") && !text.contains("inf"), "{text}");
         prop_assert!((0.0..=1.0).contains(&analysis.ratio_p_value));

@@ -3,7 +3,7 @@
 use ombre_analysis::{Action, Tally, Unit, Verdict};
 
 use crate::random::Random;
-use crate::world::{CONVERSION, MEAN, add, design, unit};
+use crate::world::{CONVERSION, MEAN, Results, add, design, unit};
 
 #[test]
 fn each_look_shows_the_data_as_they_stood() {
@@ -26,7 +26,7 @@ fn each_look_shows_the_data_as_they_stood() {
                 });
             }
         }
-        tally.analyze(0.0)
+        tally.results(0.0)
     };
     let timeline = tally_until(5000).timeline;
     assert!(
@@ -65,7 +65,7 @@ fn actions_of_one_unit_make_one_value() {
     tally.add(unit(0, 0, &mut []));
     tally.add(unit(0, 2, &mut actions));
     tally.add(unit(1, 0, &mut actions));
-    let analysis = tally.analyze(0.0);
+    let analysis = tally.results(0.0);
     let figures = |goal: usize, group: usize| {
         let estimate = &analysis.goals[goal][group];
         (estimate.converted, estimate.total, estimate.mean)
@@ -94,7 +94,7 @@ fn strata_resolve_simpsons_paradox() {
         add(&mut tally, stratum, group, converted, Some(1.0));
         add(&mut tally, stratum, group, units - converted, None);
     }
-    let analysis = tally.analyze(0.0);
+    let analysis = tally.results(0.0);
     assert!(analysis.goals[0][1].mean < analysis.goals[0][0].mean);
     assert!((analysis.goals[0][1].lift.unwrap().estimate - 0.25).abs() < 1e-12);
     assert_eq!(analysis.verdict, Verdict::Winner { group: 1 });
@@ -106,7 +106,7 @@ fn lift_follows_the_difference_below_zero() {
     for (group, value) in [(0, -12.0), (0, -8.0), (1, -9.0), (1, -7.0)] {
         add(&mut tally, 0, group, 500, Some(value));
     }
-    let analysis = tally.analyze(0.0);
+    let analysis = tally.results(0.0);
     assert_eq!(analysis.goals[0][1].lift.unwrap().estimate, 0.2);
     assert_eq!(analysis.verdict, Verdict::Winner { group: 1 });
 }
@@ -116,5 +116,5 @@ fn rounding_alone_names_no_winner() {
     let mut tally = Tally::new(design(&[MEAN], &[&[1.0, 3.0]]), 0, 0);
     add(&mut tally, 0, 0, 1000, Some(0.1));
     add(&mut tally, 0, 1, 3000, Some(0.1));
-    assert_eq!(tally.analyze(0.0).verdict, Verdict::NoDifference);
+    assert_eq!(tally.results(0.0).verdict, Verdict::NoDifference);
 }

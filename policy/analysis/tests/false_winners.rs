@@ -3,7 +3,7 @@
 use ombre_analysis::{Action, Design, Goal, Tally, Unit, Verdict};
 
 use crate::random::Random;
-use crate::world::{CONVERSION, MEAN, assign, design, unit};
+use crate::world::{CONVERSION, MEAN, Results, assign, design, unit};
 
 const LOOKS: usize = 100;
 const EVEN: &[&[f64]] = &[&[0.5, 0.5]];
@@ -92,7 +92,7 @@ impl World {
                 for _ in 0..self.units_per_look {
                     tally.add(self.user(&mut random, look, &mut actions));
                 }
-                let verdict = tally.analyze(0.0).verdict;
+                let verdict = tally.results(0.0).verdict;
                 winner |= matches!(verdict, Verdict::Winner { .. });
                 doubt |= matches!(verdict, Verdict::NotTrustworthy(_));
             }
@@ -136,7 +136,7 @@ fn pooled_strata_would_name_false_winners() {
                 ..SHIFTING.user(&mut random, arrival / 150, &mut actions)
             });
         }
-        matches!(tally.analyze(0.0).verdict, Verdict::Winner { .. })
+        matches!(tally.results(0.0).verdict, Verdict::Winner { .. })
     };
     let winners = (0..100).filter(|_| is_fooled()).count();
     println!("of 100 pooled runs, {winners} name a winner at the last look");
@@ -160,7 +160,7 @@ fn totals_that_grow_between_looks() {
                 let known = actions.partition_point(|action| action.at_ms < looks as u64);
                 tally.add(unit(*stratum, *group, &mut actions[..known]));
             }
-            matches!(tally.analyze(0.0).verdict, Verdict::Winner { .. })
+            matches!(tally.results(0.0).verdict, Verdict::Winner { .. })
         })
     };
     let winners = (0..100).filter(|_| is_fooled()).count();

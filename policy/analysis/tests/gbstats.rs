@@ -1,9 +1,9 @@
 //! Lifts and intervals against those of GrowthBook's gbstats, which `gbstats_reference.py` recorded.
 
-use ombre_analysis::{Analysis, Horizon, Missing, Tally};
+use ombre_analysis::{Action, Horizon, Missing, Tally};
 use serde::Deserialize;
 
-use crate::world::{CONVERSION, MEAN, add, design};
+use crate::world::{CONVERSION, MEAN, design, unit};
 
 #[derive(Deserialize)]
 struct DataSet {
@@ -16,18 +16,15 @@ struct DataSet {
 
 #[test]
 fn lifts_agree_with_gbstats() {
-    check(|set| &set.lifts, |tally| tally.analyze(0.0));
+    check(Horizon::Sequential);
 }
 
 #[test]
 fn fixed_horizon_intervals_agree_with_gbstats() {
-    check(
-        |set| &set.fixed,
-        |tally| tally.judge(Horizon::Fixed, &Missing::default()).analysis,
-    );
+    check(Horizon::Fixed);
 }
 
-fn check(expected: fn(&DataSet) -> &[[f64; 3]], analyze: fn(&Tally) -> Analysis) {
+fn check(horizon: Horizon) {
     let sets: Vec<DataSet> = serde_json::from_str(include_str!("gbstats_reference.json")).unwrap();
     assert_eq!(sets.len(), 20);
     for (index, set) in sets.iter().enumerate() {
@@ -36,19 +33,34 @@ fn check(expected: fn(&DataSet) -> &[[f64; 3]], analyze: fn(&Tally) -> Analysis)
         } else {
             CONVERSION
         };
+        // The sequential references divide the error rate by `goals`, as that many guardrails do.
+        let (expected, tested) = match horizon {
+            Horizon::Sequential => (&set.lifts, usize::from(set.goals > 1)),
+            Horizon::Fixed => (&set.fixed, 0),
+        };
         let mut tally = Tally::new(
-            design(&vec![goal; set.goals], &[&vec![1.0; set.histograms.len()]]),
+            design(
+                &vec![goal; set.goals + 1],
+                &[&vec![1.0; set.histograms.len()]],
+            ),
             0,
             1000,
         );
         for (group, histogram) in set.histograms.iter().enumerate() {
             for &(value, units) in histogram {
-                add(&mut tally, 0, group, units, (value != 0.0).then_some(value));
+                let mut action = (value != 0.0).then_some(Action {
+                    goal: tested,
+                    at_ms: 0,
+                    value,
+                });
+                for _ in 0..units {
+                    tally.add(unit(0, group, action.as_mut_slice()));
+                }
             }
         }
-        let analysis = analyze(&tally);
-        for (challenger, expected) in expected(set).iter().enumerate() {
-            let lift = analysis.goals[0][challenger + 1].lift.unwrap();
+        let analysis = tally.judge(horizon, &Missing::default()).analysis;
+        for (challenger, expected) in expected.iter().enumerate() {
+            let lift = analysis.goals[tested][challenger + 1].lift.unwrap();
             for (ours, theirs) in [lift.estimate, lift.low, lift.high]
                 .into_iter()
                 .zip(expected)

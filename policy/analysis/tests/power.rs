@@ -3,7 +3,7 @@
 use ombre_analysis::{Doubt, Tally, Unit, Verdict};
 
 use crate::random::Random;
-use crate::world::{CONVERSION, add, counts, design, percentile, unit};
+use crate::world::{CONVERSION, Results, add, counts, design, percentile, unit};
 
 /// Looks after every 200 units until there is a verdict. The design says 50/50.
 fn run(random: &mut Random, rates: [f64; 2], control_share: f64) -> (Verdict, u64) {
@@ -19,7 +19,7 @@ fn run(random: &mut Random, rates: [f64; 2], control_share: f64) -> (Verdict, u6
                 random.chance(rates[group]).then_some(1.0),
             );
         }
-        match tally.analyze(0.0).verdict {
+        match tally.results(0.0).verdict {
             Verdict::KeepRunning { .. } => {}
             verdict => return (verdict, units),
         }
@@ -49,7 +49,7 @@ fn median_units(runs: usize, rates: [f64; 2], control_share: f64, expected: Verd
 fn forecast(rates: [f64; 2]) -> u64 {
     let groups = rates.map(|rate| ((rate * 1000.0).round() as u64, 1000));
     match counts(design(&[CONVERSION], &[&[1.0, 1.0]]), &groups)
-        .analyze(0.0)
+        .results(0.0)
         .verdict
     {
         Verdict::KeepRunning {
@@ -99,7 +99,7 @@ fn forecast_time_follows_the_recent_rate() {
     let Verdict::KeepRunning {
         more_units: Some(units),
         more_ms,
-    } = tally.analyze(0.0).verdict
+    } = tally.results(0.0).verdict
     else {
         panic!("no forecast");
     };

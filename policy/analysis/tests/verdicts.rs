@@ -3,7 +3,7 @@
 use ombre_analysis::GroupState::{Running, Stopped};
 use ombre_analysis::{Better, Design, Doubt, Goal, GroupState, Tally, Unit, Verdict};
 
-use crate::world::{CONVERSION, add, counts, design, unit};
+use crate::world::{CONVERSION, Results, add, counts, design, unit};
 
 const UNDECIDED: Verdict = Verdict::KeepRunning {
     more_units: None,
@@ -41,7 +41,7 @@ fn two_groups() {
     ];
     for (name, groups, expected) in cases {
         assert_eq!(
-            counts(even(2), &groups).analyze(0.0).verdict,
+            counts(even(2), &groups).results(0.0).verdict,
             expected,
             "{name}"
         );
@@ -51,7 +51,7 @@ fn two_groups() {
 #[test]
 fn few_data_decide_nothing() {
     for groups in [[(0, 99), (99, 99)], [(0, 5000), (24, 5000)]] {
-        let verdict = counts(even(2), &groups).analyze(0.0).verdict;
+        let verdict = counts(even(2), &groups).results(0.0).verdict;
         assert!(
             matches!(
                 verdict,
@@ -72,7 +72,7 @@ fn small_group_without_conversions_is_no_loser() {
         &[(49, 4900), (0, 100)],
     );
     assert!(matches!(
-        tally.analyze(0.0).verdict,
+        tally.results(0.0).verdict,
         Verdict::KeepRunning { .. }
     ));
 }
@@ -90,13 +90,13 @@ fn lower_can_be_better() {
     };
     assert_eq!(
         counts(lower(), &[(1200, 10_000), (1000, 10_000)])
-            .analyze(0.0)
+            .results(0.0)
             .verdict,
         winner(1)
     );
     assert_eq!(
         counts(lower(), &[(1000, 10_000), (1200, 10_000)])
-            .analyze(0.0)
+            .results(0.0)
             .verdict,
         winner(0)
     );
@@ -145,7 +145,7 @@ fn three_groups() {
             ..even(3)
         };
         let tally = counts(design, &percents.map(|percent| (percent * 200, 20_000)));
-        assert_eq!(tally.analyze(0.0).verdict, expected, "{name}");
+        assert_eq!(tally.results(0.0).verdict, expected, "{name}");
     }
 }
 
@@ -159,7 +159,7 @@ fn doubts_outrank_a_winner() {
                 ..unit(0, index % 2, &mut [])
             });
         }
-        tally.analyze(lost_share).verdict
+        tally.results(lost_share).verdict
     };
     assert_eq!(verdict(0.05, 1000), winner(1));
     assert_eq!(verdict(0.051, 0), Verdict::NotTrustworthy(Doubt::Losses));
@@ -175,7 +175,7 @@ fn only_a_few_units_may_stray() {
         let mut tally = Tally::new(design(&[], &[&[1.0, 0.0]]), 0, 0);
         add(&mut tally, 0, 0, 20_000, None);
         add(&mut tally, 0, 1, strays, None);
-        tally.analyze(0.0).verdict
+        tally.results(0.0).verdict
     };
     assert_eq!(verdict(150), UNDECIDED);
     assert_eq!(verdict(300), Verdict::NotTrustworthy(Doubt::SampleRatio));

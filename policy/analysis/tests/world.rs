@@ -1,6 +1,8 @@
 //! Designs and tallies that several tests share.
 
-use ombre_analysis::{Action, Better, Design, Goal, GroupState, Measure, Tally, Unit};
+use ombre_analysis::{
+    Action, Analysis, Better, Design, Goal, GroupState, Horizon, Measure, Missing, Tally, Unit,
+};
 
 pub(crate) const CONVERSION: Goal = Goal {
     measure: Measure::Conversion,
@@ -10,6 +12,21 @@ pub(crate) const MEAN: Goal = Goal {
     measure: Measure::Mean,
     better: Better::Higher,
 };
+
+/// The sequential analysis that the controller reports.
+pub(crate) trait Results {
+    fn results(&self, lost_share: f64) -> Analysis;
+}
+
+impl Results for Tally {
+    fn results(&self, lost_share: f64) -> Analysis {
+        let missing = Missing {
+            lost_share,
+            unmatched: 0.0,
+        };
+        self.judge(Horizon::Sequential, &missing).analysis
+    }
+}
 
 pub(crate) fn design(goals: &[Goal], strata: &[&[f64]]) -> Design {
     Design {
