@@ -1,6 +1,7 @@
 # The demo appends these lines to the service of demo-policy.yaml. Its shoppers buy more often with the green button.
 experiment:
   experiment: button
+  on_login: keep_group
   groups:
     - { name: control, weight: 50, features: { color: gray } }
     - { name: green, weight: 50, features: { color: green } }

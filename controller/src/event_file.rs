@@ -13,7 +13,7 @@ use std::io::{self, BufReader, Cursor, Read};
 use ombre_language::text::decoding;
 
 pub(crate) use number::Decimal;
-use row::{Dialect, FileError, Place, Row, is_remark};
+use row::{Dialect, FileError, Invalid, Place, Row, RowError, is_remark};
 pub(crate) use time::{Clock, Zone};
 
 /// How much is read to find the format and the header.
@@ -45,8 +45,17 @@ pub(crate) fn read(
         inner: Cursor::new(&head).chain(input),
         since_row: &since_row,
     });
+    let mut outcome = Ok(());
     let mut take = |place, row| {
         since_row.set(0);
+        if let Err(Invalid {
+            error: error @ RowError::UnnamedTime(_),
+            ..
+        }) = row
+        {
+            outcome = Err(FileError::Row(place, error));
+            return false;
+        }
         take(place, row)
     };
     match head.trim_ascii_start() {
@@ -57,7 +66,8 @@ pub(crate) fn read(
         | [0xd0, 0xcf, ..] => Err(FileError::Binary),
         start @ [b'{' | b'[', ..] => json::read(start, whole, dialect, &mut take),
         _ => table::read(&head, whole, dialect, &mut take),
-    }
+    }?;
+    outcome
 }
 
 impl<R: Read> Read for Bounded<'_, R> {

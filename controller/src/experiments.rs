@@ -1,6 +1,7 @@
 //! Experiments as the controller runs them: it stores what filters and applications send, analyzes it, and watches the
 //! health of groups. Nothing here shares a task, a lock or a connection with the release loop.
 
+mod archive;
 mod backlog;
 pub(crate) mod commands;
 pub(crate) mod csv;
@@ -8,6 +9,7 @@ pub(crate) mod evaluation;
 pub(crate) mod events;
 mod health;
 mod history;
+mod identity;
 mod intake;
 mod ledgers;
 pub(crate) mod monitor;
@@ -38,6 +40,7 @@ use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{Event, EventStatus, ExperimentStore, Run, StoreError};
 use crate::timestamp::moment_of;
 pub(crate) use commands::intervene;
+use events::Batch;
 use history::History;
 pub(crate) use intake::Intake;
 use ledgers::{Ledgers, Pruning};
@@ -69,8 +72,8 @@ pub struct Experiments {
     /// One analysis at a time, so that they take one core at most.
     analyses: Arc<Semaphore>,
     ledgers: Ledgers,
-    /// The policy whose definitions are stored: when it was loaded, and its runs.
-    defined: Mutex<Option<(SystemTime, Vec<u64>)>>,
+    /// The policy whose definitions are stored: when it was loaded, and its experiments.
+    defined: Mutex<Option<(SystemTime, Vec<ExperimentSpec>)>>,
 }
 
 impl Default for ExperimentSettings {
@@ -121,6 +124,14 @@ impl Experiments {
         self.storage.with(|store| store.look_up(events))
     }
 
+    /// Decides the ids of a batch's events. Blocks.
+    pub(crate) fn identify(&self, mut batch: Batch) -> Result<Batch, StoreUnavailable> {
+        if !batch.former.is_empty() {
+            self.storage.with(|store| batch.keep_former_ids(store))?;
+        }
+        Ok(batch)
+    }
+
     /// Why experiments cannot be stored or read, if that is so.
     pub(crate) fn problem(&self) -> Option<String> {
         self.storage.problem()
@@ -137,11 +148,47 @@ impl Experiments {
         let analyzed = spawn_blocking(move || {
             let _turn = turn;
             this.record_definitions(&publisher);
-            this.analyze(&spec)
+            let results = this.analyze(&spec)?;
+            if publisher.leads() {
+                this.archive(&spec, &results);
+            }
+            Ok(results)
         });
         analyzed
             .await
             .map_err(|error| StoreUnavailable(error.to_string()))?
+    }
+
+    /// The last results of an experiment that has left the policy. Blocks.
+    pub(crate) fn archived(
+        &self,
+        publisher: &Publisher,
+        service: &str,
+        name: &str,
+    ) -> Result<Option<ExperimentResults>, StoreUnavailable> {
+        self.record_definitions(publisher);
+        publisher.slots().secret.map_or(Ok(None), |_| {
+            self.storage
+                .with(|store| archive::read(store, service, name))
+        })
+    }
+
+    /// Archives results whenever they change, because the experiment may be removed while no controller runs. Blocks.
+    fn archive(&self, spec: &ExperimentSpec, results: &ExperimentResults) {
+        let Some(run) = run_of(spec) else { return };
+        let groups = results.goals.iter().flat_map(|goal| &goal.groups);
+        let totals: Vec<_> = groups.map(|it| (it.units, it.total)).collect();
+        let summary = format!("{:?} {totals:?}", results.experiment);
+        let is_known = self
+            .findings
+            .read()
+            .get(&run)
+            .is_some_and(|it| it.archived == summary);
+        // `Experiments::problem` has the error, and the next analysis tries again.
+        let save = |store: &_| archive::save(store, run, results.clone());
+        if !is_known && self.storage.with(save).is_ok() {
+            self.findings.write().entry(run).or_default().archived = summary;
+        }
     }
 
     /// Whether the verdict of an experiment needs another analysis.
@@ -171,22 +218,27 @@ impl Experiments {
             .iter()
             .filter_map(|spec| Some((run_of(spec)?, spec)))
             .collect();
-        let removed = defined
-            .iter()
-            .flat_map(|(_, runs)| runs)
-            .filter(|run| !specs.contains_key(run));
+        let mut removed = Vec::new();
+        for spec in defined.iter().flat_map(|(_, before)| before) {
+            if let Some(run) = run_of(spec).filter(|run| !specs.contains_key(run)) {
+                removed.push(run);
+                if let Ok(results) = self.analyze(spec) {
+                    self.archive(spec, &results);
+                }
+            }
+        }
         let at = moment_of(active.loaded_at).unwrap_or_else(wall);
         let record = |run: &u64| {
             self.storage
                 .with(|store| History::record(store, *run, specs.get(run).copied(), at))
         };
         // `Experiments::problem` has the error, and the next call tries again.
-        let recorded = specs.keys().chain(removed).try_for_each(record);
+        let recorded = specs.keys().chain(&removed).try_for_each(record);
         if recorded
             .and_then(|()| self.save_assignment(&active.compiled.slots))
             .is_ok()
         {
-            *defined = Some((active.loaded_at, specs.into_keys().collect()));
+            *defined = Some((active.loaded_at, specs.into_values().cloned().collect()));
         }
     }
 
@@ -230,11 +282,16 @@ impl Experiments {
         let (findings, results) = self.storage.with(|store| {
             let (mut study, mut ledger) = self.read(store, run, spec)?;
             for step in Pruning::STEPS {
-                if step.apply(store, run, &ledger, (self.settings.units, study.now))? {
+                if step.apply(store, run, &ledger, &study, self.settings.units)? {
                     (study, ledger) = self.read(store, run, spec)?;
                 }
             }
-            Ok(results::of(&study, &ledger, &Unstored::read(store, run)?))
+            let (findings, mut results) =
+                results::of(&study, &ledger, &Unstored::read(store, run)?);
+            results
+                .notes
+                .extend(identity::shared_id(store, &study, &ledger)?);
+            Ok((findings, results))
         })?;
 
         // The analysis has neither the reports that came during it nor those that are held.
@@ -258,9 +315,7 @@ impl Experiments {
             history: History::read(store, run)?,
             now: wall(),
         };
-        let ledger =
-            self.ledgers
-                .current(store, run, study.scheme(), study.until().unix_millis())?;
+        let ledger = self.ledgers.current(store, run, &study)?;
         Ok((study, ledger))
     }
 }

@@ -7,6 +7,10 @@ mod facts;
 mod fixtures;
 mod gate;
 mod installation;
+#[allow(
+    deprecated,
+    reason = "a released program keeps calling what was replaced"
+)]
 #[path = "../compat/5e5d1f5/program/main.rs"]
 mod program_5e5d1f5;
 mod record;

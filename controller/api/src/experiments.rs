@@ -241,7 +241,7 @@ pub struct GoalResults {
 pub struct GroupResult {
     /// The group.
     pub group: String,
-    /// Its units.
+    /// Its units, without those whose conversion window is still open.
     pub units: u64,
     /// Those that reached the goal.
     pub converted: u64,

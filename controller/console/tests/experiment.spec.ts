@@ -133,6 +133,13 @@ test("an experiment shows its winner, and an operator ships it", async ({ demo, 
     await page.goto(`${demo.address()}/#/experiment/shop/banner`);
     await expect(page.getByRole("alert")).toContainText("no such experiment, only button");
   });
+
+  await test.step("a removed experiment keeps its results", async () => {
+    demo.editPolicy((text) => text.replace("experiment: button", "experiment: banner"));
+    await page.goto(`${demo.address()}/#/experiment/shop/button`);
+    await expect(region(page, "Verdict")).toContainText(/green wins.*removed from the policy/i, { timeout: 20_000 });
+    await expect(region(page, "Goal purchase")).toBeVisible();
+  });
 });
 
 test("a page of another origin evaluates flags, and reads nothing else", async ({ demo, page }) => {

@@ -15,6 +15,7 @@ use ombre_api::experiments::{
 };
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::interventions::{Intervention, InterventionError, Signature};
+use ombre_language::policy::is_name;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
@@ -39,7 +40,8 @@ pub(super) async fn list(
     Json(ExperimentList { experiments })
 }
 
-/// `GET /v1/services/{service}/experiments/{experiment}`: analyzes everything that is stored now.
+/// `GET /v1/services/{service}/experiments/{experiment}`: analyzes everything that is stored now. A removed experiment
+/// has its last results.
 #[utoipa::path(get, path = "/v1/services/{service}/experiments/{experiment}", operation_id = "experiment_results", tag = "experiments",
     params(("service" = String, Path), ("experiment" = String, Path)),
     responses((status = 200, description = "returns the results of an experiment", body = ExperimentResults), NotFound, Conflict, Unavailable))]
@@ -48,8 +50,14 @@ pub(super) async fn results(
     Extension(principal): Extension<Arc<Principal>>,
     Path(names): Path<(String, String)>,
 ) -> Result<Json<ExperimentResults>, ApiError> {
-    let spec = find(&app, &principal, &names)?;
-    Ok(Json(app.experiments.results(&app.publisher, &spec).await?))
+    match find(&app, &principal, &names) {
+        Ok(spec) => Ok(Json(app.experiments.results(&app.publisher, &spec).await?)),
+        Err(error) if error.status() == 404 && is_name(&names.0) && is_name(&names.1) => {
+            let read = move || app.experiments.archived(&app.publisher, &names.0, &names.1);
+            spawn_blocking(read).await??.map(Json).ok_or(error)
+        }
+        Err(error) => Err(error),
+    }
 }
 
 /// `GET /v1/services/{service}/experiments/{experiment}/csv`.

@@ -10,16 +10,18 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 use ombre_api::experiments::{EventAction, EventFindings, EventReceipt};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 use utoipa::{IntoParams, ToSchema};
 
+use super::audit::record_unstored;
 use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable};
 use super::services::unknown_service;
 use super::{App, body};
 use crate::access::Principal;
+use crate::audit::{AuditEntry, AuditOutcome};
 use crate::clock::wall;
-use crate::event_file::row::Dialect;
+use crate::event_file::row::{Dialect, Field};
 use crate::event_file::{self, Clock, Decimal, Zone};
 use crate::experiments::events::Batch;
 use crate::metrics::EventResult;
@@ -38,7 +40,7 @@ pub(super) struct EventBatch {
 /// Something that a unit did. Other fields are ignored.
 #[derive(Serialize, ToSchema)]
 struct EventRow {
-    /// A text or an integer that is unique among the events of this name. A repeated one counts once.
+    /// A text or an integer that is unique among the unit's events of this name. A repeated one counts once.
     #[schema(schema_with = schemas::any)]
     id: Value,
     /// The name that goals have in `event`.
@@ -64,6 +66,8 @@ pub(super) struct Options {
     timezone: Option<Zone>,
     /// The format of times, as for `strptime`.
     time_format: Option<String>,
+    /// The column that holds the time, or `now`.
+    time_column: Option<String>,
     /// The decimal separator of quoted numbers.
     #[param(inline)]
     decimal: Option<Decimal>,
@@ -106,29 +110,47 @@ pub(super) async fn amend(
     let Path((service, action)) = path
         .map_err(|_| ApiError::bad_request("the action must be `check`, `replace` or `delete`"))?;
     let dialect = dialect(options, Some(action))?;
-    let mut batch = read(&app, &principal, service, dialect, body).await?;
-    let found = match action {
+    let mut batch = read(&app, &principal, service.clone(), dialect, body).await?;
+    let (delivery, results): (fn(_) -> _, _) = match action {
         EventAction::Check => {
-            spawn_blocking(move || {
-                app.experiments
-                    .look_up(&batch.events)
-                    .map(|statuses| batch.forecast(&statuses))
-            })
-            .await??
+            let check = move || {
+                Ok(Json(
+                    app.experiments
+                        .look_up(&batch.events)
+                        .map(|statuses| batch.forecast(&statuses))?,
+                ))
+            };
+            return spawn_blocking(check).await?;
         }
-        EventAction::Replace => {
-            let found = store(&app, batch, Delivery::Corrections).await?;
-            count(&app, &found, [EventResult::Accepted, EventResult::Replaced]);
-            found
-        }
+        EventAction::Replace => (
+            Delivery::Corrections,
+            [EventResult::Accepted, EventResult::Replaced],
+        ),
         EventAction::Delete => {
             batch.rejections.clear();
-            let found = store(&app, batch, Delivery::Deletions).await?;
-            count(&app, &found, [EventResult::Ignored, EventResult::Deleted]);
-            found
+            (
+                Delivery::Deletions,
+                [EventResult::Ignored, EventResult::Deleted],
+            )
         }
     };
-    Ok(Json(found))
+    // The change is stored even if the client disconnects, so its audit entry must not depend on the request.
+    let audited = tokio::spawn(async move {
+        let action = format!("events_{}", <&str>::from(action));
+        let found = store(&app, batch, delivery).await.inspect_err(|error| {
+            record_unstored(&app, &principal, &action, Some(&service), error)
+        })?;
+        count(&app, &found, results);
+        app.audit.record(AuditEntry {
+            principal: Some(principal.name.clone()),
+            action,
+            service: Some(service),
+            detail: json!({ "events": found.new + found.known, "changed": found.known }),
+            outcome: AuditOutcome::Done,
+        });
+        Ok(Json(found))
+    });
+    audited.await?
 }
 
 fn dialect(
@@ -138,6 +160,7 @@ fn dialect(
     let Query(Options {
         timezone,
         time_format,
+        time_column,
         decimal,
         ids_only,
     }) = options.map_err(|error| ApiError::bad_request(error.body_text()))?;
@@ -154,6 +177,7 @@ fn dialect(
         clock,
         ids_only,
         decimal,
+        columns: Vec::from_iter(time_column.map(|name| (Field::At, name))),
         ..Dialect::default()
     })
 }
@@ -176,6 +200,7 @@ async fn read(
         return Err(unknown_service(&active, principal, &service));
     }
     let (body, mut rows) = (body::bytes(body)?, Vec::new());
+    let experiments = Arc::clone(&app.experiments);
     let checked = spawn_blocking(move || {
         let read = event_file::read(&*body, &dialect, |_, row| {
             rows.push(row);
@@ -191,7 +216,7 @@ async fn read(
             return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, detail));
         }
         let own: Vec<_> = active.compiled.experiments_of(&service).collect();
-        Ok(Batch::check(&rows, &own, &dialect))
+        Ok(experiments.identify(Batch::check(&rows, &own, &dialect))?)
     });
     checked.await?
 }

@@ -7,8 +7,9 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::http::StatusCode;
+use ombre_language::experiments::ExperimentSpec;
 use ombre_listen::Peer;
-use ombre_plan::experiments::{ObservationReport, Observations};
+use ombre_plan::experiments::{ObservationReport, Observations, Sighted};
 use tracing::warn;
 
 use super::delivery::check_node;
@@ -52,6 +53,9 @@ pub(super) async fn report(
         let is_known = known(&app, Arc::clone(&principal))?;
         report.observed.retain(|it| is_known(it));
     }
+    for spec in &app.active()?.compiled.experiments {
+        discard_after_end(spec, &mut report.observed);
+    }
     if !report.observed.is_empty() {
         app.experiments.intake.report(report, &app.store).await?;
     }
@@ -75,4 +79,29 @@ fn known(
             .flat_map(|it| &it.measured);
         measured.any(|it| it.stratum.run == observed.stratum.run)
     })
+}
+
+/// Filters keep reporting an ended experiment with conversion windows. Only goals and logins within those are needed.
+fn discard_after_end(spec: &ExperimentSpec, all: &mut [Observations]) {
+    let (Some(end), Some(closes), Some(measured)) = (
+        &spec.interventions.end,
+        spec.closes(|_| true),
+        &spec.measured,
+    ) else {
+        return;
+    };
+    for observed in all
+        .iter_mut()
+        .filter(|it| it.stratum.run == measured.stratum.run)
+    {
+        observed.sightings.retain(|it| match it.what {
+            Sighted::Withheld | Sighted::Minted | Sighted::Returned => {
+                it.at_ms <= end.since.unix_millis()
+            }
+            _ => it.at_ms <= closes.unix_millis(),
+        });
+        if observed.since_ms > closes.unix_millis() {
+            observed.lost = 0;
+        }
+    }
 }

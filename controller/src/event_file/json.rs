@@ -76,7 +76,25 @@ fn parse(text: &[u8], dialect: &Dialect) -> Row {
         return Err(RowError::NoObject.into());
     }
     let object = serde_json::from_slice(text).map_err(RowError::Json)?;
-    dialect.row(|field| get(&object, field, dialect))
+    row(&object, dialect)
+}
+
+fn row(object: &Object, dialect: &Dialect) -> Row {
+    let parsed = dialect.row(|field| get(object, field, dialect))?;
+    if !dialect.is_export {
+        return Ok(parsed);
+    }
+    dialect.check_time(parsed, || {
+        let all = object
+            .clone()
+            .into_iter()
+            .chain(properties(object).unwrap_or_default());
+        all.map(|(key, value)| (key, value.get().trim_matches('"').replace("null", "")))
+    })
+}
+
+fn properties(object: &Object) -> Option<Object> {
+    serde_json::from_str(object.get("properties")?.get()).ok()
 }
 
 /// The best key that is not null. Analytics tools keep an event's own fields in `properties`.
@@ -88,7 +106,7 @@ fn get(object: &Object, field: Field, dialect: &Dialect) -> Result<Value, RowErr
             .min()?;
         Some(serde_json::from_str(text))
     };
-    let nested = || find(&serde_json::from_str(object.get("properties")?.get()).ok()?);
+    let nested = || find(&properties(object)?);
     Ok(find(object)
         .or_else(nested)
         .transpose()?
@@ -146,7 +164,7 @@ impl<'de> Visitor<'de> for &mut Stream<'_> {
         if has_list {
             Ok(())
         } else if is_event(&object, dialect) {
-            self.emit(dialect.row(|field| get(&object, field, dialect)))
+            self.emit(row(&object, dialect))
         } else {
             Err(de::Error::custom(FileError::NoEvents))
         }

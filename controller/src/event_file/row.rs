@@ -11,6 +11,9 @@ use strum::{Display, EnumString, VariantArray};
 use super::number::{self, Decimal, NumberError};
 use super::time::{Clock, TimeError};
 
+/// As the column of `at`, it says that the events happened now.
+const NOW: &str = "now";
+
 /// The fields of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, VariantArray)]
 #[strum(serialize_all = "snake_case")]
@@ -20,6 +23,7 @@ pub(crate) enum Field {
     Unit,
     Value,
     At,
+    InsertId,
 }
 
 /// What the sender says about a file.
@@ -33,14 +37,19 @@ pub(crate) struct Dialect {
     pub(crate) event: Option<String>,
     /// Whether rows only name events, as for a deletion.
     pub(crate) ids_only: bool,
+    /// Whether JSON is an export too, and not the live events of an application.
+    pub(crate) is_export: bool,
 }
 
 /// A valid row.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Parsed {
     pub(crate) id: String,
+    /// The key by which analytics tools deduplicate. Beside it, `id` may be a counter or a product.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) insert_id: Option<String>,
     pub(crate) event: String,
-    /// Empty if rows only name events.
+    /// May be empty if rows only name events.
     pub(crate) unit: String,
     pub(crate) value: Option<f64>,
     /// The last millisecond that its time can mean.
@@ -86,6 +95,10 @@ pub(crate) enum RowError {
     Value(#[from] NumberError),
     #[error("`at` {0}")]
     Time(#[from] TimeError),
+    #[error(
+        "it has no `at`, but `{0}` may be its time: name the column with `--column 'at={0}'` (in the API, `time-column`), or give `now` as the name to use the current time"
+    )]
+    UnnamedTime(String),
 }
 
 /// Why the rest of a file cannot be read.
@@ -105,6 +118,8 @@ pub(crate) enum FileError {
     TwoColumns(Field),
     #[error("line {0}: a quote is not closed")]
     OpenQuote(u64),
+    #[error("{0}: {1}")]
+    Row(Place, RowError),
     #[error(transparent)]
     Json(#[from] serde_json::Error),
     #[error(transparent)]
@@ -121,6 +136,7 @@ impl Field {
             Self::Event => &["event", "eventname", "eventtype"],
             Self::Unit => &["unit", "userid", "distinctid", "anonymousid"],
             Self::Value => &["value"],
+            Self::InsertId => &["insertid"],
             Self::At => &[
                 "at",
                 "timestamp",
@@ -143,6 +159,7 @@ impl Dialect {
         let is_same = |known: &str| letters(known).eq(letters(name));
         match self.column(field) {
             Some(chosen) => is_same(chosen).then_some(0),
+            None if field == Field::InsertId && self.column(Field::Id).is_some() => None,
             None => field.names().iter().position(|known| is_same(known)),
         }
     }
@@ -155,12 +172,12 @@ impl Dialect {
     }
 
     pub(super) fn requires(&self, field: Field) -> bool {
-        self.column(field).is_some()
+        self.column(field).is_some_and(|name| name != NOW)
             || match field {
                 Field::Id => true,
                 Field::Event => self.event.is_none(),
                 Field::Unit => !self.ids_only,
-                Field::Value | Field::At => false,
+                Field::Value | Field::At | Field::InsertId => false,
             }
     }
 
@@ -176,20 +193,47 @@ impl Dialect {
         })
     }
 
+    /// Refuses a row without a time if one of its other cells, each a name and a value, seems to hold one.
+    pub(super) fn check_time<I: Iterator<Item = (String, String)>>(
+        &self,
+        parsed: Parsed,
+        cells: impl FnOnce() -> I,
+    ) -> Row {
+        if parsed.at.is_some() || self.ids_only || self.column(Field::At).is_some() {
+            return Ok(parsed);
+        }
+        let is_read = |name: &str| {
+            Field::VARIANTS
+                .iter()
+                .any(|field| self.rank(*field, name).is_some())
+        };
+        match cells().find(|(name, value)| !is_read(name) && self.clock.resembles(name, value)) {
+            Some((name, _)) => Err(RowError::UnnamedTime(name).into()),
+            None => Ok(parsed),
+        }
+    }
+
     fn fields(
         &self,
         event: &str,
         get: impl Fn(Field) -> Result<Value, RowError>,
     ) -> Result<Parsed, RowError> {
         let id = identifier(Field::Id, get(Field::Id)?)?;
+        let optional = |field| match get(field)? {
+            value if value.is_null() || value == "" => Ok(None),
+            value => identifier(field, value).map(Some),
+        };
         let mut parsed = Parsed {
+            insert_id: optional(Field::InsertId).ok().flatten(),
             id,
             event: event.to_owned(),
             unit: String::new(),
             value: None,
             at: None,
         };
-        if !self.ids_only {
+        if self.ids_only {
+            parsed.unit = optional(Field::Unit)?.unwrap_or_default();
+        } else {
             parsed.unit = identifier(Field::Unit, get(Field::Unit)?)?;
             parsed.value = number::read(&get(Field::Value)?, self.decimal)?;
             parsed.at = self.clock.read(&get(Field::At)?)?;

@@ -169,7 +169,11 @@ impl<'d> Header<'d> {
         {
             return Err(RowError::TooWide.into());
         }
-        self.dialect.row(|field| self.cell(record, field))
+        let parsed = self.dialect.row(|field| self.cell(record, field))?;
+        let text = |bytes| unquoted(&String::from_utf8_lossy(bytes)).to_owned();
+        self.dialect.check_time(parsed, || {
+            self.names.iter().map(text).zip(record.iter().map(text))
+        })
     }
 
     fn cell(&self, record: &ByteRecord, field: Field) -> Result<Value, RowError> {

@@ -98,11 +98,64 @@ fn time_stands_for_its_whole_resolution() {
         (json!("Tue, 01 Dec 2026 10:00:00 GMT"), None, Ok(999)),
         (json!("01.12.2026 11:00"), Some("Europe/Berlin"), Ok(59_999)),
         (json!("2026-12-01"), Some("UTC"), Ok(14 * 3_600_000 - 1)),
+        (json!("2026-12-01 UTC"), None, Ok(14 * 3_600_000 - 1)),
+        (json!("1 Dec 2026 GMT"), None, Ok(14 * 3_600_000 - 1)),
+        (json!("20261201t100000Z"), None, Ok(999)),
+        (json!("20261201 100000 UTC"), None, Ok(999)),
         (json!("2026-12-01 10:00:00"), None, Err(NoZone)),
         (json!("12/01/2026 10:00"), Some("UTC"), Err(Invalid)),
         (json!("46357.4"), None, Err(Early)),
     ] {
         assert_eq!(read(&value, zone), expected, "{value}");
+    }
+}
+
+#[test]
+fn every_spelling_of_a_date_is_the_whole_day() {
+    let mut clock = dialect(Some("UTC")).clock;
+    let day = clock.read(&json!("2026-10-05"));
+    assert_eq!(clock.read(&json!("05-OCT-2026")), day);
+    for (format, text) in [
+        ("%d%b%Y", "05OCT2026"),
+        ("%F %:z", "2026-10-05 +00:00"),
+        ("%Y%m%d", "20261005"),
+    ] {
+        clock.format = Some(format.to_owned());
+        assert_eq!(clock.read(&json!(text)), day, "{text}");
+    }
+}
+
+#[test]
+fn time_under_an_unknown_name_is_asked_for() {
+    for (name, value, is_time) in [
+        ("created", "1600000000", true),
+        ("paid_at", "", true),
+        ("Created date (UTC)", "2026-11-01 10:00", true),
+        ("orderDate", "46357", true),
+        ("Bezahlt", "01.11.2026", true),
+        ("Paid", "11/1/26 9:00", true),
+        ("when", "1796119200000", true),
+        ("time_on_page", "12", false),
+        ("sku", "4006381333931", false),
+        ("app", "1.2.3", false),
+        ("format", "", false),
+    ] {
+        let export = Dialect {
+            is_export: true,
+            ..dialect(None)
+        };
+        let csv = format!("id,event,unit,{name}\n1,a,b,{value}");
+        let json = json!({ "id": 1, "event": "a", "unit": "b", "properties": { name: value } })
+            .to_string();
+        assert_eq!(rows(&json), "1 b 0", "a live event happens now");
+        for file in [csv, json] {
+            let found = read(file.as_bytes(), &export, |_, row| row.is_ok());
+            assert_eq!(
+                found.is_err_and(|error| error.to_string().contains(&format!("at={name}"))),
+                is_time,
+                "{file}"
+            );
+        }
     }
 }
 

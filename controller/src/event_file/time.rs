@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
+use jiff::fmt::temporal::Pieces;
 use jiff::fmt::{rfc2822, strtime};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use serde::Deserialize;
@@ -14,6 +15,9 @@ use serde_json::Value;
 const AHEAD_MS: u64 = 300_000;
 /// 2001. From then on, the magnitude of a Unix time tells its unit.
 const EARLIEST_MS: u64 = 1_000_000_000_000;
+const YEAR_MS: u64 = 365 * 86_400_000;
+/// The endings of words in the names of time columns.
+const TIME_WORDS: [&str; 5] = ["date", "time", "stamp", "created", "day"];
 /// Dates beside ISO 8601 in which day and month cannot be confused.
 const DATES: [&str; 8] = [
     "%Y-%m-%d",
@@ -89,20 +93,51 @@ impl Clock {
         }
         let mut parts = text.split(':').skip(1);
         let resolution = match (parts.next(), parts.next()) {
-            (None, _)
-                if !text.contains('T')
-                    && self
-                        .format
-                        .as_ref()
-                        .is_none_or(|format| !format.contains("%H") && !format.contains("%s")) =>
-            {
-                86_400_000
-            }
+            _ if self.is_day(text) => 86_400_000,
             (Some(minute), next) if next.is_none() || minute.len() > 2 => 60_000,
             _ => 1000,
         };
         let millis = self.timestamp(text)?.as_millisecond();
         Ok((millis.try_into().map_err(|_| TimeError::Early)?, resolution))
+    }
+
+    /// Whether a valid text has no time of day.
+    fn is_day(&self, text: &str) -> bool {
+        if let Some(format) = &self.format {
+            return !format.contains("%s")
+                && strtime::parse(format, text).is_ok_and(|parsed| parsed.hour().is_none());
+        }
+        let bare = without_utc(text)
+            .unwrap_or(text)
+            .replace(" +", "+")
+            .replace(" -", "-");
+        !text.contains(':') && !Pieces::parse(&bare).is_ok_and(|pieces| pieces.time().is_some())
+    }
+
+    /// Whether a column with this name and value may hold the time of an event.
+    pub(super) fn resembles(&self, name: &str, value: &str) -> bool {
+        let is_named = name.ends_with("At")
+            || name
+                .split(|letter: char| !letter.is_alphabetic())
+                .any(|word| {
+                    let word = word.to_lowercase();
+                    matches!(&*word, "at" | "on" | "ts")
+                        || TIME_WORDS.iter().any(|end| word.ends_with(end))
+                });
+        let digits = value.bytes().filter(u8::is_ascii_digit).count();
+        if is_named && (value.is_empty() || digits >= 5) {
+            return true;
+        }
+        match value.parse() {
+            Ok(number) => unix(number).abs_diff(self.now_ms) < YEAR_MS,
+            Err(_) => {
+                let parts = value
+                    .split([' ', '/'])
+                    .take_while(|part| part.parse::<u16>().is_ok());
+                parts.count() == 3 && value.contains('/')
+                    || digits >= 5 && self.timestamp(value) != Err(TimeError::Invalid)
+            }
+        }
     }
 
     fn timestamp(&self, text: &str) -> Result<Timestamp, TimeError> {
@@ -115,9 +150,7 @@ impl Clock {
         if let Ok(exact) = text.parse() {
             return Ok(exact);
         }
-        let in_utc = [" UTC", " GMT", "Z"]
-            .iter()
-            .find_map(|name| text.strip_suffix(name));
+        let in_utc = without_utc(text);
         let joined = in_utc.unwrap_or(text).replace(" +", "+").replace(" -", "-");
         let exact = joined
             .parse()
@@ -146,6 +179,12 @@ impl TryFrom<String> for Zone {
     fn try_from(name: String) -> Result<Self, TimeError> {
         name.parse()
     }
+}
+
+fn without_utc(text: &str) -> Option<&str> {
+    [" UTC", " GMT", "Z"]
+        .iter()
+        .find_map(|name| text.strip_suffix(name))
 }
 
 /// From seconds, milliseconds, microseconds or nanoseconds.

@@ -89,7 +89,8 @@ impl Membership<'_> {
     /// The exposure of the unit to this group, if it counts.
     pub(crate) fn exposure(&self, unit: &str, at_ms: u64) -> Option<Observations> {
         let measured = self.experiment.measured.as_ref();
-        let measured = measured.filter(|it| it.goals.is_some() && self.cohort.slot.is_some())?;
+        let counts = self.cohort.slot.is_some() && self.experiment.interventions.end.is_none();
+        let measured = measured.filter(|it| it.goals.is_some() && counts)?;
         let mut observed = Observations::new(Arc::clone(&measured.stratum), at_ms);
         observed.sightings.push(Sighting {
             unit: measured.key.hash(unit.as_bytes()),

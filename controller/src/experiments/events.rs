@@ -9,7 +9,7 @@ use ombre_language::raw::GoalValue;
 use ombre_language::similar::similar;
 
 use crate::event_file::row::{Dialect, Invalid, Parsed, Row};
-use crate::store::{Event, EventStatus};
+use crate::store::{Event, EventStatus, ExperimentStore, StoreError};
 
 /// A batch that is checked and not stored yet.
 #[derive(Default)]
@@ -18,6 +18,8 @@ pub(crate) struct Batch {
     pub(crate) events: Vec<Event>,
     /// By run, the invalid rows that may have been meant for it.
     pub(crate) rejections: BTreeMap<u64, u64>,
+    /// By position, the events with an `insert_id` as earlier releases stored them: under their `id`.
+    pub(super) former: BTreeMap<usize, Event>,
     /// The row of each event.
     rows: Vec<usize>,
     findings: EventFindings,
@@ -41,6 +43,17 @@ impl Batch {
             }
         }
         batch
+    }
+
+    /// Gives events the former ids under which they are stored, so that a repeated import adds nothing.
+    pub(super) fn keep_former_ids(&mut self, store: &ExperimentStore) -> Result<(), StoreError> {
+        let are_stored = store.has_events(&Vec::from_iter(self.former.values().copied()))?;
+        for ((at, former), is_stored) in self.former.iter().zip(are_stored) {
+            if is_stored && let Some(event) = self.events.get_mut(*at) {
+                *event = *former;
+            }
+        }
+        Ok(())
     }
 
     /// The answer, once it is stored. `known` are the positions of the events that the store had already.
@@ -91,10 +104,8 @@ impl Batch {
         let running = experiments.iter().filter(|spec| {
             dialect.ids_only
                 || spec
-                    .interventions
-                    .end
-                    .as_ref()
-                    .is_none_or(|end| at_ms <= end.since.unix_millis())
+                    .closes(|goal| goal.event() == name)
+                    .is_none_or(|end| at_ms <= end.unix_millis())
         });
         let sum = running
             .clone()
@@ -104,19 +115,29 @@ impl Batch {
             let detail = format!("`value` is missing, and the goal `{}` sums it", sum.name);
             return self.reject(RowProblem { row, detail }, name, experiments);
         }
-        self.events.extend(running.filter_map(|spec| {
-            let (goal, measured) = (goals(spec, name).next()?, spec.measured.as_ref()?);
-            Some(Event {
+        for spec in running {
+            let (Some(goal), Some(measured)) = (goals(spec, name).next(), &spec.measured) else {
+                continue;
+            };
+            let event = |id: &str| Event {
                 run: measured.stratum.run,
-                unit: measured.key.hash(parsed.unit.as_bytes()),
+                unit: match parsed.unit.as_str() {
+                    "" => Event::ANY_UNIT,
+                    unit => measured.key.hash(unit.as_bytes()),
+                },
                 source: goal.source(),
                 id: measured
                     .key
-                    .hash(format!("{} {}", parsed.event, parsed.id).as_bytes()),
+                    .hash(format!("{} {id}", parsed.event).as_bytes()),
                 at_ms,
                 value: parsed.value.unwrap_or(0.0),
-            })
-        }));
+            };
+            let id = parsed.insert_id.as_ref().unwrap_or(&parsed.id);
+            if *id != parsed.id && !parsed.unit.is_empty() {
+                self.former.insert(self.events.len(), event(&parsed.id));
+            }
+            self.events.push(event(id));
+        }
         if self.events.len() == self.rows.len() {
             self.findings.ignored.push(RowProblem {
                 row,

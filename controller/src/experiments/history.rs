@@ -5,12 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::policy::{Goal, PlannedEnd};
+use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::evaluation::feature_value;
 use crate::store::{ExperimentStore, StoreError};
+
+const WEIGHTS: &str = "the weights";
 
 /// The definitions of one run, oldest first. Each but the first was made after the start.
 pub(super) struct History(Vec<(Moment, Definition)>);
@@ -72,7 +75,7 @@ impl History {
             .run(run)?
             .strata
             .iter()
-            .any(|stratum| stratum.since_ms < at.unix_millis());
+            .any(|stratum| stratum.divides() && stratum.since_ms < at.unix_millis());
         match last {
             Some((_, last)) if last == new => Ok(()),
             Some((since, _)) if has_started => define(at.max(since.after(Millis::new(1))), &new),
@@ -99,6 +102,15 @@ impl History {
             .iter()
             .rposition(|(_, definition)| !definition.sources.contains(&goal.source()))?;
         self.0.get(without + 1).map(|(at, _)| *at)
+    }
+
+    /// Since when one group has had all the weight, after a time in which the units were divided.
+    pub(super) fn undivided_since(&self) -> Option<Moment> {
+        let divided = self.0.iter().rposition(|(_, definition)| {
+            let weights = definition.settings.get(WEIGHTS).and_then(Value::as_array);
+            weights.is_some_and(|all| !all.contains(&json!(Share::FULL.slots())))
+        })?;
+        self.0.get(divided + 1).map(|(at, _)| *at)
     }
 
     /// The planned end, if it is the one that was declared before the start.
@@ -175,7 +187,7 @@ impl Definition {
             .map(|group| group.weight.slots())
             .collect();
         let others = [
-            ("the weights", json!(weights)),
+            (WEIGHTS, json!(weights)),
             ("the control", json!(spec.group_names().first())),
             (
                 "the deciding goal",

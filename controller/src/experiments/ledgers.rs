@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use ombre_analysis::{Ledger, MAX_LOOKS, Scheme, Sign};
-use ombre_release::duration::{Millis, Moment};
+use ombre_analysis::{Ledger, MAX_LOOKS, Reading, Sign};
+use ombre_release::duration::Millis;
 use parking_lot::Mutex;
 
+use super::study::Study;
 use crate::store::{Cursor, ExperimentStore, StoreError};
 
 /// A full pass spaces the timeline evenly again. It waits for this multiple of the time that the last one took.
@@ -23,6 +24,7 @@ pub(super) struct Ledgers(Mutex<BTreeMap<u64, Kept>>);
 struct Kept {
     ledger: Ledger,
     cursor: Cursor,
+    reading: Reading,
     expires: Instant,
 }
 
@@ -43,14 +45,15 @@ impl Ledgers {
         &self,
         store: &ExperimentStore,
         run: u64,
-        scheme: Scheme,
-        until_ms: u64,
+        study: &Study<'_>,
     ) -> Result<Ledger, StoreError> {
+        let (scheme, reading) = (study.scheme(), study.reading());
+        let until_ms = study.measured_until().unix_millis();
         let (mut all, begun) = (self.0.lock(), Instant::now());
         all.retain(|_, kept| begun < kept.expires);
         if let Some(mut kept) = all
             .remove(&run)
-            .filter(|kept| *kept.ledger.scheme() == scheme)
+            .filter(|kept| *kept.ledger.scheme() == scheme && is_valid(kept.reading, study))
             && let Some(cursor) = store.changed_people(run, kept.cursor, |sign, person| {
                 kept.ledger.apply(sign, person)
             })?
@@ -62,8 +65,13 @@ impl Ledgers {
                 .ledger
                 .clone());
         }
-        let look = Duration::from_millis(until_ms.saturating_sub(scheme.since_ms) / MAX_LOOKS);
-        let mut ledger = Ledger::new(scheme, until_ms);
+        // Only a full pass finds the conversion windows that have closed since the last one.
+        let look = if scheme.metrics.iter().any(|it| it.window_ms.is_some()) {
+            Duration::ZERO
+        } else {
+            Duration::from_millis(until_ms.saturating_sub(scheme.since_ms) / MAX_LOOKS)
+        };
+        let mut ledger = Ledger::for_reading(scheme, reading, until_ms);
         let cursor = store.people(run, |person| ledger.apply(Sign::Add, person))?;
         let expires = Instant::now() + look.min(LIFETIME).max(begun.elapsed() * REST);
         Ok(all
@@ -71,11 +79,21 @@ impl Ledgers {
             .or_insert(Kept {
                 ledger,
                 cursor,
+                reading,
                 expires,
             })
             .ledger
             .clone())
     }
+}
+
+/// A ledger may lag behind the windows that close, but not behind the last one, which makes the verdict final.
+fn is_valid(mut kept: Reading, study: &Study<'_>) -> bool {
+    let now_ms = study.now.unix_millis();
+    let then_ms = kept.now_ms.replace(now_ms).unwrap_or(0);
+    let mut ends = study.ended().into_iter().chain(study.planned_end());
+    kept == study.reading()
+        && !ends.any(|end| (then_ms..=now_ms).contains(&study.closing(end).unix_millis()))
 }
 
 impl Pruning {
@@ -94,7 +112,8 @@ impl Pruning {
         store: &ExperimentStore,
         run: u64,
         ledger: &Ledger,
-        (units, now): (u64, Moment),
+        study: &Study<'_>,
+        units: u64,
     ) -> Result<bool, StoreError> {
         let census = ledger.census();
         let by_facts = census.facts / FACTS_PER_UNIT;
@@ -109,7 +128,7 @@ impl Pruning {
             || census.most_facts >= ExperimentStore::MAX_FACTS;
         match self {
             Self::Strays(age, factor) if census.strays > units.saturating_mul(factor) => {
-                store.delete_strays(run, now.before(age))?
+                store.delete_strays_until(run, study.now.before(age), study.reading().ended_ms)?
             }
             Self::HeavyUnits if has_heavy_units => store.trim(run, per_unit)?,
             Self::Sample if halvings > 0 => {

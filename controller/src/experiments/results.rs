@@ -97,7 +97,9 @@ pub(super) fn of(
                 .groups
                 .iter()
                 .enumerate()
-                .filter_map(|(group, spec)| group_result(&judgement, [at, group], &spec.name))
+                .filter_map(|(group, spec)| {
+                    group_result(&judgement, [at, study.position(group)], &spec.name)
+                })
                 .collect(),
             since: history.start_of(goal).map(Moment::unix_millis),
             cap: spec.protocol.limits.get(at).and_then(|limits| limits.cap),
@@ -108,10 +110,11 @@ pub(super) fn of(
         health: health::of(spec, &run.strata, study.now),
         strata: Vec::new(),
         fresh_until: None,
+        archived: String::new(),
         analyzed: (!goals.is_empty()).then(|| {
             (
-                judgement.analysis.units.clone(),
-                verdict::of(study, &judgement, &goals),
+                study.reordered(&judgement.analysis.units),
+                verdict::of(study, ledger, &judgement, &goals),
             )
         }),
         events: goals
@@ -134,7 +137,7 @@ pub(super) fn of(
             signed_in: census.signed_in,
             switched_group: census.switched,
             shared_visitors: census.shared,
-            one_time: census.one_time.clone(),
+            one_time: study.reordered(&census.one_time),
         },
         rejected_events: unstored.get(Counter::Rejected, None),
         changes: changes

@@ -1,13 +1,16 @@
 //! An experiment as the analysis needs it: the policy's words, the stored run and its history, at one time.
 
-use ombre_analysis::{self as analysis, Design, GroupState, Horizon, Measure, Metric, Scheme};
-use ombre_language::experiments::ExperimentSpec;
+use ombre_analysis::{
+    self as analysis, Design, GroupState, Horizon, Measure, Metric, Reading, Scheme,
+};
+use ombre_language::experiments::{ExperimentSpec, GroupSpec};
 use ombre_language::policy::PlannedEnd;
 use ombre_language::raw::{Better, GoalValue};
+use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 
 use super::history::History;
-use crate::store::Run;
+use crate::store::{Run, StoredStratum};
 
 /// What is known of an experiment beside its people.
 pub(super) struct Study<'a> {
@@ -30,19 +33,73 @@ pub(super) enum Stage {
 
 impl Study<'_> {
     pub(super) fn since(&self) -> Option<Moment> {
-        self.run
-            .strata
-            .first()
+        self.strata()
+            .next()
             .map(|stratum| Moment::from_unix_millis(stratum.since_ms))
     }
 
+    /// Since when all units get one group, by a command or by the weights.
+    pub(super) fn ended(&self) -> Option<Moment> {
+        let decided = self.spec.interventions.end.iter().map(|end| end.since);
+        decided.chain(self.history.undivided_since()).min()
+    }
+
+    /// The end of the exposures so far.
+    fn until(&self) -> Moment {
+        self.ended().unwrap_or(self.now)
+    }
+
     /// The end of the measurement so far.
-    pub(super) fn until(&self) -> Moment {
-        self.spec
-            .interventions
-            .end
-            .as_ref()
-            .map_or(self.now, |end| end.since)
+    pub(super) fn measured_until(&self) -> Moment {
+        self.closing(self.until()).min(self.now)
+    }
+
+    /// When the last conversion window of a unit that was exposed at this time closes.
+    pub(super) fn closing(&self, exposed: Moment) -> Moment {
+        let windows = self.spec.protocol.limits.iter().filter_map(|it| it.window);
+        windows
+            .max()
+            .map_or(exposed, |window| exposed.after(window))
+    }
+
+    /// The group that has all the weight.
+    pub(super) fn sole_group(&self) -> Option<&GroupSpec> {
+        self.spec.groups.iter().find(|it| it.weight == Share::FULL)
+    }
+
+    /// Maps a group's position in the policy to that in the analysis, and back. The first group that has ever had weight
+    /// is the control.
+    pub(super) fn position(&self, at: usize) -> usize {
+        let control = self.spec.groups.iter().position(|it| self.had_weight(it));
+        match control {
+            Some(control) if at == 0 => control,
+            Some(control) if at == control => 0,
+            _ => at,
+        }
+    }
+
+    /// Reorders a list with one item for each group by [`Self::position`].
+    pub(super) fn reordered<T: Clone>(&self, items: &[T]) -> Vec<T> {
+        (0..items.len())
+            .filter_map(|at| items.get(self.position(at)).cloned())
+            .collect()
+    }
+
+    fn had_weight(&self, group: &GroupSpec) -> bool {
+        self.strata().any(|stratum| slots(stratum, group) > 0)
+    }
+
+    fn strata(&self) -> impl Iterator<Item = &StoredStratum> {
+        self.run.strata.iter().filter(|stratum| stratum.divides())
+    }
+
+    pub(super) fn reading(&self) -> Reading {
+        let mut reading = Reading::default();
+        reading.now_ms = Some(self.now.unix_millis());
+        reading.ended_ms = self.ended().map(Moment::unix_millis);
+        reading.login_can_exit =
+            self.spec.reassigns_at_login() && self.coverage().is_some_and(|share| share < 1.0);
+        reading
     }
 
     pub(super) fn planned_end(&self) -> Option<Moment> {
@@ -55,13 +112,8 @@ impl Study<'_> {
     pub(super) fn stage(&self) -> Stage {
         let protocol = &self.spec.protocol;
         if let Some(end) = self.planned_end() {
-            let window = protocol
-                .limits
-                .iter()
-                .filter_map(|limits| limits.window)
-                .max();
-            let due = window.map_or(end, |window| end.after(window));
-            return match self.spec.interventions.end {
+            let due = self.closing(end);
+            return match self.ended() {
                 _ if due <= self.until() => Stage::Open(Horizon::Fixed),
                 // An early end may have followed a look at the data.
                 Some(_) => Stage::Open(Horizon::Sequential),
@@ -90,12 +142,11 @@ impl Study<'_> {
 
     pub(super) fn scheme(&self) -> Scheme {
         let spec = self.spec;
+        let groups = self.reordered(&spec.groups);
         let position =
-            |(name, _): &(String, u32)| spec.groups.iter().position(|group| group.name == *name);
+            |(name, _): &(String, u32)| groups.iter().position(|group| group.name == *name);
         let strata = self
-            .run
-            .strata
-            .iter()
+            .strata()
             .map(|stratum| (stratum.id, stratum.groups.iter().map(position).collect()));
         let metrics =
             spec.evaluation
@@ -110,7 +161,7 @@ impl Study<'_> {
                     since_ms: self.history.start_of(goal).map_or(0, Moment::unix_millis),
                 });
         Scheme {
-            design: design(spec, &self.run),
+            design: design(self, &groups),
             strata: strata.collect(),
             metrics: metrics.collect(),
             since_ms: self.since().map_or(0, Moment::unix_millis),
@@ -121,11 +172,22 @@ impl Study<'_> {
     }
 }
 
-fn design(spec: &ExperimentSpec, run: &Run) -> Design {
-    let groups = spec.groups.iter().map(|it| {
-        match spec.interventions.stopped_groups.contains_key(&it.name) {
-            true => GroupState::Stopped,
-            false => GroupState::Running,
+fn slots(stratum: &StoredStratum, group: &GroupSpec) -> u32 {
+    let found = stratum.groups.iter().find(|it| it.0 == group.name);
+    found.map_or(0, |it| it.1)
+}
+
+fn design(study: &Study<'_>, groups: &[GroupSpec]) -> Design {
+    let spec = study.spec;
+    let states = groups.iter().enumerate().map(|(at, group)| {
+        let has_weight = match study.sole_group() {
+            None if at > 0 => group.weight != Share::ZERO,
+            _ => study.had_weight(group),
+        };
+        if has_weight && !spec.interventions.stopped_groups.contains_key(&group.name) {
+            GroupState::Running
+        } else {
+            GroupState::Stopped
         }
     });
     let goals = spec.evaluation.goals.iter().map(|goal| analysis::Goal {
@@ -138,21 +200,11 @@ fn design(spec: &ExperimentSpec, run: &Run) -> Design {
             Better::Lower => analysis::Better::Lower,
         },
     });
-    let strata = run.strata.iter().map(|stratum| {
-        let slots = |name: &String| {
-            stratum
-                .groups
-                .iter()
-                .find(|it| it.0 == *name)
-                .map_or(0, |it| it.1)
-        };
-        spec.groups
-            .iter()
-            .map(|it| slots(&it.name).into())
-            .collect()
-    });
+    let strata = study
+        .strata()
+        .map(|stratum| groups.iter().map(|it| slots(stratum, it).into()).collect());
     Design {
-        groups: groups.collect(),
+        groups: states.collect(),
         goals: goals.collect(),
         strata: strata.collect(),
         min_effect: spec.evaluation.min_effect,

@@ -25,6 +25,8 @@ pub(super) struct Findings {
     pub(super) events: BTreeMap<String, EventAccount>,
     /// Until when no analysis is needed in the background.
     pub(super) fresh_until: Option<Instant>,
+    /// The summary of the results that were last archived.
+    pub(super) archived: String,
 }
 
 pub(super) fn of(spec: &ExperimentSpec, findings: &Findings) -> Experiment {

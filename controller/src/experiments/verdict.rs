@@ -1,28 +1,33 @@
 //! The verdict of an experiment in words, with everything that qualifies it.
 
 use ombre_analysis::{
-    Doubt, Gap, Horizon, Judgement, MAX_LOST_SHARE, MAX_SEVERAL_SHARE, Shortfall, Verdict, Withheld,
+    Doubt, Gap, Horizon, Judgement, Ledger, MAX_LOST_SHARE, MAX_SEVERAL_SHARE, Shortfall, Verdict,
+    Withheld,
 };
 use ombre_api::experiments::{EventAccount, ExperimentVerdict, GoalResults, Lift, VerdictKind};
 use ombre_release::duration::{Millis, Moment};
 
+use super::identity::{SHARED_BROWSERS, switch_cause};
 use super::sentences::name;
 use super::study::{Stage, Study};
 use crate::timestamp::{short, span};
 
 struct Writer<'a> {
     study: &'a Study<'a>,
+    ledger: &'a Ledger,
     judgement: &'a Judgement,
     goals: &'a [GoalResults],
 }
 
 pub(super) fn of(
     study: &Study<'_>,
+    ledger: &Ledger,
     judgement: &Judgement,
     goals: &[GoalResults],
 ) -> ExperimentVerdict {
     let writer = Writer {
         study,
+        ledger,
         judgement,
         goals,
     };
@@ -46,7 +51,7 @@ impl Writer<'_> {
                 VerdictKind::NotTrustworthy,
                 format!(
                     "not trustworthy: {}; then restart it with another `salt`",
-                    reason(doubt)
+                    self.reason(doubt)
                 ),
             ),
             (_, Stage::TooYoung(_), _) if self.is_over() => {
@@ -64,6 +69,14 @@ impl Writer<'_> {
                         "no difference: in {goal}, no group is more than {effect:.1}% from {first}"
                     ),
                 )
+            }
+            (Verdict::KeepRunning { more_units, .. }, ..)
+                if self.pending(0) > 0 && (more_units.is_none() || self.is_over()) =>
+            {
+                self.open(&format!(
+                    "the conversion window of {goal} is still open for {} units",
+                    self.pending(0)
+                ))
             }
             (_, Stage::Open(Horizon::Fixed), _) => {
                 self.open(&format!("at the planned end, {goal} shows no clear result"))
@@ -117,11 +130,12 @@ impl Writer<'_> {
                 verdict.caveats.push(format!(
                     "{subject} is worse in {}: {}",
                     goal.name,
-                    effect(goal, group).unwrap_or_default()
+                    effect(goal, self.study.position(group)).unwrap_or_default()
                 ));
             }
         }
         self.doubt_events(verdict);
+        self.doubt_guardrails(verdict);
         let shortfall = self
             .judgement
             .shortfall
@@ -172,9 +186,50 @@ impl Writer<'_> {
         }
     }
 
+    /// Names the guardrails for which most of the units that decided on a winner are still in their conversion window.
+    fn doubt_guardrails(&self, verdict: &mut ExperimentVerdict) {
+        for (at, goal) in self.goals.iter().enumerate() {
+            let compared: u64 = goal.groups.iter().map(|group| group.units).sum();
+            if verdict.winner.is_some() && self.pending(at) > self.pending(0) + compared {
+                verdict.needs_review = true;
+                verdict.caveats.push(format!(
+                    "the conversion window of {} is still open for most units",
+                    goal.name
+                ));
+            }
+        }
+    }
+
+    fn pending(&self, goal: usize) -> u64 {
+        self.ledger.accounts().get(goal).map_or(0, |it| it.pending)
+    }
+
+    fn reason(&self, doubt: Doubt) -> String {
+        let switched = self
+            .ledger
+            .census()
+            .switched
+            .max(self.ledger.logins().moved);
+        let analysis = &self.judgement.analysis;
+        let by_weights = analysis.saw_several.saturating_sub(switched);
+        let is_many = analysis.saw_several as f64
+            > analysis.units.iter().sum::<u64>() as f64 * MAX_SEVERAL_SHARE;
+        if doubt != Doubt::SeveralGroups || is_many && by_weights > switched {
+            return reason(doubt);
+        }
+        let cause = switch_cause(self.study, self.ledger);
+        format!(
+            "{switched} signed-in users did not keep their group, which hides the effect: {cause}"
+        )
+    }
+
     fn winner(&self, group: usize) -> ExperimentVerdict {
         let (goal, winner) = (self.deciding_goal(), self.name(group));
-        let text = match self.goals.first().and_then(|goal| effect(goal, group)) {
+        let text = match self
+            .goals
+            .first()
+            .and_then(|goal| effect(goal, self.study.position(group)))
+        {
             Some(effect) => format!("{winner} wins: {goal} {effect} against {}", self.name(0)),
             None => format!("{winner} wins: every other group is worse in {goal}"),
         };
@@ -196,6 +251,17 @@ impl Writer<'_> {
             |account| format!("{} events", account.unmatched),
         );
         let unmatched = format!("{events} that match no exposed unit could explain {lead}");
+        let shared = self
+            .ledger
+            .accounts()
+            .first()
+            .map_or(0, |it| it.on_shared_browsers);
+        let fix = match account {
+            Some(account) if shared * 2 > account.unmatched => {
+                format!("{shared} {SHARED_BROWSERS}")
+            }
+            _ => "correct or delete them".to_owned(),
+        };
         match gap {
             Gap::Units(shortfall) => self.open(&format!(
                 "{}, which could explain {lead}",
@@ -204,7 +270,7 @@ impl Writer<'_> {
             Gap::FewEvents => self.open(&unmatched),
             Gap::ManyEvents => plain(
                 VerdictKind::NotTrustworthy,
-                format!("not trustworthy: {unmatched}; correct or delete them"),
+                format!("not trustworthy: {unmatched}; {fix}"),
             ),
         }
     }
@@ -236,8 +302,7 @@ impl Writer<'_> {
     }
 
     fn is_over(&self) -> bool {
-        self.study.spec.interventions.end.is_some()
-            || self.study.stage() == Stage::Open(Horizon::Fixed)
+        self.study.ended().is_some() || self.study.stage() == Stage::Open(Horizon::Fixed)
     }
 
     fn deciding_goal(&self) -> &str {
@@ -245,7 +310,7 @@ impl Writer<'_> {
     }
 
     fn name(&self, group: usize) -> &str {
-        name(self.study.spec, group)
+        name(self.study.spec, self.study.position(group))
     }
 }
 

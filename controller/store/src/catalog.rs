@@ -55,6 +55,7 @@ impl StoreKind {
                 ("xds_clusters", Merged),
             ],
             Self::Experiments => &[
+                ("experiment_archive", Auxiliary),
                 ("experiment_assignment", Local),
                 ("experiment_changes", Local),
                 ("experiment_counters", Counted),

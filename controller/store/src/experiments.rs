@@ -2,11 +2,13 @@
 //! of its own on PostgreSQL. It shares no connection and no lock with [`crate::Store`], so that no analysis can delay a
 //! fail-back. Every controller writes it, whichever leads. Blocking: call it off the async threads.
 
+mod archive;
 mod assignment;
 mod backup;
 mod changes;
 mod counters;
 mod database;
+mod duplicates;
 mod facts;
 mod health;
 mod intake;

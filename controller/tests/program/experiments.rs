@@ -204,6 +204,33 @@ fn import_names_rejected_rows_and_can_be_repeated() {
     assert!(text(&results.stdout).contains("rejected as invalid: 1\n"));
 }
 
+#[test]
+fn import_asks_for_the_time_before_it_stores() {
+    let dir = folder();
+    let controller = Stored::start(dir.path());
+    controller.begun();
+    shop(&controller, 0..1);
+    let file = dir.path().join("orders.csv");
+    fs::write(
+        &file,
+        "id,event,unit,value,paid_at\na,order,0,5,2020-01-01 UTC\n",
+    )
+    .unwrap();
+    for (flags, printed, total) in [
+        (&[][..], "--column 'at=paid_at'", 1.0),
+        (&["--column", "at=paid_at"], "1 accepted", 1.0),
+        (&["--column", "at=now", "--replace"], "1 replaced", 6.0),
+    ] {
+        let output =
+            controller.ombre(&[&["experiment", "import", file.to_str().unwrap()], flags].concat());
+        assert!(
+            (text(&output.stdout) + &text(&output.stderr)).contains(printed),
+            "{output:?}"
+        );
+        assert_eq!(totals(&controller), [1.0, total]);
+    }
+}
+
 /// Exposes these users, who each order for 1.
 fn shop(controller: &Stored, users: std::ops::Range<u32>) {
     let orders = Vec::from_iter(users.clone().map(|user| {

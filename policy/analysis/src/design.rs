@@ -64,6 +64,12 @@ impl Better {
 }
 
 impl Design {
+    /// The number of groups after the control that have ever had weight.
+    pub(crate) fn challengers(&self) -> usize {
+        let has_weight = |group: &usize| self.strata.iter().any(|it| it.get(*group) > Some(&0.0));
+        (1..self.groups.len()).filter(has_weight).count()
+    }
+
     /// Each group's expected share of a stratum's units. All are zero if no group has weight.
     pub(crate) fn shares(&self, stratum: usize) -> Vec<f64> {
         let weights = self.strata.get(stratum).into_iter().flatten();

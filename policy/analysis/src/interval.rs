@@ -42,7 +42,7 @@ impl Method {
             Self::Guarded(horizon) if goal == 0 => (1, horizon),
             Self::Guarded(horizon) => (design.goals.len().saturating_sub(1), horizon),
         };
-        let intervals = design.groups.len().saturating_sub(1) * goals;
+        let intervals = design.challengers() * goals;
         Test {
             alpha: ALPHA / intervals.max(1) as f64,
             horizon,

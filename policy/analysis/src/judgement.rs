@@ -185,7 +185,7 @@ fn shortfall(design: &Design, sums: &Sums, challenger: usize) -> Option<Shortfal
             variance += units * share * (1.0 - share);
         }
     }
-    let alpha = ALPHA / (design.groups.len() - 1) as f64;
+    let alpha = ALPHA / design.challengers().max(1) as f64;
     let is_doubtful =
         both >= MIN_UNITS as f64 && (found - expected).abs() > normal(alpha) * variance.sqrt();
     let ratio = (found / expected) / ((both - found) / (both - expected));

@@ -27,7 +27,7 @@ pub use health::{
 };
 pub use interval::{Horizon, TUNING_UNITS};
 pub use judgement::{Figures, Gap, Judgement, Missing, Shortfall, Withheld};
-pub use ledger::{Census, Fate, GoalAccount, Ledger, Metric, Outlier, Scheme};
+pub use ledger::{Census, Fate, GoalAccount, Ledger, Logins, Metric, Outlier, Reading, Scheme};
 pub use moments::Sign;
 pub use people::{Fact, FactKind, Id, Person};
 pub use sample_ratio::{MAX_STRAY_SHARE, RATIO_ALPHA};

@@ -107,6 +107,16 @@ impl<'a> Person<'a> {
         self.ids().flat_map(|id| &id.facts)
     }
 
+    /// Its user id, or its only id.
+    pub(crate) const fn owner(&self) -> &'a Id {
+        self.owner
+    }
+
+    /// Whether it has signed in on a browser that other users have signed in on too.
+    pub(crate) fn shares_browser(&self) -> bool {
+        self.owner.visitors().count() > self.visitors.len()
+    }
+
     pub(crate) const fn has_signed_in(&self) -> bool {
         !self.visitors.is_empty()
     }

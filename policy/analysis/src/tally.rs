@@ -68,15 +68,15 @@ impl Tally {
 
     /// Counts a unit with all its actions, without allocating. Ignores a unit of an unknown stratum or group.
     pub fn add(&mut self, unit: Unit<'_>) {
-        self.apply(Sign::Add, unit, |_| true);
+        self.apply(Sign::Add, unit, |_| Some(0));
     }
 
-    /// Counts a unit or takes it back. It is in the denominator of the goals for which `is_eligible` holds.
+    /// Counts a unit or takes it back. `delay` tells how long after its exposure it enters a goal, if it does.
     pub(crate) fn apply(
         &mut self,
         sign: Sign,
         unit: Unit<'_>,
-        is_eligible: impl Fn(usize) -> bool,
+        delay: impl Fn(usize) -> Option<u64>,
     ) {
         let Unit {
             stratum,
@@ -89,14 +89,18 @@ impl Tally {
             return;
         }
         sign.count(&mut self.saw_several, saw_several.into());
-        let goals = (0..self.design.goals.len()).filter(|goal| is_eligible(*goal));
         if let Some(sums) = self.change_at(exposed_ms) {
             sums.add_unit(sign, stratum, group);
-            let one = Moments {
-                units: 1,
-                ..Moments::default()
-            };
-            goals.for_each(|goal| sums.add(sign, [stratum, group, goal], one));
+        }
+        let entry = |goal| Some(exposed_ms.saturating_add(delay(goal)?));
+        let one = Moments {
+            units: 1,
+            ..Moments::default()
+        };
+        for goal in 0..self.design.goals.len() {
+            if let Some(sums) = entry(goal).and_then(|at_ms| self.change_at(at_ms)) {
+                sums.add(sign, [stratum, group, goal], one);
+            }
         }
         actions.sort_unstable_by_key(|action| (action.goal, action.at_ms));
         for actions in actions.chunk_by(|a, b| a.goal == b.goal) {
@@ -106,7 +110,9 @@ impl Tally {
                     return;
                 };
                 let change = advance(&mut total, goal.measure, action.value);
-                if let Some(sums) = self.change_at(action.at_ms.max(exposed_ms)) {
+                if let Some(entry_ms) = entry(action.goal)
+                    && let Some(sums) = self.change_at(action.at_ms.max(entry_ms))
+                {
                     sums.add(sign, [stratum, group, action.goal], change);
                 }
             }
@@ -115,6 +121,7 @@ impl Tally {
 
     /// The results so far, with intervals that hold for all goals jointly. `lost_share`
     /// is the share of events that never reached the tally.
+    #[deprecated(note = "use `judge`, which gives the results that the controller reports")]
     pub fn analyze(&self, lost_share: f64) -> Analysis {
         Analysis::new(
             &self.design,

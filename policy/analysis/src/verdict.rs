@@ -38,7 +38,7 @@ pub enum Doubt {
     SampleRatio,
     /// More than [`MAX_LOST_SHARE`] of the events were lost.
     Losses,
-    /// More than [`MAX_SEVERAL_SHARE`] of the units saw several groups.
+    /// More than [`MAX_SEVERAL_SHARE`] of the units saw several groups, or too many of those that converted.
     SeveralGroups,
 }
 

@@ -9,11 +9,13 @@ use ombre_plan::experiments::{
 use ombre_plan::share::Share;
 use ombre_plan::targeting::Effect;
 use ombre_plan::vocabulary::UnitSource;
-use ombre_release::duration::Millis;
+use ombre_release::duration::{Millis, Moment};
 
 use crate::interventions::Interventions;
 use crate::policy::experiment::{Experiment, Layer};
-use crate::policy::{Evaluation, GoalTrigger, Policy, Protocol, Service, SlotTables, TestedBuild};
+use crate::policy::{
+    Evaluation, Goal, GoalTrigger, Policy, Protocol, Service, SlotTables, TestedBuild,
+};
 use crate::problem::Problem;
 use crate::raw::{Feature, GoalValue};
 use crate::report::Place;
@@ -69,6 +71,22 @@ impl ExperimentSpec {
     /// The names of its groups.
     pub fn group_names(&self) -> Vec<&str> {
         self.groups.iter().map(|it| it.name.as_str()).collect()
+    }
+
+    /// If it has ended, when the last conversion window of the chosen goals closes.
+    pub fn closes(&self, is_chosen: impl Fn(&Goal) -> bool) -> Option<Moment> {
+        let end = self.interventions.end.as_ref()?.since;
+        let goals = self.evaluation.goals.iter().zip(&self.protocol.limits);
+        let windows = goals
+            .filter(|(goal, _)| is_chosen(goal))
+            .filter_map(|(_, limits)| limits.window);
+        Some(windows.max().map_or(end, |window| end.after(window)))
+    }
+
+    /// Whether it has goals, and a login assigns the group again.
+    pub fn reassigns_at_login(&self) -> bool {
+        let login = self.tracking.as_ref().and_then(|it| it.login.as_ref());
+        login.is_some_and(|(user, _)| self.unit.first() == Some(user))
     }
 
     /// These slots with other decisions about it.
@@ -197,13 +215,22 @@ fn measured(
         .degrade
         .as_ref()
         .map_or(SLOW, |it| it.settings.limits.latency);
-    let has_goals =
-        !written.evaluation.goals.is_empty() && decided.end.is_none() && written.is_live();
+    // Conversion windows stay open after the end.
+    let goals = written
+        .evaluation
+        .goals
+        .iter()
+        .zip(&written.protocol.limits);
+    let open = goals.filter(|(_, limits)| match decided.end {
+        Some(_) => limits.window.is_some(),
+        None => written.is_live(),
+    });
+    let open: Vec<_> = open.map(|(goal, _)| goal).collect();
     Arc::new(MeasuredExperiment {
         stratum: Arc::new(stratum),
         key,
         limit: limit.get().saturating_mul(1000),
-        goals: has_goals.then(|| route_goals(&written.evaluation)),
+        goals: (!open.is_empty()).then(|| route_goals(&open)),
     })
 }
 
@@ -212,9 +239,10 @@ fn measured(
 fn tracking(layer: &Layer, written: &Experiment) -> Arc<Tracking> {
     let protocol = &written.protocol;
     let goals = written.evaluation.goals.iter().zip(&protocol.limits);
+    let is_undivided = written.groups.iter().any(|it| it.weight == Share::FULL);
     let timed = goals.filter(|(goal, limits)| {
         let ends = limits.window.is_some() || protocol.planned_end.is_some();
-        !protocol.exposure.is_empty() || ends && goal.value == GoalValue::Count
+        is_undivided || !protocol.exposure.is_empty() || ends && goal.value == GoalValue::Count
     });
     Arc::new(Tracking {
         login: layer.login.clone(),
@@ -224,19 +252,16 @@ fn tracking(layer: &Layer, written: &Experiment) -> Arc<Tracking> {
 }
 
 /// Two goals that count the same have one source, which must be reported once.
-fn route_goals(evaluation: &Evaluation) -> Vec<RouteGoal> {
-    let goals = evaluation
-        .goals
-        .iter()
-        .filter_map(|goal| match &goal.trigger {
-            GoalTrigger::Event(_) => None,
-            GoalTrigger::Route(route, statuses) => Some(RouteGoal {
-                source: goal.source(),
-                route: route.clone(),
-                statuses: statuses.clone(),
-                counts_all: goal.value == GoalValue::Count,
-            }),
-        });
+fn route_goals(goals: &[&Goal]) -> Vec<RouteGoal> {
+    let goals = goals.iter().filter_map(|goal| match &goal.trigger {
+        GoalTrigger::Event(_) => None,
+        GoalTrigger::Route(route, statuses) => Some(RouteGoal {
+            source: goal.source(),
+            route: route.clone(),
+            statuses: statuses.clone(),
+            counts_all: goal.value == GoalValue::Count,
+        }),
+    });
     let distinct = BTreeMap::from_iter(goals.map(|goal| (goal.source, goal)));
     distinct.into_values().collect()
 }

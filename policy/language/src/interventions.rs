@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub struct Interventions {
     /// The groups whose units get the first group.
     pub stopped_groups: BTreeMap<String, Signature>,
-    /// Set while nothing is measured, and all units get one group.
+    /// Set while no unit is exposed, and all units get one group.
     pub end: Option<End>,
     /// When it was last resumed.
     pub resumed: Moment,
@@ -23,7 +23,7 @@ pub struct Interventions {
 pub struct End {
     /// The group that all units get. `None`: the first.
     pub shipped: Option<String>,
-    /// Since when nothing is measured. A later decision for another group keeps it.
+    /// Since when no unit is exposed. A later decision for another group keeps it.
     pub since: Moment,
     /// Who decided last.
     pub by: Signature,

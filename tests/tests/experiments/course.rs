@@ -103,6 +103,49 @@ async fn decision_outlasts_restarts_and_edits(feed: Feed) -> Result<()> {
     .await
 }
 
+#[tokio::test]
+async fn users_from_before_the_split_are_exposed_anew() -> Result<()> {
+    let split = policy("      goals: [{ name: view, route: pages }]\n");
+    let dark = split
+        .replacen("weight: 50", "weight: 100", 1)
+        .replace("weight: 50", "weight: 0");
+    Stack::with(&dark, async |stack| {
+        visit(stack, 0..200).await?;
+        stack.change_policy(&split).await?;
+        let gray = visit(stack, 0..200)
+            .await?
+            .iter()
+            .filter(|it| !**it)
+            .count();
+        let expected = [
+            ("/goals/0/groups/0/converted", json!(gray)),
+            ("/goals/0/groups/1/converted", json!(200 - gray)),
+            ("/saw_several_groups", json!(0)),
+        ];
+        results_with(stack, &expected).await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn route_goal_counts_after_ship_until_its_window_closes() -> Result<()> {
+    Stack::with(
+        &policy(&format!("{GOAL}      conversion_window: 8s\n")),
+        async |stack| {
+            let greens = visit(stack, 0..60).await?.iter().filter(|it| **it).count();
+            command(stack, &["ship", "green"]).await?;
+            stack.in_force().await?;
+            visit(stack, 0..120).await?;
+            let expected = [
+                ("/goals/0/groups/1/units", json!(greens)),
+                ("/goals/0/groups/1/mean", json!(2.0)),
+            ];
+            results_with(stack, &expected).await.map(drop)
+        },
+    )
+    .await
+}
+
 mod wasm {
     use super::*;
 

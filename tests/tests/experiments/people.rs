@@ -3,11 +3,12 @@
 use anyhow::{Context, Result, ensure};
 use ombre_tests::client::Ask;
 use ombre_tests::feed::Feed;
+use ombre_tests::release::prints;
 use ombre_tests::stack::Stack;
 use ombre_tests::with_every_feed;
 use serde_json::{Value, json};
 
-use super::{as_user, ask_all, is_green, ombre, policy, results_with, visit};
+use super::{as_user, ask_all, is_green, ombre, page, policy, results_with, visit};
 
 with_every_feed!(buyer_who_signs_in_stays_one_unit);
 
@@ -201,6 +202,52 @@ async fn only_chosen_routes_expose() -> Result<()> {
         )
         .await
         .map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn effect_after_a_login_needs_keep_group() -> Result<()> {
+    for (line, kind, text) in [
+        ("", "not_trustworthy", "set `on_login: keep_group`"),
+        ("on_login: keep_group", "winner", "green wins"),
+    ] {
+        Stack::with(&shop(USER_FIRST, line), async |stack| {
+            let visitors = arrive(stack, 800, "Firefox/140.0").await?;
+            let logins = visitors
+                .iter()
+                .map(|it| page(it.number).header("cookie", &it.cookie));
+            let pages = ask_all(stack.envoy.address(), logins.collect()).await?;
+            let mut orders = Vec::new();
+            for (visitor, page) in visitors.iter().zip(&pages) {
+                if visitor.number % 100 < if is_green(page)? { 98 } else { 78 } {
+                    orders.push(visitor.checkout_as(visitor.number));
+                }
+            }
+            ask_all(stack.envoy.address(), orders).await?;
+            results_with(stack, &[("/experiment/verdict/kind", json!(kind))]).await?;
+            prints(stack, &["experiment", "results", "shop", "button"], text)
+                .await
+                .map(drop)
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn placeholder_for_signed_out_visitors_is_named() -> Result<()> {
+    Stack::with(&shop(USER_FIRST, "on_login: keep_group"), async |stack| {
+        visit(stack, 0..100).await?;
+        for (id, note) in [
+            ("niemand", "one ID sent about 7"),
+            ("anonymous", "requests carry the ID `anonymous`"),
+        ] {
+            let request = Ask::get("/shop/cart").header("x-user-id", id);
+            ask_all(stack.envoy.address(), vec![request; 300]).await?;
+            prints(stack, &["experiment", "results", "shop", "button"], note).await?;
+        }
+        Ok(())
     })
     .await
 }

@@ -19,6 +19,9 @@ export const toneOf = ({ kind, caveats }: Schema["ExperimentVerdict"]) =>
 
 export const addressOf = ({ service, name }: Pick<Experiment, "service" | "name">) => `#/experiment/${service}/${name}`;
 
+/** The position of the control: the first group that has or had weight. */
+export const baselineOf = (groups: Experiment["groups"]) => groups.findIndex((it) => it.weight > 0 || it.units);
+
 export function State({ state }: Pick<Experiment, "state">) {
   return <Badge tone={STATE_TONES[state]}>{state}</Badge>;
 }

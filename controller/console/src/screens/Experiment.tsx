@@ -25,7 +25,9 @@ export function Experiment({ session, service, name }: { session: Session; servi
   const list = useResource<"experiments">("experiments", { events: service });
   const [command, setCommand] = useState<Action>();
   const listed = list.data?.experiments.find((it) => it.service === service && it.name === name);
-  if (!listed)
+  // A removed experiment is not listed, but keeps its last results.
+  const shown = listed ?? results.data?.experiment;
+  if (!shown)
     return (
       <div class="stack names">
         <Heading title={name} />
@@ -34,7 +36,7 @@ export function Experiment({ session, service, name }: { session: Session; servi
     );
 
   // The verdict is that of the figures below it.
-  const experiment = { ...listed, verdict: (results.data?.experiment ?? listed).verdict };
+  const experiment = { ...shown, verdict: (results.data?.experiment ?? shown).verdict };
   const save = () =>
     download(`${path}/csv`, `${service}-${name}.csv`).catch(
       (error) => (outcome.value = `Download failed: ${error.message}`),
@@ -49,6 +51,7 @@ export function Experiment({ session, service, name }: { session: Session; servi
         <div class="buttons end commands">
           {!!results.data?.goals.length && <button onClick={save}>Download CSV</button>}
           {session.may_operate ? (
+            listed &&
             offered(experiment).map((it) => (
               <button key={it} class={it === "stop" ? "drastic" : undefined} onClick={() => setCommand(it)}>
                 {it === "ship" && experiment.state === "shipped" ? "Ship another" : ACTIONS[it].verb}

@@ -5,6 +5,7 @@ import { type Axis, Interval, axisOf, side } from "../charts/Interval";
 import { LiftChart } from "../charts/LiftChart";
 import { count, fraction, number, signed, words } from "../format";
 import { Badge } from "../parts/Badge";
+import { baselineOf } from "../parts/Experiments";
 import { Card, Table } from "../parts/Layout";
 
 type Rating = ReturnType<typeof side>;
@@ -38,7 +39,7 @@ export function ExperimentGoal({ goal, results }: { goal: Goal; results: Schema[
                 <Difference {...{ difference, isRate }} rating={rate(difference, 0)} />
               ) : (
                 <td class="muted" colSpan={2}>
-                  {index === 0 ? "baseline" : "not enough data"}
+                  {index === baselineOf(results.experiment.groups) ? "baseline" : "not enough data"}
                 </td>
               )}
             </tr>

@@ -3,6 +3,7 @@
 import type { Schema } from "../api/types";
 import { share } from "../format";
 import { Badge, type Tone } from "../parts/Badge";
+import { baselineOf } from "../parts/Experiments";
 import { Card, Table } from "../parts/Layout";
 import { Age, Diagnostic, Time, Verbatim } from "../parts/Text";
 
@@ -31,7 +32,7 @@ export function ExperimentSetup({ results }: { results: Schema["ExperimentResult
           {groups.map(({ name, weight, stopped }, index) => (
             <tr key={name}>
               <th scope="row">
-                {name} {index === 0 && <Badge tone="plain">baseline</Badge>}
+                {name} {index === baselineOf(groups) && <Badge tone="plain">baseline</Badge>}
               </th>
               <td>
                 {share(weight)}

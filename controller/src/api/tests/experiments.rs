@@ -1,5 +1,7 @@
 //! Events, samples and OFREP, without an Envoy.
 
+mod course;
+mod ids;
 mod trust;
 
 use std::sync::Arc;

@@ -21,7 +21,7 @@ use crate::cli::controller_client::{
 };
 use crate::cli::output::OutputFormat;
 use crate::clock::wall;
-use crate::event_file::row::{Dialect, Field, Place, Row};
+use crate::event_file::row::{Dialect, Field, FileError, Place, Row};
 use crate::event_file::{self, Clock, Decimal, Zone};
 use crate::timestamp::short;
 
@@ -48,10 +48,10 @@ pub struct ImportArgs {
     /// Overwrite stored events that have the same name and ID.
     #[arg(long)]
     replace: bool,
-    /// Delete stored events that have the same name and ID.
+    /// Delete stored events that have the same name and ID, and the same unit if a row has one.
     #[arg(long, conflicts_with = "replace")]
     delete: bool,
-    /// Read a field from another column, such as `unit=customer`. Can be repeated.
+    /// Read a field from another column, such as `unit=customer`. `at=now` uses the current time. Can be repeated.
     #[arg(long, value_name = "FIELD=NAME", value_parser = column)]
     column: Vec<(Field, String)>,
     /// The name of events that have none.
@@ -118,6 +118,9 @@ pub(super) fn run(args: &ImportArgs, output: OutputFormat) -> anyhow::Result<()>
         sent = upload.push(place, row);
         sent.is_ok()
     });
+    if matches!(read, Err(FileError::Row(..))) {
+        upload.rows.clear();
+    }
     let done = sent
         .and_then(|()| upload.flush())
         .and(read.with_context(unreadable));
@@ -152,6 +155,7 @@ impl ImportArgs {
             columns: self.column.clone(),
             event: self.event.clone(),
             ids_only: self.delete,
+            is_export: true,
         }
     }
 

@@ -6,7 +6,7 @@ use rusqlite::Connection;
 
 use super::changes::leave_gap;
 use super::runs::{self, StoredStratum};
-use super::{Counter, ExperimentStore, FactKind, counters, facts, schema};
+use super::{Counter, ExperimentStore, FactKind, archive, counters, facts, schema};
 use crate::sql::{Db, SqlResult, Transaction};
 use crate::sqlite::connection;
 use crate::{Inventory, RecordKind, RecordScope, StoreError, StoreKind};
@@ -149,6 +149,9 @@ fn copy(from: &Db<'_>, to: &Transaction<'_>) -> SqlResult<()> {
         }
         if schema::version(from)? > 1 {
             copy_accounts(from, to, run)?;
+        }
+        if schema::version(from)? > 3 {
+            archive::copy(from, to, run)?;
         }
         for_each_page(from, run, |rows| facts::put(to, rows))?;
     }

@@ -16,7 +16,7 @@ pub enum Counter {
     Dropped = 1,
     /// Deleted actions of units that were never exposed.
     Unmatched = 2,
-    /// The same from before the experiment.
+    /// The same from before the experiment, or after its end.
     Early = 3,
     /// Reported logins, with their repetitions.
     Logins = 4,

@@ -57,6 +57,9 @@ pub(super) enum Merge {
 }
 
 impl Event {
+    /// In a deletion or a look-up, this `unit` matches every unit.
+    pub const ANY_UNIT: u64 = 0;
+
     pub(super) fn row(&self) -> Row {
         let key = [
             signed(self.run),
@@ -137,11 +140,6 @@ pub(super) fn get<const N: usize>(db: &Db<'_>, keys: &[[i64; N]]) -> SqlResult<V
         .map(|(number, name)| format!("{name} = column{number}"))
         .collect();
     select(db, keys, &conditions.join(" AND "))
-}
-
-/// The events with these runs and ids.
-pub(super) fn get_events(db: &Db<'_>, ids: &[[i64; 2]]) -> SqlResult<Vec<Row>> {
-    select(db, ids, "run = column1 AND id = column2 AND id < 0")
 }
 
 pub(super) fn select<const N: usize>(

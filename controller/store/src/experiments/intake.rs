@@ -9,12 +9,15 @@ use ombre_release::duration::Moment;
 
 use super::changes::Changes;
 use super::counters::{self, Counter};
+use super::duplicates::{Duplicates, corrected};
 use super::facts::{self, Key, Merge, Row, VISITOR, last_unit};
 use super::runs::{self, StoredStratum};
 use super::{Event, ExperimentStore};
 use crate::StoreError;
-use crate::sql::{Db, SqlResult, Transaction};
-use crate::tables::columns::signed;
+use crate::sql::{SqlResult, Transaction};
+use crate::tables::columns::{signed, unsigned};
+
+const IS_SEEN: &str = "run = column1 AND unit = column2 AND source <= 0 LIMIT 1";
 
 /// Something to store.
 #[derive(Clone, Debug)]
@@ -27,7 +30,7 @@ pub enum Delivery {
     Events(Vec<Event>),
     /// Events that replace the stored ones with their ids.
     Corrections(Vec<Event>),
-    /// Events of which only run and id matter.
+    /// Events whose time and value do not matter. See [`Event::ANY_UNIT`].
     Deletions(Vec<Event>),
     /// By run, the number of rows that were not valid.
     Rejections(BTreeMap<u64, u64>),
@@ -36,7 +39,7 @@ pub enum Delivery {
 /// What the store knows of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EventStatus {
-    /// Its id is stored, or an earlier event of the batch has it.
+    /// It is stored, or repeats an earlier event of the batch.
     pub is_known: bool,
     /// Its unit is in the sample, and was neither exposed nor linked.
     pub is_unmatched: bool,
@@ -101,6 +104,22 @@ impl ExperimentStore {
         })
     }
 
+    /// Whether each event is stored.
+    pub fn has_events(&self, events: &[Event]) -> Result<Vec<bool>, StoreError> {
+        let stored = self.database.read(|db| Duplicates::find(db, events))?;
+        Ok(events.iter().map(|event| stored.contains(event)).collect())
+    }
+
+    /// Those of these units that were exposed or linked.
+    pub fn seen(&self, run: u64, units: impl Iterator<Item = u64>) -> Result<Vec<u64>, StoreError> {
+        let keys: Vec<_> = units.map(|unit| [signed(run), signed(unit)]).collect();
+        let rows = self.database.read(|db| facts::select(db, &keys, IS_SEEN))?;
+        Ok(rows
+            .iter()
+            .map(|([_, unit, ..], ..)| unsigned(*unit))
+            .collect())
+    }
+
     /// Looks events up without storing them.
     pub fn look_up(&self, events: &[Event]) -> Result<Vec<EventStatus>, StoreError> {
         let mut samples = BTreeMap::new();
@@ -112,14 +131,10 @@ impl ExperimentStore {
             samples.insert(run, self.run(run)?.last_sampled());
         }
         self.database.read(|db| {
-            let mut known: BTreeSet<_> = stored(db, events)?.iter().map(event_id).collect();
+            let mut duplicates = Duplicates::find(db, events)?;
             let unit = |event: &Event| [signed(event.run), signed(event.unit)];
             let units: Vec<_> = events.iter().map(unit).collect();
-            let seen = facts::select(
-                db,
-                &units,
-                "run = column1 AND unit = column2 AND source <= 0 LIMIT 1",
-            )?;
+            let seen = facts::select(db, &units, IS_SEEN)?;
             let seen: BTreeSet<_> = seen
                 .into_iter()
                 .map(|([run, unit, ..], ..)| [run, unit])
@@ -127,7 +142,7 @@ impl ExperimentStore {
             Ok(events
                 .iter()
                 .map(|event| EventStatus {
-                    is_known: !known.insert(event_id(&event.row())),
+                    is_known: duplicates.repeats(event),
                     is_unmatched: Some(&event.unit) <= samples.get(&event.run)
                         && !seen.contains(&unit(event)),
                 })
@@ -141,7 +156,7 @@ impl Intake<'_> {
         let observed = match delivery {
             Delivery::Events(events) => return self.add_events(events),
             Delivery::Corrections(events) => {
-                let known = self.delete_events(events)?;
+                let known = self.delete_events(&corrected(self.change, events)?)?;
                 // Of several corrections of one event, the last counts.
                 let last_first: Vec<_> = events.iter().rev().copied().collect();
                 return self.add_events(&last_first).map(|_| known);
@@ -255,13 +270,13 @@ impl Intake<'_> {
                 && !counters::read(self.change, signed(run), Counter::Logins)?.is_empty();
             kept.insert(run, if awaits_links { i64::MAX } else { last });
         }
-        let mut ids: BTreeSet<_> = stored(self.change, events)?.iter().map(event_id).collect();
+        let mut duplicates = Duplicates::find(self.change, events)?;
         let sampled = events
             .iter()
             .enumerate()
             .filter(|(_, event)| Some(&signed(event.unit)) <= kept.get(&event.run));
         let (new, known): (Vec<_>, Vec<_>) =
-            sampled.partition(|(_, event)| ids.insert(event_id(&event.row())));
+            sampled.partition(|(_, event)| !duplicates.repeats(event));
         self.changes.put(
             self.change,
             new.iter().map(|(_, event)| (event.row(), None)),
@@ -270,13 +285,12 @@ impl Intake<'_> {
     }
 
     fn delete_events(&mut self, events: &[Event]) -> SqlResult<Vec<usize>> {
-        let rows = stored(self.change, events)?;
-        self.changes.delete(self.change, &rows)?;
-        let mut ids: BTreeSet<_> = rows.iter().map(event_id).collect();
+        let mut stored = Duplicates::find(self.change, events)?;
+        self.changes.delete(self.change, &stored.rows)?;
         let known = events
             .iter()
             .enumerate()
-            .filter(|(_, event)| ids.remove(&event_id(&event.row())));
+            .filter(|(_, event)| stored.take(event));
         Ok(known.map(|(at, _)| at).collect())
     }
 
@@ -303,15 +317,4 @@ impl Intake<'_> {
             )?)),
         })
     }
-}
-
-/// The stored rows with the ids of these events.
-fn stored(db: &Db<'_>, events: &[Event]) -> SqlResult<Vec<Row>> {
-    let mut ids: Vec<_> = events.iter().map(|event| event_id(&event.row())).collect();
-    ids.sort_unstable();
-    facts::get_events(db, &ids)
-}
-
-const fn event_id(([run, _, _, id], ..): &Row) -> [i64; 2] {
-    [*run, *id]
 }

@@ -16,6 +16,16 @@ use crate::tables::columns::signed;
 impl ExperimentStore {
     /// Deletes the facts before this time of people who were never exposed, such as users outside the audience.
     pub fn delete_strays(&self, run: u64, before: Moment) -> Result<(), StoreError> {
+        self.delete_strays_until(run, before, None)
+    }
+
+    /// The same for a run that may have `ended`. Nobody is exposed after that, so later actions do not count as unmatched.
+    pub fn delete_strays_until(
+        &self,
+        run: u64,
+        before: Moment,
+        ended: Option<u64>,
+    ) -> Result<(), StoreError> {
         let (stored, before) = (self.run(run)?, before.unix_millis());
         let since = stored
             .strata
@@ -41,7 +51,7 @@ impl ExperimentStore {
                 });
                 let mut counts = BTreeMap::new();
                 for &([_, unit, source, _], at, _) in &rows {
-                    let counter = if at < since {
+                    let counter = if at < since || ended.is_some_and(|end| at > signed(end)) {
                         Counter::Early
                     } else {
                         Counter::Unmatched

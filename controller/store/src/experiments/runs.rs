@@ -1,6 +1,7 @@
 //! Runs and their strata: what is known of an experiment beside its units, and how long it is kept.
 
 use ombre_plan::experiments::{Observations, Stratum};
+use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
 use xxhash_rust::xxh64::Xxh64;
 
@@ -48,6 +49,11 @@ impl StoredStratum {
             hash.update(format!("{name} {slots} ").as_bytes());
         }
         signed(hash.digest() >> 24).max(1)
+    }
+
+    /// Whether its weights divide the units. While one group has all of them, nothing is an exposure.
+    pub fn divides(&self) -> bool {
+        self.groups.iter().all(|it| it.1 < Share::FULL.slots())
     }
 
     /// A stratum without requests.

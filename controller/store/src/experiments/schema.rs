@@ -69,6 +69,17 @@ const STEPS: &[&str] = &["
 ", "
     -- See assignment.rs.
     CREATE TABLE experiment_assignment (id BIGINT PRIMARY KEY, slots TEXT NOT NULL);
+", "
+    -- Events of different units may have the same id.
+    DROP INDEX experiment_events;
+    CREATE INDEX experiment_events ON experiment_facts (run, id) WHERE id < 0;
+    -- See archive.rs.
+    CREATE TABLE experiment_archive (
+        run BIGINT PRIMARY KEY,
+        name TEXT NOT NULL,
+        at BIGINT NOT NULL,
+        results TEXT NOT NULL
+    );
 "];
 
 const KNOWN: i64 = STEPS.len() as i64;

@@ -83,7 +83,7 @@ fn repetitions_count_once(store: &ExperimentStore) {
     );
     let events = Delivery::Events(vec![
         event(1, 100, 2.5),
-        event(2, 100, 9.0),
+        event(1, 100, 9.0),
         event(2, 101, 1.0),
     ]);
     let known = store
@@ -157,7 +157,7 @@ fn backup_comes_back(from: &ExperimentStore, to: &ExperimentStore) {
     to.restore(&file).unwrap();
     assert_eq!((units(to), to.run(RUN).unwrap().lost), (units(from), 4));
     assert_eq!(to.run(RUN).unwrap().strata[0].health[0].requests, 192);
-    let known = to.write(&[Delivery::Events(vec![event(3, 100, 1.0)])], NOW);
+    let known = to.write(&[Delivery::Events(vec![event(1, 100, 1.0)])], NOW);
     assert_eq!(known.unwrap(), [[0]]);
 }
 
@@ -308,7 +308,7 @@ fn first_schema_is_backed_up_as_it_is_and_restored() {
     repetitions_count_once(&ExperimentStore::open(old.path()).unwrap());
     let file = old.path().join("experiments.db");
     let db = rusqlite::Connection::open(&file).unwrap();
-    db.execute_batch("DROP TABLE experiment_assignment; DROP TABLE experiment_changes; DROP TABLE experiment_counters; DROP TABLE experiment_definitions; UPDATE experiment_schema SET version = 1").unwrap();
+    db.execute_batch("DROP TABLE experiment_archive; DROP TABLE experiment_assignment; DROP TABLE experiment_changes; DROP TABLE experiment_counters; DROP TABLE experiment_definitions; UPDATE experiment_schema SET version = 1").unwrap();
 
     let (from, to) = (
         ExperimentStore::open_for_backup(None, old.path())
@@ -322,6 +322,66 @@ fn first_schema_is_backed_up_as_it_is_and_restored() {
     assert_eq!(to.changed_people(RUN, cursor, |_, _| ()).unwrap(), None);
     backup_comes_back(&from, &to);
     assert_eq!(from.database.read(schema::version).unwrap(), 1);
+}
+
+/// `upgrade` opens the store as a new release does.
+fn third_schema_keeps_its_events(upgrade: impl Fn() -> ExperimentStore) {
+    let old = upgrade();
+    for sql in [
+        "DROP TABLE experiment_archive",
+        "DROP INDEX experiment_events",
+        "CREATE UNIQUE INDEX experiment_events ON experiment_facts (run, id) WHERE id < 0",
+        "UPDATE experiment_schema SET version = 3",
+    ] {
+        old.database
+            .write(|change| change.execute(sql, &[]))
+            .unwrap();
+    }
+    repetitions_count_once(&old);
+    let before = units(&old);
+    let store = upgrade();
+    assert_eq!(units(&store), before);
+
+    store.archive(RUN, "shop/button", NOW, "results").unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let restored = ExperimentStore::open(dir.path()).unwrap();
+    backup_comes_back(&store, &restored);
+    assert_eq!(
+        restored.archived("shop/button").unwrap().unwrap(),
+        "results"
+    );
+
+    let known = |delivery| store.write(&[delivery], NOW).unwrap().remove(0);
+    let of = |units: &[u64]| Vec::from_iter(units.iter().map(|unit| event(*unit, 100, 1.0)));
+    known(report(9, [(1, 20, Sighted::SignedIn(5))]));
+    assert_eq!(known(Delivery::Events(of(&[1, 2, 3, 5]))), [0, 3]);
+    assert_eq!(known(Delivery::Corrections(of(&[2]))), [0]);
+    assert!(known(Delivery::Corrections(of(&[4]))).is_empty());
+    assert_eq!(known(Delivery::Deletions(of(&[3]))), [0]);
+    assert_eq!(
+        store.has_events(&of(&[1, 2, 3, 4])).unwrap(),
+        [true, true, false, true]
+    );
+
+    let later = Moment::from_unix_millis(9_000_000);
+    store.retain(&[], later, later).unwrap();
+    assert_eq!(store.archived("shop/button").unwrap(), None);
+}
+
+#[test]
+fn upgraded_file_tells_events_apart_by_person() {
+    let dir = tempfile::tempdir().unwrap();
+    third_schema_keeps_its_events(|| ExperimentStore::open(dir.path()).unwrap());
+}
+
+#[test]
+fn postgres_upgrade_tells_events_apart_by_person() {
+    let place = Place::postgres();
+    let server = place.address().unwrap();
+    third_schema_keeps_its_events(|| {
+        ExperimentStore::migrate(&server).unwrap();
+        ExperimentStore::connect(&server).unwrap()
+    });
 }
 
 proptest! {

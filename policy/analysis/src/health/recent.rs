@@ -56,6 +56,12 @@ impl Recent {
         }
     }
 
+    /// The requests of each bucket in the longest window.
+    pub fn requests(&self) -> [f64; BUCKETS] {
+        let [.., longest] = &self.windows;
+        longest.map(|cell| cell.requests)
+    }
+
     pub(super) fn latest_ms(&self) -> u64 {
         self.at_ms
     }

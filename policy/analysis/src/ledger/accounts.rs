@@ -12,6 +12,10 @@ pub struct GoalAccount {
     /// What the unmatched actions would add to a group's total.
     pub(super) unmatched: f64,
     pub(super) largest: Option<Outlier>,
+    /// The units whose conversion window is still open.
+    pub pending: u64,
+    /// The unmatched actions of users who share a browser.
+    pub on_shared_browsers: u64,
 }
 
 /// The unit with the largest total.

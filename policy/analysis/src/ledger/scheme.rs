@@ -22,6 +22,18 @@ pub struct Scheme {
     pub coverage: Option<f64>,
 }
 
+/// The circumstances in which a ledger is read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Reading {
+    /// A unit enters a goal only if its conversion window has closed by this time. `None` waits for no window.
+    pub now_ms: Option<u64>,
+    /// Since when all units get one group. Only conversion windows take later actions.
+    pub ended_ms: Option<u64>,
+    /// Whether a login can take a visitor out of the experiment's share.
+    pub login_can_exit: bool,
+}
+
 /// How a goal reads facts.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Metric {
@@ -56,7 +68,7 @@ pub enum Fate {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Exposure {
-    at_ms: u64,
+    pub(super) at_ms: u64,
     stratum: usize,
     pub(super) group: Option<usize>,
 }
@@ -117,7 +129,13 @@ impl Scheme {
         }
     }
 
-    pub(super) fn fate(&self, metric: &Metric, standing: Standing, at_ms: u64) -> Fate {
+    pub(super) fn fate(
+        &self,
+        metric: &Metric,
+        standing: Standing,
+        at_ms: u64,
+        ended_ms: Option<u64>,
+    ) -> Fate {
         let is_after = |end: Option<u64>| end.is_some_and(|end| at_ms > end);
         match standing {
             Standing::Unexposed if at_ms < self.since_ms.max(metric.since_ms) => {
@@ -131,6 +149,7 @@ impl Scheme {
             {
                 Fate::OutsideWindow
             }
+            Standing::Unexposed if is_after(ended_ms) => Fate::OutsideWindow,
             Standing::Unexposed => Fate::Unmatched,
             Standing::Excluded => Fate::Excluded,
             Standing::Exposed { at_ms: exposed, .. } => {
@@ -142,7 +161,7 @@ impl Scheme {
                     Fate::Excluded
                 } else if at_ms < exposed {
                     Fate::BeforeExposure
-                } else if is_after(end) {
+                } else if is_after(end) || metric.window_ms.is_none() && is_after(ended_ms) {
                     Fate::OutsideWindow
                 } else {
                     Fate::Counted
@@ -153,6 +172,12 @@ impl Scheme {
 }
 
 impl Metric {
+    /// Whether a unit waits for its conversion window to close. Until then, a group that only converts sooner looks better.
+    pub(super) fn is_pending(&self, exposed_ms: u64, reading: Reading) -> bool {
+        let closes_ms = self.window_ms.map(|it| exposed_ms.saturating_add(it));
+        self.since_ms <= exposed_ms && reading.now_ms.is_some() && closes_ms > reading.now_ms
+    }
+
     pub(super) fn read(&self, fact: &Fact) -> Option<(u64, f64)> {
         let FactKind::Goal(source, value) = fact.kind else {
             return None;

@@ -173,6 +173,12 @@ fn empty_layer(
     }
     let named = units(&at.key("user_id"), raw.user_id.as_slice());
     let login = login::sources(unit, [&named, unit, service_unit], cookie);
+    let reassigns = login
+        .as_ref()
+        .is_some_and(|(user, _)| unit.first() == Some(user));
+    if reassigns && raw.on_login.is_none() && !raw.goals.is_empty() {
+        at.note("visitors can get another group when they sign in, which hides the effect on its goals: set `on_login: keep_group` before it starts");
+    }
     let reordered = raw.on_login.and_then(|OnLogin::KeepGroup| {
         let problem =
             "needs a `unit` with a user id and a visitor id, like `[{ header: x-user-id }, mint]`";

@@ -4,37 +4,37 @@ use std::ops::Range;
 
 use super::*;
 
-const DAY: u64 = 86_400_000;
-const BUY: &str = "goals: [{ name: buy, event: order }]";
+pub(super) const DAY: u64 = 86_400_000;
+pub(super) const BUY: &str = "goals: [{ name: buy, event: order }]";
 
-fn policy(lines: &[&str]) -> String {
+pub(super) fn policy(lines: &[&str]) -> String {
     let (start, _) = POLICY.split_once("goals:").unwrap();
     format!("{start}{}\n", lines.join("\n      "))
 }
 
 /// An experiment with these lines, whose users came at this time.
-async fn running(lines: &[&str], users: u32, at_ms: u64) -> Fixture {
+pub(super) async fn running(lines: &[&str], users: u32, at_ms: u64) -> Fixture {
     let fixture = Fixture::new(SOON);
     edit(&fixture, &policy(lines)).await;
     enter(&fixture, 0..users, at_ms).await;
     fixture
 }
 
-async fn edit(fixture: &Fixture, policy: &str) -> Value {
+pub(super) async fn edit(fixture: &Fixture, policy: &str) -> Value {
     publish(&fixture.app.publisher, policy);
     results(fixture).await
 }
 
-async fn enter(fixture: &Fixture, users: Range<u32>, at_ms: u64) {
+pub(super) async fn enter(fixture: &Fixture, users: Range<u32>, at_ms: u64) {
     expose(fixture, users.map(|user| (user, (user % 2) as u8)), at_ms).await;
 }
 
-fn ago(millis: u64) -> u64 {
+pub(super) fn ago(millis: u64) -> u64 {
     wall().unix_millis() - millis
 }
 
 /// CSV rows for so many users of each group.
-fn rows(event: &str, [control, green]: [u32; 2], at_ms: u64) -> String {
+pub(super) fn rows(event: &str, [control, green]: [u32; 2], at_ms: u64) -> String {
     let users = (0..control)
         .map(|at| 2 * at)
         .chain((0..green).map(|at| 2 * at + 1));
@@ -43,7 +43,7 @@ fn rows(event: &str, [control, green]: [u32; 2], at_ms: u64) -> String {
         .collect()
 }
 
-async fn post(fixture: &Fixture, action: &str, rows: &str) -> Value {
+pub(super) async fn post(fixture: &Fixture, action: &str, rows: &str) -> Value {
     let request = Request::post(format!("{EVENTS}{action}")).header("content-type", "text/csv");
     let response = fixture
         .call(
@@ -56,11 +56,11 @@ async fn post(fixture: &Fixture, action: &str, rows: &str) -> Value {
     read_json(response).await
 }
 
-async fn verdict(fixture: &Fixture) -> Value {
+pub(super) async fn verdict(fixture: &Fixture) -> Value {
     results(fixture).await["experiment"]["verdict"].take()
 }
 
-async fn ship(fixture: &Fixture, group: Option<&str>) -> StatusCode {
+pub(super) async fn ship(fixture: &Fixture, group: Option<&str>) -> StatusCode {
     let command = json!({ "command": "ship", "group": group, "reason": "so" });
     fixture
         .send("POST", &format!("{RESULTS}/commands"), command.to_string())
@@ -69,7 +69,7 @@ async fn ship(fixture: &Fixture, group: Option<&str>) -> StatusCode {
 }
 
 #[track_caller]
-fn says(value: &Value, text: &str) {
+pub(super) fn says(value: &Value, text: &str) {
     assert!(value.to_string().contains(text), "no `{text}` in {value}");
 }
 
@@ -81,13 +81,13 @@ async fn unmatched_events_withhold_a_winner_until_corrected() {
     let right = rows("order", [300, 0], now);
     let wrong = right.replace(&format!(",48,{now}"), &format!("?,48,{now}"));
     assert_eq!(post(&fixture, "/check", &wrong).await["unmatched"], 300);
-    assert_eq!(post(&fixture, "", &wrong).await["accepted"], 200);
+    assert_eq!(post(&fixture, "", &wrong).await["accepted"], 300);
     says(
         &verdict(&fixture).await,
-        "not trustworthy: 200 events that match no exposed unit",
+        "not trustworthy: 300 events that match no exposed unit",
     );
     let page = read(fixture.get("/metrics").await).await;
-    assert!(String::from_utf8_lossy(&page).contains(r#"goal="buy",fate="unmatched"} 200"#));
+    assert!(String::from_utf8_lossy(&page).contains(r#"goal="buy",fate="unmatched"} 300"#));
 
     assert_eq!(post(&fixture, "/replace", &right).await["known"], 300);
     assert_eq!(

@@ -1,0 +1,48 @@
+//! The latest results of each run, which stay readable after the experiment has left the policy, until the run expires.
+
+use ombre_release::duration::Moment;
+
+use super::ExperimentStore;
+use crate::StoreError;
+use crate::sql::{Db, SqlResult, Transaction};
+use crate::tables::columns::signed;
+
+const PUT: &str = "INSERT INTO experiment_archive VALUES (?1, ?2, ?3, ?4)
+    ON CONFLICT (run) DO UPDATE SET name = excluded.name, at = excluded.at, results = excluded.results";
+
+impl ExperimentStore {
+    /// Replaces the archived results of a run.
+    pub fn archive(
+        &self,
+        run: u64,
+        name: &str,
+        at: Moment,
+        results: &str,
+    ) -> Result<(), StoreError> {
+        self.check()?;
+        let at = signed(at.unix_millis());
+        self.database.write(|change| {
+            change
+                .execute(PUT, &[&signed(run), &name, &at, &results])
+                .map(drop)
+        })
+    }
+
+    /// The results that were last archived under a name.
+    pub fn archived(&self, name: &str) -> Result<Option<String>, StoreError> {
+        let sql = "SELECT results FROM experiment_archive WHERE name = ?1 ORDER BY at DESC LIMIT 1";
+        self.database
+            .read(|db| db.query_first(sql, &[&name], |row| row.get(0)))
+    }
+}
+
+pub(super) fn copy(from: &Db<'_>, to: &Transaction<'_>, run: i64) -> SqlResult<()> {
+    let sql = "SELECT name, at, results FROM experiment_archive WHERE run = ?1";
+    let found: Option<(String, i64, String)> = from.query_first(sql, &[&run], |row| {
+        Ok((row.get(0)?, row.get(1)?, row.get(2)?))
+    })?;
+    if let Some((name, at, results)) = found {
+        to.execute(PUT, &[&run, &name, &at, &results])?;
+    }
+    Ok(())
+}
