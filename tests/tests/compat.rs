@@ -7,7 +7,7 @@ mod facts;
 mod fixtures;
 mod gate;
 mod installation;
-#[allow(
+#[expect(
     deprecated,
     reason = "a released program keeps calling what was replaced"
 )]
