@@ -1,6 +1,6 @@
 //! The way to the release loop. It outlives the loop, which runs only while this controller leads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ombre_language::policy::SyncTarget;
@@ -39,6 +39,8 @@ pub struct Handle {
     /// The stores that do not keep up with their sync logs.
     pub(crate) late_stores: Arc<RwLock<Vec<SyncTarget>>>,
     pub(super) stable_watches: Arc<RwLock<BTreeMap<String, StableWatch>>>,
+    /// The services whose promoted build is still in its watch. It is never older than the snapshot.
+    pub(crate) watched: Arc<RwLock<BTreeSet<String>>>,
     clock: Clock,
 }
 
@@ -53,6 +55,7 @@ impl Handle {
             harmful_groups: Arc::default(),
             stable_watches: Arc::default(),
             late_stores: Arc::default(),
+            watched: Arc::default(),
             clock,
         }
     }

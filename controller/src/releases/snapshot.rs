@@ -196,6 +196,12 @@ impl Engine {
                 .as_ref()
                 .map_or_else(Weak::new, |it| Arc::downgrade(&it.compiled)),
         };
+        let watched = snapshot.services.iter().filter_map(|view| {
+            let member = self.fleet.member(&view.service)?;
+            member.watch_left(self.now(), self.blackout().is_some())?;
+            Some(view.service.clone())
+        });
+        *self.handle.watched.write() = watched.collect();
         self.handle.snapshot.send_replace(Arc::new(snapshot));
     }
 

@@ -73,7 +73,8 @@ impl Rollout {
             at.key("workload")
                 .error("is written by ombre for a Kubernetes Release: remove it");
         }
-        for (key, is_set) in [("home", raw.home.is_some()), ("watch", raw.watch.is_some())] {
+        let watches_slot = raw.watch.is_some() && raw.workload.is_none();
+        for (key, is_set) in [("home", raw.home.is_some()), ("watch", watches_slot)] {
             if is_set && raw.slots.is_none() {
                 at.key(key)
                     .error("has no effect without `slots`: add that field, or remove this one");
@@ -104,7 +105,8 @@ impl Rollout {
         let later_steps = steps.shares.iter().filter(|step| **step > weight);
         let hold = hold(at, raw, later_steps.count() as u64 + 1);
         let expected = expected(&at.key("expect"), &raw.expect);
-        let watch = raw.home.as_ref().map(|_| hold.saturating_mul(5).min(WATCH));
+        let is_watched = raw.home.is_some() || raw.workload.is_some() && raw.within.is_some();
+        let watch = is_watched.then(|| hold.saturating_mul(5).min(WATCH));
         Some(Self {
             candidate: candidate?,
             weight,

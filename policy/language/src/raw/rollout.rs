@@ -24,8 +24,8 @@ pub struct RawRollout {
     /// The slot that serves between releases, and only ever gets a promoted build. It must be the `default`. Default: none,
     /// so that the slots alternate.
     pub home: Option<String>,
-    /// How long a promoted build in a slot can still be rolled back. Default: with a `home`, five times `hold` and at most
-    /// 2m; otherwise none.
+    /// How long a promoted build in a slot or a workload can still be rolled back. Default: with a `home`, or a workload's
+    /// `within`, five times `hold` and at most 2m; otherwise none.
     pub watch: Option<Millis>,
     /// Keep the scripts and calls of an open page on the build that served it, by a cookie. Default: false.
     pub pin_pages: Option<bool>,
