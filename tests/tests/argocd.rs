@@ -5,9 +5,45 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use ombre_tests::binaries;
 
+fn health(script: &str, object: &str) -> Result<String> {
+    let lua = std::env::var("LUAJIT_PATH").context("set LUAJIT_PATH=$(tests/find-luajit)")?;
+    let script = format!("local health = setfenv(assert(loadfile('deploy/argocd/{script}')), {{ obj = {object}, ipairs = ipairs }})()
+        print(health.status, health.message)");
+    let output = Command::new(lua)
+        .args(["-e", &script])
+        .current_dir(binaries::workspace())
+        .output()?;
+    Ok(String::from_utf8(
+        [output.stdout.trim_ascii(), &output.stderr].concat(),
+    )?)
+}
+
+#[test]
+fn deployment_that_ombre_has_paused_can_be_healthy() -> Result<()> {
+    for (annotation, [observed, all, updated, available], reason, expected) in [
+        ("ombre.dev/paused", [2, 3, 3, 3], "", "Healthy"),
+        ("ombre.dev/paused", [1, 3, 3, 3], "", "Progressing"),
+        ("ombre.dev/paused", [2, 3, 0, 3], "", "Progressing"),
+        ("ombre.dev/paused", [2, 4, 3, 3], "", "Progressing"),
+        ("ombre.dev/paused", [2, 3, 3, 2], "", "Progressing"),
+        (
+            "ombre.dev/paused",
+            [2, 4, 1, 3],
+            "ProgressDeadlineExceeded",
+            "Degraded",
+        ),
+        ("other", [2, 3, 3, 3], "", "Suspended"),
+    ] {
+        let object = format!("{{ metadata = {{ generation = 2, annotations = {{ ['{annotation}'] = 'why' }} }}, spec = {{ paused = true, replicas = 3 }},
+            status = {{ observedGeneration = {observed}, replicas = {all}, updatedReplicas = {updated}, availableReplicas = {available}, conditions = {{ {{ reason = '{reason}' }} }} }} }}");
+        let found = health("deployment.lua", &object)?;
+        assert!(found.starts_with(expected), "{object}: {found}");
+    }
+    Ok(())
+}
+
 #[test]
 fn health_follows_the_conditions_of_this_generation() -> Result<()> {
-    let lua = std::env::var("LUAJIT_PATH").context("set LUAJIT_PATH=$(tests/find-luajit)")?;
     let status = |generation, holding, reason| {
         let conditions = ["Accepted", "Ready", "Reconciling", "Stalled"].map(|name| {
             let status = if name == holding || name == "Accepted" {
@@ -35,18 +71,10 @@ fn health_follows_the_conditions_of_this_generation() -> Result<()> {
         (status(2, "Reconciling", "Finishing"), "Progressing\twhy"),
         (status(2, "Stalled", "ImagePullBackOff"), "Degraded\twhy"),
     ] {
-        let script = format!("local obj = {{ metadata = {{ generation = 2 }}, spec = {{ workload = {{}} }}, status = {status} }}
-            local health = setfenv(assert(loadfile('deploy/argocd/health.lua')), {{ obj = obj, ipairs = ipairs }})()
-            print(health.status, health.message)");
-        let output = Command::new(&lua)
-            .args(["-e", &script])
-            .current_dir(binaries::workspace())
-            .output()?;
-        assert_eq!(
-            output.stdout.trim_ascii(),
-            expected.as_bytes(),
-            "{output:?}"
+        let object = format!(
+            "{{ metadata = {{ generation = 2 }}, spec = {{ workload = {{}} }}, status = {status} }}"
         );
+        assert_eq!(health("health.lua", &object)?, expected);
     }
     Ok(())
 }

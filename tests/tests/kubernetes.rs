@@ -6,11 +6,14 @@
     reason = "a test that cannot go on must stop"
 )]
 
+mod candidates;
 mod chart;
 mod control_plane;
+mod going_back;
 mod lifecycle;
 mod outages;
 mod shop;
+mod team;
 mod templates;
 mod tenants;
 mod workloads;

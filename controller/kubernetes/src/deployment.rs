@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::json::{Labels, labels, list};
+use crate::json::{Labels, at, count, labels, list, text};
 
 /// `kubectl rollout restart` sets it.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
@@ -27,6 +27,10 @@ pub struct Deployment {
     template: String,
 }
 
+/// Reads a Deployment or a ReplicaSet in JSON.
+#[derive(Clone, Copy)]
+pub(crate) struct Pods<'a>(pub(crate) &'a Value);
+
 /// Whether all pods have the template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rollout {
@@ -45,12 +49,14 @@ impl Deployment {
     pub fn new(generation: i64, spec: &Value, status: &Value) -> Self {
         let template = without_identity(spec);
         let text = template.to_string();
+        let object =
+            json!({ "metadata": { "generation": generation }, "spec": spec, "status": status });
         Self {
             generation,
             revision: hash(&text),
             image: images(&template),
-            rollout: rollout(generation, spec, status),
-            has_available_pods: number(status, "availableReplicas") > 0,
+            rollout: Pods(&object).rollout(),
+            has_available_pods: Pods(&object).available() > 0,
             template: text,
             pod_labels: labels(spec, "/template/metadata/labels"),
             record: None,
@@ -61,6 +67,60 @@ impl Deployment {
     pub(crate) fn difference(&self, other: &Self) -> Option<String> {
         let parse = |it: &Self| serde_json::from_str(&it.template).ok();
         difference("spec.template", &parse(self)?, &parse(other)?)
+    }
+}
+
+impl<'a> Pods<'a> {
+    pub(crate) fn template(self) -> &'a Value {
+        at(self.0, "/spec/template")
+    }
+
+    pub(crate) fn replicas(self) -> u64 {
+        at(self.0, "/spec/replicas").as_u64().unwrap_or(1)
+    }
+
+    pub(crate) fn existing(self) -> u64 {
+        count(self.0, "/status/replicas")
+    }
+
+    pub(crate) fn available(self) -> u64 {
+        count(self.0, "/status/availableReplicas")
+    }
+
+    pub(crate) fn is_paused(self) -> bool {
+        *at(self.0, "/spec/paused") == true
+    }
+
+    pub(crate) fn is_observed(self) -> bool {
+        count(self.0, "/status/observedGeneration") >= count(self.0, "/metadata/generation")
+    }
+
+    pub(crate) fn has_old_pods(self) -> bool {
+        count(self.0, "/status/updatedReplicas") < self.existing()
+    }
+
+    /// Whether all its pods have its template. The strategy Recreate has none for a while.
+    pub(crate) fn is_rolled(self) -> bool {
+        self.is_observed() && !self.has_old_pods() && (self.existing() > 0 || self.replicas() == 0)
+    }
+
+    pub(crate) fn is_stuck(self) -> bool {
+        list(self.0, "/status/conditions")
+            .any(|condition| text(condition, "/reason") == "ProgressDeadlineExceeded")
+    }
+
+    /// Whether it has exactly the pods that it asks for, and all are available.
+    pub(crate) fn is_full(self) -> bool {
+        [self.existing(), self.available()] == [self.replicas(); 2]
+    }
+
+    fn rollout(self) -> Rollout {
+        match self.replicas() {
+            0 => Rollout::ScaledToZero,
+            _ if self.is_rolled() && self.is_full() => Rollout::Complete,
+            _ if self.is_observed() && self.is_stuck() => Rollout::Stuck,
+            _ => Rollout::Progressing,
+        }
     }
 }
 
@@ -79,26 +139,6 @@ pub(crate) fn images(template: &Value) -> String {
 
 fn hash(text: &str) -> String {
     hex::encode(Vec::from_iter(Sha256::digest(text).into_iter().take(5)))
-}
-
-fn number(object: &Value, field: &str) -> i64 {
-    object.get(field).and_then(Value::as_i64).unwrap_or(0)
-}
-
-fn rollout(generation: i64, spec: &Value, status: &Value) -> Rollout {
-    let wanted = spec.get("replicas").and_then(Value::as_i64).unwrap_or(1);
-    let counts = ["replicas", "updatedReplicas", "availableReplicas"];
-    let is_stuck = |it: &Value| {
-        it.get("reason")
-            .is_some_and(|it| it == "ProgressDeadlineExceeded")
-    };
-    match () {
-        () if wanted == 0 => Rollout::ScaledToZero,
-        () if number(status, "observedGeneration") < generation => Rollout::Progressing,
-        () if counts.iter().all(|it| number(status, it) == wanted) => Rollout::Complete,
-        () if list(status, "/conditions").any(is_stuck) => Rollout::Stuck,
-        () => Rollout::Progressing,
-    }
 }
 
 /// The labels of the selector must differ between two Deployments, also where affinities and spread constraints repeat them.
@@ -157,9 +197,12 @@ fn difference(path: &str, one: &Value, other: &Value) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
 
     use super::*;
+
+    fn rollout(generation: i64, spec: &Value, status: &Value) -> Rollout {
+        Deployment::new(generation, spec, status).rollout
+    }
 
     fn spec(track: &str) -> Value {
         let labels = json!({ "app": "shop", "track": track });

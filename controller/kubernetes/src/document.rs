@@ -100,6 +100,8 @@ pub(crate) fn check(
             );
             return Err(problem(key, (".workload".to_owned(), message)).into());
         }
+        // A new revision alone is no reason to publish a policy.
+        workload.revision = None;
         workload.first_share = release.rules.weight.max(
             release
                 .rules

@@ -31,3 +31,10 @@ pub(crate) fn labels(object: &Value, pointer: &str) -> Labels {
         .filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())))
         .collect()
 }
+
+/// Sets a field of the map at `pointer`, if there is one.
+pub(crate) fn set(object: &mut Value, pointer: &str, field: &str, value: Value) {
+    if let Some(Value::Object(fields)) = object.pointer_mut(pointer) {
+        fields.insert(field.to_owned(), value);
+    }
+}

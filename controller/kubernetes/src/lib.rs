@@ -15,6 +15,7 @@ pub mod objects;
 mod quota;
 pub mod reconcile;
 mod record;
+pub mod selector;
 pub mod service;
 pub mod settings;
 mod spec;

@@ -55,6 +55,11 @@ pub struct Standing {
 }
 
 impl Standing {
+    /// The generation that it describes.
+    pub const fn edition(&self) -> &Edition {
+        &self.edition
+    }
+
     /// Whether the Release has, or had, a good spec.
     pub const fn has_document(&self) -> bool {
         self.origin.is_some()

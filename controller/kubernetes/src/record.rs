@@ -11,8 +11,10 @@ use crate::track::{Build, Track};
 
 /// The annotation.
 pub(crate) const RECORD: &str = "ombre.dev/state";
+/// How many failed templates are remembered.
+pub(crate) const MAX_FAILED: usize = 10;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// The name of the Release.
     pub(crate) release: String,
@@ -22,6 +24,11 @@ pub(crate) struct Record {
     /// How often this template has started over after it lost its pods.
     #[serde(default)]
     pub(crate) restarts: u8,
+    /// The revision that was stable before, which rolls without a canary. `None` after going back to it.
+    pub(crate) previous: Option<String>,
+    /// The revisions that have failed and were replaced, oldest first.
+    #[serde(default)]
+    pub(crate) failed: Vec<(String, Failure)>,
 }
 
 /// What is kept of a pod template.
@@ -34,10 +41,11 @@ pub(crate) struct Template {
     pub(crate) configs: BTreeSet<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Stage {
     /// There is no candidate, though its pods may be draining.
+    #[default]
     Idle,
     /// Its first pods are starting.
     Starting(Build),
@@ -72,6 +80,41 @@ pub(crate) struct Failure {
 impl Record {
     pub(crate) fn parse(annotation: &str) -> Option<Self> {
         serde_json::from_str(annotation).ok()
+    }
+
+    pub(crate) fn is_stable(&self, revision: &str) -> bool {
+        self.stable
+            .as_ref()
+            .is_some_and(|it| it.revision == revision)
+    }
+
+    /// Makes a template the stable one. A template that is left by going back needs a canary again.
+    pub(crate) fn accept(&mut self, template: Template) {
+        self.forget(&template.revision);
+        if self.previous.as_ref() == Some(&template.revision) {
+            self.previous = None;
+        } else if !self.is_stable(&template.revision) {
+            self.previous = self.stable.take().map(|left| left.revision);
+        }
+        self.stable = Some(template);
+    }
+
+    /// Keeps a failure, unless an operator has forced that revision.
+    pub(crate) fn remember(&mut self, revision: &str, failure: Failure) {
+        if !self.is_stable(revision) {
+            self.failed.push((revision.to_owned(), failure));
+            self.failed
+                .drain(..self.failed.len().saturating_sub(MAX_FAILED));
+        }
+    }
+
+    pub(crate) fn failure_of(&self, revision: &str) -> Option<&Failure> {
+        let (_, failure) = self.failed.iter().find(|(own, _)| own == revision)?;
+        Some(failure)
+    }
+
+    pub(crate) fn forget(&mut self, revision: &str) {
+        self.failed.retain(|(own, _)| own != revision);
     }
 
     /// What the policy of a Release follows.

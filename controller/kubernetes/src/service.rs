@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::json::Labels;
+use crate::selector::Selector;
 
 /// The `spec` of a Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -14,7 +15,7 @@ pub struct Service {
     #[serde(rename = "clusterIP")]
     cluster_ip: String,
     ports: Vec<Port>,
-    selector: Labels,
+    selector: Value,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -40,11 +41,8 @@ pub(crate) enum Unusable {
 
 impl Service {
     pub(crate) fn selects(&self, pod: &Labels) -> bool {
-        !self.selector.is_empty()
-            && self
-                .selector
-                .iter()
-                .all(|(key, value)| pod.get(key) == Some(value))
+        let selector = Selector::of_labels(&self.selector);
+        selector.pairs().next().is_some() && selector.matches(pod)
     }
 
     /// The fields of a policy's cluster that lead to a port. `host` is the Service's DNS name.

@@ -110,11 +110,6 @@ impl Spec {
             Some(Track::Releasing(build)) => {
                 let version = candidate.and_then(|at| items(service.get_mut("versions")).nth(at));
                 version.map(|it| it.insert("build_id".to_owned(), build.id().into()));
-                if let (Some(_), Some(Value::Object(rollout))) =
-                    (&self.workload, service.get_mut("rollout"))
-                {
-                    rollout.insert("workload".to_owned(), build.serial().into());
-                }
             }
             Some(Track::Settled(_) | Track::Waiting(_)) => {
                 service.remove("rollout");
@@ -129,6 +124,15 @@ impl Spec {
                     *own = stable;
                 }
             }
+        }
+        if let (Some(_), Some(Value::Object(rollout))) =
+            (&self.workload, service.get_mut("rollout"))
+        {
+            let serial = match track {
+                Some(Track::Releasing(build)) => build.serial(),
+                _ => 0,
+            };
+            rollout.insert("workload".to_owned(), serial.into());
         }
         let proxy = settings.proxy();
         let cluster = |backend| proxy.cluster(backend, &key.namespace, &settings.cluster_domain);

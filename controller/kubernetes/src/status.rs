@@ -139,7 +139,12 @@ impl Status {
             .as_ref()
             .is_some_and(|origin| origin.spec.workload.is_some())
         {
-            situation.follow_workload(observed.workload.as_ref()?);
+            let report = observed.workload.as_ref()?;
+            // The candidate has left the policy, and only the next report knows whether it has failed.
+            if report.verdict.is_none() && situation.phase == Phase::Stable {
+                return None;
+            }
+            situation.follow_workload(report);
         }
         if observed.lacks_proxies && inspection.is_none() {
             situation.lack_proxies();

@@ -6,7 +6,11 @@
 //!                `-> capacity ----------------^
 //! ```
 
+mod capacity;
+mod exposure;
 mod isolation;
+mod placement;
+pub(crate) mod replica_sets;
 mod report;
 mod request;
 pub(crate) mod resources;
@@ -27,11 +31,11 @@ use crate::status::{Outlook, Report};
 pub use request::Request;
 #[cfg(any(feature = "client", test))]
 pub(crate) use request::Verb;
+use request::{Step, Wait};
 use resources::Resources;
-use steps::{Step, Wait};
 pub use survey::Claims;
 use survey::Survey;
-pub use view::{Traffic, Verdict};
+pub use view::{Provisional, Traffic, Verdict};
 
 /// A write that shows no effect is decided anew after this time.
 const RETRY: Duration = Duration::from_secs(5);
@@ -95,6 +99,15 @@ impl Operator {
 
     /// Decides for all workloads. Nothing is decided before every kind has been listed or has failed.
     pub fn pass(&mut self, inputs: &Inputs<'_>) -> Pass {
+        self.pass_with(inputs, &BTreeMap::new())
+    }
+
+    /// [`Self::pass`], with what the release loop may still take back for each service.
+    pub fn pass_with(
+        &mut self,
+        inputs: &Inputs<'_>,
+        provisional: &BTreeMap<String, Provisional>,
+    ) -> Pass {
         let (resources, mut pass) = (Resources(inputs.objects), Pass::default());
         if self.settings.has_workloads() && !resources.is_listed() && resources.failure().is_none()
         {
@@ -105,6 +118,7 @@ impl Operator {
             resources,
             claims: inputs.claims,
             traffic: inputs.traffic,
+            provisional,
         };
         let mut known = std::mem::take(&mut self.workloads);
         for key in &survey.deployments() {

@@ -199,10 +199,12 @@ fn updates(
             if inspections.is_some() && inspection.is_none() && standing.has_document() {
                 return None;
             }
+            // An older report may describe the template before the one that came with this generation.
+            let report = reports.get(key).filter(|it| it.0 == release.edition);
             let observed = Observed {
                 progress,
                 inspection: inspection.cloned(),
-                workload: reports.get(key).cloned(),
+                workload: report.map(|(_, report)| report.clone()),
                 lacks_proxies,
             };
             let is_known = known.is_some_and(|known| {

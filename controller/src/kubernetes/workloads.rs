@@ -8,9 +8,10 @@ use futures_util::{StreamExt, stream};
 use ombre_kubernetes::client::Client;
 use ombre_kubernetes::mesh::MeshObjects;
 use ombre_kubernetes::names::Key;
+use ombre_kubernetes::objects::Edition;
 use ombre_kubernetes::settings::Settings;
 use ombre_kubernetes::status::Report;
-use ombre_kubernetes::workload::{Claims, Inputs, Operator, Pass, Traffic, Verdict};
+use ombre_kubernetes::workload::{Claims, Inputs, Operator, Pass, Provisional, Traffic, Verdict};
 use ombre_plan::document::Revision;
 use ombre_release::duration::Millis;
 use ombre_release::fleet::ReleaseSpec;
@@ -39,8 +40,8 @@ const AT_ONCE: usize = 8;
 
 static UNWRITTEN: LogLimit = LogLimit::new();
 
-/// The report of each Release with a workload.
-pub(crate) type Reports = Arc<BTreeMap<Key, Report>>;
+/// The report of each Release with a workload, and the generation that it was made under.
+pub(crate) type Reports = Arc<BTreeMap<Key, (Edition, Report)>>;
 
 pub(crate) struct Workloads {
     pub(crate) client: Client,
@@ -63,6 +64,7 @@ struct Term {
     reconciled: Option<Arc<Reconciled>>,
     claims: Claims,
     traffic: BTreeMap<String, Traffic>,
+    provisional: BTreeMap<String, Provisional>,
 }
 
 impl Workloads {
@@ -83,7 +85,7 @@ impl Workloads {
                 })
                 .is_some()
             {
-                this.share(&mut Pass::default());
+                this.share(&mut Pass::default(), None);
             }
             if let Some(reconciled) = reconciled {
                 let current = term.unwrap_or_else(|| this.begin(reconciled.term));
@@ -109,6 +111,7 @@ impl Workloads {
             reconciled: None,
             claims: Claims::default(),
             traffic: BTreeMap::new(),
+            provisional: BTreeMap::new(),
         }
     }
 
@@ -120,7 +123,7 @@ impl Workloads {
         let (Some(mut pass), took) = (pass, begun.elapsed()) else {
             return Some(term);
         };
-        self.share(&mut pass);
+        self.share(&mut pass, term.reconciled.as_deref());
         let writes = stream::iter(pass.requests)
             .map(|(key, request)| async move { (key, self.client.write(&request).await) });
         for (key, written) in writes.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
@@ -162,8 +165,10 @@ impl Workloads {
             term.reconciled = Some(reconciled);
         }
         let before = std::mem::replace(&mut term.traffic, self.traffic(&snapshot, &active));
+        let provisional = std::mem::replace(&mut term.provisional, self.provisional(&snapshot));
         if !is_new
             && before == term.traffic
+            && provisional == term.provisional
             && term.operator.is_at_rest()
             && !term.objects.has_changed().unwrap_or_default()
         {
@@ -179,14 +184,15 @@ impl Workloads {
         } else {
             self.applied(published)
         };
-        Some(term.operator.pass(&Inputs {
+        let inputs = Inputs {
             objects: &objects,
             claims: &term.claims,
             traffic: &term.traffic,
             published,
             applied,
             now,
-        }))
+        };
+        Some(term.operator.pass_with(&inputs, &term.provisional))
     }
 
     fn traffic(
@@ -217,6 +223,19 @@ impl Workloads {
         all.collect()
     }
 
+    fn provisional(&self, snapshot: &ReleaseSnapshot) -> BTreeMap<String, Provisional> {
+        let watched = self.releases.watched.read();
+        let all = snapshot.services.iter().filter_map(|view| {
+            let provisional = match view.state.phase {
+                Phase::FailedBack { .. } => Provisional::FailBack(view.why.clone()),
+                _ if watched.contains(&view.service) => Provisional::Promotion,
+                _ => return None,
+            };
+            Some((view.service.clone(), provisional))
+        });
+        all.collect()
+    }
+
     fn applied(&self, published: [Revision; 2]) -> [Revision; 2] {
         let envoys = self.envoys.list().into_iter();
         let serving = envoys.filter(|envoy| {
@@ -232,9 +251,13 @@ impl Workloads {
     }
 
     /// Hands the reports to the reporter, and the capacities to the release loop.
-    fn share(&self, pass: &mut Pass) {
-        self.reports
-            .send_replace(Arc::new(std::mem::take(&mut pass.reports)));
+    fn share(&self, pass: &mut Pass, reconciled: Option<&Reconciled>) {
+        let reports = std::mem::take(&mut pass.reports).into_iter();
+        let reports = reports.filter_map(|(key, report)| {
+            let edition = reconciled?.desired.standings.get(&key)?.edition();
+            Some((key, (edition.clone(), report)))
+        });
+        self.reports.send_replace(Arc::new(reports.collect()));
         self.publisher.know_hosts(|hosts| {
             hosts
                 .requested

@@ -18,7 +18,7 @@ namespaces: {}
 #    hosts: [shop.example.com, "*.shop.example.com"]
 #    urls: ["http://loadtester.test/"]
 #    guardrails: false
-#    # Lets ombre write Deployments and Services there, for Releases with a `workload`. The namespace must exist.
+#    # Lets ombre write Deployments, ReplicaSets, HPAs and Services there, for a `workload`. The namespace must exist.
 #    workloads: false
 
 workloads:

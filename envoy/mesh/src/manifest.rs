@@ -2,6 +2,7 @@
 
 use anyhow::{Context, anyhow, bail};
 use ombre_kubernetes::mesh::Kind;
+use ombre_kubernetes::selector::Selector;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
@@ -72,26 +73,7 @@ pub(crate) fn described(object: &Value) -> String {
 
 /// Whether `labels` has all that `wanted` has.
 pub(crate) fn has_labels(labels: Option<&Value>, wanted: Option<&Value>) -> bool {
-    let mut wanted = wanted.and_then(Value::as_object).into_iter().flatten();
-    wanted.all(|(key, value)| labels.and_then(|labels| labels.get(key)) == Some(value))
-}
-
-/// Whether an object matches a label selector.
-pub(crate) fn is_selected(object: &Value, selector: &Value) -> bool {
-    let labels = object.pointer("/metadata/labels");
-    let holds = |expression: &Value| {
-        let value = labels.and_then(|labels| labels.get(text(expression, "/key")?));
-        let is_listed = value.is_some_and(|value| items(expression, "/values").contains(value));
-        match text(expression, "/operator") {
-            Some("In") => is_listed,
-            Some("NotIn") => !is_listed,
-            Some("Exists") => value.is_some(),
-            Some("DoesNotExist") => value.is_none(),
-            _ => false,
-        }
-    };
-    has_labels(labels, selector.get("matchLabels"))
-        && items(selector, "/matchExpressions").iter().all(holds)
+    Selector::of_labels(wanted.unwrap_or_default()).matches_at(labels.unwrap_or_default(), "")
 }
 
 fn as_applied(mut object: Value) -> Value {

@@ -3,3 +3,10 @@ port: 80
 config: plain
 drain: 1s
 deadline: 600
+rollout: { weight: 50, steps: [50, 75, 100], hold: 1s }
+# One pod for each node.
+spread: false
+# The Release changes with each upgrade.
+stamped: false
+# ombre only routes to the Service, and leaves the Deployment alone.
+plain: false

@@ -57,6 +57,7 @@ impl<'a> Kind<'a> {
         let name = self.name.to_lowercase();
         let plural = match name.strip_suffix("cy") {
             Some(stem) => format!("{stem}cies"),
+            None if name == "podmetrics" => "pods".to_owned(),
             None if name.ends_with('s') => format!("{name}es"),
             None => format!("{name}s"),
         };

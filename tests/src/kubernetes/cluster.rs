@@ -105,6 +105,37 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Starts the scheduler, which runs until the result is dropped.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub fn start_scheduler(&self) -> Result<Process> {
+        self.servers.start_scheduler()
+    }
+
+    /// Adds the HPA controller to a cluster for pods. It runs as the administrator, and a CRD stands in for the metrics server.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub async fn start_autoscaler(&mut self) -> Result<()> {
+        let schema = json!({ "openAPIV3Schema": { "type": "object", "x-kubernetes-preserve-unknown-fields": true } });
+        let metrics = json!({
+            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+            "metadata": { "name": "pods.metrics.k8s.io", "annotations": { "api-approved.kubernetes.io": "unapproved" } },
+            "spec": {
+                "group": "metrics.k8s.io", "scope": "Namespaced", "names": { "kind": "PodMetrics", "plural": "pods" },
+                "versions": [{ "name": "v1beta1", "served": true, "storage": true, "schema": schema }],
+            },
+        });
+        self.api.apply(&metrics).await?;
+        self.manager = None;
+        self.manager = Some(
+            self.servers
+                .start_controller_manager(",endpointslice,horizontalpodautoscaling")?,
+        );
+        Ok(())
+    }
+
     /// Its temporary directory, where a test may put files too.
     pub fn dir(&self) -> &Path {
         self.dir.path()

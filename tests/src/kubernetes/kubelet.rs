@@ -2,11 +2,12 @@
 //! follows its EndpointSlices. An image with `broken` fails every request, and one with `unpullable` never starts.
 //!
 //! EndpointSlices refuse loopback addresses, so pods have addresses of the documentation range, which nothing dials.
+//! Only in a mesh's own network do they listen on their addresses.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use reqwest::Method;
@@ -21,6 +22,9 @@ use crate::upstream::{Faults, Upstream};
 
 const SLICE: Kind<'_> = Kind::new("discovery.k8s.io/v1", "EndpointSlice");
 
+/// How long a pod in a mesh serves after its deletion, as with a `preStop` hook.
+const LINGER: Duration = Duration::from_secs(3);
+
 /// The running node. Dropping it ends its pods.
 #[derive(Debug)]
 pub struct Kubelet {
@@ -33,6 +37,13 @@ struct Node {
     api: Api,
     namespace: &'static str,
     room: usize,
+    startup: Duration,
+    has_scheduler: bool,
+    is_in_mesh: bool,
+    /// The millicores that all requests take together.
+    demand: u64,
+    /// When each pod began to start or to end.
+    since: BTreeMap<String, Instant>,
     /// By the name of the pod, including those that have ended.
     servers: BTreeMap<String, Upstream>,
     /// By the address of a Service that has endpoints.
@@ -51,6 +62,11 @@ impl Kubelet {
             api: api.clone(),
             namespace,
             room: usize::MAX,
+            startup: Duration::ZERO,
+            has_scheduler: false,
+            is_in_mesh: false,
+            demand: 0,
+            since: BTreeMap::new(),
             servers: BTreeMap::new(),
             proxies: BTreeMap::new(),
         }));
@@ -69,6 +85,55 @@ impl Kubelet {
     /// Starts no pod while so many run.
     pub async fn set_room(&self, pods: usize) {
         self.node.lock().await.room = pods;
+    }
+
+    /// Lets each further pod take this long to become ready.
+    pub async fn set_startup(&self, startup: Duration) {
+        self.node.lock().await.startup = startup;
+    }
+
+    /// Reports this CPU usage in all, split among the pods by their requests. It resets their counts.
+    pub async fn set_demand(&self, millicores: u64) {
+        self.node.lock().await.demand = millicores;
+    }
+
+    /// Lets further pods listen on addresses of their own, which needs the network of a [`super::MeshCluster`].
+    pub async fn join_mesh(&self) {
+        self.node.lock().await.is_in_mesh = true;
+    }
+
+    /// Lets the running pods of an image fail every request.
+    pub async fn break_pods(&self, image: &str) {
+        let node = self.node.lock().await;
+        for server in node.servers.values().filter(|it| it.version() == image) {
+            server.set_faults(Faults {
+                fail: 1.0,
+                ..Faults::default()
+            });
+        }
+    }
+
+    /// Registers nodes, and leaves it to the scheduler to place further pods on them.
+    ///
+    /// # Errors
+    /// When the API server refuses.
+    pub async fn add_nodes(&self, count: usize) -> Result<()> {
+        let mut node = self.node.lock().await;
+        node.has_scheduler = true;
+        for name in (0..count).map(|number| format!("node-{number}")) {
+            let metadata = json!({ "name": name, "labels": { "kubernetes.io/hostname": name } });
+            let object = json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata, "status": { "allocatable": { "pods": "20" } } });
+            node.api.create(&object).await?;
+            node.api
+                .patch(
+                    Kind::new("v1", "Node"),
+                    "",
+                    &name,
+                    &json!({ "spec": { "taints": null } }),
+                )
+                .await?;
+        }
+        Ok(())
     }
 
     /// The name and the requests of each pod that has ever run an image.
@@ -94,6 +159,9 @@ impl Node {
         for pod in &pods {
             let name = text(pod, "/metadata/name")?;
             if text(pod, "/metadata/deletionTimestamp").is_ok() {
+                if self.is_in_mesh && !self.has_waited(name, LINGER) {
+                    continue;
+                }
                 self.servers.get(name).into_iter().for_each(Upstream::close);
                 self.api
                     .delete(
@@ -102,15 +170,51 @@ impl Node {
                         &format!("{name}?gracePeriodSeconds=0"),
                     )
                     .await?;
-            } else if text(pod, "/spec/nodeName").is_err() && running < self.room {
+            } else if text(pod, "/spec/nodeName").is_ok() {
+                if text(pod, "/status/startTime").is_err() && self.has_waited(name, self.startup) {
+                    self.run(name, pod).await?;
+                }
+            } else if !self.has_scheduler && running < self.room {
                 running += 1;
-                self.run(name, pod).await?;
+                self.bind(name).await?;
             }
+        }
+        self.report_usage(&pods).await
+    }
+
+    fn has_waited(&mut self, pod: &str, span: Duration) -> bool {
+        let since = self
+            .since
+            .entry(pod.to_owned())
+            .or_insert_with(Instant::now);
+        since.elapsed() >= span && self.since.remove(pod).is_some()
+    }
+
+    async fn report_usage(&self, pods: &[Value]) -> Result<()> {
+        let total: u64 = self.servers.values().map(|it| it.counts().total).sum();
+        if self.demand == 0 || total < 200 {
+            return Ok(());
+        }
+        let counts = BTreeMap::from_iter(
+            self.servers
+                .iter()
+                .map(|(name, it)| (name.as_str(), it.counts().total)),
+        );
+        self.servers.values().for_each(Upstream::reset_counts);
+        for pod in pods {
+            let name = text(pod, "/metadata/name")?;
+            let usage = self.demand * counts.get(name).unwrap_or(&0) / total;
+            let metrics = json!({
+                "apiVersion": "metrics.k8s.io/v1beta1", "kind": "PodMetrics",
+                "metadata": { "name": name, "namespace": self.namespace, "labels": pod.pointer("/metadata/labels") },
+                "containers": [{ "name": "app", "usage": { "cpu": format!("{usage}m") } }],
+            });
+            self.api.apply(&metrics).await?;
         }
         Ok(())
     }
 
-    async fn run(&mut self, name: &str, pod: &Value) -> Result<()> {
+    async fn bind(&self, name: &str) -> Result<()> {
         let path = format!("{}/{name}/binding", Kind::POD.collection(self.namespace));
         let binding = json!({ "metadata": { "name": name }, "target": { "name": "node" } });
         self.api
@@ -119,19 +223,32 @@ impl Node {
             .send()
             .await?
             .error_for_status()?;
+        Ok(())
+    }
+
+    async fn run(&mut self, name: &str, pod: &Value) -> Result<()> {
+        let created = text(pod, "/metadata/creationTimestamp")?;
         let image = text(pod, "/spec/containers/0/image")?;
         let status = if image.contains("unpullable") {
             let waiting = json!({ "reason": "ImagePullBackOff", "message": format!("Back-off pulling image {image}") });
-            json!({ "containerStatuses": [{ "name": "app", "image": image, "state": { "waiting": waiting } }] })
+            json!({ "startTime": created, "containerStatuses": [{ "name": "app", "image": image, "state": { "waiting": waiting } }] })
         } else {
-            let server = Upstream::start(image, "127.0.0.1:0".parse()?).await?;
+            let number = self.servers.len() % 254 + 1;
+            let (ip, address) = match pod.pointer("/spec/containers/0/ports/0/containerPort") {
+                Some(port) if self.is_in_mesh => (
+                    format!("10.1.0.{number}"),
+                    format!("10.1.0.{number}:{port}"),
+                ),
+                _ => (format!("192.0.2.{number}"), "127.0.0.1:0".to_owned()),
+            };
+            let server = Upstream::start(image, address.parse()?).await?;
             server.set_faults(Faults {
                 fail: image.contains("broken").into(),
                 ..Faults::default()
             });
             self.servers.insert(name.to_owned(), server);
-            let ready = json!({ "type": "Ready", "status": "True", "lastTransitionTime": text(pod, "/metadata/creationTimestamp")? });
-            json!({ "phase": "Running", "podIP": format!("192.0.2.{}", self.servers.len() % 254 + 1), "conditions": [ready] })
+            let ready = json!({ "type": "Ready", "status": "True", "lastTransitionTime": created });
+            json!({ "phase": "Running", "startTime": created, "podIP": ip, "conditions": [ready] })
         };
         self.api
             .patch(

@@ -77,8 +77,17 @@ impl Servers {
 
     pub(super) fn start_controller_manager(&self, more: &str) -> Result<Process> {
         let arguments = "--kubeconfig=kubeconfig --secure-port=0 --leader-elect=false --kube-api-qps=500
+            --horizontal-pod-autoscaler-sync-period=1s --horizontal-pod-autoscaler-cpu-initialization-period=0s
+            --horizontal-pod-autoscaler-downscale-stabilization=2s
             --kube-api-burst=1000 --controllers=deployment,replicaset,garbagecollector,namespace,serviceaccount";
         self.start("kube-controller-manager", &format!("{arguments}{more}"))
+    }
+
+    pub(super) fn start_scheduler(&self) -> Result<Process> {
+        self.start(
+            "kube-scheduler",
+            "--kubeconfig=kubeconfig --secure-port=0 --leader-elect=false",
+        )
     }
 
     fn start(&self, name: &'static str, arguments: &str) -> Result<Process> {

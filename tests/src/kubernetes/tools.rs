@@ -44,6 +44,24 @@ impl Tools {
         Ok(self.command(&binaries::ombre()?.to_string_lossy(), arguments))
     }
 
+    /// A script that runs in the home directory, finds these programs and `ombre`, and stops at the first failure.
+    ///
+    /// # Errors
+    /// When `ombre` is missing.
+    pub fn shell(&self, script: &str) -> Result<Command> {
+        let mut command = self.command("/bin/bash", &["-eo", "pipefail", "-c", script]);
+        let path = [
+            self.bin.clone(),
+            binaries::ombre()?.with_file_name(""),
+            "/usr/bin".into(),
+            "/bin".into(),
+        ];
+        command
+            .env("PATH", std::env::join_paths(path)?)
+            .current_dir(&self.home);
+        Ok(command)
+    }
+
     fn command(&self, program: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new(self.bin.join(program));
         command.args(arguments).env_clear().env("HOME", &self.home);

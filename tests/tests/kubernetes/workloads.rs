@@ -1,135 +1,17 @@
-//! An ordinary chart with one Deployment, whose pods are real servers. The test scales it, as its HPA would.
+//! Releases of one Deployment, from a commit to its promotion or failure, and the removal of ombre.
 
 use anyhow::{Result, ensure};
-use ombre_tests::binaries;
-use ombre_tests::kubernetes::{Cluster, Kind, Kubelet, chart, run};
+use ombre_tests::kubernetes::{Kind, chart, run};
 use ombre_tests::poll::eventually;
-use ombre_tests::ports::Port;
 use ombre_tests::release::LONG;
 use serde_json::{Value, json};
 
 use super::shop::{Shop, message};
+use super::team::{CANDIDATE, CHECKOUT, Team, refusal};
 
-const CHECKOUT: &str = "shop/checkout";
-const CANDIDATE: &str = "checkout-ombre";
-const AS_HPA: &str = "--as=system:serviceaccount:kube-system:horizontal-pod-autoscaler";
-
-struct Team {
-    kubelet: Kubelet,
-    shop: Shop,
-    port: Port,
-    has_admission: bool,
-}
+const AS_HPA: &str = "--as=system:serviceaccount:keda:keda-operator";
 
 impl Team {
-    /// `shop:1` runs with four replicas.
-    async fn start(has_admission: bool) -> Result<Self> {
-        let cluster = Cluster::for_pods(has_admission).await?;
-        cluster.api.namespace("shop").await?;
-        let kubelet = Kubelet::start(&cluster.api, "shop").await?;
-        let shop = Shop::install(
-            cluster,
-            json!({ "namespaces": { "shop": { "workloads": true } } }),
-        )
-        .await?;
-        let team = Self {
-            kubelet,
-            shop,
-            port: Port::free()?,
-            has_admission,
-        };
-        team.upgrade("image=shop:1").await?;
-        team.kubectl("scale deployment/checkout --replicas=4")
-            .await?;
-        team.has("checkout", "/status/availableReplicas", json!(4))
-            .await?;
-        team.rests_on("shop:1").await?;
-        Ok(team)
-    }
-
-    async fn upgrade(&self, values: &str) -> Result<String> {
-        let (chart, values) = (
-            binaries::workspace().join("tests/charts/checkout"),
-            format!("port={},{values}", self.port.number()),
-        );
-        self.shop
-            .cluster
-            .helm(&[
-                "upgrade",
-                "--install",
-                "-n",
-                "shop",
-                "checkout",
-                &chart.to_string_lossy(),
-                "--set",
-                &values,
-            ])
-            .await
-    }
-
-    async fn kubectl(&self, line: &str) -> Result<String> {
-        self.shop
-            .cluster
-            .kubectl(
-                &["-n", "shop"]
-                    .into_iter()
-                    .chain(line.split(' '))
-                    .collect::<Vec<_>>(),
-            )
-            .await
-    }
-
-    async fn has(&self, deployment: &str, pointer: &str, expected: Value) -> Result<()> {
-        eventually(
-            LONG,
-            &format!("{deployment} has {expected} at {pointer}"),
-            async || {
-                let object = self
-                    .shop
-                    .cluster
-                    .api
-                    .get(Kind::DEPLOYMENT, "shop", deployment)
-                    .await?;
-                ensure!(
-                    *object.pointer(pointer).unwrap_or(&Value::Null) == expected,
-                    "{} {}",
-                    object["metadata"]["annotations"],
-                    object["status"]
-                );
-                Ok(())
-            },
-        )
-        .await
-    }
-
-    async fn ends(&self, code: i32, text: &str) -> Result<()> {
-        let ended = self.shop.ombre_wait("100s").await?;
-        ensure!(ended.0 == code && ended.1.contains(text), "{ended:?}");
-        Ok(())
-    }
-
-    async fn rests_on(&self, image: &str) -> Result<()> {
-        let status = self.shop.shows(CHECKOUT, "Stable Stable").await?;
-        ensure!(status["stable"]["image"] == image, "{status}");
-        self.has(CANDIDATE, "/status/replicas", Value::Null).await?;
-        self.has(
-            "checkout",
-            "/spec/paused",
-            json!((!self.has_admission).then_some(true)),
-        )
-        .await?;
-        self.shop.serves_only(image).await
-    }
-
-    async fn stayed_out(&self, image: &str) -> Result<()> {
-        let pods = self.kubelet.pods_of(image).await;
-        ensure!(
-            pods.keys().all(|name| name.starts_with(CANDIDATE)),
-            "{pods:?}"
-        );
-        self.has("checkout", "/spec/paused", json!(true)).await
-    }
-
     /// Each step waits for its pods, which the node has no room for at first.
     async fn ships_as_pods_come(&self, image: &str) -> Result<()> {
         self.kubelet.set_room(4 + 1).await;
@@ -328,7 +210,8 @@ mod long {
         team.shop.serves_only("shop:2").await?;
         load.stop().await?.check()?;
         team.kubectl("delete deployment checkout-ombre").await?;
-        team.shop.serves_only("fallback").await
+        team.shop.serves_only("fallback").await?;
+        team.shell("helm uninstall -n ombre ombre").await.map(drop)
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -386,7 +269,15 @@ mod long {
         ))
         .await?;
         installation.upgrade(cluster, &values).await?;
-        cluster.helm(&["uninstall", "-n", "ombre", "ombre"]).await?;
+        let refused = refusal(team.shell("helm uninstall -n ombre ombre").await, "Warning")?;
+        ensure!(
+            refused.contains("manages the Deployment shop/checkout"),
+            "{refused}"
+        );
+        team.shell(refused.rsplit('`').nth(1).unwrap()).await?;
+        installation.upgrade(cluster, &values).await?;
+        team.shell("helm uninstall -n ombre ombre --no-hooks")
+            .await?;
         team.stayed_out("shop:2").await?;
         assert!(
             team.kubectl("describe deployment checkout")

@@ -12,10 +12,10 @@ use tokio::sync::watch::Sender;
 use super::mirror::{Store, follow};
 use super::object::Object;
 use crate::mesh::{Kind, MeshObjects};
-use crate::names::{GROUP, Key};
+use crate::names::Key;
 use crate::objects::Listing;
 use crate::settings::Settings;
-use crate::workload::resources;
+use crate::workload::{replica_sets, resources};
 
 /// What the objects are watched for.
 #[derive(Clone, Copy)]
@@ -134,11 +134,11 @@ fn for_workloads(kind: Kind, object: &Object) -> Value {
     metadata
         .annotations
         .get_or_insert_default()
-        .retain(|name, _| name.starts_with(GROUP));
-    let spec = if kind == resources::POD {
-        Value::Null
-    } else {
-        parsed(object.spec())
+        .remove("kubectl.kubernetes.io/last-applied-configuration");
+    let spec = match kind {
+        resources::POD => Value::Null,
+        resources::REPLICA_SET => replica_sets::summary(parsed(object.spec())),
+        _ => parsed(object.spec()),
     };
     json!({ "metadata": metadata, "spec": spec, "status": parsed(object.status()), "ready": ready_endpoints(object) })
 }

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{OwnerReference, Time};
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use kube::core::DynamicResourceScope;
 use kube::{Resource, ResourceExt};
@@ -30,6 +31,8 @@ fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMe
         namespace: Option<String>,
         name: Option<String>,
         uid: Option<String>,
+        creation_timestamp: Option<Time>,
+        owner_references: Option<Vec<OwnerReference>>,
         generation: Option<i64>,
         resource_version: Option<String>,
         labels: Option<BTreeMap<String, String>>,
@@ -40,6 +43,8 @@ fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMe
         namespace: it.namespace,
         name: it.name,
         uid: it.uid,
+        creation_timestamp: it.creation_timestamp,
+        owner_references: it.owner_references,
         generation: it.generation,
         resource_version: it.resource_version,
         labels: it.labels,

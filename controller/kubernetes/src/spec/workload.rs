@@ -18,6 +18,14 @@ pub(crate) struct Workload {
     pub(crate) service: ServiceRef,
     /// How long pods stay after every proxy has stopped using them. Default: 30s.
     pub(crate) drain: Option<Millis>,
+    /// Whether a candidate may run beside the stable pods although the Deployment's strategy never overlaps two builds.
+    /// Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) overlap: bool,
+    /// Any text that changes with the pod template. It raises the Release's generation, so that `helm --wait` waits for the
+    /// status of that template.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) revision: Option<String>,
     /// The share for which the first pods are started.
     #[serde(default)]
     #[schemars(skip)]

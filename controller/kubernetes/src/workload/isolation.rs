@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use super::placement;
 use super::resources::{
-    CANDIDATE_OF, ISTIO_POLICIES, NETWORK_POLICY, Resources, SERVICE, TLS_POLICIES, candidate_of,
+    CANDIDATE_OF, ISTIO_POLICIES, NAMESPACE, NETWORK_POLICY, Resources, SERVICE, TLS_POLICIES,
+    candidate_of,
 };
 use crate::json::{Labels, at, list, text};
 use crate::names::{Key, candidate_name};
+use crate::selector::Selector;
 
 /// The value of a label that keeps a candidate's pods out of a Service.
 const CHANGED: &str = "ombre-candidate";
@@ -22,17 +25,12 @@ pub(super) struct Isolation<'a> {
     deployment: &'a Key,
     /// The Deployment's own selector, by which an HPA finds pods.
     own: Selector<'a>,
+    template: &'a Value,
     services: Vec<(&'a str, Selector<'a>)>,
     /// Those that cover the stable pods or the new template.
     policies: Vec<(String, Selector<'a>)>,
     /// A policy that names one of the user's Services and not the candidate's.
     attached: Option<String>,
-}
-
-#[derive(Clone, Copy)]
-pub(super) struct Selector<'a> {
-    labels: &'a Value,
-    expressions: &'a Value,
 }
 
 /// Why a candidate's pods cannot have some labels.
@@ -72,8 +70,11 @@ impl<'a> Isolation<'a> {
             .filter_map(|(key, service)| Some((key.name.as_str(), Selector::of_service(service)?)))
             .collect();
         let (mut policies, mut attached) = (Vec::new(), None);
+        let home = resources
+            .get(NAMESPACE, &Key::new("", namespace))
+            .unwrap_or(&Value::Null);
         for (key, policy) in resources.all(NETWORK_POLICY, None) {
-            let selectors = network_selectors(policy, key.namespace == namespace, namespace);
+            let selectors = network_selectors(policy, key.namespace == namespace, home);
             policies.extend(
                 selectors
                     .filter(covers)
@@ -114,13 +115,15 @@ impl<'a> Isolation<'a> {
         Self {
             deployment,
             own: Selector::new(at(object, "/spec/selector")),
+            template: at(object, "/spec/template"),
             services,
             policies,
             attached,
         }
     }
 
-    /// Changes as few labels of a template as possible, and keeps the pods in the HPA's view if it can.
+    /// Changes as few labels of a template as possible. If it can, it lets the pods share nodes with the stable ones, and
+    /// keeps them in the HPA's view.
     pub(super) fn choose(&self, template: &Labels) -> Result<Labels, Conflict> {
         if let Some(name) = self.uncovered(template) {
             return Err(Conflict::Relabeled(name));
@@ -149,6 +152,7 @@ impl<'a> Isolation<'a> {
             (
                 self.selected(&labels).is_some(),
                 self.uncovered(&labels).is_some(),
+                placement::needs_own_nodes(self.template, &labels),
                 !self.is_autoscaled(&labels),
                 chosen.count_ones(),
             )
@@ -189,71 +193,20 @@ impl<'a> Isolation<'a> {
     }
 }
 
-impl<'a> Selector<'a> {
-    fn new(selector: &'a Value) -> Self {
-        Self {
-            labels: at(selector, "/matchLabels"),
-            expressions: at(selector, "/matchExpressions"),
-        }
-    }
-
-    const fn of_labels(labels: &'a Value) -> Self {
-        Self {
-            labels,
-            expressions: &Value::Null,
-        }
-    }
-
-    /// A Service without a selector selects nothing.
-    pub(super) fn of_service(service: &'a Value) -> Option<Self> {
-        Some(Self::of_labels(at(service, "/spec/selector")))
-            .filter(|selector| selector.pairs().next().is_some())
-    }
-
-    pub(super) fn matches(self, labels: &Labels) -> bool {
-        let holds = |expression: &Value| {
-            let value = labels.get(text(expression, "/key"));
-            let is_listed = value
-                .is_some_and(|value| list(expression, "/values").any(|listed| listed == value));
-            match text(expression, "/operator") {
-                "In" => is_listed,
-                "NotIn" => !is_listed,
-                "Exists" => value.is_some(),
-                _ => value.is_none(),
-            }
-        };
-        self.pairs()
-            .all(|(key, wanted)| labels.get(key).is_some_and(|value| wanted == value))
-            && list(self.expressions, "").all(holds)
-    }
-
-    fn pairs(self) -> impl Iterator<Item = (&'a str, &'a Value)> {
-        self.labels
-            .as_object()
-            .into_iter()
-            .flatten()
-            .map(|(key, value)| (key.as_str(), value))
-    }
-}
-
-/// The selectors of a policy that apply to a namespace: its own, and those of the peers that it admits. Of a
-/// namespace's labels only the name is known.
+/// The selectors of a policy that apply to a namespace: its own, and those of the peers that it admits.
 fn network_selectors<'a>(
     policy: &'a Value,
     is_local: bool,
-    namespace: &str,
+    namespace: &'a Value,
 ) -> impl Iterator<Item = Selector<'a>> {
-    let known = Labels::from([(
-        "kubernetes.io/metadata.name".to_owned(),
-        namespace.to_owned(),
-    )]);
     let rules = list(policy, "/spec/ingress").chain(list(policy, "/spec/egress"));
     let peers = rules
         .flat_map(|rule| list(rule, "/from").chain(list(rule, "/to")))
         .chain([at(policy, "/spec")]);
     let applying = peers.filter(move |peer| {
-        peer.get("namespaceSelector")
-            .map_or(is_local, |selector| Selector::new(selector).matches(&known))
+        peer.get("namespaceSelector").map_or(is_local, |selector| {
+            Selector::new(selector).matches_at(namespace, "/metadata/labels")
+        })
     });
     applying.map(|peer| Selector::new(at(peer, "/podSelector")))
 }

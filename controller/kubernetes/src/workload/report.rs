@@ -1,12 +1,14 @@
 //! What the status of a Release says about its workload.
 
-use super::isolation::Selector;
 use super::view::View;
 use crate::json::count;
 use crate::names::candidate_name;
 use crate::record::{Failure, Stage, Template};
+use crate::selector::Selector;
 use crate::status::Outlook::{self, Ready, Reconciling, Stalled};
-use crate::status::{NOT_ISOLATED, Phase, Report, Revision};
+use crate::status::{Phase, Report, Revision};
+
+const DESELECTED: &str = "the Service no longer selects the stable pods: revert its selector, or run `kubectl rollout resume`";
 
 /// A workload that ombre does not run yet.
 pub(super) fn unmanaged(
@@ -32,7 +34,8 @@ pub(super) fn of(view: &View<'_>) -> Report {
         .configs
         .iter()
         .filter(|config| stable.is_none_or(|stable| stable.configs.contains(*config)));
-    let (phase, verdict) = state(view)
+    let obstacle = view.candidate_labels().err();
+    let (phase, verdict) = state(view, obstacle.as_ref())
         .map(|(phase, outlook, reason, message)| (phase, (outlook, reason.to_owned(), message)))
         .unzip();
     let mut report = Report {
@@ -43,12 +46,18 @@ pub(super) fn of(view: &View<'_>) -> Report {
         verdict,
         notes: Vec::new(),
     };
-    report.notes = notes(view, &report).into_iter().flatten().collect();
+    report.notes = notes(view, &report, obstacle)
+        .into_iter()
+        .flatten()
+        .collect();
     report
 }
 
 /// `None` while the release loop has the word.
-fn state<'v>(view: &'v View<'_>) -> Option<(Phase, Outlook, &'v str, String)> {
+fn state<'v>(
+    view: &'v View<'_>,
+    obstacle: Option<&'v Failure>,
+) -> Option<(Phase, Outlook, &'v str, String)> {
     let name = &view.targets.key.name;
     let is_own = |revision: &String| *revision == view.template.revision && !view.is_approved();
     let waiting = |message: &str| (Phase::Waiting, Reconciling, "Waiting", message.to_owned());
@@ -67,7 +76,15 @@ fn state<'v>(view: &'v View<'_>) -> Option<(Phase, Outlook, &'v str, String)> {
         }
     };
     Some(match &view.record.stage {
-_ if !view.is_approved() && misses_stable(view) => (Phase::Waiting, Stalled, "ServiceMismatch", "the Service no longer selects the stable pods: revert its selector, or run `kubectl rollout resume`".to_owned()),
+        _ if !view.is_approved() && misses_stable(view) => (
+            Phase::Waiting,
+            Stalled,
+            "ServiceMismatch",
+            DESELECTED.to_owned(),
+        ),
+        _ if view.overtaken().is_some() => waiting(&format!(
+            "the promoted candidate keeps its users until the pods of `{name}` are replaced"
+        )),
         Stage::Failed(build, Failure { reason, message }) if is_own(&build.revision) => {
             let advice = format!(
                 "`{name}` stays paused: commit a fix or a revert, or delete the Deployment `{}` to retry",
@@ -83,14 +100,14 @@ _ if !view.is_approved() && misses_stable(view) => (Phase::Waiting, Stalled, "Se
         Stage::Starting(build) if is_own(&build.revision) => waiting(&format!(
             "{} of {} candidate pods are ready",
             view.ready(),
-            view.size(view.first_share())
+            view.first_size()
         )),
         Stage::Promoting(canary) if is_own(&canary.build.revision) => rolling(format!(
             "users return to the Deployment `{name}` when its rollout is complete"
         )),
         Stage::Releasing(canary) if is_own(&canary.build.revision) => match view.traffic {
             None => waiting("the release is starting"),
-            Some(_) if view.is_promoted() => (
+            Some(_) if view.is_promoted() && view.provisional.is_none() => (
                 Phase::Promoted,
                 Reconciling,
                 "Promoted",
@@ -108,7 +125,7 @@ _ if !view.is_approved() && misses_stable(view) => (Phase::Waiting, Stalled, "Se
                 "the Deployment `{name}` has no available pod, so the last candidate keeps its users: repair its pods, or run `kubectl rollout resume`"
             ),
         ),
-        _ if view.is_approved() && (view.stable.has_old_pods() || view.stable.available() < view.stable.replicas().min(1)) => {
+        _ if view.is_approved() && is_rolling(view) => {
             rolling(format!("the Deployment `{name}` is rolling out"))
         }
         _ if view.is_approved() && view.is_routed => (
@@ -130,13 +147,20 @@ _ if !view.is_approved() && misses_stable(view) => (Phase::Waiting, Stalled, "Se
             "the stable version serves all users".to_owned(),
         ),
         _ if view.service.is_none() => (Phase::Waiting, Stalled, "ServiceMismatch", mismatch(name)),
-        _ => match view.isolation.choose(&view.template.labels) {
-            Err(conflict) => (Phase::Waiting, Stalled, NOT_ISOLATED, conflict.to_string()),
-            Ok(_) => {
+        _ => match obstacle {
+            Some(Failure { reason, message }) => (Phase::Waiting, Stalled, reason, message.clone()),
+            None => {
                 waiting("the new template starts once every proxy has drained the last candidate")
             }
         },
     })
+}
+
+/// The ReplicaSets tell before the Deployment's status has caught up with its template.
+fn is_rolling(view: &View<'_>) -> bool {
+    view.stable.has_old_pods()
+        || view.sets.other_than(&view.template.revision).is_some()
+        || view.stable.available() < view.stable.replicas().min(1)
 }
 
 fn misses_stable(view: &View<'_>) -> bool {
@@ -153,16 +177,13 @@ pub(super) fn mismatch(deployment: &str) -> String {
     )
 }
 
-fn notes(view: &View<'_>, report: &Report) -> [Option<String>; 5] {
+fn notes(view: &View<'_>, report: &Report, obstacle: Option<Failure>) -> [Option<String>; 5] {
     let is_live = matches!(view.record.stage, Stage::Starting(_) | Stage::Releasing(_));
-    let conflict = view
-        .is_approved()
-        .then(|| view.isolation.choose(&view.template.labels).err())
-        .flatten();
+    let obstacle = if view.is_approved() { obstacle } else { None };
     [
         view.trouble.as_ref().filter(|_| is_live).map(|trouble| format!("a pod is waiting: {}", trouble.reason)),
-        (matches!(view.record.stage, Stage::Failed(..)) && count(view.stable.0, "/status/updatedReplicas") > 0).then(|| "stable pods already run the failed template, so revert it now".to_owned()),
-conflict.map(|conflict| format!("the next release cannot start, because {conflict}")),
+        (matches!(view.record.stage, Stage::Failed(..)) && count(view.stable.0, "/status/updatedReplicas") > 0).then(|| "some stable pods still run the failed template".to_owned()),
+        obstacle.map(|it| format!("the next release cannot start, because {}", it.message)),
         (!report.shared.is_empty()).then(|| format!("edits of {} get no canary", report.shared.join(", "))),
         (is_live && view.hides_load()).then(|| "an HPA cannot see the candidate's pods, so it may not scale down until the release ends".to_owned()),
     ]

@@ -1,10 +1,13 @@
-//! The writes of a workload: its candidate's Deployment and Service, and the pause of the user's Deployment. Each names
+//! The writes of a workload: its candidate's objects, and the pause and size of the user's Deployment. Each names
 //! the version that it was decided on, so that a stale view changes nothing.
+
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::resources::{CANDIDATE_OF, DEPLOYMENT, SERVICE, annotation};
-use crate::json::{Labels, at, list, text};
+use super::placement;
+use super::resources::{CANDIDATE_OF, DEPLOYMENT, HPA, SERVICE};
+use crate::json::{Labels, at, set, text};
 use crate::mesh::Kind;
 use crate::names::{Key, candidate_name};
 use crate::record::{RECORD, Record};
@@ -12,8 +15,8 @@ use crate::status::Event;
 
 /// On the user's Deployment: why it is paused. It still tells when ombre is gone.
 pub(super) const PAUSED: &str = "ombre.dev/paused";
-/// On the candidate's Service, which is the parameter of the admission policies: no HPA may scale stable down.
-pub(super) const KEEP_REPLICAS: &str = "ombre.dev/keep-replicas";
+/// On the candidate's Deployment: the user's template, which the next commit replaces in the user's Deployment.
+pub(super) const TEMPLATE: &str = "ombre.dev/template";
 
 /// A write to the API server.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,9 +46,53 @@ pub(super) struct Targets<'a> {
     pub(super) stable: &'a Value,
     pub(super) candidate: Option<&'a Value>,
     pub(super) service: Option<&'a Value>,
+    /// The candidate's HPA.
+    pub(super) autoscaler: Option<&'a Value>,
+}
+
+/// A write, and what it waits for.
+#[derive(Debug)]
+pub(super) struct Step {
+    pub(super) request: Request,
+    pub(super) wait: Option<(Wait, Duration)>,
+}
+
+/// A state that must last before a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Wait {
+    Ready,
+    Unready,
+    Stuck,
+    /// Every proxy has stopped using the pods that the write removes.
+    Drained,
+}
+
+impl From<Request> for Step {
+    fn from(request: Request) -> Self {
+        Self {
+            request,
+            wait: None,
+        }
+    }
+}
+
+impl Verb {
+    pub(super) fn scale(replicas: u64) -> Self {
+        Self::Patch(json!({ "metadata": {}, "spec": { "replicas": replicas } }))
+    }
 }
 
 impl Request {
+    pub(super) fn new(kind: Kind, key: Key, known: Option<&Value>, verb: Verb) -> Self {
+        Self {
+            kind,
+            key,
+            version: version(known),
+            verb,
+            event: None,
+        }
+    }
+
     /// What is sent, with the version.
     pub fn body(&self) -> Value {
         let (Verb::Create(body) | Verb::Replace(body) | Verb::Patch(body)) = &self.verb else {
@@ -66,44 +113,32 @@ impl Targets<'_> {
     /// Pauses the user's Deployment for a reason, or resumes it.
     pub(super) fn pause(self, reason: Option<&str>) -> Request {
         let patch = json!({ "metadata": { "annotations": { PAUSED: reason } }, "spec": { "paused": reason.map(|_| true) } });
-        Request {
-            kind: DEPLOYMENT,
-            key: self.key.clone(),
-            version: version(Some(self.stable)),
-            verb: Verb::Patch(patch),
-            event: None,
-        }
+        self.users(Verb::Patch(patch))
+    }
+
+    /// A write to the user's Deployment.
+    pub(super) fn users(self, verb: Verb) -> Request {
+        Request::new(DEPLOYMENT, self.key.clone(), Some(self.stable), verb)
     }
 
     /// Gives the candidate the user's template with other labels, and no replicas yet.
     pub(super) fn deploy(self, record: &Record, labels: Option<&Labels>) -> Request {
-        let (own, mut template) = (self.own_label(), at(self.stable, "/spec/template").clone());
-        set(
-            &mut template,
-            "/metadata",
-            "labels",
-            labels.map_or_else(|| own.clone(), |labels| json!(labels)),
-        );
+        let own = self.own_label();
+        let template = at(self.stable, "/spec/template");
         let spec = json!({
             "replicas": 0,
             "selector": { "matchLabels": own },
-            "template": template,
+            "template": placement::relabeled(template, labels.unwrap_or(&own)),
             "minReadySeconds": at(self.stable, "/spec/minReadySeconds"),
             "revisionHistoryLimit": 0,
         });
-        let object = self.object(
-            DEPLOYMENT,
-            json!({ RECORD: json!(record).to_string() }),
-            spec,
-        );
-        self.own(
-            DEPLOYMENT,
-            if self.candidate.is_some() {
-                Verb::Replace(object)
-            } else {
-                Verb::Create(object)
-            },
-        )
+        let annotations =
+            json!({ RECORD: json!(record).to_string(), TEMPLATE: template.to_string() });
+        let object = self.object(DEPLOYMENT, annotations, spec);
+        match self.candidate {
+            Some(_) => self.own(DEPLOYMENT, Verb::Replace(object)),
+            None => self.own(DEPLOYMENT, Verb::Create(object)),
+        }
     }
 
     pub(super) fn record(self, record: &Record) -> Request {
@@ -115,60 +150,15 @@ impl Targets<'_> {
         )
     }
 
-    pub(super) fn scale(self, replicas: u64) -> Request {
-        self.own(
-            DEPLOYMENT,
-            Verb::Patch(json!({ "metadata": {}, "spec": { "replicas": replicas } })),
-        )
-    }
-
-    /// Gives the candidate's Service the ports of the user's, if it lacks them. It is never exposed outside the cluster.
-    pub(super) fn expose(self, users: &Value, keeps_replicas: bool) -> Option<Request> {
-        let annotations = json!({ KEEP_REPLICAS: keeps_replicas.to_string() });
-        let mut spec = json!({ "selector": self.own_label(), "ports": ports(users) });
-        let Some(service) = self.service else {
-            set(
-                &mut spec,
-                "",
-                "clusterIP",
-                json!(Some(text(users, "/spec/clusterIP")).filter(|address| *address == "None")),
-            );
-            let mut object = self.object(SERVICE, annotations, spec);
-            // These enroll it with the same waypoint.
-            for (name, value) in at(users, "/metadata/labels")
-                .as_object()
-                .into_iter()
-                .flatten()
-                .filter(|(name, _)| name.starts_with("istio.io/"))
-            {
-                set(&mut object, "/metadata/labels", name, value.clone());
-            }
-            return Some(self.own(SERVICE, Verb::Create(object)));
-        };
-        let is_current = ports(service) == ports(users)
-            && (annotation(service, KEEP_REPLICAS) == Some("true")) == keeps_replicas;
-        (!is_current).then(|| {
-            self.own(
-                SERVICE,
-                Verb::Patch(json!({ "metadata": { "annotations": annotations }, "spec": spec })),
-            )
-        })
-    }
-
-    /// A write to the candidate's Deployment or Service.
+    /// A write to one of the candidate's objects.
     pub(super) fn own(self, kind: Kind, verb: Verb) -> Request {
-        let known = if kind == SERVICE {
-            self.service
-        } else {
-            self.candidate
+        let known = match kind {
+            SERVICE => self.service,
+            HPA => self.autoscaler,
+            _ => self.candidate,
         };
-        Request {
-            kind,
-            key: self.key.sibling(&candidate_name(&self.key.name)),
-            version: version(known),
-            verb,
-            event: None,
-        }
+        let key = self.key.sibling(&candidate_name(&self.key.name));
+        Request::new(kind, key, known, verb)
     }
 
     /// A reference to the user's Deployment.
@@ -186,7 +176,7 @@ impl Targets<'_> {
     }
 
     /// Its owner is the user's Deployment: deleting the Release or the CRD must not remove pods that have users.
-    fn object(self, kind: Kind, annotations: Value, spec: Value) -> Value {
+    pub(super) fn object(self, kind: Kind, annotations: Value, spec: Value) -> Value {
         let metadata = json!({
             "name": candidate_name(&self.key.name),
             "namespace": self.key.namespace,
@@ -197,29 +187,11 @@ impl Targets<'_> {
         json!({ "apiVersion": kind.api_version(), "kind": kind.name, "metadata": metadata, "spec": spec })
     }
 
-    fn own_label(self) -> Value {
-        json!({ CANDIDATE_OF: self.key.name })
+    pub(super) fn own_label(self) -> Labels {
+        [(CANDIDATE_OF.to_owned(), self.key.name.clone())].into()
     }
 }
 
 pub(super) fn version(object: Option<&Value>) -> Option<String> {
     object.map(|object| text(object, "/metadata/resourceVersion").to_owned())
-}
-
-fn ports(service: &Value) -> Vec<Value> {
-    let ports = list(service, "/spec/ports").filter_map(Value::as_object);
-    ports
-        .map(|port| {
-            port.clone()
-                .into_iter()
-                .filter(|(field, _)| field != "nodePort")
-                .collect()
-        })
-        .collect()
-}
-
-fn set(object: &mut Value, pointer: &str, field: &str, value: Value) {
-    if let Some(Value::Object(fields)) = object.pointer_mut(pointer) {
-        fields.insert(field.to_owned(), value);
-    }
 }

@@ -4,14 +4,17 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::deployment::{images, revision};
-use crate::json::{at, count, labels, list, text};
+use crate::deployment::{Pods, images, revision};
+use crate::json::{at, labels, list, text};
 use crate::mesh::{Kind, MeshObjects};
 use crate::names::Key;
 use crate::record::{Failure, Template};
 
 /// The kind `Deployment`.
 pub const DEPLOYMENT: Kind = Kind::new("apps", "v1", "Deployment");
+pub(crate) const REPLICA_SET: Kind = Kind::new("apps", "v1", "ReplicaSet");
+pub(super) const HPA: Kind = Kind::new("autoscaling", "v2", "HorizontalPodAutoscaler");
+pub(super) const NAMESPACE: Kind = Kind::new("", "v1", "Namespace");
 pub(super) const SERVICE: Kind = Kind::new("", "v1", "Service");
 pub(crate) const POD: Kind = Kind::new("", "v1", "Pod");
 pub(super) const SLICE: Kind = Kind::new("discovery.k8s.io", "v1", "EndpointSlice");
@@ -47,13 +50,10 @@ const HOPELESS: [&str; 7] = [
 #[derive(Clone, Copy)]
 pub(super) struct Resources<'a>(pub(super) &'a MeshObjects);
 
-/// A Deployment.
-#[derive(Clone, Copy)]
-pub(super) struct Pods<'a>(pub(super) &'a Value);
-
 pub(crate) fn kinds() -> Vec<Kind> {
     [
-        &[DEPLOYMENT, SERVICE, POD, SLICE, NETWORK_POLICY][..],
+        &[DEPLOYMENT, REPLICA_SET, HPA, SERVICE, POD, SLICE][..],
+        &[NAMESPACE, NETWORK_POLICY],
         &ISTIO_POLICIES,
         &TLS_POLICIES,
     ]
@@ -72,7 +72,7 @@ pub(crate) fn selector(kind: Kind) -> &'static str {
 #[cfg(feature = "client")]
 pub(crate) fn is_needed(kind: Kind, namespace: &str, settings: &crate::settings::Settings) -> bool {
     settings.manages(namespace)
-        || kind == NETWORK_POLICY
+        || [NAMESPACE, NETWORK_POLICY].contains(&kind)
         || namespace == settings.istio_namespace && ISTIO_POLICIES.contains(&kind)
 }
 
@@ -124,6 +124,16 @@ impl<'a> Resources<'a> {
             .map(|(key, object)| (key, &**object))
     }
 
+    /// The HPA of a Deployment. KEDA creates one too.
+    pub(super) fn autoscaler(self, deployment: &'a Key) -> Option<&'a Value> {
+        let mut all = self.all(HPA, Some(&deployment.namespace));
+        let (_, found) = all.find(|(_, hpa)| {
+            text(hpa, "/spec/scaleTargetRef/kind") == DEPLOYMENT.name
+                && text(hpa, "/spec/scaleTargetRef/name") == deployment.name
+        })?;
+        Some(found)
+    }
+
     /// The pods behind the candidate's Service. With two IP families, each is in two slices.
     pub(super) fn endpoints(self, deployment: &'a Key) -> u64 {
         let pods = self
@@ -162,50 +172,16 @@ impl<'a> Resources<'a> {
     }
 }
 
-impl Pods<'_> {
-    pub(super) fn template(self) -> Template {
-        let (template, mut configs) = (at(self.0, "/spec/template"), BTreeSet::new());
+impl Template {
+    pub(super) fn new(template: &Value) -> Self {
+        let mut configs = BTreeSet::new();
         add_configs(at(template, "/spec"), &mut configs);
-        Template {
+        Self {
             revision: revision(template),
             image: images(template),
             labels: labels(template, "/metadata/labels"),
             configs,
         }
-    }
-
-    pub(super) fn replicas(self) -> u64 {
-        count(self.0, "/spec/replicas")
-    }
-
-    pub(super) fn existing(self) -> u64 {
-        count(self.0, "/status/replicas")
-    }
-
-    pub(super) fn available(self) -> u64 {
-        count(self.0, "/status/availableReplicas")
-    }
-
-    pub(super) fn is_paused(self) -> bool {
-        *at(self.0, "/spec/paused") == true
-    }
-
-    pub(super) fn is_observed(self) -> bool {
-        count(self.0, "/status/observedGeneration") >= count(self.0, "/metadata/generation")
-    }
-
-    pub(super) fn has_old_pods(self) -> bool {
-        count(self.0, "/status/updatedReplicas") < self.existing()
-    }
-
-    /// Whether all its pods have its template. The strategy Recreate has none for a while.
-    pub(super) fn is_rolled(self) -> bool {
-        self.is_observed() && !self.has_old_pods() && (self.existing() > 0 || self.replicas() == 0)
-    }
-
-    pub(super) fn is_stuck(self) -> bool {
-        list(self.0, "/status/conditions")
-            .any(|condition| text(condition, "/reason") == "ProgressDeadlineExceeded")
     }
 }
 

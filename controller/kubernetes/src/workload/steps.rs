@@ -9,12 +9,14 @@ use std::time::Duration;
 
 use ombre_plan::share::Share;
 
-use super::request::{PAUSED, Request, Verb};
+use super::request::{PAUSED, Request, Step, Verb, Wait};
 use super::resources::{DEPLOYMENT, SERVICE, annotation, is_hopeless};
-use super::view::{Verdict, View};
+use super::view::{Provisional, Verdict, View};
+use super::{capacity, exposure};
+use crate::deployment::revision;
 use crate::json::{at, count, text};
 use crate::names::{Proxy, candidate_name};
-use crate::record::{Canary, Failure, Record, Stage};
+use crate::record::{Canary, Failure, Record, Stage, Template};
 use crate::settings::Hold;
 use crate::status::Event;
 use crate::track::Build;
@@ -25,35 +27,10 @@ const SETTLE: Duration = Duration::from_secs(1);
 const GRACE: Duration = Duration::from_secs(30);
 /// An eviction can take the only pod of a good candidate.
 const MAX_RESTARTS: u8 = 2;
+const FAILED: &str = "this template failed its canary: commit a fix or a revert";
 const RESUME: &str = "`kubectl rollout resume` ships the current template without a canary";
 
-/// A write, and what it waits for.
-#[derive(Debug)]
-pub(super) struct Step {
-    pub(super) request: Request,
-    pub(super) wait: Option<(Wait, Duration)>,
-}
-
-/// A state that must last before a write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Wait {
-    Ready,
-    Unready,
-    Stuck,
-    /// Every proxy has stopped using the pods that the write removes.
-    Drained,
-}
-
 type Transition = (Stage, Option<(Wait, Duration)>);
-
-impl From<Request> for Step {
-    fn from(request: Request) -> Self {
-        Self {
-            request,
-            wait: None,
-        }
-    }
-}
 
 /// In the order of their urgency.
 pub(super) fn of(view: &View<'_>) -> Vec<Step> {
@@ -65,16 +42,23 @@ pub(super) fn of(view: &View<'_>) -> Vec<Step> {
             .into_iter()
             .collect();
     }
+    // Every moment of an incident costs requests, so the record follows afterwards.
+    if view.is_undo() && view.stable.is_paused() {
+        return vec![view.targets.pause(None).into()];
+    }
     let is_exposed = !view.is_leaving || view.targets.service.is_some();
     let service = view
         .service
         .filter(|_| is_exposed)
-        .and_then(|users| view.targets.expose(users, view.hides_load()));
+        .and_then(|users| exposure::expose(view, users));
     let steps: Vec<_> = [
         service.map(Step::from),
         advance(view),
         pause(view),
-        scale(view),
+        capacity::scale(view),
+        capacity::autoscale(view).map(Step::from),
+        capacity::grow_stable(view).map(Step::from),
+        converge(view).map(Step::from),
     ]
     .into_iter()
     .flatten()
@@ -87,15 +71,24 @@ pub(super) fn of(view: &View<'_>) -> Vec<Step> {
 }
 
 fn advance(view: &View<'_>) -> Option<Step> {
+    if let Some(promoted) = view.overtaken() {
+        return catch_up(view, Template::new(&promoted));
+    }
     let mut record = view.record.clone();
     if view.is_approved() && record.stable.as_ref() != Some(&view.template) {
-        record.stable = Some(view.template.clone());
+        record.accept(view.template.clone());
         return Some(view.targets.record(&record).into());
     }
     let is_outdated =
         |build: &Build| view.is_approved() || build.revision != view.template.revision;
     let (stage, wait) = match &view.record.stage {
-        Stage::Idle => return start(view).map(Step::from),
+        Stage::Idle => {
+            let Some(failure) = view.record.failure_of(&view.template.revision) else {
+                return start(view).map(Step::from);
+            };
+            record.forget(&view.template.revision);
+            (Stage::Failed(attempt(view), failure.clone()), None)
+        }
         Stage::Left => (Stage::Idle, None),
         Stage::Starting(build) | Stage::Failed(build, _) if is_outdated(build) => {
             (Stage::Idle, None)
@@ -111,17 +104,70 @@ fn advance(view: &View<'_>) -> Option<Step> {
         }
         Stage::Releasing(canary) => releasing(view, canary)?,
         Stage::Promoting(_) if has_arrived(view) => {
-            record.stable = Some(view.template.clone());
+            record.accept(view.template.clone());
             (Stage::Idle, Some((Wait::Ready, SETTLE)))
         }
         // Only once it is paused again, or the rollout would pass for a person's.
         Stage::Promoting(canary) => (view.is_demoted() && view.stable.is_paused())
             .then(|| (Stage::Releasing(canary.clone()), None))?,
     };
+    if let (Stage::Idle, Some((revision, failure))) = (&stage, view.failure()) {
+        record.remember(revision, failure);
+    }
     Some(Step {
         request: view.targets.record(&Record { stage, ..record }),
         wait,
     })
+}
+
+/// Finishes the release of a promoted template that a new commit has replaced.
+fn catch_up(view: &View<'_>, promoted: Template) -> Option<Step> {
+    let mut record = view.record.clone();
+    let has_caught_up = if view.stable.is_paused() {
+        view.sets.other_than(&promoted.revision).is_none()
+            && view
+                .sets
+                .find(&promoted.revision)
+                .is_some_and(|set| set.available() >= view.stable.replicas())
+    } else {
+        // The new commit is a hotfix.
+        has_arrived(view)
+    };
+    let (stage, wait) = match &view.record.stage {
+        _ if has_caught_up => {
+            record.accept(promoted);
+            (Stage::Idle, Some((Wait::Ready, SETTLE)))
+        }
+        Stage::Releasing(canary) => promote(view, canary)?,
+        _ => return None,
+    };
+    let request = view.targets.record(&Record { stage, ..record });
+    Some(Step { request, wait })
+}
+
+/// While the user's template is held back, keeps the user's pods on the newest promoted one.
+fn converge(view: &View<'_>) -> Option<Request> {
+    if view.is_approved() || view.promoting().is_some() {
+        return None;
+    }
+    let sets = &view.sets;
+    if let (Stage::Promoting(_), Some(promoted)) = (&view.record.stage, view.overtaken()) {
+        let revision = revision(&promoted);
+        return match sets.find(&revision) {
+            Some(_) => sets.roll_to(&revision),
+            None => Some(sets.create(promoted)),
+        };
+    }
+    let stable = &view.record.stable.as_ref()?.revision;
+    // A rollout that is paused for a doubt may go on.
+    let is_undecided = view.record.stage.canary().is_some_and(|canary| {
+        view.failure().is_none() && sets.find(&canary.build.revision).is_some()
+    });
+    let pruned = sets.prune(stable, &view.template.revision);
+    if pruned.is_some() || is_undecided || view.exclusion().is_some() {
+        return pruned;
+    }
+    sets.roll_to(stable)
 }
 
 fn start(view: &View<'_>) -> Option<Request> {
@@ -133,13 +179,10 @@ fn start(view: &View<'_>) -> Option<Request> {
     {
         return None;
     }
-    let (labels, build) = (
-        view.isolation.choose(&view.template.labels).ok()?,
-        attempt(view),
-    );
+    let labels = view.candidate_labels().ok()?;
     Some(view.targets.deploy(
         &Record {
-            stage: Stage::Starting(build),
+            stage: Stage::Starting(attempt(view)),
             restarts: 0,
             ..view.record.clone()
         },
@@ -166,7 +209,7 @@ fn may_restart(view: &View<'_>) -> bool {
         .record
         .stage
         .canary()
-        .is_some_and(|canary| canary.pods == view.candidate.template().revision);
+        .is_some_and(|canary| canary.pods == view.pods.revision);
     view.ready() == 0
         && is_intact
         && view.record.restarts < MAX_RESTARTS
@@ -177,16 +220,16 @@ fn may_restart(view: &View<'_>) -> bool {
 }
 
 fn starting(view: &View<'_>, build: &Build) -> Transition {
-    let (pods, size) = (view.candidate.template(), view.first_share());
+    let pods = &view.pods;
     if view.is_leaving || view.isolation.check(&pods.labels).is_err() {
         return (Stage::Idle, None);
     }
-    if view.candidate.is_rolled() && view.ready() >= view.size(size) {
+    if view.candidate.is_rolled() && view.ready() >= view.first_size() {
         return (
             Stage::Releasing(Canary {
                 build: build.clone(),
-                pods: pods.revision,
-                size,
+                pods: pods.revision.clone(),
+                size: view.first_share(),
             }),
             Some((Wait::Ready, SETTLE)),
         );
@@ -218,7 +261,7 @@ fn overdue(view: &View<'_>, build: &Build) -> Transition {
 }
 
 fn releasing(view: &View<'_>, canary: &Canary) -> Option<Transition> {
-    let pods = view.candidate.template();
+    let pods = &view.pods;
     let failure = match view.traffic.map(|traffic| &traffic.verdict) {
         _ if view.ready() == 0 => Some(unready(
             view,
@@ -237,14 +280,13 @@ fn releasing(view: &View<'_>, canary: &Canary) -> Option<Transition> {
         view.may_withdraw()
             .then(|| (Stage::Failed(canary.build.clone(), failure), None))
     } else if view.is_promoted() {
-        Some((
-            Stage::Promoting(canary.clone()),
-            Some((Wait::Drained, view.drain())),
-        ))
+        promote(view, canary)
     } else if (view.is_leaving || view.isolation.check(&pods.labels).is_err())
         && view.may_withdraw()
     {
         Some((Stage::Idle, None))
+    } else if view.failure().is_some() {
+        None
     } else if size > canary.size {
         Some((
             Stage::Releasing(Canary {
@@ -257,6 +299,13 @@ fn releasing(view: &View<'_>, canary: &Canary) -> Option<Transition> {
         (view.ready() < view.size(size) && view.may_withdraw())
             .then(|| overdue(view, &canary.build))
     }
+}
+
+/// The stable pods stay as they are until the watch has ended.
+fn promote(view: &View<'_>, canary: &Canary) -> Option<Transition> {
+    let drained = Some((Wait::Drained, view.drain()));
+    (view.provisional != Some(&Provisional::Promotion))
+        .then(|| (Stage::Promoting(canary.clone()), drained))
 }
 
 /// Whether the user's Deployment runs the promoted template at full size.
@@ -291,7 +340,10 @@ fn pause(view: &View<'_>) -> Option<Step> {
     let is_cleared = view
         .promoting()
         .map_or_else(|| view.is_approved(), |_| !view.is_demoted());
-    let (reason, wait) = if !is_cleared {
+    let is_finishing = view.promoting().is_some() || view.overtaken().is_some();
+    let (reason, wait) = if !is_cleared && view.is_rejected() {
+        (Some(FAILED.to_owned()), None)
+    } else if !is_cleared {
         (
             Some(format!("ombre has not promoted this template: {RESUME}")),
             None,
@@ -300,7 +352,7 @@ fn pause(view: &View<'_>) -> Option<Step> {
         || is_standing && !stable.is_observed()
     {
         return None;
-    } else if is_standing && stable.is_rolled() && view.promoting().is_none() {
+    } else if is_standing && stable.is_rolled() && !is_finishing {
         (
             Some(format!(
                 "ombre keeps it paused to hold back the next template: {RESUME}"
@@ -322,24 +374,6 @@ fn pause(view: &View<'_>) -> Option<Step> {
     let is_current = stable.is_paused() == reason.is_some() && noted == reason.as_deref();
     (!is_current).then(|| Step {
         request: view.targets.pause(reason.as_deref()),
-        wait,
-    })
-}
-
-fn scale(view: &View<'_>) -> Option<Step> {
-    let now = view.candidate.replicas();
-    let (replicas, wait) = match &view.record.stage {
-        Stage::Starting(_) => (view.size(view.first_share()).max(now), None),
-        // An autoscaler that cannot see the candidate's load would shrink both.
-        Stage::Releasing(canary) | Stage::Promoting(canary) if view.hides_load() => {
-            (view.size(canary.size).max(now), None)
-        }
-        Stage::Releasing(canary) | Stage::Promoting(canary) => (view.size(canary.size), None),
-        _ if view.is_routed => return None,
-        _ => (0, Some((Wait::Drained, view.drain()))),
-    };
-    (replicas != now).then(|| Step {
-        request: view.targets.scale(replicas),
         wait,
     })
 }

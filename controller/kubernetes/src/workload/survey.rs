@@ -5,16 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use ombre_plan::share::Share;
 use serde_json::Value;
 
-use super::isolation::{Isolation, Selector};
+use super::isolation::Isolation;
+use super::replica_sets::ReplicaSets;
 use super::report;
-use super::request::Targets;
-use super::resources::{DEPLOYMENT, Pods, Resources, SERVICE, annotation, candidate_of};
-use super::steps::{self, Step};
-use super::view::{Traffic, View};
+use super::request::{Step, Targets};
+use super::resources::{DEPLOYMENT, HPA, Resources, SERVICE, annotation, candidate_of};
+use super::steps;
+use super::view::{Provisional, Traffic, View};
+use crate::deployment::{Pods, revision};
 use crate::document::Origin;
 use crate::json::labels;
 use crate::names::{Key, candidate_name};
-use crate::record::{Failure, RECORD, Record, Stage};
+use crate::record::{Failure, RECORD, Record, Stage, Template};
+use crate::selector::Selector;
 use crate::settings::Settings;
 use crate::spec::Workload;
 use crate::status::{Outlook, Report};
@@ -47,6 +50,7 @@ pub(super) struct Survey<'a> {
     pub(super) resources: Resources<'a>,
     pub(super) claims: &'a Claims,
     pub(super) traffic: &'a BTreeMap<String, Traffic>,
+    pub(super) provisional: &'a BTreeMap<String, Provisional>,
 }
 
 impl Claims {
@@ -90,7 +94,9 @@ impl<'a> Survey<'a> {
             (
                 claim.release.clone(),
                 report::unmanaged(
-                    stable.map(|stable| Pods(stable).template()).as_ref(),
+                    stable
+                        .map(|stable| Template::new(Pods(stable).template()))
+                        .as_ref(),
                     outlook,
                     failure,
                 ),
@@ -188,6 +194,7 @@ impl<'a> Survey<'a> {
                 stable,
                 candidate,
                 service,
+                autoscaler: self.resources.get(HPA, &own),
             },
             record,
         ))
@@ -209,15 +216,7 @@ impl<'a> Survey<'a> {
             );
         }
         let request = match record {
-            None => targets.deploy(
-                &Record {
-                    release,
-                    stable: None,
-                    restarts: 0,
-                    stage: Stage::Idle,
-                },
-                None,
-            ),
+            None => targets.deploy(&retried(targets, release), None),
             Some(record) if record.stage.canary().is_some() => targets.record(&Record {
                 release,
                 stage: Stage::Idle,
@@ -253,10 +252,9 @@ impl<'a> Survey<'a> {
     ) -> Option<View<'a>> {
         let (key, stable, candidate) =
             (targets.key, Pods(targets.stable), Pods(targets.candidate?));
-        let (template, traffic) = (
-            stable.template(),
-            owner.and_then(|owner| self.traffic.get(&owner.release.service())),
-        );
+        let template = Template::new(stable.template());
+        let service = owner.map(|it| it.release.service()).unwrap_or_default();
+        let traffic = self.traffic.get(&service);
         let covered = [
             &record.stable.as_ref().unwrap_or(&template).labels,
             &template.labels,
@@ -279,6 +277,10 @@ impl<'a> Survey<'a> {
                 &self.settings.istio_namespace,
                 covered,
             ),
+            provisional: self.provisional.get(&service),
+            pods: Template::new(candidate.template()),
+            sets: ReplicaSets::of(self.resources, targets),
+            autoscaler: self.resources.autoscaler(key),
             endpoints: self.resources.endpoints(key),
             trouble: self.resources.trouble(key, candidate),
             targets,
@@ -288,6 +290,17 @@ impl<'a> Survey<'a> {
             record,
         })
     }
+}
+
+/// The first record, or the one after the candidate's Deployment was deleted to retry the template that failed last.
+fn retried(targets: Targets<'_>, release: String) -> Record {
+    let history = targets.service.and_then(|it| annotation(it, RECORD));
+    let mut record = history.and_then(Record::parse).unwrap_or_default();
+    // A failure enters the list only when its template is replaced.
+    if record.is_stable(&revision(Pods(targets.stable).template())) {
+        record.failed.pop();
+    }
+    Record { release, ..record }
 }
 
 fn follow(view: &View<'_>, owner: Option<&Claim>) -> Plan {

@@ -1,4 +1,6 @@
+mod candidates;
 mod cluster;
+mod going_back;
 mod released;
 mod simulation;
 
@@ -65,8 +67,8 @@ fn template_that_fails_with_all_pods_is_not_stable() {
         .insert(STABLE, vec![("v1".to_owned(), true); 4]);
     run.apply(Event::RollBack);
     run.until("FailedBack FailedBack");
+    rests_on(&mut run, "v0", true);
     run.apply(Event::Commit("v0"));
-    run.until("Finishing Finishing: the Deployment");
     rests_on(&mut run, "v0", false);
 }
 
@@ -320,7 +322,7 @@ fn example_of_the_manual_is_accepted() {
 
 fn events() -> impl Strategy<Value = Vec<Event>> {
     let disturbance = prop_oneof![
-        select(&["v1", "v2", "v3", "broken", "unpullable"]).prop_map(Event::Commit),
+        select(&["v0", "v1", "v2", "v3", "broken", "unpullable"]).prop_map(Event::Commit),
         (1..7_u64).prop_map(Event::Scale),
         select(&[
             Event::Revert,

@@ -6,11 +6,16 @@ use ombre_plan::share::Share;
 use serde_json::Value;
 
 use super::isolation::Isolation;
-use super::request::Targets;
-use super::resources::Pods;
+use super::placement;
+use super::replica_sets::ReplicaSets;
+use super::request::{TEMPLATE, Targets};
+use super::resources::annotation;
+use crate::deployment::{Pods, revision};
+use crate::json::Labels;
 use crate::record::{Canary, Failure, Record, Stage, Template};
 use crate::settings::{Hold, Settings};
 use crate::spec::Workload;
+use crate::status::NOT_ISOLATED;
 
 const DRAIN: Duration = Duration::from_secs(30);
 
@@ -38,6 +43,16 @@ pub enum Verdict {
     Failed(String),
 }
 
+/// What the release loop may still take back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Provisional {
+    /// The candidate is promoted, and in its watch.
+    Promotion,
+    /// The candidate has just failed back, for this reason.
+    FailBack(String),
+}
+
 pub(super) struct View<'a> {
     pub(super) settings: &'a Settings,
     pub(super) targets: Targets<'a>,
@@ -47,6 +62,11 @@ pub(super) struct View<'a> {
     pub(super) service: Option<&'a Value>,
     /// The user's template.
     pub(super) template: Template,
+    /// The template of the candidate Deployment.
+    pub(super) pods: Template,
+    pub(super) sets: ReplicaSets<'a>,
+    /// The user's HPA.
+    pub(super) autoscaler: Option<&'a Value>,
     pub(super) record: Record,
     /// From the policy in force, which keeps it for a while after the Release is deleted.
     pub(super) spec: Option<&'a Workload>,
@@ -56,24 +76,89 @@ pub(super) struct View<'a> {
     pub(super) is_routed: bool,
     /// Of the record's build.
     pub(super) traffic: Option<&'a Traffic>,
+    pub(super) provisional: Option<&'a Provisional>,
     pub(super) isolation: Isolation<'a>,
     pub(super) endpoints: u64,
     pub(super) trouble: Option<Failure>,
 }
 
 impl View<'_> {
-    /// Whether the user's template needs no canary: it is the stable one, or a person has resumed the Deployment.
+    /// Whether the user's template needs no canary: it is the stable or the previous one, or a person has resumed the Deployment.
     pub(super) fn is_approved(&self) -> bool {
-        let is_known = self
-            .record
-            .stable
-            .as_ref()
-            .is_some_and(|stable| stable.revision == self.template.revision);
         // A template that fails back during its rollout may already have all pods.
         let is_running = self.record.stage == Stage::Idle
             && self.stable.is_rolled()
-            && self.stable.existing() > 0;
-        self.promoting().is_none() && (is_known || is_running || !self.stable.is_paused())
+            && self.stable.existing() > 0
+            && self.record.failure_of(&self.template.revision).is_none();
+        self.promoting().is_none() && (self.is_known() || is_running || !self.stable.is_paused())
+    }
+
+    fn is_known(&self) -> bool {
+        self.record.is_stable(&self.template.revision) || self.is_undo()
+    }
+
+    /// Whether the user has gone back to the previous stable template.
+    pub(super) fn is_undo(&self) -> bool {
+        self.record.previous.as_ref() == Some(&self.template.revision)
+    }
+
+    /// The revision of the record's build and why it has failed, even if the release loop may take that back.
+    pub(super) fn failure(&self) -> Option<(&str, Failure)> {
+        if let Stage::Failed(build, failure) = &self.record.stage {
+            return Some((&build.revision, failure.clone()));
+        }
+        let canary = self.record.stage.canary()?;
+        match (&self.traffic?.verdict, self.provisional) {
+            (Verdict::Failed(why), _) | (_, Some(Provisional::FailBack(why))) => {
+                Some((&canary.build.revision, Failure::new("FailedBack", why)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the user's template has failed, now or earlier.
+    pub(super) fn is_rejected(&self) -> bool {
+        let own = &self.template.revision;
+        self.failure().is_some_and(|(revision, _)| revision == own)
+            || self.record.failure_of(own).is_some()
+    }
+
+    /// The template of a promoted candidate, if a new commit has replaced it in the user's Deployment. The candidate then keeps
+    /// its users until the stable pods have caught up.
+    pub(super) fn overtaken(&self) -> Option<Value> {
+        let canary = match &self.record.stage {
+            Stage::Releasing(canary) if self.is_promoted() => canary,
+            Stage::Promoting(canary) if !self.is_demoted() => canary,
+            _ => return None,
+        };
+        if canary.build.revision == self.template.revision
+            || self.is_known()
+            || self.exclusion().is_some()
+        {
+            return None;
+        }
+        let template = serde_json::from_str(annotation(self.candidate.0, TEMPLATE)?).ok()?;
+        (revision(&template) == canary.build.revision).then_some(template)
+    }
+
+    /// Why two builds must not run at once.
+    pub(super) fn exclusion(&self) -> Option<&'static str> {
+        match self.spec {
+            Some(spec) if spec.overlap => None,
+            _ => placement::exclusion(self.stable.0),
+        }
+    }
+
+    /// The labels for a candidate of the user's template, or why it cannot run.
+    pub(super) fn candidate_labels(&self) -> Result<Labels, Failure> {
+        if let Some(exclusion) = self.exclusion() {
+            let message = format!(
+                "the Deployment has {exclusion}, and a candidate would run beside its pods and on their volumes: set `workload.overlap: true` if that is safe, or ship with `kubectl rollout resume`"
+            );
+            return Err(Failure::new("NoOverlap", message));
+        }
+        let labels = self.isolation.choose(&self.template.labels);
+        labels.map_err(|conflict| Failure::new(NOT_ISOLATED, conflict.to_string()))
     }
 
     /// Whether the next template will be held back.
@@ -127,6 +212,16 @@ impl View<'_> {
         self.spec.map_or(Share::ZERO, |spec| spec.first_share)
     }
 
+    /// The pods that must be ready before any user moves. A candidate that cannot share nodes with the stable pods first shows
+    /// that there is room for all of its own, and for one more with which the user's Deployment rolls.
+    pub(super) fn first_size(&self) -> u64 {
+        if placement::needs_own_nodes(self.stable.template(), &self.pods.labels) {
+            self.stable.replicas() + 1
+        } else {
+            self.size(self.first_share())
+        }
+    }
+
     /// Whether the candidate's users would be no worse off with the stable version.
     pub(super) fn may_withdraw(&self) -> bool {
         let is_unused = !self.is_routed
@@ -143,12 +238,11 @@ impl View<'_> {
             && !self.is_routed
     }
 
-    /// Whether a candidate takes load that the user's HPA cannot see.
+    /// Whether a candidate takes load that the user's HPA cannot see. That lasts through the drain, because metrics lag.
     pub(super) fn hides_load(&self) -> bool {
-        self.record.stage.canary().is_some()
-            && !self
-                .isolation
-                .is_autoscaled(&self.candidate.template().labels)
+        self.autoscaler.is_some()
+            && self.candidate.replicas() > 0
+            && !self.isolation.is_autoscaled(&self.pods.labels)
     }
 
     pub(super) fn drain(&self) -> Duration {

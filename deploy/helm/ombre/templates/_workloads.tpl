@@ -61,3 +61,37 @@ spec:
     - name: managed
       expression: params.metadata.labels['ombre.dev/candidate-of'] == request.name
 {{- end }}
+
+{{/*
+A binding, and its policy up to the match conditions, for Helm's updates. Takes (list $ API KIND SUFFIX GROUPS RESOURCES).
+A validating one only warns.
+*/}}
+{{- define "ombre.helmAdmission" -}}
+{{- $root := index . 0 }}
+{{- $kind := index . 2 }}
+{{- $name := print (include "ombre.name" $root) (index . 3) -}}
+apiVersion: {{ index . 1 }}
+kind: {{ $kind }}AdmissionPolicyBinding
+metadata:
+  name: {{ $name }}
+  labels: {{- include "ombre.labels" (list $root "controller") | nindent 4 }}
+spec:
+  policyName: {{ $name }}
+  {{- if eq $kind "Validating" }}
+  validationActions: [Warn]
+  {{- end }}
+---
+apiVersion: {{ index . 1 }}
+kind: {{ $kind }}AdmissionPolicy
+metadata:
+  name: {{ $name }}
+  labels: {{- include "ombre.labels" (list $root "controller") | nindent 4 }}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - { apiGroups: [{{ index . 4 }}], apiVersions: ["*"], operations: [UPDATE], resources: [{{ index . 5 }}] }
+  matchConditions:
+    - name: helm
+      expression: request.options.?fieldManager.orValue('') == 'helm'
+{{- end }}

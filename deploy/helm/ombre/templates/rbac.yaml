@@ -29,6 +29,10 @@ rules:
   # Only those of candidates are watched.
   - { apiGroups: [""], resources: [pods], verbs: [list, watch] }
   - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch] }
+  - { apiGroups: [apps], resources: [replicasets], verbs: [list, watch] }
+  - { apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch] }
+  # NetworkPolicies select namespaces by their labels.
+  - { apiGroups: [""], resources: [namespaces], verbs: [list, watch] }
   # The policies that must cover a candidate.
   - { apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch] }
   - { apiGroups: [security.istio.io], resources: [authorizationpolicies, peerauthentications, requestauthentications], verbs: [list, watch] }

@@ -10,6 +10,8 @@ metadata:
 rules:
   - { apiGroups: [apps], resources: [deployments], verbs: [create, update, patch, delete] }
   - { apiGroups: [""], resources: [services], verbs: [create, patch, delete] }
+  - { apiGroups: [apps], resources: [replicasets], verbs: [create, patch, delete] }
+  - { apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [create, patch, delete] }
 {{- range include "ombre.managed" . | fromYamlArray }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -30,7 +32,7 @@ subjects:
     - name: unjudged
       expression: >-
         object.spec.template != oldObject.spec.template ||
-        oldObject.spec.?paused.orValue(false) && !(request.options.?fieldManager.orValue('') in ['ombre', 'kubectl-rollout'])
+        oldObject.spec.?paused.orValue(false) && !(request.options.?fieldManager.orValue('') in ['ombre', 'ombre-force', 'kubectl-rollout'])
   {{- if $mutating }}
   reinvocationPolicy: IfNeeded
   mutations:
@@ -46,9 +48,36 @@ subjects:
 {{ include "ombre.admission" (list . $stable "Validating" "-replicas" "deployments/scale") }}
     - name: hidden-load
       expression: params.metadata.?annotations[?'ombre.dev/keep-replicas'].orValue('') == 'true'
-    - name: autoscaler
-      expression: request.userInfo.username in ['system:serviceaccount:kube-system:horizontal-pod-autoscaler', 'system:kube-controller-manager']
   validations:
     - expression: object.spec.?replicas.orValue(0) >= oldObject.spec.?replicas.orValue(0)
       message: "ombre keeps this Deployment at its size until the release ends, because the HPA cannot see the candidate's load"
+---
+{{ include "ombre.admission" (list . $stable "Validating" "-rejected" "deployments") }}
+    - name: resumed
+      expression: >-
+        oldObject.spec.?paused.orValue(false) && !object.spec.?paused.orValue(false) &&
+        request.options.?fieldManager.orValue('') == 'kubectl-rollout'
+  variables:
+    # The generation that has the failed template, and the message.
+    - name: rejected
+      expression: params.metadata.?annotations[?'ombre.dev/rejected'].orValue('').split(' ', 2)
+  validations:
+    - expression: variables.rejected[0] != string(oldObject.metadata.generation)
+      messageExpression: variables.rejected[1]
+---
+{{- /* Helm does not wait for a paused Deployment, and trusts the status of a Release whose generation is unchanged. */}}
+{{ include "ombre.helmAdmission" (list . ($mutating | default $stable) (ternary "Validating" "Mutating" (empty $mutating)) "-wait" "ombre.dev" "releases") }}
+    - name: no-revision
+      expression: has(object.spec.workload) && object.spec.workload.?revision.orValue('helm-').startsWith('helm-')
+  {{- if $mutating }}
+  reinvocationPolicy: Never
+  mutations:
+    - patchType: JSONPatch
+      jsonPatch:
+        expression: "[JSONPatch{op: 'add', path: '/spec/workload/revision', value: 'helm-' + string(oldObject.metadata.generation)}]"
+  {{- else }}
+  validations:
+    - expression: "false"
+      message: {{ `--wait may report the previous build: add "revision: {{ quote .Release.Revision }}" to spec.workload` | quote }}
+  {{- end }}
 {{- end }}

@@ -6,14 +6,14 @@ use anyhow::Context;
 use ombre_envoy::CONTROLLER;
 use ombre_kubernetes::mesh::Kind;
 use ombre_kubernetes::names::Key;
+use ombre_kubernetes::selector::Selector;
 use ombre_plan::routing::ROUTE_HEADER;
 use serde_json::{Value, json};
 use url::Url;
 
 use crate::catalog::{CLIENT_TRAFFIC, Catalog, EXTENSION, GATEWAY};
 use crate::manifest::{
-    append, described, field, identity, is_selected, items, list_field, new_object, remove_items,
-    text,
+    append, described, field, identity, items, list_field, new_object, remove_items, text,
 };
 use crate::outcome::{File, Outcome};
 use crate::route::Route;
@@ -230,7 +230,9 @@ fn gateway_reach(policy: &Value, gateway: &Gateway, catalog: &Catalog<'_>) -> Op
 
 /// A target that is not `known` is taken to have every label.
 fn reach(policy: &Value, kind: Kind, name: &str, known: Option<&Value>) -> Option<Reach> {
-    let selects = |selector: &&Value| known.is_none_or(|known| is_selected(known, selector));
+    let selects = |selector: &&Value| {
+        known.is_none_or(|known| Selector::new(selector).matches_at(known, "/metadata/labels"))
+    };
     let named = references(policy).filter(|target| text(target, "/name") == Some(name));
     let targets = named.chain(
         items(policy, "/spec/targetSelectors")

@@ -1,7 +1,8 @@
-{{- $labels := "{ app.kubernetes.io/name: checkout, app.kubernetes.io/instance: checkout }" }}
+{{- $name := .Release.Name }}
+{{- $labels := printf "{ app.kubernetes.io/name: %s, app.kubernetes.io/instance: %s }" $name $name }}
 apiVersion: apps/v1
 kind: Deployment
-metadata: { name: checkout }
+metadata: { name: {{ $name }} }
 spec:
   progressDeadlineSeconds: {{ .Values.deadline }}
   selector:
@@ -15,40 +16,56 @@ spec:
         - name: app
           image: {{ quote .Values.image }}
           ports: [{ name: http, containerPort: 8080 }]
-          envFrom: [{ configMapRef: { name: checkout } }]
+          envFrom: [{ configMapRef: { name: {{ $name }} } }]
       volumes: [{ name: keys, secret: { secretName: keys } }]
+      {{- if .Values.spread }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - { topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: {{ $labels }} } }
+      {{- end }}
 ---
 apiVersion: v1
 kind: ConfigMap
-metadata: { name: checkout }
+metadata: { name: {{ $name }} }
 data: { THEME: {{ quote .Values.config }} }
 ---
 apiVersion: v1
 kind: Service
-metadata: { name: checkout }
+metadata: { name: {{ $name }} }
 spec:
   selector: {{ $labels }}
   ports: [{ name: http, port: {{ .Values.port }}, targetPort: http }]
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
-metadata: { name: checkout }
+metadata: { name: {{ $name }} }
 spec:
-  scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: checkout }
+  scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: {{ $name }} }
   maxReplicas: 10
+  metrics: [{ type: Resource, resource: { name: cpu, target: { type: AverageValue, averageValue: 100m } } }]
 ---
 apiVersion: ombre.dev/v1
 kind: Release
-metadata: { name: checkout }
+metadata: { name: {{ $name }} }
 spec:
+  {{- if .Values.plain }}
+  versions: [{ name: only, service: { name: {{ $name }}, port: {{ .Values.port }} } }]
+  default: only
+  routes: [{ name: pages, hosts: [shop.example.com], path: /plain }]
+  {{- else }}
   workload:
     deployment: checkout
-    service: { name: checkout, port: {{ .Values.port }} }
+    service: { name: {{ $name }}, port: {{ .Values.port }} }
     drain: {{ .Values.drain }}
+    {{- if .Values.stamped }}
+    revision: {{ quote .Release.Revision }}
+    {{- end }}
   routes: [{ name: pages, hosts: [shop.example.com], path: "/shop/{*rest}" }]
   unit: [{ header: x-user-id }]
-  rollout: { weight: 50, steps: [50, 75, 100], hold: 1s }
+  rollout: {{ toJson .Values.rollout }}
   degrade:
     outage: { requests: 10 }
     sustained: { for: 2s, latency: 2s, slow: 0.2, errors: 0.05 }
     evidence: { interval: 250ms, judge: 500ms, short: 6s, window: 6s, longest: 12s, stale: 3s }
+  {{- end }}

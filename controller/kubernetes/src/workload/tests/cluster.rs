@@ -10,8 +10,10 @@ use crate::mesh::{Kind, MeshObjects};
 use crate::objects::Listing;
 use crate::settings::Hold;
 use crate::testing::key;
-use crate::workload::resources::{CANDIDATE_OF, DEPLOYMENT, POD, SERVICE, SLICE, kinds};
-use crate::workload::{Request, Verb};
+use crate::workload::resources::{
+    CANDIDATE_OF, DEPLOYMENT, POD, REPLICA_SET, SERVICE, SLICE, kinds,
+};
+use crate::workload::{Request, Verb, replica_sets};
 
 pub(super) const STABLE: &str = "checkout";
 pub(super) const CANDIDATE: &str = "checkout-ombre";
@@ -22,6 +24,8 @@ pub(super) struct Cluster {
     /// By Deployment, the image of each pod and whether it is ready. The oldest is first.
     pub(super) pods: BTreeMap<&'static str, Vec<(String, bool)>>,
     pub(super) hold: Hold,
+    /// The images of the user's ReplicaSets, oldest first.
+    sets: Vec<String>,
     version: u64,
 }
 
@@ -40,6 +44,7 @@ impl Cluster {
             objects: kinds().into_iter().map(|kind| (kind, listing())).collect(),
             pods,
             hold,
+            sets: Vec::new(),
             version: 0,
         };
         let labels = json!({ "app": "checkout", "track": "stable" });
@@ -115,6 +120,14 @@ impl Cluster {
         {
             return;
         }
+        if *kind == REPLICA_SET {
+            let body = request.body();
+            match request.verb {
+                Verb::Delete => self.sets.retain(|image| *image != key.name),
+                Verb::Create(_) => return self.resize(text(&body, IMAGE), 1),
+                _ => return self.resize(&key.name, count(&body, "/spec/replicas") as usize),
+            }
+        }
         match request.verb {
             Verb::Delete => drop(
                 self.objects
@@ -127,6 +140,56 @@ impl Cluster {
             ),
             Verb::Create(_) if !self.get(*kind, &key.name).is_null() => {}
             _ => self.patch(*kind, &key.name, &request.body()),
+        }
+    }
+
+    fn size(&self, image: &str) -> usize {
+        self.pods[STABLE]
+            .iter()
+            .filter(|(own, _)| own == image)
+            .count()
+    }
+
+    /// The largest other ReplicaSet makes up for the difference.
+    fn resize(&mut self, image: &str, size: usize) {
+        while self.size(image) != size {
+            let others = self
+                .sets
+                .iter()
+                .filter(|other| *other != image && self.size(other) > 0);
+            let Some(other) = others.max_by_key(|other| self.size(other)).cloned() else {
+                break;
+            };
+            let [from, to] = if self.size(image) < size {
+                [&other, image]
+            } else {
+                [image, &other]
+            };
+            let mut pods = self.pods.get_mut(STABLE).unwrap().iter_mut();
+            *pods.find(|(own, _)| own == from).unwrap() = (to.to_owned(), false);
+        }
+        self.report();
+    }
+
+    fn report_sets(&mut self) {
+        for (image, _) in &self.pods[STABLE] {
+            if !self.sets.contains(image) {
+                self.sets.push(image.clone());
+            }
+        }
+        for (position, image) in self.sets.clone().into_iter().enumerate() {
+            let mut spec = self.get(DEPLOYMENT, STABLE)["spec"].clone();
+            spec["template"]["spec"]["containers"][0]["image"] = json!(image);
+            spec["replicas"] = json!(self.size(&image));
+            let ready = self.pods[STABLE]
+                .iter()
+                .filter(|(own, is_ready)| *own == image && *is_ready);
+            let set = json!({
+                "metadata": { "name": image, "creationTimestamp": format!("{position:03}") },
+                "spec": replica_sets::summary(spec),
+                "status": { "replicas": self.size(&image), "availableReplicas": ready.count() },
+            });
+            self.patch(REPLICA_SET, &image, &set);
         }
     }
 
@@ -145,7 +208,13 @@ impl Cluster {
                 .for_each(|(image, is_ready)| *is_ready = image != "unpullable");
             pods.drain(..pods.len().saturating_sub(replicas));
             if object["spec"]["paused"] == true {
-                pods.resize(replicas, (pods[0].0.clone(), false));
+                let latest = self
+                    .sets
+                    .iter()
+                    .find(|own| **own == image)
+                    .or(self.sets.last());
+                let scaled = pods.first().map(|(own, _)| own).or(latest).unwrap().clone();
+                pods.resize(replicas, (scaled, false));
             } else if pods.len() < replicas || pods.iter().any(|(own, _)| *own != image) {
                 pods.push((image, false));
             }
@@ -154,6 +223,7 @@ impl Cluster {
     }
 
     pub(super) fn report(&mut self) {
+        self.report_sets();
         for name in [STABLE, CANDIDATE] {
             let (pods, generation) = (
                 &self.pods[name],

@@ -18,7 +18,7 @@ use crate::settings::Hold;
 use crate::testing::{World, key, settings};
 use crate::track::{Build, Track};
 use crate::workload::resources::{DEPLOYMENT, annotation};
-use crate::workload::{Claims, Inputs, Operator, Pass, Traffic, Verdict};
+use crate::workload::{Claims, Inputs, Operator, Pass, Provisional, Traffic, Verdict};
 
 pub(super) const WORKLOAD: &str = "workload: { deployment: checkout, service: { name: checkout, port: 80 }, drain: 2s }, versions: ~, default: ~, rollout: { weight: 25 }";
 pub(super) const ROUND: [Event; 6] = [
@@ -63,6 +63,7 @@ pub(super) struct Simulation {
     /// The candidate's share in the proxies.
     pub(super) served: Share,
     pub(super) writes: usize,
+    pub(super) provisional: Option<Provisional>,
     seen: MeshObjects,
     operator: Operator,
     claims: Claims,
@@ -81,6 +82,7 @@ impl Simulation {
             promoted: ["v0".to_owned()].into(),
             served: Share::ZERO,
             writes: 0,
+            provisional: None,
             seen: MeshObjects::new(),
             operator: operator(hold),
             claims: Claims::default(),
@@ -184,14 +186,18 @@ impl Simulation {
             .map(|(_, traffic)| (key().service(), traffic.clone()))
             .collect();
         let [published, applied] = self.revisions.map(|number| [Revision::new(number); 2]);
-        self.pass = self.operator.pass(&Inputs {
+        let inputs = Inputs {
             objects: &self.seen,
             claims: &self.claims,
             traffic: &traffic,
             published,
             applied,
             now: self.now,
-        });
+        };
+        let provisional = self.provisional.clone().map(|it| (key().service(), it));
+        self.pass = self
+            .operator
+            .pass_with(&inputs, &BTreeMap::from_iter(provisional));
         let seen = |name, field| {
             self.seen[&DEPLOYMENT]
                 .get(&key().sibling(name))

@@ -1,0 +1,169 @@
+use ombre_plan::share::Share;
+
+use super::cluster::{CANDIDATE, STABLE};
+use super::simulation::{Event, Simulation};
+use super::{HOLDS, committed, rests_on};
+use crate::record::{Failure, MAX_FAILED, Record};
+use crate::settings::Hold;
+use crate::testing::key;
+use crate::workload::Provisional;
+use crate::workload::resources::DEPLOYMENT;
+
+fn promoted(hold: Hold) -> Simulation {
+    let mut run = committed(hold, "v1", "Finishing");
+    run.until("Stable Stable");
+    rests_on(&mut run, "v1", hold == Hold::Pause);
+    run
+}
+
+/// Commits an image, and returns whether it gets a candidate.
+fn gets_canary(run: &mut Simulation, image: &'static str) -> bool {
+    run.apply(Event::Commit(image));
+    (0..20).any(|_| {
+        run.rounds(1);
+        run.cluster.pods[CANDIDATE]
+            .iter()
+            .any(|(own, _)| own == image)
+    })
+}
+
+#[test]
+fn previous_template_rolls_at_once_but_only_once() {
+    for hold in HOLDS {
+        let mut run = promoted(hold);
+        run.restart();
+        run.apply(Event::Commit("v0"));
+        run.rounds(1);
+        assert!(!run.cluster.is_paused());
+        assert!(!gets_canary(&mut run, "v0"));
+        rests_on(&mut run, "v0", hold == Hold::Pause);
+        assert!(gets_canary(&mut run, "v1"));
+    }
+}
+
+#[test]
+fn going_back_ends_any_canary() {
+    for (image, state) in [
+        ("v2", "Progressing"),
+        ("v2", "Finishing"),
+        ("broken", "FailedBack"),
+    ] {
+        let mut run = promoted(Hold::Admission);
+        run.apply(Event::Commit(image));
+        run.until(state);
+        assert!(!gets_canary(&mut run, "v0"), "{state}");
+        rests_on(&mut run, "v0", false);
+    }
+}
+
+#[test]
+fn commit_does_not_stop_the_way_back() {
+    let mut run = promoted(Hold::Admission);
+    run.apply(Event::Commit("v0"));
+    run.rounds(3);
+    assert_eq!(run.cluster.pods[STABLE][0].0, "v1");
+    run.apply(Event::Commit("broken"));
+    run.until("FailedBack");
+    rests_on(&mut run, "v0", true);
+}
+
+#[test]
+fn failure_is_remembered_until_a_retry() {
+    let mut run = promoted(Hold::Admission);
+    for (image, state) in [
+        ("broken", "FailedBack FailedBack"),
+        ("unpullable", "FailedBack Image"),
+    ] {
+        run.apply(Event::Commit(image));
+        run.until(state);
+    }
+    run.restart();
+    assert!(!gets_canary(&mut run, "broken"));
+    assert!(run.state().starts_with("FailedBack FailedBack: it fails"));
+
+    assert!(!gets_canary(&mut run, "v1"));
+    let deployments = run.cluster.objects.get_mut(&DEPLOYMENT).unwrap();
+    deployments
+        .items
+        .as_mut()
+        .unwrap()
+        .remove(&key().sibling(CANDIDATE));
+    run.rounds(5);
+    assert!(!gets_canary(&mut run, "unpullable"));
+    assert!(gets_canary(&mut run, "broken"));
+    assert!(!gets_canary(&mut run, "v0"));
+    rests_on(&mut run, "v0", false);
+}
+
+#[test]
+fn fresh_fail_back_stops_scaling_and_is_remembered() {
+    let mut run = committed(Hold::Admission, "v1", "Progressing");
+    run.provisional = Some(Provisional::FailBack("it fails".to_owned()));
+    run.apply(Event::Scale(20));
+    run.rounds_without(Event::Judge, 10);
+    assert_eq!(run.cluster.pods[CANDIDATE].len(), 1);
+    run.apply(Event::Revert);
+    rests_on(&mut run, "v0", false);
+    run.provisional = None;
+    assert!(!gets_canary(&mut run, "v1"));
+}
+
+#[test]
+fn oldest_failure_is_forgotten() {
+    let mut record = Record::default();
+    for number in 0..=MAX_FAILED {
+        record.remember(&number.to_string(), Failure::new("FailedBack", ""));
+    }
+    assert_eq!(record.failed.len(), MAX_FAILED);
+    assert!(record.failure_of("0").is_none() && record.failure_of("1").is_some());
+}
+
+#[test]
+fn new_commit_sends_no_promoted_user_back() {
+    for (hold, state, rounds) in [
+        (Hold::Pause, "Promoted", 0),
+        (Hold::Admission, "Promoted", 0),
+        (Hold::Admission, "Finishing", 0),
+        (Hold::Admission, "Finishing", 2),
+    ] {
+        let mut run = committed(hold, "v1", state);
+        run.rounds(rounds);
+        run.apply(Event::Commit("v2"));
+        for _ in 0..60 {
+            run.rounds(1);
+            let has_old_pods = run.cluster.pods[STABLE].iter().any(|(own, _)| own == "v0");
+            assert!(
+                !has_old_pods || run.served == Share::FULL,
+                "{state} {rounds}"
+            );
+        }
+        rests_on(&mut run, "v2", hold == Hold::Pause);
+        assert!(!gets_canary(&mut run, "v1"));
+    }
+}
+
+#[test]
+fn stable_pods_stay_through_the_watch() {
+    let mut run = committed(Hold::Admission, "v1", "Progressing");
+    run.provisional = Some(Provisional::Promotion);
+    for image in ["v1", "v2"] {
+        run.apply(Event::Commit(image));
+        run.rounds(30);
+        assert_eq!(run.served, Share::FULL);
+        assert!(run.cluster.pods[STABLE].iter().all(|(own, _)| own == "v0"));
+    }
+}
+
+#[test]
+fn scale_from_zero_starts_the_stable_template() {
+    for next in ["v1", "v2"] {
+        let mut run = promoted(Hold::Admission);
+        assert!(!gets_canary(&mut run, "v0"));
+        for event in [Event::Commit(next), Event::Scale(0), Event::Scale(2)] {
+            run.rounds_without(Event::Judge, 10);
+            run.apply(event);
+        }
+        run.apply(Event::Kubernetes);
+        assert_eq!(run.cluster.pods[STABLE][0].0, "v0");
+    }
+}
