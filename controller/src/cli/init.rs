@@ -53,13 +53,7 @@ pub(super) fn run_matches(
 
 fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow::Result<()> {
     if let Some(mesh) = args.meshes.mesh {
-        return mesh::run(
-            mesh,
-            args.directory.as_deref(),
-            &args.meshes,
-            args.remove,
-            output,
-        );
+        return mesh::run(mesh, args, options, output);
     }
     let beside = args.envoy_config.as_deref().and_then(Path::parent);
     let mut directory = Directory::open(

@@ -41,6 +41,8 @@ envoyToken:
   # A Secret with the key `token`, and the hash of that token. `ombre token create` prints both.
   existingSecret: ""
   hash: ""
+  # The namespaces of a mesh's gateways, which get a copy of the token that the chart makes.
+  namespaces: []
 
 # The access file, to which the chart adds the principal `envoy`. Kubernetes tokens need no entry.
 access:

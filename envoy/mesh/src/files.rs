@@ -3,8 +3,10 @@
 use anyhow::ensure;
 use serde_json::Value;
 
-use crate::manifest::{identity, objects, to_yaml};
+use crate::gateway::twins;
+use crate::manifest::{identity, is_of_helm, objects, to_yaml};
 pub use crate::outcome::{Change, File};
+use crate::route::{Route, RouteKind};
 
 const HEAD: &str = "# Written by `ombre init`.\n";
 
@@ -25,7 +27,13 @@ pub fn render(existing: Option<&[u8]>, changes: &[&Change]) -> anyhow::Result<St
             None => documents.push(text),
             Some((_, found)) if found == [change.object.clone()] => {}
             Some((position, found)) => {
-                let is_generated = matches!(change.file, File::Patch(_)) && found.len() == 1;
+                let is_generated = match (&change.file, found.as_slice()) {
+                    (File::Patch(_), [_]) => true,
+                    (File::Route(_), [route]) => {
+                        is_of_helm(route) || without_twins(route) == without_twins(&change.object)
+                    }
+                    _ => false,
+                };
                 ensure!(
                     is_generated || found == change.original.as_slice(),
                     "it exists, and differs from the input: remove it, pass it as the input, or name another directory with --out"
@@ -35,6 +43,13 @@ pub fn render(existing: Option<&[u8]>, changes: &[&Change]) -> anyhow::Result<St
         }
     }
     Ok(documents.join("---\n"))
+}
+
+fn without_twins(object: &Value) -> Value {
+    let mut route = Route::new(RouteKind::Http, object);
+    let adopted = twins::adopted(&route);
+    twins::abandon(&mut route, &adopted);
+    route.object
 }
 
 /// The position and the objects of the document that has an object.
@@ -51,7 +66,7 @@ fn find(documents: &[String], object: &Value) -> anyhow::Result<Option<(usize, V
     Ok(None)
 }
 
-fn split(text: &str) -> Vec<String> {
+pub(crate) fn split(text: &str) -> Vec<String> {
     let lines = Vec::from_iter(text.lines());
     let documents = lines
         .split(|line| line.trim_end() == "---")

@@ -8,6 +8,7 @@ mod proxy;
 #[cfg(test)]
 mod tests;
 pub(crate) mod twins;
+mod version;
 
 pub(crate) use bootstrap::Delivery;
 pub(crate) use policies::{
@@ -15,3 +16,4 @@ pub(crate) use policies::{
     new_entry, remove_policies, secret_of, served, set_code,
 };
 pub(crate) use proxy::{add_proxies, check_proxy, remove_proxies};
+pub(crate) use version::check_version;

@@ -22,7 +22,7 @@ use crate::proposal::{self, Offer};
 use crate::route::Route;
 use crate::setup::Setup;
 use crate::target::Target;
-use crate::{gateway, legacy, removal};
+use crate::{candidate, gateway, legacy, removal};
 
 /// One run of `init`.
 pub struct Run<'a> {
@@ -147,7 +147,7 @@ impl Run<'_> {
         Ok(input)
     }
 
-    fn setup<'a>(&'a self, catalog: &'a Catalog<'a>) -> anyhow::Result<Setup<'a>> {
+    pub(crate) fn setup<'a>(&'a self, catalog: &'a Catalog<'a>) -> anyhow::Result<Setup<'a>> {
         let binding = |release: &Value| {
             let [_, _, namespace, name] = identity(release);
             ensure!(
@@ -241,13 +241,15 @@ impl Run<'_> {
             if self.args.services.is_empty() && !adoption::claims(route, setup)?.is_empty() {
                 continue;
             }
-            for (index, target) in adoption::targets(route, setup)?.into_iter().enumerate() {
-                let backends = target.backends().to_vec();
+            let targets = adoption::targets(route, setup)?;
+            for (index, target) in targets.iter().enumerate() {
+                let mut backends = target.backends().to_vec();
                 found.extend(backends.iter().map(|backend| backend.name.clone()));
                 let releases = setup.releases_in(&route.namespace);
                 if backends.is_empty() || Claim::of(index, &backends, releases).is_some() {
                     continue;
                 }
+                backends.extend(candidate::previewed(route, &targets, index));
                 if backends
                     .iter()
                     .any(|backend| self.args.chooses(&backend.name))
@@ -255,6 +257,7 @@ impl Run<'_> {
                     offers.push(Offer {
                         route: position,
                         index,
+                        is_paired: backends.len() > target.backends().len(),
                         backends,
                     });
                 } else {

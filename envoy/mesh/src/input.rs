@@ -135,7 +135,7 @@ pub(crate) fn routes(
     if let ([only], [], Some(given)) = (all.as_slice(), chosen.as_slice(), &args.namespace) {
         ensure!(
             catalog.within(RELEASE, given).len() + catalog.within(SERVICE, given).len() > 0,
-            "metadata.namespace is `{}`, not `{given}`: omit --namespace",
+            "metadata.namespace is `{}`, not `{given}`: omit --namespace, or give it to `helm template` too",
             only.namespace
         );
     }

@@ -3,12 +3,14 @@
 
 mod adoption;
 pub mod args;
+mod candidate;
 mod catalog;
 mod claim;
 pub mod drift;
 mod endpoints;
 pub mod files;
 mod gateway;
+pub mod helm;
 pub mod init;
 mod input;
 mod istio;

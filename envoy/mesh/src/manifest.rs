@@ -55,6 +55,12 @@ pub(crate) fn is(kind: Kind, object: &Value) -> bool {
     (group, name) == (kind.group, kind.name)
 }
 
+/// Whether Helm owns an object, and would undo or refuse an edit of it.
+pub(crate) fn is_of_helm(object: &Value) -> bool {
+    let manager = object.pointer("/metadata/labels/app.kubernetes.io~1managed-by");
+    manager.is_some_and(|name| name == "Helm")
+}
+
 pub(crate) fn new_object(kind: Kind, namespace: &str, name: &str) -> Value {
     json!({
         "apiVersion": kind.api_version(),

@@ -79,7 +79,7 @@ pub(crate) fn provide(
         .any(|change| is_plugin(&change.object) && is_new(&change.original))
     {
         outcome.note(format!(
-            "copy the Secret `{TOKEN_SECRET}` from `{}` to the namespace of the proxies' pods, which need its `token` in the variable {TOKEN_VARIABLE}",
+            "copy the Secret `{TOKEN_SECRET}` from `{}` to the namespace of the proxies' pods, which need its `token` in the variable {TOKEN_VARIABLE}. The chart's `envoyToken.namespaces` makes that copy",
             blueprint.args.controller_namespace
         ));
     }
@@ -139,6 +139,9 @@ fn for_gateways(
     let is_served = gateways
         .iter()
         .all(|key| !gateway::covering(key, catalog).is_empty());
+    if !is_served {
+        gateway::check_version(catalog, outcome)?;
+    }
     let has_platform = catalog
         .all(ENVOY_PROXY)
         .chain(catalog.all(GATEWAY_CLASS))

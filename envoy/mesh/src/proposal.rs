@@ -10,8 +10,10 @@ use ombre_envoy::routes::split;
 use ombre_envoy::services::Service;
 use ombre_kubernetes::binding::Binding;
 use ombre_kubernetes::names::{ANY_PORT, API_VERSION, Key, ServiceRef};
+use serde_json::json;
 use xxhash_rust::xxh64::xxh64;
 
+use crate::candidate;
 use crate::claim::Claim;
 use crate::route::Route;
 use crate::setup::{Setup, services_of};
@@ -20,6 +22,12 @@ use crate::target::Backend;
 /// The longest `NAMESPACE.NAME`: a route adds up to `.r9999`, and may have 64 characters.
 const LONGEST_SERVICE: usize = 58;
 const CANDIDATE: &str = "candidate";
+const WORKLOAD_ROLLOUT: &str = "    # Each new pod template gets 10% of the users, and is promoted or rolled back within five minutes.
+    rollout: { weight: 10, within: 5m }
+    degrade: {}
+    # Each Envoy skips a candidate that is down, even without the controller.
+    local_breaker: true
+";
 
 /// A rule that a new Release may take.
 pub(crate) struct Offer {
@@ -27,6 +35,8 @@ pub(crate) struct Offer {
     pub(crate) route: usize,
     pub(crate) index: usize,
     pub(crate) backends: Vec<Backend>,
+    /// Whether the second backend is that of another rule.
+    pub(crate) is_paired: bool,
 }
 
 /// A new Release.
@@ -36,6 +46,9 @@ pub(crate) struct Proposal {
     pub(crate) route: usize,
     pub(crate) roles: Roles,
     pub(crate) candidate: ServiceRef,
+    /// The Deployment of its `workload`.
+    deployment: Option<String>,
+    is_named_after_service: bool,
 }
 
 /// How a rule splits its requests.
@@ -116,12 +129,9 @@ pub(crate) fn propose(
             .candidate
             .clone()
             .unwrap_or_else(|| next_to(&roles.stable, others));
-        proposals.push(Proposal::new(
-            offer.route,
-            &route.namespace,
-            roles,
-            candidate,
-        ));
+        let mut proposal = Proposal::new(offer, &route.namespace, roles, candidate);
+        proposal.use_workload(&known, setup);
+        proposals.push(proposal);
     }
     proposals.sort_by_key(|proposal| proposal.route);
     name_all(&mut proposals, routes, setup)?;
@@ -184,7 +194,7 @@ fn next_to(stable: &ServiceRef, mut others: impl Iterator<Item = ServiceRef>) ->
     next
 }
 
-/// A Release has its route's name, followed by its Service's or subset's if the route has several.
+/// Unless it is named after its Service, a Release has its route's name, followed by its Service's or subset's if the route has several.
 fn name_all(proposals: &mut [Proposal], routes: &[Route], setup: &Setup<'_>) -> anyhow::Result<()> {
     let mut taken = BTreeSet::from_iter(setup.releases.iter().map(|release| release.key.clone()));
     let stables = Vec::from_iter(
@@ -206,7 +216,9 @@ fn name_all(proposals: &mut [Proposal], routes: &[Route], setup: &Setup<'_>) -> 
             .filter(|_| shares_service)
             .unwrap_or(&stable.name);
         let is_alone = siblings().count() == 1 && !taken.contains(&Key::new(namespace, &route));
-        let wanted = if is_alone {
+        let wanted = if proposal.is_named_after_service {
+            stable.name.clone()
+        } else if is_alone {
             route
         } else {
             format!("{route}-{part}")
@@ -239,7 +251,7 @@ fn shortened(name: String, namespace: &str) -> anyhow::Result<String> {
 
 impl Proposal {
     /// It gets its name when all are known.
-    fn new(route: usize, namespace: &str, roles: Roles, candidate: ServiceRef) -> Self {
+    fn new(offer: &Offer, namespace: &str, roles: Roles, candidate: ServiceRef) -> Self {
         let stable = &roles.stable;
         let binding = Binding {
             key: Key::new(namespace, ""),
@@ -253,9 +265,35 @@ impl Proposal {
         };
         Self {
             binding,
-            route,
+            route: offer.route,
             roles,
             candidate,
+            deployment: None,
+            is_named_after_service: offer.is_paired,
+        }
+    }
+
+    /// Lets ombre run the candidate, if the rule has none and no other Release has the Deployment behind it.
+    fn use_workload(&mut self, known: &[Binding], setup: &Setup<'_>) {
+        let stable = &self.roles.stable;
+        let key = self.binding.key.clone();
+        let service = ServiceRef {
+            subset: None,
+            ..stable.clone()
+        };
+        if self.roles.candidate.is_none()
+            && let Some(name) = candidate::deployment(stable, &key.namespace, setup.catalog)
+            && let spec = json!({ "bind": [stable], "workload": { "deployment": name, "service": service }, "rollout": {} })
+            && let Ok(binding) = Binding::parse(key, &spec.to_string(), setup.mesh.proxy())
+            && let Some((_, own)) = binding.versions.last()
+            && known
+                .iter()
+                .flat_map(services_of)
+                .all(|it| it.name != own.name)
+        {
+            self.binding = binding;
+            self.deployment = Some(name.to_owned());
+            self.is_named_after_service = true;
         }
     }
 
@@ -282,15 +320,25 @@ impl Proposal {
             let rules = Vec::from_iter(except_rules.iter().map(|rule| Quoted(rule).to_string()));
             let _ = writeln!(spec, "    except_rules: [{}]", rules.join(", "));
         }
-        spec += "    # After you change `default` or a version's Service, run `ombre init` again.\n    versions:\n";
-        for (name, service) in versions {
+        if let (Some(name), Some(service)) = (&self.deployment, &self.binding.default) {
             let _ = writeln!(
                 spec,
-                "      - {{ name: {name}, service: {} }}",
+                "    workload:\n      deployment: {}\n      service: {}",
+                plain(name),
                 flow(service)
             );
+        } else {
+            spec += "    # After you change `default` or a version's Service, run `ombre init` again.\n    versions:\n";
+            for (name, service) in versions {
+                let _ = writeln!(
+                    spec,
+                    "      - {{ name: {name}, service: {} }}",
+                    flow(service)
+                );
+            }
+            spec += "    default: stable\n";
         }
-        let _ = write!(spec, "    default: stable\n{}", users(&[USER_HEADER]));
+        spec += &users(&[USER_HEADER]);
         let rules = routes
             .iter()
             .filter(|route| route.namespace == key.namespace)
@@ -300,10 +348,12 @@ impl Proposal {
             spec += KEEPS_HEADERS;
         }
         let weight = percent(self.roles.share);
-        let _ = write!(
-            spec,
-            "    rollout: {{ candidate: {CANDIDATE}, weight: {weight} }}\n{DEGRADE}"
-        );
+        spec += &match self.deployment {
+            Some(_) => WORKLOAD_ROLLOUT.to_owned(),
+            None => {
+                format!("    rollout: {{ candidate: {CANDIDATE}, weight: {weight} }}\n{DEGRADE}")
+            }
+        };
         // The shared lines are indented for a policy file.
         let spec = String::from_iter(spec.split_inclusive('\n').filter_map(|line| line.get(2..)));
         let (name, namespace) = (plain(&key.name), plain(&key.namespace));
@@ -314,6 +364,12 @@ impl Proposal {
 
     /// What the operator has to provide for it.
     pub(crate) fn note(&self) -> Option<String> {
+        if self.deployment.is_some() {
+            let namespace = &self.binding.key.namespace;
+            return Some(format!(
+                "the controller needs `namespaces.{namespace}.workloads: true`"
+            ));
+        }
         let (release, name) = (&self.binding.key.name, &self.candidate.name);
         let missing = match (&self.roles.candidate, &self.candidate.subset) {
             (Some(_), _) => return None,

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::api::Kind;
 use super::chart::{Installation, NAMESPACE, RELEASE};
-use super::cluster::{Cluster, Options};
+use super::cluster::Cluster;
 use super::tools::run;
 use crate::controller::{Controller, Settings};
 use crate::process::Group;
@@ -53,13 +53,14 @@ impl MeshCluster {
         let mut pods = Command::new("ip");
         pods.args("route add local 10.0.0.0/8 dev lo".split(' '));
         run(pods).await?;
-        let cluster = Cluster::start(Options::default()).await?;
+        let cluster = Cluster::for_pods(false).await?;
+        cluster.api.namespace("shop").await?;
         for crds in crds {
             cluster
                 .kubectl(&["create", "--recursive", "-f", crds])
                 .await?;
         }
-        let hosts = json!({ "shop": { "hosts": ["shop.example.com"] } });
+        let hosts = json!({ "shop": { "hosts": ["shop.example.com"], "workloads": true } });
         Installation::install(
             &cluster,
             &json!({ "proxy": proxy, "tls": { "insecure": true }, "namespaces": hosts }),

@@ -116,3 +116,48 @@ async fn refused_values_name_the_fix() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn post_renderer_adopts_each_rendering_of_a_chart() -> Result<()> {
+    const TEMPLATE: &str = "helm template web ./web -n shop --set httpRoute.enabled=true";
+    for mesh in ["envoy-gateway", "istio"] {
+        let home = tempfile::tempdir()?;
+        let tools = Tools::find(home.path())?;
+        let init = format!(
+            "{TEMPLATE} | ombre init --for {mesh} - --namespace shop --out ombre --filter-url oci://example.com/filter"
+        );
+        let printed = run(tools.shell(&format!("helm create web; {init}; {init}"))?).await?;
+        assert!(printed.contains("--post-renderer ombre-shop"), "{printed}");
+        let rendered = async |values: &str| {
+            let script = format!(
+                "HELM_PLUGINS=ombre {TEMPLATE} --post-renderer ombre-shop --set '{values}'"
+            );
+            anyhow::Ok(serde_saphyr::from_multiple::<Value>(
+                &run(tools.shell(&script)?).await?,
+            )?)
+        };
+        let first = rendered("image.tag=1").await?;
+        let second = rendered("httpRoute.rules[0].matches[0].path.value=/new").await?;
+        let plain: Vec<Value> = serde_saphyr::from_multiple(&run(tools.shell(TEMPLATE)?).await?)?;
+        assert_eq!(second.len(), plain.len() + 1);
+        assert_eq!(
+            find(&second, "Deployment/web"),
+            find(&plain, "Deployment/web")
+        );
+        let revision =
+            |objects| find(objects, "Release/web").unwrap()["spec"]["workload"]["revision"].clone();
+        assert_ne!(revision(&first), revision(&second));
+        for rule in find(&second, "HTTPRoute/web").unwrap()["spec"]["rules"]
+            .as_array()
+            .unwrap()
+        {
+            assert!(
+                rule["name"].is_string() && rule["matches"][0]["path"]["value"] == "/new",
+                "{rule}"
+            );
+        }
+        // Istio's patch is applied apart from the chart.
+        assert_eq!(rendered("httpRoute.rules[0].matches[0].path.value=/a,httpRoute.rules[1].matches[0].path.value=/b").await.is_err(), mesh == "istio");
+    }
+    Ok(())
+}

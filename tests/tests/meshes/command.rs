@@ -115,6 +115,21 @@ fn second_route_reuses_the_plugin_and_edits_are_not_overwritten() -> Result<()> 
 }
 
 #[test]
+fn own_output_follows_an_edited_release() -> Result<()> {
+    let out = tempfile::tempdir()?;
+    let options = [&FILTER[..], &["--service", "checkout"]].concat();
+    init(GATEWAY, &example(GATEWAY), out.path(), &options)?;
+    let release = out.path().join("shop.checkout.release.yaml");
+    fs::write(
+        &release,
+        fs::read_to_string(&release)?.replace("checkout-candidate", "next"),
+    )?;
+    init(GATEWAY, &example(GATEWAY), out.path(), &options)?;
+    ensure!(files(out.path())?["shop.checkout.route.yaml"].contains("next.shop.svc"));
+    Ok(())
+}
+
+#[test]
 fn subdirectories_are_read_but_not_hidden_ones() -> Result<()> {
     let (dir, out) = (tempfile::tempdir()?, tempfile::tempdir()?);
     for (folder, name) in [

@@ -4,3 +4,4 @@ mod both;
 mod gateway;
 mod istio;
 mod platform;
+mod tutorial;

@@ -75,6 +75,9 @@ pub(in crate::cli) struct Options {
     /// Replace output that was edited by hand, and keep it with the extension `.bak`.
     #[arg(long, conflicts_with = "mesh")]
     pub(super) force: bool,
+    /// Write no file, and print the manifests with their routes adopted and their Releases added. Helm runs this.
+    #[arg(long, requires = "mesh", conflicts_with = "remove")]
+    pub(super) post_render: bool,
     #[command(flatten)]
     pub(super) flags: Flags,
     /// Whether the command line lacks `--envoy-admin`.

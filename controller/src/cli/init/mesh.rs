@@ -1,14 +1,17 @@
 //! `ombre init --for`: reads manifests of Istio or Envoy Gateway, and writes the resources that add ombre to them.
 
 use std::fs;
+use std::io::{Write, stdout};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use ombre_mesh::args::{Mesh, MeshArgs};
+use ombre_mesh::args::Mesh;
 use ombre_mesh::files::{Change, File, render};
+use ombre_mesh::helm;
 use ombre_mesh::init::{Outcome, Run, Source};
 use serde_json::json;
 
+use super::args::{InitArgs, Options};
 use super::report::lines;
 use crate::cli::output::OutputFormat;
 use crate::envoy_files::{NewFile, read_bytes, secret, write};
@@ -19,14 +22,14 @@ const DEEPEST: usize = 16;
 
 pub(super) fn run(
     mesh: Mesh,
-    input: Option<&Path>,
-    args: &MeshArgs,
-    removes: bool,
+    init: &InitArgs,
+    options: &Options,
     output: OutputFormat,
 ) -> anyhow::Result<()> {
+    let args = &init.meshes;
     args.check_services()?;
     let (kind, name) = (mesh.route_kind(), mesh.name());
-    let input = input.with_context(|| {
+    let input = init.directory.as_deref().with_context(|| {
         format!("name the file with the {kind}, or a directory: `ombre init --for {name} FILE`")
     })?;
     let beside = if input.is_dir() {
@@ -49,7 +52,10 @@ pub(super) fn run(
         given: &given,
         earlier: &earlier,
     };
-    let outcome = if removes {
+    if options.post_render {
+        return Ok(stdout().write_all(helm::post_render(&run)?.as_bytes())?);
+    }
+    let outcome = if init.remove {
         run.remove()
     } else {
         let authority = args.delivery_ca.as_deref().map(certificates).transpose()?;
@@ -70,6 +76,24 @@ pub(super) fn run(
         )
     };
     let routes = paths(|file| matches!(file, File::Route(_)));
+    let mut steps = Vec::new();
+    if !init.remove
+        && let Some((name, text)) = helm::plugin(&run, &outcome)
+    {
+        let path = directory.join(&name).join("plugin.yaml");
+        write(&[NewFile::replacing(path, text)])?;
+        steps.extend(apply(&paths(|file| {
+            !matches!(file, File::Route(_) | File::Release(_))
+        })));
+        steps.push(format!("from now on, upgrade the chart with `HELM_PLUGINS={} helm upgrade --post-renderer {name} ...`, which applies the route and the Release", Path::new(".").join(directory).display()));
+    } else {
+        steps.extend(
+            routes
+                .iter()
+                .map(|it| format!("replace the route by `{it}`")),
+        );
+        steps.extend(apply(&paths(|_| true)));
+    }
     let answer = json!({
         "written": written,
         "plugin": plugin.display().to_string(),
@@ -79,19 +103,17 @@ pub(super) fn run(
         "left_to_mesh": outcome.left,
         "delete": outcome.deletions(),
     });
-    output.print(&answer, text(&outcome, &written, &routes))
+    output.print(&answer, text(&outcome, &written, steps))
 }
 
-fn text(outcome: &Outcome, written: &[String], routes: &[&str]) -> String {
-    let mut steps = Vec::from_iter(
-        routes
-            .iter()
-            .map(|route| format!("replace the route by `{route}`")),
-    );
+fn apply(paths: &[&str]) -> Option<String> {
+    (!paths.is_empty()).then(|| format!("kubectl apply -f {}", paths.join(" -f ")))
+}
+
+fn text(outcome: &Outcome, written: &[String], mut steps: Vec<String>) -> String {
     let mut text = String::new();
     if !written.is_empty() {
         text = format!("wrote `{}`\n", written.join("`, `"));
-        steps.push(format!("kubectl apply -f {}", written.join(" -f ")));
     }
     let deletions = outcome.deletions();
     steps.extend(deletions.iter().cloned());

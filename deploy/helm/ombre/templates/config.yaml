@@ -8,6 +8,17 @@ kind: Secret
 metadata: {{- include "ombre.metadata" (list . "controller" "-envoy") | nindent 2 }}
 data:
   token: {{ b64enc $token }}
+{{- range without (.Values.envoyToken.namespaces | default list) .Release.Namespace }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: ombre-envoy
+  namespace: {{ quote . }}
+  labels: {{- include "ombre.labels" (list $ "controller") | nindent 4 }}
+data:
+  token: {{ b64enc $token }}
+{{- end }}
 {{- end }}
 ---
 {{- $principals := prepend .Values.access.principals (dict "name" "envoy" "role" "envoy" "tokens" (list $hash)) }}

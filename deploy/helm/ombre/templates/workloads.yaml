@@ -80,4 +80,11 @@ subjects:
     - expression: "false"
       message: {{ `--wait may report the previous build: add "revision: {{ quote .Release.Revision }}" to spec.workload` | quote }}
   {{- end }}
+---
+{{ include "ombre.helmAdmission" (list . $stable "Validating" "-post-renderer" "gateway.networking.k8s.io, networking.istio.io" "httproutes, grpcroutes, virtualservices") }}
+    - name: rendered
+      expression: oldObject.metadata.?annotations[?'ombre.dev/post-renderer'].hasValue()
+  validations:
+    - expression: object.metadata.?annotations[?'ombre.dev/post-renderer'].hasValue()
+      message: "this takes ombre out of the route, so no canary can run: upgrade again with ombre's --post-renderer, or delete the Release"
 {{- end }}

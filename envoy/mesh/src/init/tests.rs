@@ -750,3 +750,114 @@ fn refusals_have_a_place_and_a_fix() {
         assert!(error.contains(expected), "{expected}: {error}");
     }
 }
+
+fn application(deployments: &[&str]) -> String {
+    let mut text =
+        service("web", "{ port: 80 }").replace("ports:", "selector: { app: web }, ports:");
+    for name in deployments {
+        text += &format!(
+            "---\n{{ apiVersion: apps/v1, kind: Deployment, metadata: {{ name: {name} }}, spec: {{ template: {{ metadata: {{ labels: {{ app: web }} }} }} }} }}\n"
+        );
+    }
+    text
+}
+
+#[test]
+fn only_deployment_behind_a_rule_becomes_its_workload() {
+    for (mesh, route) in [
+        (
+            "envoy-gateway",
+            http_route("{ backendRefs: [{ name: web, port: 80 }] }"),
+        ),
+        (
+            "istio",
+            virtual_service("{ route: [{ destination: { host: web } }] }"),
+        ),
+        (
+            "istio",
+            virtual_service("{ route: [{ destination: { host: web, subset: v1 } }] }"),
+        ),
+    ] {
+        let text = route.clone() + &application(&["server"]);
+        let release = written(&init(&text, mesh).unwrap(), "Release").remove(0);
+        let spec = &release["spec"];
+        assert_eq!(
+            spec["workload"],
+            json!({ "deployment": "server", "service": { "name": "web", "port": 80 } })
+        );
+        assert_eq!(
+            [&spec["rollout"], &spec["degrade"]],
+            [&json!({ "weight": 10, "within": "5m" }), &json!({})]
+        );
+        assert!(
+            init(listed(&applied(&text, mesh)), mesh)
+                .unwrap()
+                .changes
+                .is_empty()
+        );
+
+        for deployments in [&["a", "b"][..], &["no.label"]] {
+            let outcome = init(route.clone() + &application(deployments), mesh).unwrap();
+            assert!(written(&outcome, "Release")[0]["spec"]["versions"].is_array());
+        }
+    }
+}
+
+#[test]
+fn header_rule_names_the_candidate_of_the_default_rule() {
+    let gateway = |stable: &str, canary: &str| {
+        http_route(&format!(
+            "{{ matches: [{{ headers: [{{ name: env, value: test }}] }}], backendRefs: [{{ name: {canary}, port: 80 }}] }}, {{ backendRefs: [{{ name: {stable}, port: 80 }}] }}"
+        ))
+    };
+    let subsets = virtual_service(
+        "{ match: [{ headers: { user: { exact: ann } } }], route: [{ destination: { host: web, subset: v2 } }] }, { route: [{ destination: { host: web, subset: v1 } }] }",
+    ) + &application(&[]);
+    for (options, text, name, candidate) in [
+        (
+            "envoy-gateway",
+            gateway("web", "web-canary"),
+            "web",
+            "web-canary",
+        ),
+        (
+            "envoy-gateway --service web",
+            gateway("web", "web-2"),
+            "web",
+            "web-2",
+        ),
+        ("istio", gateway("web-v1", "web-v2"), "web-v1", "web-v2"),
+        ("istio", subsets, "web", "v2"),
+    ] {
+        let [release] = written(&init(&text, options).unwrap(), "Release")
+            .try_into()
+            .unwrap();
+        assert_eq!(release["metadata"]["name"], name);
+        assert!(
+            release["spec"]["versions"][1]
+                .to_string()
+                .contains(candidate),
+            "{release}"
+        );
+        assert_eq!(release["spec"]["rollout"]["weight"], 0);
+    }
+    let unrelated = init(gateway("web", "web-admin"), "envoy-gateway").unwrap();
+    assert_eq!(written(&unrelated, "Release").len(), 2);
+}
+
+#[test]
+fn old_envoy_gateway_is_refused() {
+    let notes = |version| {
+        let labels = format!("labels: {{ app.kubernetes.io/version: {version} }}, namespace");
+        let text = GATEWAY.to_owned() + &service("envoy-gateway", "").replace("namespace", &labels);
+        init(text, "envoy-gateway").map(|outcome| outcome.notes.concat())
+    };
+    assert!(
+        notes("v1.8.3")
+            .unwrap_err()
+            .to_string()
+            .contains("1.9 or later, and the input has 1.8")
+    );
+    assert!(!notes("v1.10.0").unwrap().contains("1.9"));
+    assert!(notes("latest").unwrap().contains("1.9 or later"));
+}

@@ -13,6 +13,7 @@ use ombre_tests::upstream::Faults;
 use serde_json::{Value, json};
 
 use super::platform::{ADMIN, Platform, texts};
+use super::tutorial::tutorial_promotes_rolls_back_and_goes_back;
 use crate::meshes::generated::{
     BETA, CANDIDATE, DOCS, ISTIO, SERVICE, STABLE, example, judged, neighbor, twin_value,
 };
@@ -54,6 +55,7 @@ on_both_control_planes!(
     adoption_restarts_and_removal_lose_no_request,
     candidate_fails_back_and_the_next_is_promoted,
     drift_holds_the_share_until_its_fix,
+    tutorial_promotes_rolls_back_and_goes_back,
     twins_of_43b4065_work_and_are_converted
 );
 
