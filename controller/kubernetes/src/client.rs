@@ -1,9 +1,9 @@
 //! The API server: watches, writes of statuses, Events and workloads, and reviews of tokens and permissions.
 
-mod mesh_watch;
+mod documents;
 mod mirror;
 mod object;
-mod watch;
+mod projection;
 
 use std::time::Duration;
 
@@ -12,21 +12,18 @@ use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec,
 };
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::api::{
-    Api, ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams,
-    PostParams, Preconditions,
-};
+use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
 use kube::runtime::events::{self, EventType, Recorder};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::mesh::{Kind, MeshObjects};
-use crate::names::{API_VERSION, GROUP, Key, Proxy};
-use crate::objects::{Objects, Release};
-use crate::settings::Settings;
+use crate::awaited::RELEASE;
+use crate::mesh::{Kind, Subscribers};
+use crate::names::{API_VERSION, GROUP, Key};
+use crate::objects::Release;
 use crate::status::{Event, Status};
-use crate::workload::{Request, Verb, resources};
-use mesh_watch::{Purpose, resource};
+use crate::workload::{Request, Verb};
+use mirror::resource;
 use object::Object;
 
 /// The audience of tokens that are meant for ombre alone.
@@ -70,10 +67,6 @@ impl User {
     }
 }
 
-fn releases() -> ApiResource {
-    ApiResource::from_gvk(&GroupVersionKind::gvk(GROUP, "v1", "Release"))
-}
-
 async fn in_time<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
     Ok(timeout(TIME_LIMIT, request)
         .await
@@ -113,18 +106,16 @@ impl Client {
         Ok(Self(config.try_into()?))
     }
 
-    /// Keeps `objects` up to date, and never returns. It notifies only of changes that may change a document.
-    pub async fn watch(self, _: Proxy, objects: tokio::sync::watch::Sender<Objects>) {
-        watch::all(self.0, releases(), &objects).await;
-    }
-
-    /// Keeps the objects of these kinds up to date, and never returns. A kind without a CRD has no objects.
-    pub async fn watch_mesh(
-        self,
-        kinds: &[Kind],
-        objects: tokio::sync::watch::Sender<MeshObjects>,
-    ) {
-        mesh_watch::all(self.0, kinds, Purpose::Routing, &objects).await;
+    /// Keeps the subscribers' objects up to date, and never returns. A mesh's kind without a CRD has no objects.
+    pub async fn mirror(self, subscribers: Subscribers) {
+        let mut all = Vec::from_iter(subscribers.documents.iter().flat_map(documents::subscribe));
+        if let Some((kinds, objects)) = &subscribers.routing {
+            all.extend(kinds.iter().map(|it| projection::routing(*it, objects)));
+        }
+        if let Some((settings, objects)) = &subscribers.workloads {
+            all.extend(projection::workloads(settings, objects));
+        }
+        mirror::run(&self.0, all).await;
     }
 
     /// Replaces the status, and returns whether it did: a Release that has changed meanwhile is left alone.
@@ -137,28 +128,14 @@ impl Client {
         release: &Release,
         status: &Status,
     ) -> Result<bool, Error> {
-        let api = Api::<Object>::namespaced_with(self.0.clone(), &key.namespace, &releases());
+        let api =
+            Api::<Object>::namespaced_with(self.0.clone(), &key.namespace, &resource(RELEASE));
         let patch = json!({ "metadata": { "resourceVersion": release.resource_version }, "status": status });
         let options = PatchParams {
             field_manager: Some(MANAGER.to_owned()),
             ..PatchParams::default()
         };
         unless_outdated(in_time(api.patch_status(&key.name, &options, &Patch::Merge(patch))).await)
-    }
-
-    /// Keeps the objects that workloads depend on up to date, and never returns.
-    pub async fn watch_workloads(
-        self,
-        settings: &Settings,
-        objects: tokio::sync::watch::Sender<MeshObjects>,
-    ) {
-        mesh_watch::all(
-            self.0,
-            &resources::kinds(),
-            Purpose::Workloads(settings),
-            &objects,
-        )
-        .await;
     }
 
     /// One object in JSON.

@@ -5,6 +5,7 @@ pub mod awaited;
 pub mod binding;
 #[cfg_attr(not(feature = "client"), path = "no_client.rs")]
 pub mod client;
+mod compat;
 pub mod crd;
 pub mod deployment;
 mod document;

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use tokio::sync::watch::Sender;
 
-use crate::objects::Listing;
+use crate::objects::{Listing, Objects};
+use crate::settings::Settings;
 
 /// A kind of object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +21,18 @@ pub struct Kind {
 
 /// The objects of the watched kinds, as JSON. Each has only the fields that routing depends on.
 pub type MeshObjects = BTreeMap<Kind, Listing<Value>>;
+
+/// The consumers of the mirror, which watches each kind once for all of them.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct Subscribers {
+    /// Notified only of changes that may change a policy document.
+    pub documents: Option<Sender<Objects>>,
+    /// Gets these kinds of a mesh.
+    pub routing: Option<(Vec<Kind>, Sender<MeshObjects>)>,
+    /// Gets what the workloads of the managed namespaces depend on.
+    pub workloads: Option<(Settings, Sender<MeshObjects>)>,
+}
 
 impl Kind {
     /// The kind `name` of `group/version`.

@@ -1,10 +1,9 @@
 //! The client of a build without the feature `client`. It cannot be created.
 #![expect(missing_docs, reason = "client.rs documents the same items")]
 
-use crate::mesh::{Kind, MeshObjects};
-use crate::names::{Key, Proxy};
-use crate::objects::{Objects, Release};
-use crate::settings::Settings;
+use crate::mesh::{Kind, Subscribers};
+use crate::names::Key;
+use crate::objects::Release;
 use crate::status::{Event, Status};
 use crate::workload::Request;
 
@@ -34,8 +33,6 @@ impl Error {
 }
 
 impl Client {
-    pub async fn watch_workloads(self, _: &Settings, _: tokio::sync::watch::Sender<MeshObjects>) {}
-
     pub async fn get(&self, _: Kind, _: &Key) -> Result<serde_json::Value, Error> {
         Err(Error)
     }
@@ -48,9 +45,7 @@ impl Client {
         Err(Error)
     }
 
-    pub async fn watch(self, _: Proxy, _: tokio::sync::watch::Sender<Objects>) {}
-
-    pub async fn watch_mesh(self, _: &[Kind], _: tokio::sync::watch::Sender<MeshObjects>) {}
+    pub async fn mirror(self, _: Subscribers) {}
 
     pub async fn write_status(&self, _: &Key, _: &Release, _: &Status) -> Result<bool, Error> {
         Err(Error)

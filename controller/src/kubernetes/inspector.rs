@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ombre_kubernetes::binding::Binding;
-use ombre_kubernetes::client::Client;
-use ombre_kubernetes::mesh::MeshObjects;
+use ombre_kubernetes::mesh::{Kind, MeshObjects};
 use ombre_kubernetes::names::Key;
 use ombre_kubernetes::settings::Settings;
 use ombre_kubernetes::status::Inspection;
@@ -63,20 +62,21 @@ impl Inspector {
         self.inspections.borrow().clone()
     }
 
-    /// Watches the mesh for one term, and never returns.
-    pub(super) async fn run(self: Arc<Self>, client: Client) {
+    /// Begins a term, and returns what the mirror has to keep up to date for it.
+    pub(super) fn subscribe(&self) -> (Vec<Kind>, watch::Sender<MeshObjects>) {
         let (sender, objects) = watch::channel(MeshObjects::default());
         self.state.lock().objects = Some(objects);
-        let inspecting = async {
-            loop {
-                let (inspector, begun) = (Arc::clone(&self), Instant::now());
-                let _ = spawn_blocking(move || inspector.inspect(None)).await;
-                // In a large cluster some pod always changes. This keeps inspections to a fifth of a core.
-                sleep(INTERVAL.max(4 * begun.elapsed())).await;
-            }
-        };
-        let kinds = self.mesh.kinds();
-        tokio::join!(client.watch_mesh(&kinds, sender), inspecting);
+        (self.mesh.kinds(), sender)
+    }
+
+    /// Inspects the mesh as it changes, and never returns.
+    pub(super) async fn run(self: Arc<Self>) {
+        loop {
+            let (inspector, begun) = (Arc::clone(&self), Instant::now());
+            let _ = spawn_blocking(move || inspector.inspect(None)).await;
+            // In a large cluster some pod always changes. This keeps inspections to a fifth of a core.
+            sleep(INTERVAL.max(4 * begun.elapsed())).await;
+        }
     }
 
     /// Inspects these Releases, or else the same as before. Call it before their documents are published, so that a new

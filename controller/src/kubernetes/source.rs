@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use futures_util::FutureExt;
 use futures_util::future::{OptionFuture, join};
 use ombre_kubernetes::client::Client;
+use ombre_kubernetes::mesh::{MeshObjects, Subscribers};
 use ombre_kubernetes::names::DOCUMENTS;
 use ombre_kubernetes::objects::Objects;
 use ombre_kubernetes::reconcile::{Desired, Reconciler, Rejections};
@@ -40,6 +41,7 @@ pub(crate) struct ReleaseSource {
 struct Term {
     reloads: u32,
     objects: watch::Receiver<Objects>,
+    workloads: watch::Receiver<MeshObjects>,
     _watches: AbortOnDropHandle<()>,
     reconciler: Arc<Mutex<Reconciler>>,
     inspector: Option<Arc<Inspector>>,
@@ -62,6 +64,7 @@ pub(crate) struct Reconciled {
     /// Identifies the term as leader.
     pub(super) term: u32,
     pub(super) objects: watch::Receiver<Objects>,
+    pub(super) workloads: watch::Receiver<MeshObjects>,
     pub(super) inspector: Option<Arc<Inspector>>,
 }
 
@@ -110,6 +113,7 @@ impl PolicySource for ReleaseSource {
             policy,
             objects,
             term: term.reloads,
+            workloads: term.workloads.clone(),
             inspector: self.inspector.clone(),
         };
         self.reconciled.send_replace(Some(Arc::new(reconciled)));
@@ -190,16 +194,21 @@ impl ReleaseSource {
         self.reconciled.send_replace(None);
         self.term = wanted.map(|reloads| {
             let (sender, objects) = watch::channel(Objects::default());
-            let watches = self.client.clone().watch(self.settings.proxy(), sender);
-            let mesh = self
-                .inspector
-                .clone()
-                .map(|inspector| inspector.run(self.client.clone()));
+            let mut subscribers = Subscribers::default();
+            subscribers.documents = Some(sender);
+            subscribers.routing = self.inspector.as_deref().map(Inspector::subscribe);
+            let (sender, workloads) = watch::channel(MeshObjects::default());
+            if self.settings.has_workloads() {
+                subscribers.workloads = Some((self.settings.clone(), sender));
+            }
+            let watches = self.client.clone().mirror(subscribers);
+            let mesh = self.inspector.clone().map(Inspector::run);
             let watches = join(watches, OptionFuture::from(mesh)).map(drop);
             Term {
                 inspector: self.inspector.clone(),
                 reloads,
                 objects,
+                workloads,
                 _watches: AbortOnDropHandle::new(tokio::spawn(watches)),
                 reconciler: Arc::new(Mutex::new(Reconciler::new(self.settings.clone()))),
                 is_dirty: false,

@@ -19,7 +19,6 @@ use ombre_release::machine::Phase;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
-use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
 use super::source::Reconciled;
@@ -58,7 +57,6 @@ struct Term {
     number: u32,
     begun: Instant,
     objects: watch::Receiver<MeshObjects>,
-    _watches: AbortOnDropHandle<()>,
     operator: Operator,
     /// The inputs of the last pass.
     reconciled: Option<Arc<Reconciled>>,
@@ -88,25 +86,17 @@ impl Workloads {
                 this.share(&mut Pass::default(), None);
             }
             if let Some(reconciled) = reconciled {
-                let current = term.unwrap_or_else(|| this.begin(reconciled.term));
+                let current = term.unwrap_or_else(|| this.begin(&reconciled));
                 term = this.round(current, reconciled).await;
             }
         }
     }
 
-    fn begin(&self, number: u32) -> Term {
-        let (sender, objects) = watch::channel(MeshObjects::default());
-        let (client, settings) = (self.client.clone(), self.settings.clone());
-        let watches = tokio::spawn(async move {
-            if settings.has_workloads() {
-                client.watch_workloads(&settings, sender).await;
-            }
-        });
+    fn begin(&self, reconciled: &Reconciled) -> Term {
         Term {
-            number,
+            number: reconciled.term,
             begun: Instant::now(),
-            objects,
-            _watches: AbortOnDropHandle::new(watches),
+            objects: reconciled.workloads.clone(),
             operator: Operator::new(self.settings.clone()),
             reconciled: None,
             claims: Claims::default(),

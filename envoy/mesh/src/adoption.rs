@@ -3,15 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context, ensure};
 use ombre_kubernetes::binding::Binding;
 use ombre_kubernetes::names::ServiceRef;
 use serde_json::Value;
 
-use crate::args::Mesh;
 use crate::catalog::{ENVOY_FILTER, GATEWAY, GATEWAY_CLASS, SERVICE};
 use crate::claim::Claim;
-use crate::gateway::{self, twins};
+use crate::control_plane::Draft;
+use crate::gateway;
 use crate::istio;
 use crate::istio::patch::{self, Filters};
 use crate::manifest::{described, items, text};
@@ -28,12 +27,7 @@ pub(crate) fn targets(route: &Route, setup: &Setup<'_>) -> anyhow::Result<Vec<Ta
         .enumerate()
         .filter(|(_, target)| !target.backends().is_empty())
     {
-        let obstacle = match setup.mesh {
-            Mesh::Istio => istio::obstacle(route, index, target.backends(), setup),
-            Mesh::EnvoyGateway => gateway::gateways_of(route)
-                .is_empty()
-                .then_some("spec.parentRefs names no Gateway: add the one that serves the route"),
-        };
+        let obstacle = setup.mesh.plane().obstacle(route, index, target, setup);
         if let Some(reason) = foreign_parent(route, setup).or(obstacle) {
             *target = Target::Left(reason.to_owned());
         }
@@ -62,11 +56,7 @@ fn foreign_parent(route: &Route, setup: &Setup<'_>) -> Option<&'static str> {
     if kinds.any(|kind| kind.ends_with("ListenerSet")) {
         return Some("ombre does not support ListenerSets: attach the route to a Gateway instead");
     }
-    // An installation may choose its `controllerName`.
-    let words: &[&str] = match setup.mesh {
-        Mesh::Istio => &["istio", "openshift"],
-        Mesh::EnvoyGateway => &["envoy"],
-    };
+    let words = setup.mesh.profile().class_words;
     let is_foreign = |class: &Value| {
         let names = [
             "/metadata/name",
@@ -108,12 +98,7 @@ pub(crate) fn claims<'s>(route: &Route, setup: &'s Setup<'_>) -> anyhow::Result<
 /// Whether an earlier run has adopted a rule with the Service that it leads to now.
 pub(crate) fn is_adopted(route: &Route, claim: &Claim<'_>, setup: &Setup<'_>) -> bool {
     let rule = route.rule_name(claim.index).zip(claim.legs().pop());
-    rule.is_some_and(|(name, leg)| match setup.mesh {
-        Mesh::Istio => {
-            Filters::of(route, setup).has(name, &setup.cluster(&route.namespace, &leg.mark))
-        }
-        Mesh::EnvoyGateway => twins::is_marked(route, name, &leg.mark),
-    })
+    rule.is_some_and(|(name, leg)| setup.mesh.plane().is_marked(route, name, &leg.mark, setup))
 }
 
 /// The Services of a namespace whose default route in sidecars is in effect, if it is patched or `is_wanted`.
@@ -127,7 +112,7 @@ pub(crate) fn default_routes(
         .catalog
         .within(SERVICE, namespace)
         .into_iter()
-        .filter(|_| setup.mesh == Mesh::Istio);
+        .filter(|_| setup.mesh.profile().has_sidecars);
     let is_patched = |service: &Route| {
         !setup
             .catalog
@@ -166,22 +151,16 @@ pub(crate) fn concerned<'s>(route: &Route, setup: &'s Setup<'_>) -> Vec<&'s Bind
 }
 
 /// A route on its way to following its Releases.
-pub(crate) struct Adoption<'s> {
-    route: Route,
-    filters: Filters,
-    /// As they are about to be.
-    plugins: &'s [Value],
-    setup: &'s Setup<'s>,
-}
+pub(crate) struct Adoption<'s>(Draft<'s>);
 
 impl<'s> Adoption<'s> {
     pub(crate) fn new(route: Route, plugins: &'s [Value], setup: &'s Setup<'s>) -> Self {
-        Self {
+        Self(Draft {
             filters: Filters::of(&route, setup),
             route,
             plugins,
             setup,
-        }
+        })
     }
 
     /// Adopts the rules that a Release claims and abandons its others. Returns the Services that its versions must have for them.
@@ -190,7 +169,8 @@ impl<'s> Adoption<'s> {
         release: &Binding,
         outcome: &mut Outcome,
     ) -> anyhow::Result<BTreeSet<[ServiceRef; 2]>> {
-        let (route, plugins, setup) = (&mut self.route, self.plugins, self.setup);
+        let route = &mut self.0.route;
+        let setup = self.0.setup;
         name_exceptions(route, release);
         let own_claims = |route: &Route| -> anyhow::Result<_> {
             let mut claims = claims(route, setup)?;
@@ -198,7 +178,7 @@ impl<'s> Adoption<'s> {
             Ok(claims)
         };
         // Istio has its fallback in the patch.
-        if setup.mesh == Mesh::EnvoyGateway {
+        if setup.mesh.profile().has_twins {
             for claim in own_claims(route)? {
                 claim.lead_to_default(route);
             }
@@ -215,24 +195,10 @@ impl<'s> Adoption<'s> {
             route.settle(claim.index, claim.stable);
             outcome.note(format!("{}: the share of the Release `{}` replaces its weights. The default version gets all requests until the filter has that share, so it needs the capacity", route.place(claim.index), release.key));
         }
-        match setup.mesh {
-            Mesh::Istio => self
-                .filters
-                .adopt(route, release, &claims, plugins, setup)?,
-            Mesh::EnvoyGateway if claims.is_empty() => {
-                twins::adopt(route, release, &[], "", setup)?
-            }
-            Mesh::EnvoyGateway => {
-                twins::adopt(
-                    route,
-                    release,
-                    &claims,
-                    gateway_secret(route, plugins, setup)?,
-                    setup,
-                )?;
-                gateway::merge_route_policies(route, setup.catalog, outcome)?;
-            }
-        }
+        setup
+            .mesh
+            .plane()
+            .adopt(&mut self.0, release, &claims, outcome)?;
         Ok(claims
             .iter()
             .flat_map(|claim| claim.legs())
@@ -242,12 +208,12 @@ impl<'s> Adoption<'s> {
 
     /// Keeps what has changed.
     pub(crate) fn finish(self, outcome: &mut Outcome) {
-        let Self {
+        let Draft {
             route,
             filters,
             plugins,
             setup,
-        } = self;
+        } = self.0;
         filters.finish(Some(&route), plugins, setup, outcome);
         let original = setup
             .catalog
@@ -269,29 +235,4 @@ fn name_exceptions(route: &mut Route, release: &Binding) {
             }
         }
     }
-}
-
-/// The one secret of the plugins of a route's Gateways.
-fn gateway_secret<'p>(
-    route: &Route,
-    plugins: &'p [Value],
-    setup: &Setup<'_>,
-) -> anyhow::Result<&'p str> {
-    let gateways = setup.catalog.all(GATEWAY);
-    let (mut secrets, catalog) = (BTreeSet::new(), plugins.iter().chain(gateways).collect());
-    for key in gateway::gateways_of(route) {
-        let covering = gateway::covering(&key, &catalog);
-        ensure!(
-            !covering.is_empty(),
-            "no EnvoyExtensionPolicy loads the filter into the Gateway `{key}`"
-        );
-        let own = plugins.iter().filter(|plugin| covering.contains(plugin));
-        secrets.extend(own.map(|plugin| gateway::secret_of(plugin).unwrap_or_default()));
-    }
-    ensure!(
-        secrets.len() == 1,
-        "the plugins of {} have different secrets: give all of them one",
-        described(&route.object)
-    );
-    secrets.pop_first().context("no secret")
 }

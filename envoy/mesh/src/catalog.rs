@@ -6,7 +6,6 @@ use ombre_kubernetes::mesh::Kind;
 use ombre_kubernetes::names::GROUP;
 use serde_json::Value;
 
-use crate::args::Mesh;
 use crate::manifest::identity;
 
 const ISTIO: &str = "networking.istio.io";
@@ -30,23 +29,6 @@ pub(crate) const WASM_PLUGIN: Kind = Kind::new("extensions.istio.io", "v1alpha1"
 pub(crate) const ENVOY_PROXY: Kind = Kind::new(ENVOY_GATEWAY, "v1alpha1", "EnvoyProxy");
 pub(crate) const CLIENT_TRAFFIC: Kind = Kind::new(ENVOY_GATEWAY, "v1alpha1", "ClientTrafficPolicy");
 pub(crate) const EXTENSION: Kind = Kind::new(ENVOY_GATEWAY, "v1alpha1", "EnvoyExtensionPolicy");
-
-/// The kinds that `init` needs, beside Releases, to bring a cluster up to date.
-#[rustfmt::skip]
-pub(crate) const fn routing_kinds(mesh: Mesh) -> &'static [Kind] {
-    match mesh {
-        Mesh::Istio => &[VIRTUAL_SERVICE, HTTP_ROUTE, GRPC_ROUTE, ISTIO_GATEWAY, GATEWAY_CLASS, GATEWAY, ENVOY_FILTER, WASM_PLUGIN, SERVICE],
-        Mesh::EnvoyGateway => &[HTTP_ROUTE, GRPC_ROUTE, GATEWAY_CLASS, GATEWAY, ENVOY_PROXY, CLIENT_TRAFFIC, EXTENSION],
-    }
-}
-
-/// The further kinds that show whether a version has endpoints.
-pub(crate) const fn endpoint_kinds(mesh: Mesh) -> &'static [Kind] {
-    match mesh {
-        Mesh::Istio => &[ENDPOINT_SLICE, DESTINATION_RULE, POD],
-        Mesh::EnvoyGateway => &[ENDPOINT_SLICE, SERVICE],
-    }
-}
 
 type ByName<'a> = BTreeMap<(&'a str, &'a str), &'a Value>;
 

@@ -11,7 +11,7 @@ use ombre_kubernetes::names::{Key, Proxy};
 use ombre_kubernetes::settings::Settings;
 
 use crate::args::Mesh;
-use crate::catalog::{Catalog, endpoint_kinds, routing_kinds};
+use crate::catalog::Catalog;
 use crate::plugins;
 use crate::setup::Setup;
 pub use finding::MeshFinding;
@@ -39,7 +39,7 @@ impl MeshCheck {
 
     /// The kinds of objects that it needs.
     pub fn kinds(&self) -> Vec<Kind> {
-        [routing_kinds(self.mesh), endpoint_kinds(self.mesh)].concat()
+        [self.mesh.profile().routing, self.mesh.profile().endpoints].concat()
     }
 
     /// A finding for each Release, or none while the first lists are on their way.

@@ -9,15 +9,16 @@ use serde_json::Value;
 
 use crate::adoption::{self, Adoption};
 use crate::args::{Mesh, MeshArgs};
-use crate::catalog::{Catalog, EXTENSION, RELEASE, SERVICE, VIRTUAL_SERVICE, WASM_PLUGIN};
+use crate::catalog::{Catalog, EXTENSION, RELEASE, SERVICE, VIRTUAL_SERVICE};
 use crate::claim::Claim;
+use crate::control_plane::Blueprint;
 pub use crate::input::Source;
 use crate::input::{self, Input};
 use crate::istio::patch;
 use crate::manifest::{described, identity, is, objects, text};
 pub use crate::outcome::Outcome;
 use crate::outcome::{Change, File};
-use crate::plugins::{self, Blueprint, is_plugin};
+use crate::plugins::{self, is_plugin};
 use crate::proposal::{self, Offer};
 use crate::route::Route;
 use crate::setup::Setup;
@@ -93,7 +94,7 @@ impl Run<'_> {
             .retain(|change| !input.given.contains(&change.object));
         // A new Release must be there when its rule loses its weights. In Istio a converted one waits for its rules. Envoy
         // Gateway drops the clusters of old twins before their routes, so there the Release must leave them first.
-        let is_release_last = is_converted && self.mesh == Mesh::Istio;
+        let is_release_last = is_converted && !self.mesh.profile().has_twins;
         outcome.changes.sort_by_key(|change| {
             (
                 is_release_last && matches!(change.file, File::Release(_)),
@@ -129,11 +130,7 @@ impl Run<'_> {
             _ => !has_plugin,
         });
         if let Some(path) = &self.args.plugin {
-            let kind = if self.mesh == Mesh::Istio {
-                WASM_PLUGIN
-            } else {
-                EXTENSION
-            };
+            let kind = self.mesh.profile().plugin;
             ensure!(
                 input
                     .earlier
@@ -214,18 +211,18 @@ impl Run<'_> {
             );
         }
         routes.append(&mut services);
-        let is_repair = self.mesh == Mesh::EnvoyGateway
-            && !gateway::served(&input.given.iter().collect()).is_empty();
-        match self.mesh {
-            _ if !routes.is_empty() || is_repair || input.has_releases() => Ok(routes),
-            Mesh::Istio => bail!(
-                "it has no object with `kind: VirtualService`, HTTPRoute, GRPCRoute or Service"
-            ),
-            Mesh::EnvoyGateway if setup.catalog.all(VIRTUAL_SERVICE).next().is_some() => {
-                bail!("it has no HTTPRoute: --for istio reads its VirtualService")
-            }
-            Mesh::EnvoyGateway => bail!("it has no object with `kind: HTTPRoute` or GRPCRoute"),
+        let profile = self.mesh.profile();
+        let is_repair =
+            profile.has_twins && !gateway::served(&input.given.iter().collect()).is_empty();
+        if !routes.is_empty() || is_repair || input.has_releases() {
+            return Ok(routes);
         }
+        if !profile.routing.contains(&VIRTUAL_SERVICE)
+            && setup.catalog.all(VIRTUAL_SERVICE).next().is_some()
+        {
+            bail!("it has no HTTPRoute: --for istio reads its VirtualService");
+        }
+        bail!("it has no object with {}", profile.inputs)
     }
 
     /// Adds Releases for the chosen Services that have none.
@@ -320,13 +317,7 @@ impl Run<'_> {
             let Some(name) = name.filter(|name| !name.ends_with(&suffix)) else {
                 continue;
             };
-            let place = route.place(claim.index);
-            outcome.note(match setup.mesh {
-                Mesh::Istio => format!("{place} is renamed to `{name}{suffix}`, so that no other route's rule has its name: update what refers to `{name}`"),
-                Mesh::EnvoyGateway => format!(
-                    "{place}: the retries, timeouts and other upstream settings of a BackendTrafficPolicy with `sectionName: {name}` miss its twin, so add that to the `targetRefs`"
-                ),
-            });
+            outcome.note(setup.mesh.plane().note(route, claim.index, name));
         }
         if !self.args.hosts.is_empty() {
             outcome.note(

@@ -120,7 +120,7 @@ pub(crate) fn routes(
     catalog: &Catalog<'_>,
     args: &MeshArgs,
 ) -> anyhow::Result<Vec<Route>> {
-    let all = Route::all(mesh, |kind| catalog.all(kind).collect());
+    let all = Route::all(mesh.profile().routes, |kind| catalog.all(kind).collect());
     if let Some(route) = all.iter().find(|route| route.namespace.is_empty()) {
         bail!(
             "{}: metadata.namespace is missing: name it with --namespace",
@@ -143,7 +143,7 @@ pub(crate) fn routes(
 }
 
 fn is_routing(object: &Value) -> bool {
-    let mut routes = RouteKind::of(Mesh::Istio).iter().map(|kind| kind.kind());
+    let mut routes = RouteKind::WITH_RULES.iter().map(|kind| kind.kind());
     routes.any(|kind| is(kind, object)) || is(RELEASE, object)
 }
 

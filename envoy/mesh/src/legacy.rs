@@ -7,7 +7,6 @@ use ombre_kubernetes::binding::Binding;
 use ombre_plan::routing::{BACKEND_HEADER, ROUTE_HEADER};
 use serde_json::{Value, json};
 
-use crate::args::Mesh;
 use crate::catalog::RELEASE;
 use crate::manifest::{field, remove_items, text};
 use crate::outcome::{File, Outcome};
@@ -76,10 +75,7 @@ pub(crate) fn convert(
         bind(position, File::Release(stem.clone()), setup, outcome)?;
     }
     if !twinned.is_empty() {
-        outcome.note(match setup.mesh {
-Mesh::Istio => "apply the Releases only when the proxies have the routes, or the candidate's users move for a moment",
-Mesh::EnvoyGateway => "apply the routes only when the Releases report `Drifted`, or requests on the old twins can fail. In between, all users follow the original rules",
-}.to_owned());
+        outcome.note(setup.mesh.profile().conversion.to_owned());
     }
     Ok(!twinned.is_empty())
 }

@@ -6,6 +6,7 @@ pub mod args;
 mod candidate;
 mod catalog;
 mod claim;
+mod control_plane;
 pub mod drift;
 mod endpoints;
 pub mod files;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use anyhow::ensure;
 use ombre_kubernetes::binding::Binding;
 
-use crate::args::{Mesh, MeshArgs};
+use crate::args::MeshArgs;
 use crate::catalog::{ENVOY_FILTER, RELEASE};
-use crate::gateway::{self, twins};
+use crate::gateway::twins;
 use crate::istio::patch::{self, Filters};
 use crate::manifest::{described, text};
 use crate::outcome::{File, Outcome};
@@ -70,7 +70,11 @@ pub(crate) fn remove(
     outcome.deleted.extend(releases.cloned());
     if has_given_plugins && args.services.is_empty() && chosen.len() == catalog.all(RELEASE).count()
     {
-        remove_plugins(setup, &mut outcome)?;
+        outcome.note(
+            "the plugin serves all routes of its proxies: keep it if they have other Releases"
+                .to_owned(),
+        );
+        setup.mesh.plane().remove(catalog, &mut outcome)?;
     }
     Ok(outcome)
 }
@@ -105,23 +109,6 @@ fn remove_old_twins(
             .extend(release.versions.first().map(|(_, stable)| stable.clone()));
     }
     *route = plain;
-    Ok(())
-}
-
-fn remove_plugins(setup: &Setup<'_>, outcome: &mut Outcome) -> anyhow::Result<()> {
-    outcome.note(
-        "the plugin serves all routes of its proxies: keep it if they have other Releases"
-            .to_owned(),
-    );
-    match setup.mesh {
-        Mesh::Istio => outcome
-            .deleted
-            .extend(plugins::existing(setup.mesh, setup.catalog)),
-        Mesh::EnvoyGateway => {
-            gateway::remove_policies(setup.catalog, outcome)?;
-            gateway::remove_proxies(setup.catalog, outcome)?;
-        }
-    }
     Ok(())
 }
 

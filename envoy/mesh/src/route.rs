@@ -6,7 +6,6 @@ use ombre_kubernetes::names::ServiceRef;
 use ombre_plan::routing::ROUTE_HEADER;
 use serde_json::{Value, json};
 
-use crate::args::Mesh;
 use crate::catalog::{GRPC_ROUTE, HTTP_ROUTE, SERVICE, VIRTUAL_SERVICE};
 use crate::manifest::{described, field, identity, items, remove, text};
 use crate::setup::NAME;
@@ -34,13 +33,7 @@ pub(crate) enum RouteKind {
 }
 
 impl RouteKind {
-    /// The kinds with rules that a mesh serves.
-    pub(crate) const fn of(mesh: Mesh) -> &'static [Self] {
-        match mesh {
-            Mesh::Istio => &[Self::VirtualService, Self::Http, Self::Grpc],
-            Mesh::EnvoyGateway => &[Self::Http, Self::Grpc],
-        }
-    }
+    pub(crate) const WITH_RULES: [Self; 3] = [Self::VirtualService, Self::Http, Self::Grpc];
 
     pub(crate) const fn kind(self) -> Kind {
         match self {
@@ -80,14 +73,17 @@ impl Route {
     }
 
     /// The routes with rules among the `objects` of each kind.
-    pub(crate) fn all<'a>(mesh: Mesh, objects: impl Fn(Kind) -> Vec<&'a Value>) -> Vec<Self> {
+    pub(crate) fn all<'a>(
+        kinds: &[RouteKind],
+        objects: impl Fn(Kind) -> Vec<&'a Value>,
+    ) -> Vec<Self> {
         let of_kind = |&kind: &RouteKind| {
             let objects = objects(kind.kind()).into_iter();
             objects
                 .filter(|object| text(object, "/spec/hosts/0") != Some(PLACEHOLDER_HOST))
                 .map(move |object| Self::new(kind, object))
         };
-        RouteKind::of(mesh).iter().flat_map(of_kind).collect()
+        kinds.iter().flat_map(of_kind).collect()
     }
 
     /// What the names of its files begin with.

@@ -1,17 +1,22 @@
-//! Follows one kind of object. After any failure it is listed anew, and keeps its objects until that list is complete.
+//! Follows each kind of object with one watch, for any number of subscriptions. After any failure the kind is listed anew, and
+//! keeps its objects until that list is complete.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{Stream, StreamExt};
-use kube::api::{Api, ApiResource};
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use kube::api::{Api, ApiResource, GroupVersionKind};
 use kube::runtime::watcher::{self, Event, watcher};
+use tokio::sync::watch::Sender;
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
 use super::object::Object;
+use crate::awaited::RELEASE;
+use crate::mesh::Kind;
 use crate::names::Key;
 use crate::objects::Listing;
 
@@ -22,94 +27,147 @@ pub(super) const SILENCE: Duration = Duration::from_secs(60);
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 
-/// Keeps the objects of one kind.
-pub(super) trait Store {
-    type Item;
-    /// Whether a cluster may lack the kind's CRD.
-    const IS_OPTIONAL: bool = false;
+/// An event of a watch, or why there is none.
+pub(super) type Update = Result<Event<Object>, String>;
 
-    fn read(&self, object: &Object) -> Self::Item;
+/// Keeps one listing up to date.
+pub(super) struct Subscription<'a> {
+    kind: Kind,
     /// A label selector. An empty one selects all.
-    fn selector(&self) -> &str {
-        ""
-    }
-
-    /// Notifies if `change` returns true.
-    fn update(&self, change: impl FnOnce(&mut Listing<Self::Item>) -> bool);
-    /// Replaces or removes one object.
-    fn put(&self, key: Key, item: Option<Self::Item>);
+    pub(super) selector: &'static str,
+    pub(super) apply: Box<dyn FnMut(&Update) + Send + 'a>,
 }
 
-pub(super) async fn follow<S: Store>(client: &kube::Client, resource: ApiResource, store: S) {
+/// What a subscriber keeps of an object.
+pub(super) trait Item: PartialEq + Sized + Send + Sync + 'static {
+    /// Everything that the subscriber gets.
+    type All: Send + Sync;
+
+    fn listing(all: &mut Self::All, kind: Kind) -> &mut Listing<Self>;
+
+    /// Whether replacing it by `other` is worth no notification.
+    fn is_equivalent(&self, other: &Self) -> bool {
+        self == other
+    }
+
+    /// Whether changes of this object are of interest now.
+    fn matters(_: &Self::All, _: &Key) -> bool {
+        true
+    }
+}
+
+impl<'a> Subscription<'a> {
+    pub(super) fn new<T: Item>(
+        kind: Kind,
+        target: &'a Sender<T::All>,
+        read: impl Fn(&Object) -> T + Send + 'a,
+    ) -> Self {
+        // A kind that is not listed yet must not pass for one that is not watched.
+        target.send_if_modified(|all| T::listing(all, kind).items.take().is_some());
+        let mut listed = BTreeMap::new();
+        let apply = Box::new(move |update: &Update| match update {
+            Ok(Event::Init) => listed.clear(),
+            Ok(Event::InitApply(it)) => drop(listed.insert(it.key(), Arc::new(read(it)))),
+            Ok(Event::InitDone) => target.send_modify(|all| {
+                let listing = T::listing(all, kind);
+                listing.items = Some(std::mem::take(&mut listed));
+                listing.failure = None;
+            }),
+            Ok(Event::Apply(it)) => put(target, kind, &it.key(), Some(read(it))),
+            Ok(Event::Delete(it)) => put::<T>(target, kind, &it.key(), None),
+            Err(why) => target.send_modify(|all| T::listing(all, kind).failure = Some(why.clone())),
+        });
+        Self {
+            kind,
+            selector: "",
+            apply,
+        }
+    }
+}
+
+fn put<T: Item>(target: &Sender<T::All>, kind: Kind, key: &Key, new: Option<T>) {
+    target.send_if_modified(|all| {
+        let mattered = T::matters(all, key);
+        let Some(items) = &mut T::listing(all, kind).items else {
+            return false;
+        };
+        let both = items.remove(key).zip(new.as_ref());
+        let is_same = both.is_some_and(|(old, new)| old.is_equivalent(new));
+        items.extend(new.map(|new| (key.clone(), Arc::new(new))));
+        !is_same && (mattered || T::matters(all, key))
+    });
+}
+
+pub(super) fn resource(kind: Kind) -> ApiResource {
+    ApiResource::from_gvk(&GroupVersionKind::gvk(kind.group, kind.version, kind.name))
+}
+
+pub(super) async fn run(client: &kube::Client, subscriptions: Vec<Subscription<'_>>) {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for it in subscriptions {
+        groups.entry((it.kind, it.selector)).or_default().push(it);
+    }
+    let mut watches = Vec::new();
+    for ((kind, selector), group) in groups {
+        watches.push(follow(client, kind, selector, group));
+    }
+    join_all(watches).await;
+}
+
+async fn follow(
+    client: &kube::Client,
+    kind: Kind,
+    selector: &str,
+    mut group: Vec<Subscription<'_>>,
+) {
+    let mut publish = |update: Update| group.iter_mut().for_each(|it| (it.apply)(&update));
+    let resource = resource(kind);
+    let config = watcher::Config::default()
+        .timeout(WATCH_SECONDS)
+        .labels(selector);
     let mut pause = FIRST_PAUSE;
+    // The last failure since the last complete list. A repetition wakes no subscriber.
+    let mut known = None;
     loop {
         let api = Api::all_with(client.clone(), &resource);
-        let events = watcher(
-            api,
-            watcher::Config::default()
-                .timeout(WATCH_SECONDS)
-                .labels(store.selector()),
-        );
+        let mut events = pin!(watcher(api, config.clone()));
         let begun = tokio::time::Instant::now();
-        let error = mirror(events, &store).await;
+        let error = loop {
+            match events.next().await {
+                Some(Ok(event)) => {
+                    if matches!(event, Event::InitDone) {
+                        known = None;
+                    }
+                    publish(Ok(event));
+                }
+                end => break end.and_then(Result::err),
+            }
+        };
         pause = match begun.elapsed() > SILENCE {
             true => FIRST_PAUSE,
             false => LONGEST_PAUSE.min(pause * 2),
         };
+        let text = error.as_ref().map(ToString::to_string);
         match error {
+            _ if text == known => {}
             Some(watcher::Error::InitialListFailed(kube::Error::Api(status)))
-                if S::IS_OPTIONAL && status.code == 404 =>
+                if kind != RELEASE && status.code == 404 =>
             {
-                store.update(|listing| {
-                    let was_empty = listing
-                        .items
-                        .replace(BTreeMap::new())
-                        .is_some_and(|items| items.is_empty());
-                    listing.failure.take().is_some() || !was_empty
-                });
+                publish(Ok(Event::Init));
+                publish(Ok(Event::InitDone));
             }
             // A watch that has broken or expired is routine, as long as the next list succeeds.
             Some(
                 error
                 @ (watcher::Error::InitialListFailed(_) | watcher::Error::WatchStartFailed(_)),
-            ) => fail(
-                format!("`{}` cannot be watched: {error}", resource.plural),
-                &store,
-            ),
-            error => debug!(kind = resource.kind, ?error, "watch closed; relisting"),
+            ) => {
+                let failure = format!("`{}` cannot be watched: {error}", resource.plural);
+                warn!(%failure, "requests to the Kubernetes API server are failing: keeping the current Releases");
+                publish(Err(failure));
+            }
+            error => debug!(kind = kind.name, ?error, "watch closed; relisting"),
         }
+        known = text;
         sleep(pause).await;
-    }
-}
-
-fn fail(failure: String, store: &impl Store) {
-    store.update(|listing| {
-        let is_new = listing.failure.as_ref() != Some(&failure);
-        if is_new {
-            warn!(%failure, "requests to the Kubernetes API server are failing: keeping the current Releases");
-            listing.failure = Some(failure);
-        }
-        is_new
-    });
-}
-
-/// Applies events until the first error.
-pub(super) async fn mirror(
-    events: impl Stream<Item = watcher::Result<Event<Object>>>,
-    store: &impl Store,
-) -> Option<watcher::Error> {
-    let (mut events, mut listed) = (pin!(events), BTreeMap::new());
-    loop {
-        match events.next().await? {
-            Ok(Event::Init) => listed.clear(),
-            Ok(Event::InitApply(it)) => drop(listed.insert(it.key(), Arc::new(store.read(&it)))),
-            Ok(Event::InitDone) => store.update(|listing| {
-                (listing.items, listing.failure) = (Some(std::mem::take(&mut listed)), None);
-                true
-            }),
-            Ok(Event::Apply(it)) => store.put(it.key(), Some(store.read(&it))),
-            Ok(Event::Delete(it)) => store.put(it.key(), None),
-            Err(error) => return Some(error),
-        }
     }
 }

@@ -11,8 +11,7 @@ use serde_json::Value;
 
 use super::finding::{MeshFinding, ProxyGroup};
 use crate::adoption::{self, Adoption};
-use crate::args::Mesh;
-use crate::catalog::{GATEWAY, routing_kinds};
+use crate::catalog::GATEWAY;
 use crate::istio::patch::{self, Filters};
 use crate::istio::{Scope, plugin};
 use crate::manifest::{described, identity, items, text};
@@ -42,7 +41,9 @@ struct Needs {
 
 impl<'a> Survey<'a> {
     pub(super) fn new(namespace: &str, setup: Setup<'a>, plugins: &'a [Value]) -> Self {
-        let mut routes = Route::all(setup.mesh, |kind| setup.catalog.within(kind, namespace));
+        let mut routes = Route::all(setup.mesh.profile().routes, |kind| {
+            setup.catalog.within(kind, namespace)
+        });
         routes.retain(|route| route.targets(&setup).is_ok());
         let defaults = adoption::default_routes(namespace, &routes, &setup, |_| false);
         routes.extend(defaults);
@@ -145,7 +146,7 @@ impl<'a> Survey<'a> {
     }
 
     fn add_proxies(&self, route: &Route, needs: &mut Needs) {
-        if self.setup.mesh == Mesh::EnvoyGateway {
+        if self.setup.mesh.profile().has_twins {
             let gateways = gateway::gateways_of(route);
             let names = gateways.iter().map(|key| format!("the Gateway `{key}`"));
             needs.proxies.extend(names.map(ProxyGroup::any));
@@ -181,7 +182,7 @@ impl<'a> Survey<'a> {
             name => name + ",",
         };
         let has_objects = |kind: &&Kind| catalog.all(**kind).next().is_some();
-        let kinds = String::from_iter(routing_kinds(mesh).iter().filter(has_objects).map(name));
+        let kinds = String::from_iter(mesh.profile().routing.iter().filter(has_objects).map(name));
         let mut options = options.to_owned();
         if domain != CLUSTER_DOMAIN {
             options += &format!(" --cluster-domain {domain}");

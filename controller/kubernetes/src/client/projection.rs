@@ -1,30 +1,16 @@
-//! Follows objects as JSON, for a mesh or for workloads. It keeps only the fields that are needed, so that other changes
-//! wake nothing.
+//! What the mirror keeps as JSON, for a mesh and for workloads: only the fields that are needed, so that other changes wake
+//! nothing.
 
-use std::sync::Arc;
-
-use futures_util::future::join_all;
-use kube::api::{ApiResource, GroupVersionKind};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch::Sender;
 
-use super::mirror::{Store, follow};
+use super::mirror::{Item, Subscription};
 use super::object::Object;
 use crate::mesh::{Kind, MeshObjects};
-use crate::names::Key;
 use crate::objects::Listing;
 use crate::settings::Settings;
 use crate::workload::{replica_sets, resources};
-
-/// What the objects are watched for.
-#[derive(Clone, Copy)]
-pub(super) enum Purpose<'s> {
-    Routing,
-    Workloads(&'s Settings),
-}
-
-struct Part<'o>(&'o Sender<MeshObjects>, Kind, Purpose<'o>);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -35,69 +21,28 @@ struct Endpoint {
     target_ref: Value,
 }
 
-pub(super) async fn all(
-    client: kube::Client,
-    kinds: &[Kind],
-    purpose: Purpose<'_>,
-    objects: &Sender<MeshObjects>,
-) {
-    objects.send_replace(
-        kinds
-            .iter()
-            .map(|kind| (*kind, Listing::default()))
-            .collect(),
-    );
-    let watches = kinds
-        .iter()
-        .map(|kind| follow(&client, resource(*kind), Part(objects, *kind, purpose)));
-    join_all(watches).await;
+impl Item for Value {
+    type All = MeshObjects;
+
+    fn listing(objects: &mut MeshObjects, kind: Kind) -> &mut Listing<Self> {
+        objects.entry(kind).or_default()
+    }
 }
 
-pub(super) fn resource(kind: Kind) -> ApiResource {
-    ApiResource::from_gvk(&GroupVersionKind::gvk(kind.group, kind.version, kind.name))
+pub(super) fn routing(kind: Kind, objects: &Sender<MeshObjects>) -> Subscription<'_> {
+    Subscription::new(kind, objects, move |object| for_routing(kind, object))
 }
 
-impl Store for Part<'_> {
-    type Item = Value;
-    const IS_OPTIONAL: bool = true;
-
-    fn read(&self, object: &Object) -> Value {
-        match self.2 {
-            Purpose::Routing => for_routing(self.1, object),
-            Purpose::Workloads(settings)
-                if resources::is_needed(self.1, &object.key().namespace, settings) =>
-            {
-                for_workloads(self.1, object)
-            }
-            Purpose::Workloads(_) => Value::Null,
-        }
-    }
-
-    fn selector(&self) -> &str {
-        match self.2 {
-            Purpose::Routing => "",
-            Purpose::Workloads(_) => resources::selector(self.1),
-        }
-    }
-
-    fn update(&self, change: impl FnOnce(&mut Listing<Value>) -> bool) {
-        self.0
-            .send_if_modified(|objects| change(objects.entry(self.1).or_default()));
-    }
-
-    fn put(&self, key: Key, item: Option<Value>) {
-        self.update(|listing| {
-            let Some(items) = &mut listing.items else {
-                return false;
-            };
-            let is_new = items.get(&key).map(Arc::as_ref) != item.as_ref();
-            match item {
-                Some(item) => items.insert(key, Arc::new(item)),
-                None => items.remove(&key),
-            };
-            is_new
-        });
-    }
+pub(super) fn workloads<'a>(
+    settings: &'a Settings,
+    objects: &'a Sender<MeshObjects>,
+) -> impl Iterator<Item = Subscription<'a>> {
+    resources::kinds().into_iter().map(move |kind| {
+        let read = move |object: &Object| for_workloads(kind, object, settings);
+        let mut subscription = Subscription::new(kind, objects, read);
+        subscription.selector = resources::selector(kind);
+        subscription
+    })
 }
 
 fn for_routing(kind: Kind, object: &Object) -> Value {
@@ -129,7 +74,10 @@ fn for_routing(kind: Kind, object: &Object) -> Value {
     })
 }
 
-fn for_workloads(kind: Kind, object: &Object) -> Value {
+fn for_workloads(kind: Kind, object: &Object, settings: &Settings) -> Value {
+    if !resources::is_needed(kind, &object.key().namespace, settings) {
+        return Value::Null;
+    }
     let mut metadata = object.metadata.clone();
     metadata
         .annotations
