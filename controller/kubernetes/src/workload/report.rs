@@ -62,7 +62,7 @@ fn state<'v>(
     let is_own = |revision: &String| *revision == view.template.revision && !view.is_approved();
     let waiting = |message: &str| (Phase::Waiting, Reconciling, "Waiting", message.to_owned());
     let rolling = |message| {
-        if view.stable.is_stuck() {
+        if view.stable.is_stuck() && view.stable.is_observed() && !view.is_undo() {
             (
                 Phase::Finishing,
                 Stalled,

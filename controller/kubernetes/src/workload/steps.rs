@@ -51,14 +51,20 @@ pub(super) fn of(view: &View<'_>) -> Vec<Step> {
         .service
         .filter(|_| is_exposed)
         .and_then(|users| exposure::expose(view, users));
+    // The Service arms the admission policies. Its updates come later, so that one that a webhook undoes blocks no release.
+    if view.targets.service.is_none()
+        && let Some(request) = service
+    {
+        return vec![request.into()];
+    }
     let steps: Vec<_> = [
-        service.map(Step::from),
         advance(view),
         pause(view),
         capacity::scale(view),
         capacity::autoscale(view).map(Step::from),
         capacity::grow_stable(view).map(Step::from),
         converge(view).map(Step::from),
+        service.map(Step::from),
     ]
     .into_iter()
     .flatten()

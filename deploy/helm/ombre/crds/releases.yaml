@@ -761,8 +761,8 @@ spec:
                     type: array
                   watch:
                     description: |-
-                      How long a promoted build in a slot can still be rolled back. Default: with a `home`, five times `hold` and at most
-                      2m; otherwise none.
+                      How long a promoted build in a slot or a workload can still be rolled back. Default: with a `home`, or a workload's
+                      `within`, five times `hold` and at most 2m; otherwise none.
                     pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
                     type: string
                   weight:
@@ -940,6 +940,16 @@ spec:
                   drain:
                     description: "How long pods stay after every proxy has stopped using them. Default: 30s."
                     pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
+                    type: string
+                  overlap:
+                    description: |-
+                      Whether a candidate may run beside the stable pods although the Deployment's strategy never overlaps two builds.
+                      Default: false.
+                    type: boolean
+                  revision:
+                    description: |-
+                      Any text that changes with the pod template. It raises the Release's generation, so that `helm --wait` waits for the
+                      status of that template.
                     type: string
                   service:
                     description: The Service that selects its pods.
