@@ -11,7 +11,7 @@ use crate::adoption::{self, Adoption};
 use crate::catalog::{Catalog, RELEASE};
 use crate::init::Run;
 use crate::input::{self, Input};
-use crate::manifest::{described, field, identity, is_of_helm, objects, text, to_yaml};
+use crate::manifest::{described, field, identity, objects, text, to_yaml};
 use crate::outcome::{File, Outcome};
 use crate::{files, plugins};
 
@@ -20,34 +20,53 @@ const RENDERED: &str = "ombre.dev/post-renderer";
 /// On a Release. It stays through an upgrade without the post-renderer, so that it can report the drift.
 const KEEP: &str = "helm.sh/resource-policy";
 
-/// The name and the `plugin.yaml` of the post-renderer, if a changed route is Helm's. Its folder goes beside the other files.
-pub fn plugin(run: &Run<'_>, outcome: &Outcome) -> Option<(String, String)> {
-    let mut changes = outcome.changes.iter();
-    let is_rendered = run
+/// A folder for `HELM_PLUGINS`, which goes beside the other files of `init`.
+#[non_exhaustive]
+pub struct Plugin {
+    /// The name of the folder and of the post-renderer.
+    pub name: String,
+    /// The name and the text of each file.
+    pub files: [(&'static str, String); 2],
+}
+
+/// The post-renderer, if the input comes from `helm template` and a route has changed.
+///
+/// # Errors
+/// When the input is malformed.
+pub fn plugin(run: &Run<'_>, outcome: &Outcome) -> anyhow::Result<Option<Plugin>> {
+    let mut texts = run
         .given
         .iter()
-        .any(|it| String::from_utf8_lossy(&it.bytes).contains("---\n# Source: "));
-    let route = changes
-        .find(|it| matches!(it.file, File::Route(_)) && (is_rendered || is_of_helm(&it.object)))?;
-    let namespace = text(&route.object, "/metadata/namespace")?;
+        .map(|it| String::from_utf8_lossy(&it.bytes));
+    let is_rendered = texts.any(|text| text.contains("---\n# Source: "));
+    let mut changes = outcome.changes.iter();
+    let (true, Some(route)) = (
+        is_rendered,
+        changes.find(|it| matches!(it.file, File::Route(_))),
+    ) else {
+        return Ok(None);
+    };
+    let namespace = text(&route.object, "/metadata/namespace").unwrap_or_default();
     let name = format!("ombre-{namespace}");
     let mesh = run.mesh.name();
     let domain = &run.args.cluster_domain;
     let line = format!(
-        "init - --post-render --for={mesh} --namespace={namespace} --cluster-domain={domain} --out=$HELM_PLUGIN_DIR/.."
-    );
-    let mut args = Vec::from_iter(line.split(' ').map(str::to_owned));
-    args.extend(
-        run.args
-            .plugin
-            .iter()
-            .map(|path| format!("--plugin={}", path.display())),
+        "init - --post-render --for={mesh} --namespace={namespace} --cluster-domain={domain} --out=$HELM_PLUGIN_DIR/.. --plugin=$HELM_PLUGIN_DIR/filters"
     );
     let plugin = json!({
         "apiVersion": "v1", "type": "postrenderer/v1", "name": name, "version": "1.0.0", "runtime": "subprocess",
-        "runtimeConfig": { "platformCommand": [{ "command": "ombre", "args": args }] },
+        "runtimeConfig": { "platformCommand": [{ "command": "ombre", "args": Vec::from_iter(line.split(' ')) }] },
     });
-    Some((name, to_yaml(&[plugin]).ok()?))
+    // Routes need the filter's secret, whose object may be only in the cluster. No tool applies a file without an extension.
+    let input = Input::read(run.given, run.earlier, run.args)?;
+    let known = plugins::existing(run.mesh, &input.catalog());
+    let changed = outcome.changes.iter().map(|change| &change.object);
+    let filters = plugins::existing(run.mesh, &changed.chain(&known).collect());
+    let files = [
+        ("plugin.yaml", to_yaml(&[plugin])?),
+        ("filters", to_yaml(&filters)?),
+    ];
+    Ok(Some(Plugin { name, files }))
 }
 
 /// The given manifests with adopted routes and their Releases. All other documents keep their text.

@@ -78,10 +78,10 @@ pub(super) fn run(
     let routes = paths(|file| matches!(file, File::Route(_)));
     let mut steps = Vec::new();
     if !init.remove
-        && let Some((name, text)) = helm::plugin(&run, &outcome)
+        && let Some(helm::Plugin { name, files, .. }) = helm::plugin(&run, &outcome)?
     {
-        let path = directory.join(&name).join("plugin.yaml");
-        write(&[NewFile::replacing(path, text)])?;
+        let folder = directory.join(&name);
+        write(&files.map(|(file, text)| NewFile::replacing(folder.join(file), text)))?;
         steps.extend(apply(&paths(|file| {
             !matches!(file, File::Route(_) | File::Release(_))
         })));
