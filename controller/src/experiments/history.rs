@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ombre_language::experiments::ExperimentSpec;
-use ombre_language::policy::{Goal, PlannedEnd};
+use ombre_language::policy::{Goal, PlannedEnd, TestedBuild};
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use serde::{Deserialize, Serialize};
@@ -64,6 +64,15 @@ impl History {
             |at, definition: &Definition| store.define(run, at, &json!(definition).to_string());
         let last = Self::read(store, run)?.0.pop();
         let new = match (spec, &last) {
+            // Its slots swap after its build, which changes nothing that was measured.
+            (Some(spec), Some((_, last)))
+                if matches!(spec.tested, Some(TestedBuild::Ended { .. })) =>
+            {
+                Definition {
+                    treatment: last.treatment.clone(),
+                    ..Definition::of(spec)
+                }
+            }
             (Some(spec), _) => Definition::of(spec),
             (None, Some((_, last))) => Definition {
                 is_removed: true,

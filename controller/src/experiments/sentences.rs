@@ -4,6 +4,7 @@ use ombre_analysis::{Harm, Symptom};
 use ombre_api::experiments::ExperimentGroup;
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::interventions::{Intervention, Signature};
+use ombre_language::policy::TestedBuild;
 use ombre_plan::experiments::MAX_GROUPS;
 
 use crate::timestamp::short;
@@ -35,7 +36,12 @@ pub(super) fn state(spec: &ExperimentSpec) -> String {
         2..=MAX_GROUPS => String::new(),
         _ => format!("; not measured, which needs 2 to {MAX_GROUPS} groups"),
     };
-    format!("running: {}{limit}", Vec::from_iter(groups).join(", "))
+    let state = match spec.tested {
+        Some(TestedBuild::Next) => "waiting for the next build",
+        Some(TestedBuild::Ended { .. }) => "ended with its build",
+        _ => "running",
+    };
+    format!("{state}: {}{limit}", Vec::from_iter(groups).join(", "))
 }
 
 /// What an intervention did.
@@ -102,7 +108,20 @@ pub(super) fn needs(spec: &ExperimentSpec, groups: &[ExperimentGroup]) -> Vec<St
             signed(by)
         )
     });
-    harms.chain(stopped).collect()
+    harms.chain(stopped).chain(outlived(spec)).collect()
+}
+
+fn outlived(spec: &ExperimentSpec) -> Option<String> {
+    let Some(TestedBuild::Ended { build, .. }) = &spec.tested else {
+        return None;
+    };
+    let build = build
+        .as_ref()
+        .map_or_else(|| "an earlier build".to_owned(), |id| format!("build {id}"));
+    Some(format!(
+        "experiment {} tested {build}, which is no longer the candidate: remove the experiment, or change its `salt` to test the next build",
+        spec.name
+    ))
 }
 
 fn signed(by: &Signature) -> String {

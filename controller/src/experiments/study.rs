@@ -40,7 +40,7 @@ impl Study<'_> {
 
     /// Since when all units get one group, by a command or by the weights.
     pub(super) fn ended(&self) -> Option<Moment> {
-        let decided = self.spec.interventions.end.iter().map(|end| end.since);
+        let decided = self.spec.ended().into_iter();
         decided.chain(self.history.undivided_since()).min()
     }
 

@@ -99,7 +99,7 @@ pub enum StoreError {
     NoSpace(PathBuf),
     /// Too many changes of a candidate wait to be applied to the stable version.
     #[error(
-        "{log} would have more than {most_entries} entries or {most_bytes} bytes; roll back the release, end it, or raise --sync-log-entries or --sync-log-bytes"
+        "{log} would have more than {most_entries} entries or {most_bytes} bytes; fix the store that does not apply it, roll back the release, end it, or raise --sync-log-entries or --sync-log-bytes"
     )]
     SyncLogFull {
         /// The log.

@@ -73,9 +73,19 @@ impl ExperimentSpec {
         self.groups.iter().map(|it| it.name.as_str()).collect()
     }
 
+    /// Since when no unit is exposed, because of a command or because its build has gone.
+    pub fn ended(&self) -> Option<Moment> {
+        let gone = match self.tested {
+            Some(TestedBuild::Ended { since, .. }) => since,
+            _ => None,
+        };
+        let decided = self.interventions.end.iter().map(|end| end.since);
+        decided.chain(gone).min()
+    }
+
     /// If it has ended, when the last conversion window of the chosen goals closes.
     pub fn closes(&self, is_chosen: impl Fn(&Goal) -> bool) -> Option<Moment> {
-        let end = self.interventions.end.as_ref()?.since;
+        let end = self.ended()?;
         let goals = self.evaluation.goals.iter().zip(&self.protocol.limits);
         let windows = goals
             .filter(|(goal, _)| is_chosen(goal))

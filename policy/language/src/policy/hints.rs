@@ -34,8 +34,15 @@ pub(super) fn conflicts(at: &Field<'_>, raw: &RawService, service: &Service) -> 
             &format!("has no effect with {obstacle}: remove it"),
         );
     }
+    let groups_have_versions = service.tested_versions().next().is_some();
+    if groups_have_versions && service.group().is_some() {
+        note(
+            "rollout.group",
+            "does not cover the versions that an experiment chooses: give each member the same experiment and `salt`, or remove its `version`",
+        );
+    }
     let log = degrade.and_then(|it| it.sync_log.as_ref());
-    if log.is_some_and(|it| it.apply_urls.is_none()) && service.tested_versions().next().is_some() {
+    if log.is_some_and(|it| it.apply_urls.is_none()) && groups_have_versions {
         note(
             "degrade.sync_log",
             "is not applied when an experiment moves users to another version: write `apply_urls` to sync both directions",
