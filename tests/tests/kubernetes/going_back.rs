@@ -184,12 +184,17 @@ mod long {
     #[tokio::test(flavor = "multi_thread")]
     async fn new_commit_sends_no_promoted_user_back() -> Result<()> {
         let team = Team::start(true).await?;
-        team.kubelet.set_startup(Duration::from_secs(2)).await;
-        for (old, state) in [(1, "Finishing Finishing"), (3, "Promoted Promoted")] {
+        for (old, has_begun_to_roll) in [(1, true), (3, false)] {
             let load = team.shop.load()?;
-            team.upgrade(&format!("image=shop:{},drain=4s", old + 1))
-                .await?;
-            team.shop.shows(CHECKOUT, state).await?;
+            let fix = format!("image=shop:{}", old + 1);
+            team.upgrade(&format!("{fix},rollout.watch=5m")).await?;
+            team.shop.shows(CHECKOUT, "Promoted Promoted").await?;
+            team.kubelet.set_startup(Duration::MAX).await;
+            if has_begun_to_roll {
+                team.upgrade(&fix).await?;
+                team.has("checkout", "/status/updatedReplicas", json!(2))
+                    .await?;
+            }
             team.kubelet.break_pods(&format!("shop:{old}")).await;
             team.upgrade(&format!("image=shop:{}", old + 2)).await?;
             team.prints(
@@ -197,6 +202,7 @@ mod long {
                 "the promoted candidate keeps its users",
             )
             .await?;
+            team.kubelet.set_startup(Duration::ZERO).await;
             team.ends(0, "is released").await?;
             ensure!(team.candidates_of(&format!("shop:{}", old + 2)).await > 0);
             load.stop().await?.check()?;
