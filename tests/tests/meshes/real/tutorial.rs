@@ -10,7 +10,8 @@ use ombre_tests::release::{PACE, users};
 use super::platform::{ControlPlane, Platform};
 use crate::meshes::generated::{ISTIO, example};
 
-const PAGE: &str = include_str!("../../../../docs/first-workload.md");
+/// Shortens the release to under a minute.
+const HURRY: &str = r"sed -i 's/within: 5m/within: 1m, watch: 3s/; s/  workload:/&\n    drain: 5s/' ombre/*.release.yaml";
 /// What the page says to change for Istio.
 const FOR_ISTIO: [(&str, &str); 3] = [
     ("envoy-gateway", "istio"),
@@ -53,10 +54,11 @@ async fn shell(platform: &Platform, script: &str) -> Result<String> {
 }
 
 pub(super) async fn tutorial_promotes_rolls_back_and_goes_back(mesh: &'static str) -> Result<()> {
-    let blocks = Vec::from_iter(PAGE.split("```").filter_map(|it| it.strip_prefix("sh\n")));
+    let page = std::fs::read_to_string(binaries::workspace().join("docs/first-workload.md"))?;
+    let blocks = Vec::from_iter(page.split("```").filter_map(|it| it.strip_prefix("sh\n")));
     let [start, setup, promote, fail, go_back] = blocks.as_slice().try_into()?;
-    let (setup, adopt) = setup.split_once("\n\n# 4.").context("no fourth step")?;
-    let (deploy, adopt) = adopt.split_once("\n}\n").context("no function")?;
+    let (setup, adopt) = setup.split_at(setup.find("# 4.").context("no fourth step")?);
+    let (deploy, promote) = promote.split_at(promote.rfind("deploy").context("no command")?);
 
     let mut platform = Platform::empty(mesh, &[]).await?;
     let api = platform.cluster.cluster.api.clone();
@@ -71,7 +73,7 @@ pub(super) async fn tutorial_promotes_rolls_back_and_goes_back(mesh: &'static st
             .apply(&example("envoy-gateway-platform"))
             .await?;
     }
-    shell(&platform, &format!("{start}{setup}")).await?;
+    shell(&platform, &format!("{start}{setup}{HURRY}")).await?;
     platform
         .kubectl(&format!("get secret ombre-envoy -n {mesh}-system"))
         .await?;
@@ -93,8 +95,8 @@ pub(super) async fn tutorial_promotes_rolls_back_and_goes_back(mesh: &'static st
         (fail, "v2"),
         (go_back, "v1"),
     ] {
-        let load = Load::start(platform.address, 2, PACE, users())?;
-        let printed = shell(&platform, &format!("#{deploy}\n}}\n{commands}")).await?;
+        let load = Load::start(platform.address, 2, 2 * PACE, users())?;
+        let printed = shell(&platform, &format!("{deploy}{commands}")).await?;
         let served = platform.served(&Ask::get("/")).await?;
         let report = load.stop().await?;
         println!("{commands}{printed}{}", report.line());
@@ -125,7 +127,5 @@ pub(super) async fn tutorial_promotes_rolls_back_and_goes_back(mesh: &'static st
     platform
         .condition("shop.checkout", "Routed", "Drifted")
         .await?;
-    shell(&platform, &format!("#{deploy}\n}}\n{adopt}"))
-        .await
-        .map(drop)
+    shell(&platform, adopt).await.map(drop)
 }
