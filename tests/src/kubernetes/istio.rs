@@ -143,6 +143,12 @@ fn bootstrap(proxy: IstioProxy<'_>, version: &str) -> Value {
     };
     let address =
         |port| json!({ "socket_address": { "address": "127.0.0.1", "port_value": port } });
+    // `ISTIO_DELTA_XDS=false`, which the manual asks of these gateways when their clusters are filtered.
+    let api_type = if label.ends_with("/gateway-name") {
+        "GRPC"
+    } else {
+        "DELTA_GRPC"
+    };
     let from_ads = json!({ "ads": {}, "resource_api_version": "V3" });
     json!({
         "admin": { "address": address(19000) },
@@ -155,7 +161,7 @@ fn bootstrap(proxy: IstioProxy<'_>, version: &str) -> Value {
             },
         },
         "dynamic_resources": {
-            "ads_config": { "api_type": "DELTA_GRPC", "transport_api_version": "V3", "grpc_services": [{ "envoy_grpc": { "cluster_name": "xds" } }] },
+            "ads_config": { "api_type": api_type, "transport_api_version": "V3", "grpc_services": [{ "envoy_grpc": { "cluster_name": "xds" } }] },
             "lds_config": from_ads,
             "cds_config": from_ads,
         },
