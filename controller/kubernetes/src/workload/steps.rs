@@ -23,6 +23,9 @@ use crate::track::Build;
 
 /// The time that kube-proxy or a mesh takes to follow endpoints.
 const SETTLE: Duration = Duration::from_secs(1);
+/// Envoy Gateway creates a rule's cluster only with its first endpoint. After an edit of a route, its proxies may wait 15 s
+/// for endpoints that it does not send again, and take no new cluster meanwhile.
+const NEW_CLUSTER: Duration = Duration::from_secs(20);
 /// How long pods get to overcome a reason such as `ImagePullBackOff`.
 const GRACE: Duration = Duration::from_secs(30);
 /// An eviction can take the only pod of a good candidate.
@@ -231,13 +234,17 @@ fn starting(view: &View<'_>, build: &Build) -> Transition {
         return (Stage::Idle, None);
     }
     if view.candidate.is_rolled() && view.ready() >= view.first_size() {
+        let settle = match view.settings.proxy() {
+            Proxy::EnvoyGateway => NEW_CLUSTER,
+            Proxy::Gateway | Proxy::Istio => SETTLE,
+        };
         return (
             Stage::Releasing(Canary {
                 build: build.clone(),
                 pods: pods.revision.clone(),
                 size: view.first_share(),
             }),
-            Some((Wait::Ready, SETTLE)),
+            Some((Wait::Ready, settle)),
         );
     }
     overdue(view, build)
