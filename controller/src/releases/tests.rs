@@ -97,7 +97,15 @@ impl Fixture {
             engine,
             handle,
         } = self;
+        let store = Arc::clone(&engine.store);
         drop((engine, handle));
+        // A background task may still hold the store, and with it the directory's lock.
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while Arc::strong_count(&store) > 1 {
+            assert!(Instant::now() < deadline, "the store is still in use");
+            sleep(Duration::from_millis(2)).await;
+        }
+        drop(store);
         let (engine, handle) = start(dir.path(), machine.start());
         let mut fixture = Self {
             machine,

@@ -61,10 +61,10 @@ impl<'a> Pipeline<'a> {
             };
         }
         if step.idle {
+            let status = self.reserve()?;
             if step.build.is_none() {
                 self.output.warn("without `--build`, two pipelines can get the same slot: pass the ID of the build");
             }
-            let status = self.reserve()?;
             if status.view.idle.is_none() {
                 self.output
                     .remark("this build was released before, and needs no deployment");

@@ -475,6 +475,13 @@ spec:
                           The `http` or `https` address that applies one entry to the version that takes
                           over.
                         type: string
+                      apply_urls:
+                        additionalProperties:
+                          type: string
+                        description: |-
+                          Syncs in both directions, in place of `apply_url`: for the two versions or slots by name, the address that applies
+                          one entry to its store.
+                        type: object
                     type: object
                   verify:
                     description: What the candidate must show on the verification channel after a rollback.

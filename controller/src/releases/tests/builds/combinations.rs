@@ -52,7 +52,7 @@ struct World {
     acknowledged: Rows,
     writes: u64,
     is_frozen: bool,
-    /// The first candidate that could get users.
+    /// The first candidate that could get users from the experiment.
     first: Option<String>,
     groups: Option<Vec<String>>,
 }
@@ -148,7 +148,13 @@ impl World {
             let is_open = rules
                 .closed(engine.circumstances(None).outside, engine.now())
                 .is_none();
-            if self.first.is_none() && (is_open || release.phase.share() > Share::ZERO) {
+            // An experiment that was stopped before it had users starts with the build at which it is resumed.
+            let active = engine.publisher.status().active.unwrap();
+            let has_started = !active.compiled.policy.awaits_build("api");
+            if self.first.is_none()
+                && has_started
+                && (is_open || release.phase.share() > Share::ZERO)
+            {
                 self.first = self.fixture.slots("api").spare.build;
             }
         }
