@@ -391,7 +391,7 @@ fn clients_that_ask_for_a_version_are_split() {
 #[test]
 fn shipped_group_gives_the_next_build_no_users() {
     let features = Features {
-        experiment: Some(Experiment::OfBothSlots),
+        experiment: Some(Experiment::OnBothSlots),
         ..Features::default()
     };
     ships(

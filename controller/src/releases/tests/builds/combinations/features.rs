@@ -30,11 +30,11 @@ pub(super) struct Features {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Experiment {
-    OfFeatures,
+    FeaturesOnly,
     /// Half of the users get the candidate, and the rollout decides for the others.
-    OfCandidate,
+    OnCandidate,
     /// The others get the stable slot.
-    OfBothSlots,
+    OnBothSlots,
 }
 
 /// Features that exclude each other.
@@ -48,13 +48,13 @@ pub(super) enum Exclusive {
 
 pub(super) fn features() -> impl Strategy<Value = Features> {
     use Exclusive::{Group, OneWaySync, Rescue, TwoWaySync};
-    use Experiment::{OfBothSlots, OfCandidate, OfFeatures};
+    use Experiment::{FeaturesOnly, OnBothSlots, OnCandidate};
     let parts = (
         select(vec![0, 20]),
         any::<bool>(),
         subsequence(&LINES, 0..=LINES.len()),
         subsequence(&KEYS, 0..=KEYS.len()),
-        prop::option::weighted(0.7, select(vec![OfFeatures, OfCandidate, OfBothSlots])),
+        prop::option::weighted(0.7, select(vec![FeaturesOnly, OnCandidate, OnBothSlots])),
         prop::option::weighted(0.9, select(vec![Rescue, Group, OneWaySync, TwoWaySync])),
     );
     parts.prop_map(
@@ -86,7 +86,7 @@ impl Features {
 
     pub(super) fn tests_a_build(&self) -> bool {
         self.experiment
-            .is_some_and(|it| it != Experiment::OfFeatures)
+            .is_some_and(|it| it != Experiment::FeaturesOnly)
     }
 
     pub(super) fn services(&self) -> &'static [&'static str] {
@@ -126,9 +126,9 @@ impl Features {
         }
         let experiment = self.experiment.filter(|_| name == "api").map(|experiment| {
             let [old, new] = match experiment {
-                Experiment::OfFeatures => ["features: { dark: false }", "features: { dark: true }"],
-                Experiment::OfCandidate => ["features: {}", "version: candidate"],
-                Experiment::OfBothSlots => ["version: stable", "version: candidate"],
+                Experiment::FeaturesOnly => ["features: { dark: false }", "features: { dark: true }"],
+                Experiment::OnCandidate => ["features: {}", "version: candidate"],
+                Experiment::OnBothSlots => ["version: stable", "version: candidate"],
             };
             format!("experiment: {{ experiment: look, groups: [{{ name: old, weight: 50, {old} }}, {{ name: new, weight: 50, {new} }}] }}")
         });
