@@ -1,4 +1,8 @@
-//! The manual as a whole: its links lead somewhere, and it stays short.
+//! The manual as a whole: its links lead somewhere, its commands print what it shows, and it stays short.
+
+mod sessions;
+mod terminal;
+mod transcript;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -105,7 +109,7 @@ fn readme_links_every_page() -> Result<()> {
 
 #[test]
 fn manual_stays_short() -> Result<()> {
-    let words = |page: &PathBuf| anyhow::Ok(fs::read_to_string(page)?.split_whitespace().count());
+    let words = |page: &PathBuf| anyhow::Ok(prose(page)?.split_whitespace().count());
     for (name, most) in [("README.md", 800), ("docs/architecture.md", 1500)] {
         let count = words(&workspace().join(name))?;
         ensure!(
@@ -115,8 +119,7 @@ fn manual_stays_short() -> Result<()> {
     }
     let mut written = pages()?;
     written.retain(|page| !GENERATED.iter().any(|name| page.ends_with(name)));
-    let words_of_prose = |page: &PathBuf| Ok(prose(page)?.split_whitespace().count());
-    let all = written.iter().map(words_of_prose).sum::<Result<usize>>()?;
+    let all = written.iter().map(words).sum::<Result<usize>>()?;
     ensure!(
         all <= MOST_WORDS,
         "the hand-written pages have {all} words, and may have {MOST_WORDS}"

@@ -1,0 +1,258 @@
+//! Follows the manual in a shell with a real Envoy, and compares each command's output with the page.
+//! With `--nocapture`, a test prints the complete output, from which you can update a page.
+
+use anyhow::{Context, Result, ensure};
+use ombre_tests::binaries::workspace;
+use ombre_tests::poll::eventually;
+use ombre_tests::release::LONG;
+
+use super::terminal::Terminal;
+use super::transcript::{Block, Example, blocks, matches};
+use Step::{Await, Page, Paste, Shell};
+
+enum Step {
+    /// The commands of a page, or with `page#Heading` those up to the next heading.
+    Page(&'static str),
+    /// Commands that bring about what a page assumes.
+    Shell(&'static str),
+    /// A command that is repeated until it succeeds.
+    Await(&'static str),
+    /// Copies the blocks under a heading into a file.
+    Paste(&'static str, &'static str),
+}
+
+/// These commands change nothing, so a reader repeats them until an earlier command has taken effect.
+const QUERIES: [&str; 7] = [
+    "curl",
+    "ombre doctor",
+    "ombre envoys",
+    "ombre experiment results",
+    "ombre explain",
+    "ombre status",
+    "ombre why",
+];
+
+const SERVICE: Step = Page("first-canary.md#Start a service");
+const OMBRE: Step = Page("first-canary.md#Add ombre");
+
+const FIRST_CANARY: &[Step] = &[
+    Page("first-canary.md"),
+    Page("envoy.md#Add a second service"),
+    Page("envoy.md#Remove ombre"),
+];
+
+const FIRST_EXPERIMENT: &[Step] = &[Page("first-experiment.md")];
+
+const INCIDENT: &[Step] = &[
+    SERVICE,
+    Page("../README.md#Install"),
+    Await("curl -si 127.0.0.1:8080 | grep version=home"),
+    Shell("ombre release checkout --stable home --build r1\npython3 users.py > traffic.txt &"),
+    Page("../README.md#ombre"),
+    Page("troubleshooting.md#See what happened"),
+    Shell(
+        "OMBRE_SLOT=$(ombre release checkout --idle --build r3 --force) OMBRE_BUILD=r3 ./deploy
+ombre release checkout --build r3",
+    ),
+    Page("troubleshooting.md#Stop the damage"),
+    Page("troubleshooting.md#Clean up"),
+];
+
+const TASKS: &[Step] = &[
+    SERVICE,
+    OMBRE,
+    Page("policy.md#Validation"),
+    Page("pipelines.md#Previewing an edit"),
+    Page("operations.md#Backup and restore"),
+    Page("audiences.md#Target an audience"),
+    Page("concepts.md#Who gets which version"),
+    Page("rollouts.md#Commands"),
+];
+
+/// The policy stays as `init` wrote it.
+const PIPELINE: &[Step] = &[
+    SERVICE,
+    OMBRE,
+    Page("pipelines.md#Releasing a build"),
+    Page("troubleshooting.md#Go back"),
+];
+
+/// One build fails in the shadow, and the next on the critical route alone.
+const RECIPES: &[Step] = &[
+    SERVICE,
+    Paste("analysis.md#The shadow", "mirror.yaml"),
+    Paste("analysis.md#Critical routes", "critical.yaml"),
+    Shell(
+        r#"
+sed -i 's/^class App.*/&\n    def do_POST(self): self.send_response(500 if build == "unpaid" else 200); self.end_headers()/' app.py
+sed 's/^/                          /' mirror.yaml | sed -i -e '/route: {/{r /dev/stdin' -e 'd}' envoy.yaml
+ombre init --envoy-config envoy.yaml --canary checkout=127.0.0.1:9002
+sed -i '/rollout:/,$d' policy.yaml
+echo '    rollout: { slots: [home, canary], weight: 50, steps: [{ shadow: 50, for: 1m }, 50, 100] }
+    degrade: { disable: [test], sustained: { errors: 0.3 } }' >> policy.yaml
+envoy -c ombre-envoy.yaml > envoy.log 2>&1 &"#,
+    ),
+    Await("curl -sf 127.0.0.1:8080"),
+    Shell(
+        "ombre serve --policy policy.yaml --envoy-admin http://127.0.0.1:9901 > controller.log 2>&1 &",
+    ),
+    Await("ombre doctor --envoy-admin http://127.0.0.1:9901"),
+    Shell(
+        r#"
+fails() { code=0; ombre release checkout --build $1 --timeout 3m -- ./deploy || code=$?; [ $code = 2 ]; }
+curl -sN --rate 100/s '127.0.0.1:8080/orders/[1-100000]' > traffic.txt &
+fails r2
+[ $(grep -c r2 traffic.txt) = 0 ]
+sed -i -e 's/{ shadow[^}]*}, //' -e "\$a\\    $(cat critical.yaml)" policy.yaml"#,
+    ),
+    Await("ombre explain -X POST /shop/purchases | grep route=purchases"),
+    Shell(
+        "curl -s -X POST --rate 10/s '127.0.0.1:8080/shop/purchases?[1-100000]' &
+fails unpaid
+ombre history checkout -o yaml | grep 'route: purchases'",
+    ),
+];
+
+fn blocks_at(place: &str) -> Result<Vec<Block>> {
+    let (page, heading) = place.split_once('#').unwrap_or((place, ""));
+    let mut blocks = blocks(&workspace().join("docs").join(page))?;
+    blocks.retain(|block| heading.is_empty() || block.heading == heading);
+    ensure!(!blocks.is_empty(), "{place} has no code block");
+    Ok(blocks)
+}
+
+/// Takes the steps in a new terminal. ombre must print no warning.
+async fn follow(steps: &[Step]) -> Result<()> {
+    let mut terminal = Terminal::open().await?;
+    for step in steps {
+        take(&mut terminal, step)
+            .await
+            .inspect_err(|_| eprintln!("{}", terminal.log()))?;
+    }
+    let log = terminal.log();
+    let is_warning = |line: &&str| line.starts_with("warning") || line.contains(" WARN ");
+    let warnings = Vec::from_iter(log.lines().filter(is_warning));
+    ensure!(warnings.is_empty(), "{warnings:#?}");
+    Ok(())
+}
+
+async fn take(terminal: &mut Terminal, step: &Step) -> Result<()> {
+    match *step {
+        Page(place) => run_page(terminal, place).await.context(place),
+        Shell(script) => terminal.script(script).await,
+        Await(command) => {
+            eventually(LONG, command, async || {
+                let (succeeded, printed) = terminal.run(command).await?;
+                succeeded.then_some(()).context(printed)
+            })
+            .await
+        }
+        Paste(place, file) => {
+            let text = String::from_iter(blocks_at(place)?.into_iter().map(|block| block.text));
+            terminal
+                .script(&format!("cat > {file} <<'END'\n{text}END"))
+                .await
+        }
+    }
+}
+
+async fn run_page(terminal: &mut Terminal, place: &str) -> Result<()> {
+    for block in blocks_at(place)? {
+        if block.language == "sh" {
+            terminal.script(&block.text).await?;
+        } else if block.language == "console" {
+            for example in block.examples()? {
+                let mut attempt = async || compare(terminal, &example).await;
+                match QUERIES.iter().any(|it| example.command.starts_with(it)) {
+                    true => eventually(LONG, "the output is as shown", attempt).await?,
+                    false => attempt().await?,
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn compare(terminal: &mut Terminal, example: &Example) -> Result<()> {
+    let Example {
+        command,
+        output,
+        may_fail,
+    } = example;
+    let (succeeded, printed) = terminal.run(command).await?;
+    ensure!(succeeded || *may_fail, "`{command}` failed:\n{printed}");
+    ensure!(
+        matches(output, &printed),
+        "`{command}` printed:\n{printed}\nbut the page shows:\n{output}"
+    );
+    print!("$ {command}\n{printed}");
+    Ok(())
+}
+
+#[test]
+fn every_shown_output_is_compared() -> Result<()> {
+    let mut compared = Vec::new();
+    for step in [FIRST_CANARY, FIRST_EXPERIMENT, INCIDENT, TASKS, PIPELINE]
+        .into_iter()
+        .flatten()
+    {
+        if let Page(place) = step {
+            compared.extend(blocks_at(place)?);
+        }
+    }
+    compared.retain(|block| block.language == "console");
+    let mut count = 0;
+    for page in super::pages()? {
+        for block in blocks(&page)? {
+            let has_prompt = block
+                .text
+                .lines()
+                .any(|it| it.trim_start().starts_with("$ "));
+            if has_prompt || block.language == "console" {
+                ensure!(
+                    compared.contains(&block),
+                    "no test runs {}#{}",
+                    page.display(),
+                    block.heading
+                );
+                count += block.text.matches("$ ombre ").count();
+            }
+        }
+    }
+    ensure!(count >= 25, "the manual shows only {count} commands");
+    Ok(())
+}
+
+#[tokio::test]
+async fn tutorial_rolls_back_ships_undoes_and_removes() -> Result<()> {
+    follow(FIRST_CANARY).await
+}
+
+#[tokio::test]
+async fn tutorial_finds_and_ships_a_winner() -> Result<()> {
+    follow(FIRST_EXPERIMENT).await
+}
+
+#[tokio::test]
+async fn readme_rolls_back_and_an_operator_responds() -> Result<()> {
+    follow(INCIDENT).await
+}
+
+#[tokio::test]
+async fn task_pages_show_what_commands_print() -> Result<()> {
+    follow(TASKS).await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn pipeline_ships_a_build_with_the_policy_of_init() -> Result<()> {
+        follow(PIPELINE).await
+    }
+
+    #[tokio::test]
+    async fn shadow_and_critical_recipes_work_after_init() -> Result<()> {
+        follow(RECIPES).await
+    }
+}
