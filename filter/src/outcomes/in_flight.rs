@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ombre_plan::experiments::Observer;
-use ombre_plan::outcomes::{Batch, CountedRequest, Ending, Sampler};
+use ombre_plan::outcomes::{Batch, Content, CountedRequest, Ending, Sampler, Shape};
 use ombre_plan::protection::{Ended, Passage, Protector};
 
 use super::destination::ClusterNaming;
@@ -187,7 +187,9 @@ impl InFlight {
             .request
             .is_expected(ending, response.map_or(0, Response::code))
         {
-            let shape = response.and_then(Response::shape);
+            let shape = response
+                .and_then(Response::shape)
+                .filter(|shape| self.is_comparable(*shape));
             self.request
                 .count_shaped(sinks.batch, ending, latency, shape);
             self.request
@@ -199,6 +201,12 @@ impl InFlight {
         sinks
             .observer
             .on_end(self.request.experiments(), ending, latency, now_us / 1000);
+    }
+
+    /// The builds serve different amounts of hashed files: browsers have cached the old ones, and the stable version
+    /// answers old pages. That would skew the share of every other shape.
+    fn is_comparable(&self, shape: Shape) -> bool {
+        shape.content != Content::Text || shape.size == 0 || !self.request.is_chunk()
     }
 
     /// Tells the protector, and returns how the request counts for its version. `None` if it does not, or was counted

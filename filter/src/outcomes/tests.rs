@@ -441,3 +441,31 @@ fn sample_names_no_path_without_exemplars() {
         assert!(outcome.route.starts_with(expected), "{}", outcome.route);
     }
 }
+
+#[test]
+fn hashed_file_has_a_shape_only_if_it_is_wrong() {
+    for (path, kind, has_shape) in [
+        ("/cart-3f2a9c1d.js", "text/javascript", false),
+        ("/cart-3f2a9c1d.js", "text/html", true),
+        ("/cart.js", "text/javascript", true),
+    ] {
+        let host =
+            FakeHost::with_request(&[(":method", "GET"), (":path", path), ("x-user-id", "7")]);
+        let mut worker = Worker::new(host, Switches::default());
+        let plan = plan(&POLICY.replace("/shop", path));
+        worker
+            .documents
+            .active
+            .replace(plan, Revision::new(1), DecisionTable::default());
+        worker.on_request_headers();
+        let mut recorder = Recorder::default();
+        let host = FakeHost::default();
+        recorder.on_request(&host, 1, worker.take_counted().unwrap());
+        answer(&mut recorder, &host, "200", kind);
+        recorder.on_response_body(&host, 1, 10, true);
+        recorder.on_end(&host, 1);
+        let batch = recorder.take(0);
+        let shapes = batch.service("shop").flat_map(|(.., tally)| tally.shapes());
+        assert_eq!(shapes.count() > 0, has_shape, "{path} as {kind}");
+    }
+}

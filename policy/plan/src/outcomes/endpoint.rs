@@ -84,12 +84,14 @@ pub(super) fn segments(target: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
 
 /// Whether a target is a script or a style sheet with a content hash, which only one build may have.
 pub(crate) fn is_chunk(target: &[u8]) -> bool {
-    let file = segments(target).last().and_then(split_extension);
-    file.is_some_and(|(stem, extension)| {
-  let is_hash = |part: &[u8]| part.len() >= 8 && part.iter().all(u8::is_ascii_hexdigit);
-  let ends_with_hash = matches!(stem.last_chunk::<9>(), Some([b'-' | b'.', hash @ ..]) if !hash.contains(&b'.'));
-  is_hashed(stem, extension) && (ends_with_hash || stem.split(|byte| b"-.".contains(byte)).any(is_hash))
- })
+    let Some((stem, extension)) = segments(target).last().and_then(split_extension) else {
+        return false;
+    };
+    let is_hash = |part: &[u8]| part.len() >= 8 && part.iter().all(u8::is_ascii_hexdigit);
+    let ends_with_hash =
+        matches!(stem.last_chunk::<9>(), Some([b'-' | b'.', hash @ ..]) if !hash.contains(&b'.'));
+    is_hashed(stem, extension)
+        && (ends_with_hash || stem.split(|byte| b"-.".contains(byte)).any(is_hash))
 }
 
 /// Appends the name of a request's endpoint.
