@@ -95,7 +95,7 @@ pub enum StoreError {
         found: String,
     },
     /// The disk is full, and what is left is kept for releases, overrides and policies.
-    #[error("the disk of `{}` is full: sync logs accept no writes, and rollbacks, rollbacks, overrides and policies are stored in a small reserve while it lasts; free space there", .0.display())]
+    #[error("the disk of `{}` is full: sync logs accept no writes, and rollbacks, commands, overrides and policies are stored in a small reserve while it lasts; free space there", .0.display())]
     NoSpace(PathBuf),
     /// Too many changes of a candidate wait to be applied to the stable version.
     #[error(

@@ -65,6 +65,7 @@ impl Sqlite {
         };
         // A full disk is reported by the first check.
         let _ = database.reserve.fill();
+        let _ = reserve::preallocate(&database.db(), &database.path);
         Ok(database)
     }
 
@@ -145,8 +146,10 @@ impl Sqlite {
             audit::forget(change)
         })?;
         filled?;
-        let trimmed = connection::trim_log(&self.db(), &self.path);
-        trimmed.map_err(|error| self.failed(error))
+        let db = self.db();
+        connection::trim_log(&db, &self.path)
+            .and_then(|()| reserve::preallocate(&db, &self.path))
+            .map_err(|error| self.reserve.explain(self.failed(error)))
     }
 
     pub(crate) fn db(&self) -> MutexGuard<'_, Connection> {

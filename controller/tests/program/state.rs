@@ -13,7 +13,7 @@ use super::*;
 /// Between two questions.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// A disk of 12 MB for the state directory, which only the controllers of this test see.
+/// A disk of 18 MB for the state directory, which only the controllers of this test see.
 struct SmallDisk {
     dir: PathBuf,
     holder: Child,
@@ -22,7 +22,7 @@ struct SmallDisk {
 impl SmallDisk {
     fn for_state_of(dir: &Path) -> Self {
         fs::create_dir(dir.join("state")).unwrap();
-        let script = "mount -t tmpfs -o size=12m tmpfs state && mkdir state/mounted && exec cat";
+        let script = "mount -t tmpfs -o size=18m tmpfs state && mkdir state/mounted && exec cat";
         let mut command = Command::new("unshare");
         let args = ["--map-root-user", "--mount", "sh", "-c", script];
         let command = command.current_dir(dir).args(args);
@@ -181,7 +181,7 @@ fn releases_and_policies_are_stored_on_a_full_disk() {
     stored.begun();
     let value = "x".repeat(80_000);
     let mut refused = 0;
-    for batch in 0..10 {
+    for batch in 0..20 {
         let change = |key| json!({ "src_ver": "v2", "dst_ver": "v1", "pk": format!("{batch}/{key}"), "payload": value, "ts": 1 });
         let body = Value::from_iter((0..10).map(change)).to_string();
         let (status, answer) = stored.ask("POST", "/v1/services/shop/sync-log", &body);
@@ -210,6 +210,25 @@ fn releases_and_policies_are_stored_on_a_full_disk() {
         "{shown}"
     );
     stored.command(&["rollback", "shop"]);
+}
+
+#[test]
+fn rollbacks_are_stored_while_another_program_takes_all_freed_space() {
+    let dir = released();
+    let disk = SmallDisk::for_state_of(dir.path());
+    let stored = disk.start();
+    stored.begun();
+    // The other program wins every race for what the controller gives back.
+    fs::rename(disk.state().join("reserve"), disk.state().join("taken")).unwrap();
+    disk.fill();
+    // These writes exceed the write-ahead log.
+    for _ in 0..100 {
+        stored.command(&["set-weight", "shop", "20"]);
+        stored.command(&["rollback", "shop", "--force"]);
+    }
+    stored.ready(503);
+    let shown = text(&stored.ombre(&["status"]).stdout);
+    assert!(shown.contains("v1 100%"), "{shown}");
 }
 
 #[test]

@@ -5,14 +5,13 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 use rusqlite::Connection;
-use rustix::fs::statvfs;
 
 use super::{ExperimentStore, schema};
 use crate::postgres::readers::Readers;
 use crate::postgres::session::Session;
 use crate::postgres::{failure, transaction};
 use crate::sql::{Db, SqlError, SqlResult, Transaction};
-use crate::sqlite::connection;
+use crate::sqlite::{connection, reserve};
 use crate::{PostgresServer, StoreError, directory};
 
 pub(super) const FILE: &str = "experiments.db";
@@ -159,19 +158,14 @@ impl Database {
         let Self::Sqlite(file) = self else {
             return Ok(());
         };
-        match statvfs(&file.path) {
-            // Some file systems report no size at all.
-            Ok(disk)
-                if disk.f_blocks > 0 && disk.f_bavail.saturating_mul(disk.f_frsize) < LEFT_FREE =>
-            {
-                let full = StoreError::of_file(
-                    &file.path,
-                    "free space there: the last 32 MiB are kept for releases",
-                );
-                Err(full(std::io::ErrorKind::StorageFull.into()))
-            }
-            _ => Ok(()),
+        if reserve::has_room(&file.path, LEFT_FREE) {
+            return Ok(());
         }
+        let full = StoreError::of_file(
+            &file.path,
+            "free space there: the last 32 MiB are kept for releases",
+        );
+        Err(full(std::io::ErrorKind::StorageFull.into()))
     }
 
     /// Stores all of `work` or nothing. When it returns, the change is durable.

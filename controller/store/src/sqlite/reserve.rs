@@ -1,14 +1,19 @@
-//! Space on the disk that other programs cannot take: a file that is filled while there is room. When the disk is full,
-//! parts of it are given back, so that fail-backs, rollbacks, overrides and policies can still be stored.
+//! Disk space that other programs cannot take, so that rollbacks, overrides and policies are stored on a full disk.
+//!
+//! Writes use space that the database's own files already have: the end of the write-ahead log, and free pages for its
+//! checkpoints. A separate file is given back in parts when that is not enough, such as for a start on a full disk.
 
+use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use rusqlite::Connection;
+use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
 use crate::StoreError;
-use crate::directory::append_private;
+use crate::directory::{append_private, beside};
 
 const FILE: &str = "reserve";
 /// The write-ahead log takes 4 MiB at most before SQLite uses its space again.
@@ -51,9 +56,10 @@ impl Reserve {
 
     /// Refuses what may not take the last space.
     pub(crate) fn require_whole(&self) -> Result<(), StoreError> {
-        match self.is_whole.load(Ordering::Relaxed) {
-            true => Ok(()),
-            false => Err(StoreError::NoSpace(self.dir.clone())),
+        if self.is_whole.load(Ordering::Relaxed) && has_room(&self.dir, CHANGE) {
+            Ok(())
+        } else {
+            Err(StoreError::NoSpace(self.dir.clone()))
         }
     }
 
@@ -101,6 +107,35 @@ impl Reserve {
         file.set_len(size.saturating_sub(PART))?;
         Ok(size > 0)
     }
+}
+
+/// Allocates the space within the database's own files.
+pub(super) fn preallocate(db: &Connection, path: &Path) -> rusqlite::Result<()> {
+    if !has_room(path, 3 * SIZE) {
+        return Ok(());
+    }
+    // SQLite ignores zeros after the last frame, and holds no lock on this file that closing it could release.
+    if let Ok(log) = File::options().write(true).open(beside(path, "-wal")) {
+        // Some file systems cannot do this.
+        let _ = fallocate(log, FallocateFlags::empty(), 0, 2 * SIZE);
+    }
+    let sql = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size";
+    let free: i64 = db.query_row(sql, [], |row| row.get(0))?;
+    if free.unsigned_abs() >= CHANGE / 2 {
+        return Ok(());
+    }
+    let change = db.unchecked_transaction()?;
+    change.execute_batch(&format!(
+        "CREATE TABLE reserve AS SELECT zeroblob({CHANGE}); DROP TABLE reserve"
+    ))?;
+    change.commit()?;
+    db.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()))
+}
+
+/// Whether the disk has so many free bytes. Some file systems report no size at all.
+pub(crate) fn has_room(path: &Path, bytes: u64) -> bool {
+    !statvfs(path)
+        .is_ok_and(|disk| disk.f_blocks > 0 && disk.f_bavail.saturating_mul(disk.f_frsize) < bytes)
 }
 
 fn is_full(error: &io::Error) -> bool {
