@@ -70,7 +70,11 @@ pub(super) fn print(
     };
     let mut lines = vec![format!("{service}: {late}build {id} {stands}")];
 
-    let exemplars = Vec::from_iter(evidence.iter().flat_map(HistoryEntry::exemplars));
+    let exemplars = Vec::from_iter(
+        evidence
+            .iter()
+            .flat_map(|entry| exemplar::redacted(&entry.exemplars())),
+    );
     let evidence = Vec::from_iter(
         evidence
             .iter()
@@ -82,9 +86,9 @@ pub(super) fn print(
             .map(|sentence| format!("  {}", escaped(sentence))),
     );
     lines.extend(
-        exemplars
+        exemplar::lines(&exemplars)
             .iter()
-            .map(|failed| format!("  {}", exemplar::line(failed))),
+            .map(|line| format!("  {line}")),
     );
     lines.extend(next.map(|next| format!("next: {}", escaped(next))));
     let outcome = match (ended, state) {

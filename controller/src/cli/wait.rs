@@ -124,7 +124,7 @@ impl Standing {
         let failed = judgement
             .pointer("/breakdown/exemplars")
             .and_then(|it| Vec::<Exemplar>::deserialize(it).ok());
-        let failed = failed.iter().flatten().map(exemplar::line);
+        let failed = exemplar::lines(&exemplar::redacted(&failed.unwrap_or_default()));
         Progress::Waiting {
             event: format!("{service}: {why}"),
             status: format!("waiting at {}; next: {}", self.share, self.next),
@@ -185,7 +185,7 @@ pub(super) fn until(
 fn exemplars(client: &ControllerClient, service: &str) -> Option<Vec<Exemplar>> {
     let query = format!("/v1/history?service={service}&kind=transition&limit=1");
     let page: Page<HistoryEntry> = typed(client.get(&query)).ok()?;
-    page.entries.first().map(HistoryEntry::exemplars)
+    Some(exemplar::redacted(&page.entries.first()?.exemplars()))
 }
 
 impl<'a> Wanted<'a> {
@@ -326,8 +326,8 @@ impl<'a> Wanted<'a> {
                 "{service}: {candidate} {stands}; next: {next}; see `ombre history {service}`"
             ),
         };
-        for failed in exemplars {
-            text = format!("{text}\n  {}", exemplar::line(failed));
+        for line in exemplar::lines(exemplars) {
+            text = format!("{text}\n  {line}");
         }
         let answer = json!({
             "service": service,

@@ -63,9 +63,9 @@ fn why(moves: &[Whole<HistoryEntry>], release: Option<&Release>) -> String {
         let exemplars = entry.exemplars();
         if !exemplars.is_empty() && exemplars != shown {
             lines.extend(
-                exemplars
+                exemplar::lines(&exemplars)
                     .iter()
-                    .map(|failed| format!("  {}", exemplar::line(failed))),
+                    .map(|line| format!("  {line}")),
             );
             shown = exemplars;
         }

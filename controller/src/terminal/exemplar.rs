@@ -1,11 +1,27 @@
 //! The failed requests of a fail-back as text, for terminals and chat.
 
+use std::collections::BTreeSet;
+
 use ombre_plan::outcomes::{Ending, Exemplar};
 
 use super::escaped;
 
+/// Redacts exemplars for chat and pipeline logs, whose readers need no role.
+pub(crate) fn redacted(exemplars: &[Exemplar]) -> Vec<Exemplar> {
+    exemplars.iter().map(Exemplar::redacted).collect()
+}
+
+/// One line for each endpoint and result.
+pub(crate) fn lines(exemplars: &[Exemplar]) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    let distinct = exemplars
+        .iter()
+        .filter(|it| seen.insert((&it.method, it.redacted().path, it.status, it.ending)));
+    distinct.map(line).collect()
+}
+
 /// One line: `failed: GET /pay/7 -> 504 (timed_out, UT), request id 1f, trace 4b`.
-pub(crate) fn line(exemplar: &Exemplar) -> String {
+fn line(exemplar: &Exemplar) -> String {
     let Exemplar {
         method,
         path,
@@ -15,15 +31,21 @@ pub(crate) fn line(exemplar: &Exemplar) -> String {
         request_id,
         trace_id,
     } = exemplar;
-    let mut text = match status {
-        0 => format!("failed: {method} {path} -> no response"),
-        status => format!("failed: {method} {path} -> {status}"),
+    let (result, ending) = match (ending, status) {
+        (Ending::Rescued, _) => ("error, rescued by the stable version".to_owned(), None),
+        (Ending::Retried, _) => ("error, hidden by a retry".to_owned(), None),
+        (Ending::ShortCircuited, _) => {
+            ("sent to the stable version by the breaker".to_owned(), None)
+        }
+        (Ending::PolicyError, _) => (format!("an error by the policy (status {status})"), None),
+        (Ending::ServerError, 200) => ("gRPC error".to_owned(), None),
+        (_, 0) => ("no response".to_owned(), Some(ending.name())),
+        (_, 200) if ending.is_client_error() => ("gRPC error".to_owned(), Some(ending.name())),
+        (Ending::ServerError, _) => (status.to_string(), None),
+        (_, 200..400) => ("incomplete response".to_owned(), Some(ending.name())),
+        _ => (status.to_string(), Some(ending.name())),
     };
-    let ending = match (ending, status) {
-        (Ending::ServerError, 200) => Some("gRPC error"),
-        (Ending::ServerError, _) => None,
-        _ => Some(ending.name()),
-    };
+    let mut text = format!("failed: {method} {path} -> {result}");
     let flags = Some(flags.as_str()).filter(|flags| !flags.is_empty());
     let causes: Vec<&str> = ending.into_iter().chain(flags).collect();
     if !causes.is_empty() {
@@ -40,6 +62,42 @@ pub(crate) fn line(exemplar: &Exemplar) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn failed(path: &str, status: u16, ending: Ending) -> Exemplar {
+        Exemplar {
+            method: "POST".to_owned(),
+            path: path.to_owned(),
+            status,
+            ending,
+            flags: String::new(),
+            request_id: String::new(),
+            trace_id: String::new(),
+        }
+    }
+
+    #[test]
+    fn each_endpoint_is_shown_once_without_personal_data() {
+        let exemplars = [
+            failed("/users/ann@example.com/cart", 500, Ending::ServerError),
+            failed("/users/bo%40example.com/cart", 500, Ending::ServerError),
+            failed("/users/ann@example.com", 200, Ending::Rescued),
+            failed("/files/7;session=1", 200, Ending::Broken),
+            failed("/shop.v1.Orders/Place", 200, Ending::Forbidden),
+        ];
+        assert_eq!(
+            lines(&redacted(&exemplars)),
+            [
+                "failed: POST /users/*/cart -> 500",
+                "failed: POST /users/* -> error, rescued by the stable version",
+                "failed: POST /files/* -> incomplete response (broken)",
+                "failed: POST /shop.v1.Orders/Place -> gRPC error (forbidden)",
+            ]
+        );
+        assert_eq!(
+            lines(&exemplars[..2]),
+            ["failed: POST /users/ann@example.com/cart -> 500"]
+        );
+    }
 
     #[test]
     fn exemplar_is_one_line_without_control_characters() {

@@ -205,7 +205,7 @@ async fn judged_before(
     let _load = Load::start(site.traffic, 4, Duration::from_millis(20), calls.collect())?;
     site.ombre(&["wait", "shop", "--for", outcome, "--timeout", "60s"])?;
     if status != 0 {
-        site.prints("why shop", 0, "200 (gRPC error)")?;
+        site.prints("why shop", 0, "-> gRPC error")?;
     }
     Ok(())
 }

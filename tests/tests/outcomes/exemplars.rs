@@ -45,7 +45,16 @@ async fn failed_requests_outlast_their_build() -> Result<()> {
         // The edit is often stored after the release that it starts.
         prints(stack, &["history", "shop"], "was edited").await?;
         prints(stack, &["why", "shop", "--limit", "1"], "started at").await?;
-        for text in [waited, printed(stack, &["why", "shop"])?] {
+        let explained = printed(stack, &["why", "shop"])?;
+        ensure!(
+            waited.matches("failed: GET /shop/pay/* ").count() == 1,
+            "{waited}"
+        );
+        ensure!(
+            !explained.contains("failed: GET /shop/pay/* "),
+            "{explained}"
+        );
+        for text in [waited, explained] {
             for part in ["failed: GET /shop/pay/", " -> 500", ", request id "] {
                 ensure!(text.contains(part), "{part} in {text}");
             }

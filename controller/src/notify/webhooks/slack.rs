@@ -54,7 +54,7 @@ fn message(entry: &HistoryEntry, console: Option<&Url>) -> Option<String> {
     let (service, sentence) = (escaped(&entry.service), entry.sentence());
     let heading = format!("{}*{service}*", topic.sign());
     let mut blocks = vec![markup(&heading), plain(sentence)];
-    let failed: Vec<String> = entry.exemplars().iter().map(exemplar::line).collect();
+    let failed = exemplar::lines(&exemplar::redacted(&entry.exemplars()));
     if !failed.is_empty() {
         blocks.push(plain(&failed.join("\n")));
     }
@@ -183,10 +183,10 @@ mod tests {
     }
 
     #[test]
-    fn exemplars_are_plain_text() {
+    fn exemplars_are_redacted_plain_text() {
         let exemplar = json!({
-            "method": "GET", "path": "/<!channel>", "status": 500, "ending": "server_error",
-            "flags": "", "request_id": "1f", "trace_id": "",
+            "method": "GET", "path": "/users/ann@example.com", "status": 500, "ending": "server_error",
+            "flags": "", "request_id": "<!channel>", "trace_id": "",
         });
         let detail = json!({ "transition": moved(20, 0, "failed_back"), "exemplars": [exemplar] });
         let entry =
@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(text["type"], "plain_text");
         assert_eq!(
             text["text"],
-            "failed: GET /&lt;!channel&gt; -&gt; 500, request id 1f"
+            "failed: GET /users/* -&gt; 500, request id &lt;!channel&gt;"
         );
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Ending;
+use super::{Ending, endpoint};
 
 /// A failed request that an operator can look up in logs and traces. It has no query, body or unit, and no headers but
 /// the two ids. Clients choose its text.
@@ -31,6 +31,19 @@ impl Exemplar {
     pub const KEPT: usize = 8;
     pub(super) const LONGEST_PATH: usize = 200;
     pub(super) const LONGEST_WORD: usize = 64;
+
+    /// Replaces the path, which can hold personal data, by that of its endpoint, such as `/users/*/orders`.
+    #[must_use]
+    pub fn redacted(&self) -> Self {
+        let mut name = String::new();
+        let may_be_grpc = self.method == "POST" && self.status == 200;
+        endpoint::write_name(&mut name, b"", self.path.as_bytes(), may_be_grpc);
+        let (_, path) = name.split_once(' ').unwrap_or_default();
+        Self {
+            path: path.to_owned(),
+            ..self.clone()
+        }
+    }
 
     /// Failures displace unfinished requests, and those displace refusals. Other requests are no exemplars.
     pub(super) const fn rank(ending: Ending) -> Option<u8> {
