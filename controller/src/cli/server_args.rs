@@ -30,6 +30,11 @@ impl ServerArgs {
         &self,
         clients: &Clients,
     ) -> Result<Option<PostgresServer>, PostgresAddressError> {
+        let file = |name| {
+            env::var_os(name)
+                .filter(|it| !it.is_empty())
+                .map(PathBuf::from)
+        };
         let server = |address: &String| {
             let password_file = self.store_password_file.clone();
             let open = match is_in_arguments(address) {
@@ -37,6 +42,7 @@ impl ServerArgs {
                 false => PostgresServer::from_secret,
             };
             let server = open(address, password_file, clients.tls().clone())?
+                .or_files(file("PGPASSFILE"), file("PGSSLROOTCERT"))
                 .with_ca_file(clients.ca_file.as_deref())?;
             Ok(server.or_password(env::var("PGPASSWORD").ok().filter(|it| !it.is_empty())))
         };

@@ -29,6 +29,7 @@ fn urls_of_libpq_and_of_secrets_connect() {
     let dir = dir_with(&[
         ("ca.pem", &ca.pem()),
         ("other.pem", &TestCa::new().unwrap().pem()),
+        ("pgpass", "*:*:*:ombre:sesame\n"),
     ]);
     let (url, done) = (database.url(), "the tables");
     for (query, expected) in [
@@ -51,6 +52,19 @@ fn urls_of_libpq_and_of_secrets_connect() {
             dir.path(),
             &["--store", &format!("{url}?{query}")],
             &[("PGPASSWORD", "sesame")],
+        );
+        assert!(printed.contains(expected), "{query}: {printed}");
+    }
+    for (query, expected) in [
+        ("sslmode=verify-full", done),
+        ("sslrootcert=other.pem", "invalid peer certificate"),
+        ("sslrootcert=system", "invalid peer certificate"),
+    ] {
+        let variables = [("PGPASSFILE", "pgpass"), ("PGSSLROOTCERT", "ca.pem")];
+        let printed = migrate(
+            dir.path(),
+            &["--store", &format!("{url}?{query}")],
+            &variables,
         );
         assert!(printed.contains(expected), "{query}: {printed}");
     }

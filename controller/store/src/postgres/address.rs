@@ -18,7 +18,7 @@ pub(super) struct Address {
     /// The URL without its password, for messages.
     pub(super) shown: String,
     pub(super) config: Config,
-    /// The file with the only authorities to trust.
+    /// The file with the only authorities to trust, or `system`.
     pub(super) root_file: Option<PathBuf>,
     pub(super) tls: Requirements,
     pub(super) sends_sni: bool,
@@ -51,7 +51,7 @@ pub enum PostgresAddressError {
     )]
     HasPassword,
     /// The file that `sslrootcert` names cannot be used.
-    #[error("`sslrootcert` in the address of the store: {0}")]
+    #[error("`PGSSLROOTCERT` or `sslrootcert` in the address of the store: {0}")]
     RootFile(#[from] TrustError),
 }
 
@@ -79,9 +79,7 @@ impl Address {
                 "`ssl_min_protocol_version` and `ssl_max_protocol_version` must allow TLSv1.2 or TLSv1.3",
             ));
         }
-        // Anyone can get a certificate from the system's authorities, so with those the name always matters.
-        tls.host_name =
-            root_file.is_none() || ssl_mode.as_ref().is_none_or(|mode| mode == "verify-full");
+        tls.host_name = ssl_mode.as_ref().is_none_or(|mode| mode == "verify-full");
         let ssl_mode = ssl_mode.as_deref().map(parse_ssl_mode).transpose()?;
         let passed = Vec::from_iter(
             [DEFAULTS]
@@ -116,7 +114,7 @@ impl Parameters {
         match (key, &*value) {
             ("sslmode", mode) => self.ssl_mode = Some(mode.to_owned()),
             ("ssl", "true") | ("requiressl", "1") => self.ssl_mode = Some("require".to_owned()),
-            ("sslrootcert", path) => self.root_file = (path != "system").then(|| path.into()),
+            ("sslrootcert", path) => self.root_file = Some(path.into()),
             ("ssl_min_protocol_version", name) => {
                 self.tls.versions = tls_version(key, name)?.max(2)..=newest
             }
@@ -225,7 +223,7 @@ mod tests {
             (
                 "?sslmode=verify-ca&sslrootcert=system",
                 SslMode::Require,
-                None,
+                Some("system"),
             ),
             (
                 "?sslrootcert=%2Fca.pem&sslmode=verify-full",

@@ -12,7 +12,7 @@ use ombre_language::text;
 use ombre_trust::{Authorities, Requirements};
 use rustls::ClientConfig;
 use tokio_postgres::Config;
-use tokio_postgres::config::TargetSessionAttrs;
+use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::address::{Address, PostgresAddressError};
@@ -67,12 +67,16 @@ impl PostgresServer {
 
     /// Names the further authorities of the given TLS settings. An address with TLS parameters replaces those settings.
     pub fn with_ca_file(mut self, file: Option<&Path>) -> Result<Self, PostgresAddressError> {
-        let authorities = match &self.address.root_file {
+        let root = self.address.root_file.as_ref().filter(|it| *it != "system");
+        let mut requirements = self.address.tls.clone();
+        // Anyone can get a certificate from the system's authorities, so with those the name always matters.
+        requirements.host_name |= root.is_none();
+        let authorities = match root {
             Some(root) => Authorities::Only(root),
-            None if self.address.tls == Requirements::default() => return Ok(self),
+            None if requirements == Requirements::default() => return Ok(self),
             None => Authorities::SystemAnd(file),
         };
-        self.tls = connector(&self.address, authorities.requiring(&self.address.tls)?);
+        self.tls = connector(&self.address, authorities.requiring(&requirements)?);
         Ok(self)
     }
 
@@ -81,6 +85,17 @@ impl PostgresServer {
     pub fn or_password(mut self, password: Option<String>) -> Self {
         if let (None, Some(password)) = (self.address.config.get_password(), password) {
             self.address.config.password(password);
+        }
+        self
+    }
+
+    /// Uses these files unless the address names others. Call [`Self::with_ca_file`] afterwards, which loads the certificates.
+    #[must_use]
+    pub fn or_files(mut self, passfile: Option<PathBuf>, root_file: Option<PathBuf>) -> Self {
+        // libpq ignores a missing password file.
+        self.address.passfile = self.address.passfile.or(passfile.filter(|it| it.exists()));
+        if self.address.config.get_ssl_mode() != SslMode::Disable {
+            self.address.root_file = self.address.root_file.or(root_file);
         }
         self
     }
