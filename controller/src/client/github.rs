@@ -10,12 +10,13 @@ use serde::Deserialize;
 
 use crate::clock::wall;
 use crate::http_clients::Clients;
-use crate::http_clients::body::{body, send};
+use crate::http_clients::body::{BodyError, body, send};
 
 const AUDIENCE: &str = "ombre";
 /// A token is renewed so many seconds before it expires, which covers clocks that differ.
 const MARGIN_SECONDS: u64 = 60;
 const TIME_LIMIT: Duration = Duration::from_secs(10);
+const BACKOFF_MILLIS: [u64; 4] = [250, 500, 1000, 2000];
 const LARGEST_ANSWER: usize = 64 << 10;
 
 /// The job's token endpoint.
@@ -67,12 +68,20 @@ impl GitHubActions {
         if left > MARGIN_SECONDS {
             return Ok(None);
         }
-        match self.request(clients).await {
-            Err(_) if left > 0 => Ok(None),
-            issued => issued
-                .map(Some)
-                .context("GitHub Actions did not issue a token"),
+        let mut issued = self.request(clients).await;
+        if left > 0 {
+            return Ok(issued.ok());
         }
+        for pause in BACKOFF_MILLIS {
+            if !issued.as_ref().is_err_and(is_transient) {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(pause)).await;
+            issued = self.request(clients).await;
+        }
+        issued
+            .map(Some)
+            .context("GitHub Actions did not issue a token")
     }
 
     async fn request(&self, clients: &Clients) -> anyhow::Result<String> {
@@ -88,6 +97,14 @@ impl GitHubActions {
         let answer = body(send(request).await?, LARGEST_ANSWER).await?;
         let issued = serde_json::from_slice::<Issued>(&answer).ok();
         Ok(issued.context("its response has no `value`")?.value)
+    }
+}
+
+fn is_transient(error: &anyhow::Error) -> bool {
+    match error.downcast_ref() {
+        Some(BodyError::Status(status)) => matches!(status.as_u16(), 408 | 429 | 500..),
+        Some(BodyError::Http(_)) => true,
+        _ => false,
     }
 }
 

@@ -120,6 +120,34 @@ fn github_is_asked_for_new_tokens() {
 }
 
 #[test]
+fn only_transient_errors_of_github_are_retried() {
+    for (status, expected) in [
+        (503, "reached the controller"),
+        (403, "did not issue a token"),
+    ] {
+        let mut statuses = [status, status].into_iter();
+        let github =
+            scripted(move |_| (statuses.next().unwrap_or(200), json!({ "value": jwt(1) })));
+        let controller = scripted(|_| (409, json!({ "detail": "reached the controller" })));
+        let dir = dir_with(&[]);
+        let output = ombre(dir.path())
+            .args([
+                "rollback",
+                "shop",
+                "--reason",
+                "test",
+                "--controller",
+                &controller,
+            ])
+            .env("ACTIONS_ID_TOKEN_REQUEST_URL", github)
+            .env("ACTIONS_ID_TOKEN_REQUEST_TOKEN", "of-the-job")
+            .output()
+            .unwrap();
+        assert!(text(&output.stderr).contains(expected), "{output:?}");
+    }
+}
+
+#[test]
 fn release_that_an_envoy_lacks_is_not_done() {
     let (code, printed) = wait(dir_with(&[]).path(), &scripted(|_| promoted(1)), "1s", &[]);
     assert!(
