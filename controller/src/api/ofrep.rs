@@ -64,7 +64,8 @@ type Owners<'p> = BTreeMap<&'p str, Vec<usize>>;
 #[utoipa::path(post, path = "/ofrep/v1/evaluate/flags/{key}", operation_id = "evaluate_flag", tag = "experiments",
     params(("key" = String, Path)), request_body = EvaluationRequest,
     responses((status = 200, description = "evaluates one feature flag for a context", body = Flag), (status = 400, description = "the context is not valid", body = FlagError),
-        (status = 404, description = "no experiment has this feature", body = FlagError), (status = 500, description = "there is no policy yet", body = FlagError)))]
+        (status = 404, description = "no experiment has this feature", body = FlagError),
+        (status = 413, description = "the body is larger than 1 MiB", body = FlagError), (status = 500, description = "there is no policy yet", body = FlagError)))]
 pub(super) async fn one(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
@@ -101,7 +102,8 @@ pub(super) async fn one(
 #[utoipa::path(post, path = "/ofrep/v1/evaluate/flags", operation_id = "evaluate_flags", tag = "experiments",
     params(("If-None-Match" = Option<String>, Header)), request_body = EvaluationRequest,
     responses((status = 200, description = "evaluates all feature flags of the principal's services, and returns them with an `ETag`", body = Flags), (status = 304, description = "the flags have not changed"),
-        (status = 400, description = "the context is not valid", body = FlagError), (status = 500, description = "there is no policy yet", body = FlagError)))]
+        (status = 400, description = "the context is not valid", body = FlagError),
+        (status = 413, description = "the body is larger than 1 MiB", body = FlagError), (status = 500, description = "there is no policy yet", body = FlagError)))]
 pub(super) async fn all(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,

@@ -53,6 +53,8 @@ pub(in crate::api) struct FlagError {
     key: Option<String>,
     error_code: FlagErrorCode,
     error_details: String,
+    #[serde(skip)]
+    status: StatusCode,
 }
 
 /// OpenFeature's error codes.
@@ -70,7 +72,10 @@ impl Context {
     pub(super) fn read(body: Result<Bytes, BytesRejection>) -> Result<Self, FlagError> {
         use FlagErrorCode::{InvalidContext, ParseError};
         let request = body::json::<EvaluationRequest>(body, "an evaluation request");
-        let request = request.map_err(|error| FlagError::new(ParseError, error.detail()))?;
+        let request = request.map_err(|error| FlagError {
+            status: StatusCode::from_u16(error.status()).unwrap_or(StatusCode::BAD_REQUEST),
+            ..FlagError::new(ParseError, error.detail())
+        })?;
         let attributes = serde_json::from_value::<Option<Attributes>>(request.context);
         let attributes = attributes.map_err(|error| {
             FlagError::new(InvalidContext, format!("the context is not valid: {error}"))
@@ -127,6 +132,11 @@ impl FlagError {
             key: None,
             error_code,
             error_details: details.into(),
+            status: match error_code {
+                FlagErrorCode::FlagNotFound => StatusCode::NOT_FOUND,
+                FlagErrorCode::General => StatusCode::INTERNAL_SERVER_ERROR,
+                _ => StatusCode::BAD_REQUEST,
+            },
         }
     }
 
@@ -139,12 +149,7 @@ impl FlagError {
 
 impl IntoResponse for FlagError {
     fn into_response(self) -> Response {
-        let status = match self.error_code {
-            FlagErrorCode::FlagNotFound => StatusCode::NOT_FOUND,
-            FlagErrorCode::General => StatusCode::INTERNAL_SERVER_ERROR,
-            _ => StatusCode::BAD_REQUEST,
-        };
-        (status, Json(self)).into_response()
+        (self.status, Json(self)).into_response()
     }
 }
 

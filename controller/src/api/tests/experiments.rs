@@ -322,6 +322,7 @@ async fn evaluation_fails_with_the_codes_of_ofrep() {
     let context = |context: Value| json!({ "context": context }).to_string();
     for (key, body, status, code) in [
         ("big", "{".to_owned(), 400, "PARSE_ERROR"),
+        ("big", " ".repeat(2 << 20), 413, "PARSE_ERROR"),
         ("big", "{}".to_owned(), 400, "TARGETING_KEY_MISSING"),
         (
             "big",
