@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use ombre_api::messages::Service;
 use ombre_api::views::{Presence, Release, Services};
-use ombre_envoy::check::{self, Evidence, Known};
+use ombre_envoy::check::{self, Evidence, Known, Notes};
 use ombre_envoy::target::Target;
+use ombre_release::builds::HomeState;
 use reqwest::Url;
 use serde::Serialize;
 
@@ -67,6 +68,8 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let client = args.at.trust.clients()?.direct(TIME_LIMIT)?;
     let runtime = runtime()?;
     let mut files = Inspection::default();
+    let mut notes = Notes::default();
+    let needless = notes_on_homes(args, &known);
     for admin in &args.envoy_admins {
         let found = runtime.block_on(checkup::check(&client, admin, &known, &mut files));
         let admin = shown(admin);
@@ -76,7 +79,9 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
                 .push(format!("the Envoy at {admin} is configured correctly"));
         }
         let located = |text: &String| format!("the Envoy at {admin}: {}", escaped(text));
-        checkup.notes.extend(found.notes.iter().map(located));
+        for note in found.notes.iter().filter(|note| !needless.contains(note)) {
+            notes.add(format!("the Envoy at {admin}"), escaped(note).into_owned());
+        }
         for text in found.faults.iter().map(located) {
             // The controller may have said it.
             if !checkup.mend.contains(&text) {
@@ -91,6 +96,7 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     if let Ok(current) = super::embedded::filter() {
         checkup.mend.extend(files.old_filters(current));
     }
+    checkup.notes.extend(notes.lines());
     checkup.notes.extend(files.edited());
     let ended = match checkup.mend.is_empty() {
         true => Ended::Done,
@@ -98,6 +104,23 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     };
     output.print(&checkup, text(&checkup))?;
     Ok(ended)
+}
+
+/// A fallback to a slot is harmless if that slot is home, which Envoy's configuration does not show.
+fn notes_on_homes(args: &DoctorArgs, known: &Known) -> Vec<String> {
+    let client = ControllerClient::new(&args.at).ok();
+    let note = |target: &Target| {
+        let spare = target.spare.as_ref()?;
+        match client.as_ref()?.builds(&target.name).ok()?.home? {
+            HomeState::Serving => target.slot_fallback(&target.stable),
+            _ => target.slot_fallback(spare),
+        }
+    };
+    known
+        .services
+        .iter()
+        .filter_map(|it| note(&it.target))
+        .collect()
 }
 
 fn text(checkup: &Checkup) -> String {

@@ -5,6 +5,7 @@ mod audiences;
 mod cluster_header;
 mod fallbacks;
 mod module;
+mod notes;
 mod statistics;
 mod summary;
 #[cfg(test)]
@@ -22,6 +23,7 @@ use crate::model::{Manager, Model, Setup, Table};
 use crate::target::Target;
 use crate::{references, requirements};
 use cluster_header::EARLY;
+pub use notes::Notes;
 pub use summary::Summary;
 
 const EXAMPLE_SECRET: &str = "replace-this-secret";

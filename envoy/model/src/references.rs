@@ -5,6 +5,7 @@ use serde_json::Value;
 use crate::configuration::Configuration;
 use crate::document::{Part, is_field};
 use crate::model::Model;
+use crate::rescue;
 use crate::target::Target;
 
 /// A sentence for each filter, logger or tracer that names a slot.
@@ -26,9 +27,13 @@ pub(crate) fn to_slots(
             .tables
             .iter()
             .any(|table| part.pointer.starts_with(&table.part.pointer));
+        let is_rescue = model.clusters.iter().any(|(name, cluster)| {
+            rescue::is_own(name)
+                && part.pointer.strip_suffix("/cluster_type") == Some(&cluster.pointer)
+        });
         let name = part
             .text("name")
-            .filter(|name| !is_routing && *name != model.filter_name);
+            .filter(|name| !is_routing && !is_rescue && *name != model.filter_name);
         for cluster in [&target.stable, spare]
             .into_iter()
             .filter(|cluster| names(config.value, cluster))

@@ -35,7 +35,7 @@ impl Target {
     }
 
     /// What it means that routes fall back to a slot.
-    pub(crate) fn slot_fallback(&self, cluster: &str) -> Option<String> {
+    pub fn slot_fallback(&self, cluster: &str) -> Option<String> {
         let is_slot = self
             .spare
             .as_ref()

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{FIX, Findings, Known, Service, has_specifier, is_served};
+use super::{FIX, Findings, Known, Notes, Service, has_specifier, is_served};
 use crate::installation::{add_last_known, socket_of};
 use crate::model::{Manager, Model};
 use crate::target::Target;
@@ -70,6 +70,7 @@ pub(super) fn implied_targets(model: &Model<'_>) -> Vec<Target> {
 
 pub(super) fn check(model: &Model<'_>, known: &Known, found: &mut Findings) {
     let fallbacks = all(model);
+    let mut notes = Notes::default();
     for fallback in &fallbacks {
         if fallback.clusters.is_empty() {
             found.fault(format!(
@@ -78,10 +79,11 @@ pub(super) fn check(model: &Model<'_>, known: &Known, found: &mut Findings) {
             ));
         }
         for cluster in &fallback.clusters {
-            check_cluster(model, fallback, cluster, known, found);
+            check_cluster(model, fallback, cluster, known, found, &mut notes);
         }
     }
-    check_pinned(model, known, found);
+    check_pinned(model, known, &mut notes);
+    found.notes.extend(notes.lines());
     let defaults = model.managers.iter().filter_map(Manager::default_cluster);
     let clusters = fallbacks
         .iter()
@@ -95,11 +97,13 @@ fn check_cluster(
     cluster: &str,
     known: &Known,
     found: &mut Findings,
+    notes: &mut Notes,
 ) {
-    let start = format!("{}: it falls back to `{cluster}`", fallback.place);
+    let place = &fallback.place;
+    let start = format!("it falls back to `{cluster}`");
     if !model.may_have(cluster) {
         return found.fault(format!(
-            "{start}, which Envoy lacks, so its requests fail while the filter has no policy: name the stable cluster"
+            "{place}: {start}, which Envoy lacks, so its requests fail while the filter has no policy: name the stable cluster"
         ));
     }
     let named = known
@@ -119,9 +123,12 @@ fn check_cluster(
         if let Some(Target { name, stable, .. }) = named.map(|service| &service.target) {
             found.fault(foreign(name, cluster, stable));
         } else if !known.services.is_empty() {
-            found.note(format!(
-                "{start}, which no service of the policy has, so all its requests go there"
-            ));
+            notes.add(
+                place.clone(),
+                format!(
+                    "{start}, which no service of the policy has, so all its requests go there"
+                ),
+            );
         }
         return;
     };
@@ -133,16 +140,16 @@ fn check_cluster(
         found.note(text);
     } else if service.candidate.as_deref() == Some(cluster) {
         found.fault(format!(
-            "{start}, the candidate of {name}, which gets requests even after a rollback {when}: lead it only to `{stable}`{FIX}"
+            "{place}: {start}, the candidate of {name}, which gets requests even after a rollback {when}: lead it only to `{stable}`{FIX}"
         ));
     } else if stable != cluster {
         let text = format!(
             "{start}, which gets requests of {name} {when}, and does not lead to `{stable}`, the cluster of its default version{FIX}"
         );
         if bind.iter().any(|bound| bound == cluster) {
-            found.note(text);
+            notes.add(place.clone(), text);
         } else {
-            found.fault(text);
+            found.fault(format!("{place}: {text}"));
         }
     }
 }
@@ -155,7 +162,7 @@ pub(super) fn foreign(service: &str, cluster: &str, stable: &str) -> String {
 }
 
 /// Names the routes that reach a candidate without the filter.
-fn check_pinned(model: &Model<'_>, known: &Known, found: &mut Findings) {
+fn check_pinned(model: &Model<'_>, known: &Known, notes: &mut Notes) {
     for table in &model.tables {
         for (host, route) in table
             .routes()
@@ -168,11 +175,11 @@ fn check_pinned(model: &Model<'_>, known: &Known, found: &mut Findings) {
                     .as_deref()
                     .filter(|cluster| split.contains_key(cluster))
                 {
-                    found.note(format!(
-                        "{}: it leads to `{cluster}`, the candidate of {}, and rollbacks do not reach it",
-                        table.place_of(host, route),
+                    let text = format!(
+                        "it leads to `{cluster}`, the candidate of {}, and rollbacks do not reach it",
                         service.target.name
-                    ));
+                    );
+                    notes.add(table.place_of(host, route), text);
                 }
             }
         }
