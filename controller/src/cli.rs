@@ -211,8 +211,8 @@ pub enum Subcommand {
     Pause(commands::PauseArgs),
     /// Resume a paused release. After an aborted rollback, return to the previous phase.
     Resume(commands::CommandArgs),
-    /// Roll back a release to the stable version now. This also pauses the release. `promote` retries the candidate, and
-    /// `resume` ends the pause.
+    /// Roll back a release to the stable version now. Without slots, this also pauses the release: `promote` retries the
+    /// candidate, and `resume` ends the pause.
     Rollback(commands::RollbackArgs),
     /// Set the candidate's traffic share and hold it there.
     SetWeight(commands::SetWeightArgs),

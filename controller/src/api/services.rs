@@ -162,7 +162,7 @@ pub(super) fn no_release(app: &App, principal: &Principal, name: &str) -> ApiErr
             .any(|(service, _)| service == name)
     }) {
         return ApiError::not_found(format!(
-            "`{name}` has no candidate: `ombre release {name} --build BUILD` releases one, and `ombre release {name} --undo` returns to the previous build"
+            "`{name}` has no candidate: `ombre release {name} --build BUILD -- DEPLOY` releases one, and `ombre release {name} --undo -- DEPLOY` returns to the previous build"
         ));
     }
     ApiError::not_found(format!(

@@ -47,7 +47,7 @@ fn envoys_text(answer: &Envoys, verbose: bool, now: Moment) -> String {
         };
         let statistics = match envoy.has_statistics {
             true => "read",
-            false => "missing",
+            false => "none",
         };
         rows.push([
             name,

@@ -81,7 +81,7 @@ async fn build_that_fails_during_its_watch_is_rolled_back() -> Result<()> {
                     stack,
                     "release shop --idle --timeout 2s",
                     3,
-                    "is kept as the rollback target until",
+                    "keeps its build until",
                 )
                 .await?;
                 run(stack, "release shop --idle --force", 0, "v2\n").await
@@ -118,7 +118,7 @@ async fn stable_build_that_fails_raises_an_alert() -> Result<()> {
                 stack,
                 "release shop --idle --timeout 3s",
                 0,
-                "is kept as the rollback target until",
+                "keeps its build until",
             )
             .await
         })

@@ -149,6 +149,10 @@ impl<'a> Pipeline<'a> {
         let ReleaseArgs { service, step, .. } = self.args;
         let client = &self.sender.client;
         let wanted = &switched.view.slots.stable;
+        if !step.deploy.is_empty() {
+            self.output
+                .remark(format_args!("{service}: all users are back on {wanted}"));
+        }
         for peer in &switched.peers {
             self.output.remark(format_args!(
                 "{peer}: went back too, because it is in the same release group"

@@ -129,7 +129,7 @@ impl Display for Sentence<'_> {
             ReleaseEffect::FollowsEdit => write!(f, "{candidate} weight {before} -> {after}"),
             ReleaseEffect::PendingEdit => write!(
                 f,
-                "{candidate} stays at {after}, because an operator or the analysis changed its weight: run `ombre follow-policy {service}` to apply {}",
+                "{candidate} stays at {after}, because its release controls the weight: run `ombre follow-policy {service}` to apply {}",
                 release.pending_weight.unwrap_or_default()
             ),
             ReleaseEffect::AfterFailBack => write!(

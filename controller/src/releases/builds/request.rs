@@ -108,7 +108,7 @@ pub(crate) enum BuildError {
     Unsynced(String),
     #[error("these Envoys have disconnected, and send users to the idle slot if they still run: {0}; waiting for them until {until}, or pass `--force`", until = short(*.1))]
     Absent(String, Moment),
-    #[error("{0} is kept as the rollback target until {until}: wait, or pass `--force`", until = short(*.1))]
+    #[error("{0} keeps its build until {until}, in case its users have to return: wait, or pass `--force`", until = short(*.1))]
     Kept(String, Moment),
     #[error("{0} is being deployed to by {1}: wait, or stop that pipeline")]
     Leased(String, String),

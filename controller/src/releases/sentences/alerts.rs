@@ -68,7 +68,7 @@ pub(in crate::releases) fn alert(
             "a few users have problems with {candidate}, so its ramp is on hold: run {promote} if they are bots, {rollback} if they have hit a bug, or {accept} to resume automatic steps"
         ),
         Alert::Concern(Concern::Route) => format!(
-            "a route is significantly worse on {candidate}, so its ramp is on hold: run {accept} if that is intended, or {rollback}"
+            "a route is significantly worse on {candidate}, so its ramp is on hold: run {rollback}, or {accept} if that is intended"
         ),
         Alert::Concern(Concern::Difference) => format!(
             "{candidate} behaves differently, and its ramp is on hold: run {accept} if that is intended, or {rollback}"

@@ -11,7 +11,7 @@ use ombre_release::settings::Settings;
 use ombre_release::triggers::Trigger;
 use ombre_release::triggers::drift::{AnswerKind, DriftCheck};
 
-use super::numbers::{fraction, percent, rounded};
+use super::numbers::{self, fraction, percent, rounded};
 use super::{details, findings, guardrails};
 use crate::timestamp::{rounded_span, span};
 
@@ -28,7 +28,8 @@ pub(super) struct Evidence<'a> {
 
 impl Evidence<'_> {
     /// What speaks against the candidate: `92% of 90 requests to v2 took longer than 800ms in 30s (threshold 1%; ..)`.
-    pub(super) fn against(self) -> String {
+    /// `victims` comes first, in place of the same finding by requests.
+    pub(super) fn against(self, victims: Option<String>) -> String {
         let clauses = [
             (Trigger::Outage, self.outage()),
             (Trigger::Sustained, self.breach()),
@@ -44,6 +45,11 @@ impl Evidence<'_> {
         let clause = clauses.find_map(|(trigger, clause)| {
             clause.filter(|_| fired.is_none_or(|fired| fired == trigger))
         });
+        let victims = match victims {
+            Some(victims) if clause.is_none() => return victims + &self.kinds(),
+            Some(victims) => victims + "; ",
+            None => String::new(),
+        };
         let of_table = || {
             let found = self
                 .judgement
@@ -56,8 +62,8 @@ impl Evidence<'_> {
             .or_else(of_table)
             .unwrap_or_else(|| format!("{} failed its analysis", self.attempt.candidate));
         match &self.judgement.route {
-            Some(route) => format!("on the route {route}, {clause}"),
-            None => clause,
+            Some(route) => format!("{victims}on the route {route}, {clause}"),
+            None => victims + &clause,
         }
     }
 
@@ -84,6 +90,14 @@ impl Evidence<'_> {
         Some(format!(
             "{failed} of {requests} requests to {candidate} failed{slow}{aside}"
         ))
+    }
+
+    /// The window, or the part of it that a young release has had.
+    fn window(self) -> String {
+        let Judgement {
+            span, candidate, ..
+        } = self.judgement;
+        rounded_span(candidate.observed.min(*span))
     }
 
     /// What to add to a count of errors.
@@ -119,7 +133,7 @@ impl Evidence<'_> {
             .flatten()
             .filter(|(check, _)| check.out)
             .max_by_key(|(check, _)| check.requests)?;
-        let stable_window = rounded_span(self.judgement.span);
+        let stable_window = self.window();
         let failed = self.of_candidate(out.errors, out.requests);
         let stable = self.of_stable(stable.errors, stable.requests);
         Some(format!(
@@ -130,7 +144,7 @@ impl Evidence<'_> {
 
     fn breach(self) -> Option<String> {
         let breach = self.judgement.breach?;
-        let window = rounded_span(self.judgement.span);
+        let window = self.window();
         let stable = &self.judgement.stable;
         let errors = breach.errors.breached.then(|| {
             let failed = self.of_candidate(breach.errors.hits, breach.errors.trials);
@@ -252,8 +266,11 @@ pub(in crate::releases) fn lacking(
     let time = match expected.filter(|rate| *rate > 0.0).or(own) {
         Some(rate) => {
             let millis = missing as f64 / rate * 1000.0;
-            let rate = rounded(rate);
-            format!("{} at {rate}/s", span(Millis::new(millis as u64)))
+            format!(
+                "{} at {}",
+                span(Millis::new(millis as u64)),
+                numbers::rate(rate)
+            )
         }
         None => "currently no traffic".to_owned(),
     };

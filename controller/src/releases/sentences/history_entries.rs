@@ -40,7 +40,7 @@ fn of_event(
     Some(match &proposal.event {
         None => (
             if known.is_return() && !state.waits {
-                format!("users are returning home to {}", attempt.candidate)
+                format!("users are returning to {}", attempt.candidate)
             } else {
                 sentences::began(attempt, state)
             },

@@ -6,7 +6,7 @@ use ombre_release::evidence::Concern;
 use ombre_release::fleet::{Attempt, Member};
 use ombre_release::guardrail::GuardrailHold;
 use ombre_release::judge::Judgement;
-use ombre_release::machine::{Alert, Hold};
+use ombre_release::machine::{Alert, Hold, MovedBy, Phase};
 use ombre_release::triggers::Trigger;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -291,9 +291,22 @@ fn pending(service: &str, member: &Member) -> Row {
             "{start}, which applies when rollouts are allowed again"
         ));
     }
-    Row::new(format!(
-        "{start}, but it stays at {} because an operator or the analysis changed its weight: run {} to apply the policy",
-        member.release.phase.share(), command("follow-policy", service))).urgent(true)
+    let release = &member.release;
+    let share = release.phase.share();
+    let cause = match release.phase {
+        _ if release.moved_by != MovedBy::Policy => {
+            "an operator or the analysis changed its weight"
+        }
+        _ if release.holds_the_next() => "the release is paused or locked",
+        Phase::Stable { .. } if weight < share => "its sync log has to be drained first",
+        Phase::Stable { .. } => "Envoy does not route to it",
+        _ => "the analysis controls its weight",
+    };
+    let follow = command("follow-policy", service);
+    let text = format!(
+        "{start}, but it stays at {share} because {cause}: run {follow} to apply the policy"
+    );
+    Row::new(text).urgent(true)
 }
 
 fn unseen(candidate: &str, around: &Surroundings<'_>) -> String {

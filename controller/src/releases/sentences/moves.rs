@@ -174,15 +174,12 @@ impl MoveContext<'_> {
             Assessment::Unknown(_) | Assessment::Idle => None,
             Assessment::Fired(_) if is_unreachable(&proposal.after) => Some(format!(
                 "{}; unreachable hosts do not count towards the lock",
-                evidence.against()
+                evidence.against(None)
             )),
-            Assessment::Fired(_) if let Some(victims) = verdict::victims(member) => {
-                Some(format!("{victims}; {}", evidence.against()))
+            Assessment::Fired(_) => Some(evidence.against(verdict::victims(member))),
+            Assessment::Breached | Assessment::Held(_) | Assessment::SharedFault(_) => {
+                Some(evidence.against(None))
             }
-            Assessment::Breached
-            | Assessment::Fired(_)
-            | Assessment::Held(_)
-            | Assessment::SharedFault(_) => Some(evidence.against()),
         }
     }
 

@@ -29,3 +29,25 @@ pub(super) fn rounded(number: f64) -> String {
         }
     }
 }
+
+/// `12/s`, `1.5/min` or `4/h`.
+pub(super) fn rate(per_second: f64) -> String {
+    match per_second {
+        0.1.. => format!("{}/s", rounded(per_second)),
+        0.01.. => format!("{}/min", rounded(per_second * 60.0)),
+        _ => format!("{}/h", rounded((per_second * 3600.0).max(0.1))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn low_rate_is_not_zero() {
+        assert_eq!(
+            [12.3, 0.5, 0.025, 0.001].map(rate),
+            ["12/s", "0.5/s", "1.5/min", "3.6/h"]
+        );
+    }
+}

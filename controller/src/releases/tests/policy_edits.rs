@@ -349,3 +349,17 @@ async fn edit_during_a_pause_is_followed_after_it() {
     fixture.tick().await;
     assert_eq!((fixture.shown().1, fixture.pending_weight()), (20.0, None));
 }
+
+#[tokio::test]
+async fn pending_edit_names_its_cause() {
+    let mut fixture = Fixture::with(&release("v2", 10, "")).await;
+    for weight in [20, 30] {
+        fixture.edit(&release("v2", weight, "degrade: {}"));
+        fixture.tick().await;
+    }
+    let view = serde_json::to_string(&fixture.view()).unwrap();
+    assert!(
+        view.contains("because the analysis controls its weight"),
+        "{view}"
+    );
+}

@@ -41,7 +41,8 @@ impl Step<'_> {
     /// evidence outrank a file. Otherwise the edit is pending until a person resolves it.
     pub(super) fn edited(&mut self) {
         let weight = self.context.policy.weight;
-        if weight == self.release.weight {
+        // After a build has failed, the weight is that of the next one.
+        if weight == self.release.weight || self.release.serial.is_some() && self.release.is_out() {
             self.release.pending_edit = None;
             return;
         }
