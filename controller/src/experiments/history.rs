@@ -1,6 +1,8 @@
 //! What the policy has said about an experiment over time. The leader stores each new definition beside the results,
 //! which then say what changed, since when each goal counts, and whether the end was planned in advance.
 
+mod aspect;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use ombre_language::experiments::ExperimentSpec;
@@ -12,8 +14,7 @@ use serde_json::{Value, json};
 
 use super::evaluation::feature_value;
 use crate::store::{ExperimentStore, StoreError};
-
-const WEIGHTS: &str = "the weights";
+use aspect::{Aspect, Named};
 
 /// The definitions of one run, oldest first. Each but the first was made after the start.
 pub(super) struct History(Vec<(Moment, Definition)>);
@@ -26,15 +27,15 @@ pub(super) struct Change {
     pub(super) is_material: bool,
 }
 
-/// It is stored as JSON. The keys of its maps are the words that results use.
+/// It is stored as JSON.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 struct Definition {
     is_removed: bool,
     /// What is compared, and on whom.
-    treatment: BTreeMap<String, Value>,
+    treatment: BTreeMap<Aspect, Value>,
     /// How it is analyzed.
-    settings: BTreeMap<String, Value>,
+    settings: BTreeMap<Aspect, Value>,
     sources: BTreeSet<u32>,
     planned_end: Option<PlannedEnd>,
 }
@@ -116,7 +117,10 @@ impl History {
     /// Since when one group has had all the weight, after a time in which the units were divided.
     pub(super) fn undivided_since(&self) -> Option<Moment> {
         let divided = self.0.iter().rposition(|(_, definition)| {
-            let weights = definition.settings.get(WEIGHTS).and_then(Value::as_array);
+            let weights = definition
+                .settings
+                .get(&Aspect::Weights)
+                .and_then(Value::as_array);
             weights.is_some_and(|all| !all.contains(&json!(Share::FULL.slots())))
         })?;
         self.0.get(divided + 1).map(|(at, _)| *at)
@@ -175,18 +179,18 @@ impl Definition {
                     .map(|(name, feature)| (name, feature_value(feature)))
                     .collect();
                 (
-                    format!("the features or version of group {}", group.name),
+                    Aspect::Named(Named::Group(group.name.to_string())),
                     json!([features, version]),
                 )
             });
         let population = [
-            ("`unit`", json!(spec.unit)),
-            ("`exposure`", json!(protocol.exposure)),
+            (Aspect::Unit, json!(spec.unit)),
+            (Aspect::Exposure, json!(protocol.exposure)),
         ];
         let each_goal = goals.iter().zip(&protocol.limits).map(|(goal, limits)| {
             let (value, better): (&str, &str) = (goal.value.into(), goal.better.into());
             (
-                format!("the definition of goal {}", goal.name),
+                Aspect::Named(Named::Goal(goal.name.to_string())),
                 json!([goal.source(), value, better, limits.cap, limits.window]),
             )
         });
@@ -196,43 +200,40 @@ impl Definition {
             .map(|group| group.weight.slots())
             .collect();
         let others = [
-            (WEIGHTS, json!(weights)),
-            ("the control", json!(spec.group_names().first())),
+            (Aspect::Weights, json!(weights)),
+            (Aspect::Control, json!(spec.group_names().first())),
             (
-                "the deciding goal",
+                Aspect::DecidingGoal,
                 json!(goals.first().map(|goal| &goal.name)),
             ),
-            ("`share`", json!(spec.share.slots())),
-            ("`audience`", json!(spec.audience)),
+            (Aspect::Share, json!(spec.share.slots())),
+            (Aspect::Audience, json!(spec.audience)),
             (
-                "`min_effect`",
+                Aspect::MinEffect,
                 json!(spec.evaluation.min_effect.to_string()),
             ),
-            ("`min_duration`", json!(protocol.min_duration)),
+            (Aspect::MinDuration, json!(protocol.min_duration)),
         ];
-        let owned = |(key, value): (&str, Value)| (key.to_owned(), value);
+
         Self {
             is_removed: false,
-            treatment: groups.chain(population.map(owned)).collect(),
-            settings: each_goal.chain(others.map(owned)).collect(),
+            treatment: groups.chain(population).collect(),
+            settings: each_goal.chain(others).collect(),
             sources: goals.iter().map(Goal::source).collect(),
             planned_end: protocol.planned_end,
         }
     }
 }
 
-/// What is added or removed is a group or a goal, which its key names after ` of `.
 fn differences<'d>(
-    old: &'d BTreeMap<String, Value>,
-    new: &'d BTreeMap<String, Value>,
+    old: &'d BTreeMap<Aspect, Value>,
+    new: &'d BTreeMap<Aspect, Value>,
 ) -> impl Iterator<Item = String> + 'd {
     let keys: BTreeSet<_> = old.keys().chain(new.keys()).collect();
-    keys.into_iter().filter_map(|key| {
-        let whole = key.split_once(" of ").map(|(_, whole)| whole);
-        match (old.get(key), new.get(key)) {
-            (None, _) => Some(format!("{} was added", whole?)),
-            (_, None) => Some(format!("{} was removed", whole?)),
-            (old, new) => (old != new).then(|| format!("{key} changed")),
-        }
-    })
+    keys.into_iter()
+        .filter_map(|key| match (old.get(key), new.get(key)) {
+            (None, _) => Some(format!("{} was added", key.owner()?)),
+            (_, None) => Some(format!("{} was removed", key.owner()?)),
+            (old, new) => (old != new).then(|| format!("{} changed", key.describe())),
+        })
 }
