@@ -1,6 +1,8 @@
 //! One request: reads its headers once, decides, and writes the result. [`crate::outcomes`] sees how
 //! it ends; Envoy does the rest.
 
+mod compat;
+
 use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::CountedRequest;
@@ -15,6 +17,8 @@ use crate::entry::{Form, ResponseHeaders};
 use crate::host::{Counters, Entropy, HttpStream};
 use crate::mark::{self, MarkedRule};
 use crate::metrics::{FilterEvent, FilterMetrics};
+#[expect(deprecated, reason = "keeps the released path")]
+pub use compat::{decide, decide_in};
 
 /// The headers by which every configuration finds the route of a request.
 pub const DESTINATION: [&str; 2] = ["x-ombre-cluster", ":path"];
@@ -107,32 +111,7 @@ impl RequestBuffers {
     }
 }
 
-/// Decides the current request of the host, behind a listener that has ombre's lines.
-pub fn decide(
-    host: &(impl HttpStream + Counters + Entropy),
-    plan: &PlanSnapshot,
-    metrics: &FilterMetrics,
-    buffers: &mut RequestBuffers,
-) -> Flow {
-    decide_in(&Form::Listener, host, plan, metrics, buffers)
-}
-
 /// Decides the current request of the host.
-pub fn decide_in(
-    form: &Form,
-    host: &(impl HttpStream + Counters + Entropy),
-    plan: &PlanSnapshot,
-    metrics: &FilterMetrics,
-    buffers: &mut RequestBuffers,
-) -> Flow {
-    let nothing = Protecting {
-        has_xds: false,
-        admit: &mut |_, _| None,
-    };
-    decide_protected((form, nothing), host, plan, metrics, buffers)
-}
-
-/// The same with rescues and local breakers.
 pub fn decide_protected(
     (form, protecting): (&Form, Protecting<'_>),
     host: &(impl HttpStream + Counters + Entropy),

@@ -131,7 +131,17 @@ impl<H: EnvoyHost> Worker<H> {
     /// The same behind any listener.
     pub fn on_request_headers_in(&mut self, form: &Form) -> Flow {
         let plan = self.documents.active().snapshot();
-        stream::decide_in(form, &self.host, plan, &self.metrics, &mut self.buffers)
+        let nothing = stream::Protecting {
+            has_xds: false,
+            admit: &mut |_, _| None,
+        };
+        stream::decide_protected(
+            (form, nothing),
+            &self.host,
+            plan,
+            &self.metrics,
+            &mut self.buffers,
+        )
     }
 
     /// The same with the rescues and local breakers of this recorder.

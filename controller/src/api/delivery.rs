@@ -1,6 +1,8 @@
 //! `POST /v1/delivery/{kind}`: the long poll by which filters get documents. It is answered at once when there is a newer
 //! one, else as soon as there is, else with 304 after half a minute.
 
+mod compat;
+
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -27,6 +29,8 @@ use crate::metrics::PollResult;
 use crate::policies::published::PublishedDocument;
 use crate::schemas;
 use crate::store::Freshness;
+#[expect(deprecated, reason = "keeps the released path")]
+pub use compat::poll;
 
 /// Polls under a wrong name, which their clients repeat every few seconds.
 static REFUSED: LogLimit = LogLimit::new();
@@ -114,24 +118,6 @@ pub(super) fn long_poll(
             }
         }
     }
-}
-
-/// A poll without access control.
-#[deprecated(note = "use `api::delivery_router`, which checks the client's access")]
-pub fn poll(
-    app: State<App>,
-    kind: Path<String>,
-    peer: Option<Extension<Peer>>,
-    connection: Option<Extension<Hangup>>,
-    headers: HeaderMap,
-    body: Result<Bytes, BytesRejection>,
-) -> impl Future<Output = Result<Response, ApiError>> + Send {
-    let mut extensions = Extensions::new();
-    extensions.insert(peer.map_or(Peer::ANONYMOUS, |Extension(peer)| peer));
-    if let Some(Extension(connection)) = connection {
-        extensions.insert(connection);
-    }
-    long_poll(app, kind, extensions, headers, body)
 }
 
 /// The part of a document with the principal's services. Without one the filter polls again.

@@ -1,5 +1,7 @@
 //! `GET /healthz`, `/readyz` and `/metrics`.
 
+mod compat;
+
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -16,6 +18,8 @@ use crate::access::Principal;
 use crate::envoys::EnvoyCounts;
 use crate::policies::publish::PublisherStatus;
 use crate::store::{Freshness, Role, StoreKind};
+#[expect(deprecated, reason = "keeps the released path")]
+pub use compat::ready;
 
 const SEE_STATUS: &str = "send a token or run `ombre status` for the cause";
 
@@ -52,12 +56,6 @@ pub(super) async fn readiness(
         None => Ok("ready\n"),
         Some(reason) => Err(ApiError::unavailable(reason)),
     }
-}
-
-/// `GET /readyz` for an anonymous client.
-#[deprecated(note = "use `api::router`, which also tells principals the cause")]
-pub async fn ready(app: State<App>) -> Result<&'static str, ApiError> {
-    readiness(app, None).await
 }
 
 /// `GET /metrics`, for Prometheus.

@@ -1,6 +1,8 @@
 //! Follows the configuration of the Envoys whose admin addresses are known, so that the status can say where it does not fit
 //! the policy. A dump keeps Envoy's main thread busy, and so it is read after a restart of that Envoy, and rarely otherwise.
 
+mod compat;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,15 +44,6 @@ impl ConfigWatch {
             tokio::spawn(watch.clone().follow(client.clone(), admin.clone()));
         }
         Ok(watch)
-    }
-
-    /// Admin addresses, each with something to mend there. `serving` are the clusters of the policy's versions.
-    #[deprecated = "use `problems_with`, which knows whose statistics are needed"]
-    pub fn problems(&self, serving: &[String]) -> Vec<(String, String)> {
-        self.each(|summary| {
-            let defaults = summary.unknown_defaults(serving).into_iter();
-            defaults.chain(summary.uncounted_grpc(serving)).collect()
-        })
     }
 
     /// Admin addresses, each with something there that does not fit this policy.

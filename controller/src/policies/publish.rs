@@ -2,6 +2,7 @@
 //! only then published. Blocking: call it off the async threads.
 
 mod commit;
+mod compat;
 mod edits;
 mod follow;
 mod intervene;
@@ -223,17 +224,8 @@ impl Publisher {
         self.change_status(|status| status.rejected = Arc::new(rejected));
     }
 
-    /// Publishes what the releases decide, and returns the revision under which filters have it; `None`
+    /// Publishes what the releases decide and divert, and returns the revision under which filters have it; `None`
     /// while it is not published. A decision that is `urgent` is published even if it cannot be stored.
-    pub fn publish_releases(
-        &self,
-        releases: BTreeMap<String, CandidateDecision>,
-        urgent: bool,
-    ) -> Option<Revision> {
-        self.publish_with_diversions(releases, BTreeMap::new(), urgent)
-    }
-
-    /// [`Self::publish_releases`], with the requests that they divert for tests.
     pub(crate) fn publish_with_diversions(
         &self,
         releases: BTreeMap<String, CandidateDecision>,

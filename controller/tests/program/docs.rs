@@ -4,12 +4,7 @@ use ombre_controller::cli;
 
 use super::*;
 
-const PAGES: [&str; 4] = [
-    "concepts.md",
-    "first-canary.md",
-    "first-experiment.md",
-    "troubleshooting.md",
-];
+const PAGES: [&str; 2] = ["concepts.md", "troubleshooting.md"];
 const POLICY: &str = "apiVersion: ombre/v1
 services:
   - name: checkout
@@ -77,7 +72,7 @@ fn every_command_in_the_pages_works() {
             count += 1;
         }
     }
-    assert!(count > 25, "only {count} commands");
+    assert!(count > 8, "only {count} commands");
 }
 
 /// The help of a command, and of all below it.

@@ -1,11 +1,15 @@
 //! Envoy's matches of hosts and paths in the language of policies.
 
+mod compat;
+
 use std::fmt;
 
 use ombre_language::policy::is_name;
 use ombre_language::template::Template;
 
 use crate::document::Part;
+#[expect(deprecated, reason = "keeps the released path")]
+pub use compat::policy_host;
 
 /// A piece of a path that no route is likely to name.
 pub(crate) const ANYTHING: &str = "~any-path";
@@ -140,13 +144,6 @@ impl fmt::Display for PathMatch<'_> {
             self;
         f.write_str(text)
     }
-}
-
-/// A domain of a virtual host in a policy, which has no ports, no `shop.*` and no IPv6 addresses. `None` is any host.
-pub fn policy_host(domain: &str) -> Option<String> {
-    let host = domain.split(':').next()?.trim_end_matches('.');
-    let mut labels = host.strip_prefix("*.").unwrap_or(host).split('.');
-    (host.len() <= 253 && labels.all(is_name)).then(|| host.to_ascii_lowercase())
 }
 
 /// One host that a domain matches.

@@ -1,5 +1,7 @@
 //! Reduces units to sums, one unit at a time, in memory that depends only on the design.
 
+mod compat;
+
 use crate::analysis::Analysis;
 use crate::design::{Design, Measure};
 use crate::interval::{Horizon, Method};
@@ -117,19 +119,6 @@ impl Tally {
                 }
             }
         }
-    }
-
-    /// The results so far, with intervals that hold for all goals jointly. `lost_share`
-    /// is the share of events that never reached the tally.
-    #[deprecated(note = "use `judge`, which gives the results that the controller reports")]
-    pub fn analyze(&self, lost_share: f64) -> Analysis {
-        Analysis::new(
-            &self.design,
-            Method::Joint,
-            &self.changes,
-            self.saw_several,
-            lost_share,
-        )
     }
 
     /// The results with the first goal as the decider and the others as guardrails, checked against what is missing.

@@ -1,13 +1,17 @@
 //! The experiment groups of units, without a request: for joining results with groups, and for checking an
 //! assignment before it is live. Envoys compute the same slots and groups.
 
-use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Read, Write};
+mod compat;
+
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 
 use ombre_plan::hash::is_unit;
 use ombre_plan::plan::ServicePlan;
 
 use crate::id_list::{Doubts, Id};
 use crate::text;
+#[expect(deprecated, reason = "keeps the released path")]
+pub use compat::{assign_each, assign_lines};
 
 /// The group of a unit in one experiment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,31 +85,4 @@ pub fn assign_list(
         bytes.clear();
     }
     Ok(doubts)
-}
-
-/// [`assign_list`] without the doubts.
-///
-/// # Errors
-/// As [`assign_list`].
-pub fn assign_each(
-    service: &ServicePlan,
-    ids: impl BufRead,
-    mut take: impl FnMut(&[u8], Assignment<'_>) -> io::Result<()>,
-) -> io::Result<()> {
-    assign_list(service, ids, |id, assignment| {
-        take(id.as_bytes(), assignment)
-    })
-    .map(drop)
-}
-
-/// [`assign_each`], with a line `id<TAB>experiment<TAB>slot<TAB>group` for each group.
-///
-/// # Errors
-/// When reading or writing fails.
-pub fn assign_lines(service: &ServicePlan, ids: impl BufRead, out: impl Write) -> io::Result<()> {
-    let mut out = BufWriter::with_capacity(64 * 1024, out);
-    assign_list(service, ids, |id, assignment| {
-        assignment.write_line(id, &mut out)
-    })?;
-    out.flush()
 }

@@ -1,6 +1,7 @@
 //! Explains the decision about a request. The decision comes from the same code that runs in Envoy.
 
 mod audiences;
+mod compat;
 mod routed;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,8 @@ use ombre_plan::verdict::{Reason, Verdict};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+#[expect(deprecated, reason = "keeps the released path")]
+pub use compat::explain_visitor;
 pub use routed::explain_routed;
 
 /// The header by which Envoy selects the cluster. Only routes with `cluster_header` send it upstream.
@@ -94,13 +97,7 @@ pub fn explain(active: &mut ActivePlan, question: &Question) -> Explanation {
     Explanation::of(&Trace::of(verdict))
 }
 
-/// Explains what happens to a request of anybody. For a new visitor, whose unit Envoy will draw, the answer has the chance
-/// of each version.
-pub fn explain_visitor(active: &mut ActivePlan, question: &Question) -> Explanation {
-    explain_client(active.snapshot(), question, KnownClient::ANONYMOUS)
-}
-
-/// [`explain_visitor`] for a client that has an address or claims.
+/// Explains what happens to a client's request. For a new visitor, the answer has the chance of each version.
 pub fn explain_client(
     plan: &PlanSnapshot,
     question: &Question,

@@ -4,6 +4,7 @@
     clippy::panic,
     reason = "a test that cannot go on must stop"
 )]
+#![expect(deprecated, reason = "covers a released function")]
 
 use std::fmt::Write;
 

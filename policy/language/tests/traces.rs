@@ -1,5 +1,6 @@
 //! A trace that went through a response header has the explanation that `explain` gives.
 
+#![expect(deprecated, reason = "covers a released function")]
 #![expect(clippy::panic, reason = "a test that cannot go on must stop")]
 
 use ombre_language::compile::compile;

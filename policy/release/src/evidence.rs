@@ -2,6 +2,7 @@
 //! without the few users who would decide alone, and with abandoned requests as errors where a version hangs. Totals
 //! without rows pass unchanged. What is no reason to fail back, but to wait for a person, is in the [`Breakdown`].
 
+mod compat;
 mod hits;
 mod impatience;
 mod ledger;
@@ -124,12 +125,6 @@ impl Repeats {
 }
 
 impl Breakdown {
-    /// What holds the ramp.
-    #[deprecated(note = "use `Judgement::concerns`, which knows all checks")]
-    pub fn concerns(&self) -> impl Iterator<Item = Concern> {
-        Vec::from_iter(Concern::of(&self.findings(Millis::ZERO))).into_iter()
-    }
-
     /// The routes and users that hold the ramp. Requests are slow from `limit` on.
     pub(crate) fn findings(&self, limit: Millis) -> Vec<Finding> {
         let misrouted = self.misrouted.iter().map(|(route, count)| {

@@ -1,4 +1,4 @@
-//! The state machine of a release. [`step`] is pure: the controller stores the new state, then performs
+//! The state machine of a release. A step is pure: the controller stores the new state, then performs
 //! the actions in their order.
 //!
 //! ```text
@@ -15,6 +15,7 @@ mod action;
 mod after_fail_back;
 mod approval;
 mod command;
+mod compat;
 mod decision;
 mod diversion;
 mod doubt;
@@ -68,6 +69,8 @@ use crate::evidence::Sides;
 use crate::finding::Finding;
 use crate::judge::{Assessment, Confidence};
 use crate::samples::Sum;
+#[expect(deprecated, reason = "keeps the released path")]
+pub use compat::step;
 
 /// What is known beside the assessment.
 #[derive(Debug, Clone, Copy, Default)]
@@ -108,12 +111,6 @@ struct Step<'a> {
 ///
 /// Store the state first if it differs from `before`, then perform the actions. They may be repeated after
 /// a crash: each names the decision it belongs to.
-#[must_use]
-pub fn step(before: &Release, event: &Event, context: &Context<'_>) -> (Release, Vec<Action>) {
-    step_by(before, event, context, Evidence::default())
-}
-
-/// As [`step`], with findings. Without them nothing is tested or accepted.
 pub(crate) fn step_by(
     before: &Release,
     event: &Event,

@@ -2,6 +2,8 @@
 //! that comes and goes locks automatic moves. Prints its results. For the table of detection times:
 //! `cargo test -p ombre-release --test simulations detected -- --nocapture`
 
+#![expect(deprecated, reason = "covers a released function")]
+
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::judge::{Assessment, Judge, Judgement};

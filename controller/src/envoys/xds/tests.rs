@@ -230,7 +230,9 @@ async fn waiting_envoy_keeps_the_decision_of_the_last_candidate() {
     publish(&following.publisher, &policy(CLUSTERS));
     let old = following.next().await.snapshot(&node("e1", ""));
     let failed_back = released("v2", 0.0, true);
-    following.publisher.publish_releases(failed_back, false);
+    following
+        .publisher
+        .publish_with_diversions(failed_back, Default::default(), false);
     following.next().await;
     let next = policy(CLUSTERS)
         .replace(
@@ -241,7 +243,9 @@ async fn waiting_envoy_keeps_the_decision_of_the_last_candidate() {
     publish(&following.publisher, &next);
     following.next().await;
     let released = released("v3", 50.0, false);
-    following.publisher.publish_releases(released, false);
+    following
+        .publisher
+        .publish_with_diversions(released, Default::default(), false);
     let catalog = following.next().await;
     let interim = catalog
         .interim_filter(FilterKind::Wasm, revisions_inside(&old).0)

@@ -53,18 +53,18 @@ fn decisions_reach_filters_of_the_release_before() {
         "      - { name: v0, cluster: stable }\n      - { name: v1,",
     );
     publish(&publisher, &edited);
-    publisher.publish_releases(released("v2", 100.0, false), false);
+    publisher.publish_with_diversions(released("v2", 100.0, false), Default::default(), false);
     assert_eq!(
         served(&publisher, &mut filter),
         [("a".to_owned(), USERS)].into()
     );
-    publisher.publish_releases(released("v2", 0.0, true), false);
+    publisher.publish_with_diversions(released("v2", 0.0, true), Default::default(), false);
     let stable: BTreeMap<_, _> = [("stable".to_owned(), USERS)].into();
     assert_eq!(served(&publisher, &mut filter), stable);
     drop(publisher);
 
     let (_, publisher, _) = start(dir.path());
-    publisher.publish_releases(released("v2", 100.0, false), false);
+    publisher.publish_with_diversions(released("v2", 100.0, false), Default::default(), false);
     let users = served(&publisher, &mut filter);
     assert_eq!(users, [("a".to_owned(), USERS)].into(), "after a restart");
 }

@@ -238,7 +238,7 @@ fn release_decides_only_for_its_candidate() {
     let (_, publisher, _) = start(dir.path());
     publish(&publisher, &of("v1", "v2", 10));
     publisher
-        .publish_releases(released("v2", 100.0, false), false)
+        .publish_with_diversions(released("v2", 100.0, false), Default::default(), false)
         .unwrap();
     let all = |cluster: &str| [(cluster.to_owned(), USERS)].into();
     assert_eq!(served(&publisher, "/shop"), all("s2"));
@@ -316,19 +316,25 @@ fn what_cannot_be_stored_is_not_published_unless_it_is_urgent() {
     let error = patch(&publisher, degraded("v2", Some("v1"))).unwrap_err();
     assert!(matches!(error, OverridesError::Store(_)), "{error}");
     for _ in 0..2 {
-        let published = publisher.publish_releases(released("v2", 50.0, false), false);
+        let published = publisher.publish_with_diversions(
+            released("v2", 50.0, false),
+            Default::default(),
+            false,
+        );
         assert_eq!(published, None, "also when it is repeated");
     }
     assert_eq!(revisions(&publisher), before);
     assert!(store.error().is_some());
-    let urgent = publisher.publish_releases(released("v2", 0.0, true), true);
+    let urgent =
+        publisher.publish_with_diversions(released("v2", 0.0, true), Default::default(), true);
     assert_eq!(urgent, Some(revisions(&publisher).1));
     assert_eq!(
         served(&publisher, "/shop"),
         [("stable".to_owned(), USERS)].into()
     );
     sql("ALTER TABLE away RENAME TO meta");
-    let again = publisher.publish_releases(released("v2", 0.0, true), false);
+    let again =
+        publisher.publish_with_diversions(released("v2", 0.0, true), Default::default(), false);
     assert_eq!(again, urgent, "stored late, and not published again");
     assert!(store.error().is_none());
     let stored = store.read(|store| store.load()).unwrap().documents.unwrap();
@@ -344,7 +350,7 @@ fn policy_that_could_not_be_stored_is_stored_with_the_next_decision() {
     sql("ALTER TABLE meta RENAME TO away");
     publisher.publish_above(Kind::Policy, Revision::new(1 << 50), Instant::now());
     sql("ALTER TABLE away RENAME TO meta");
-    publisher.publish_releases(released("v2", 50.0, false), false);
+    publisher.publish_with_diversions(released("v2", 50.0, false), Default::default(), false);
     let stored = store.read(|store| store.load()).unwrap().documents.unwrap();
     let revision = open(&stored.policy).unwrap().revision;
     assert_eq!(revision, revisions(&publisher).0);
@@ -408,7 +414,7 @@ proptest! {
                 }
                 Step::Decided(share, degraded) => {
                     decided = Some((share, degraded));
-                    publisher.publish_releases(released("v2", share.into(), degraded), false);
+                    publisher.publish_with_diversions(released("v2", share.into(), degraded), Default::default(), false);
                 }
                 Step::Degraded(on) => {
                     by_hand = on;

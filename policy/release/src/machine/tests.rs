@@ -110,7 +110,8 @@ impl Walk {
             unseen: self.unseen,
             outside: self.outside,
         };
-        (self.release, self.actions) = step(&self.release, &event, &context);
+        (self.release, self.actions) =
+            step_by(&self.release, &event, &context, Evidence::default());
         self
     }
 
@@ -435,7 +436,7 @@ fn cool_down_is_capped_and_jitter_only_adds() {
             unseen: 0,
             outside: Outside::default(),
         };
-        let (after, _) = step(&walk.release, &event, &context);
+        let (after, _) = step_by(&walk.release, &event, &context, Evidence::default());
         let Phase::FailedBack { since, until, .. } = after.phase else {
             panic!("{:?}", after.phase);
         };
@@ -718,7 +719,8 @@ fn envoy_without_the_end_of_a_fail_back_raises_an_alert() {
                 unseen: 0,
                 outside: Outside::default(),
             };
-            (walk.release, walk.actions) = step(&walk.release, &Event::Clock, &context);
+            (walk.release, walk.actions) =
+                step_by(&walk.release, &Event::Clock, &context, Evidence::default());
             walk.alerts()
         };
         let end = if confirms { 14 } else { 33 };
@@ -806,7 +808,7 @@ fn ramp_waits_until_enough_envoys_run_a_step() {
             unseen: 0,
             outside: Outside::default(),
         };
-        step(release, &clear, &context)
+        step_by(release, &clear, &context, Evidence::default())
     };
     for (case, confirmed, share) in [
         ("all", Some(Share::FULL), 10),

@@ -55,7 +55,7 @@ fn found(world: &World) -> Vec<(Check, Scope)> {
 }
 
 #[test]
-fn j23_shape_of_responses_is_compared() {
+fn shape_of_responses_is_compared() {
     let sized = |size| crowd(Answers { size, ..WELL }, WELL);
     let json = Answers {
         content: Content::Json,
@@ -76,7 +76,7 @@ fn j23_shape_of_responses_is_compared() {
 }
 
 #[test]
-fn j25_clients_that_stop_calling_hold_the_ramp() {
+fn clients_that_stop_calling_hold_the_ramp() {
     let calling = |calls| crowd(Answers { calls, ..WELL }, WELL);
     let heavy = |from| vec![CROWD, Clients::unit(0, from, 400.0, [WELL; 2])];
     let cases = [
@@ -93,7 +93,7 @@ fn j25_clients_that_stop_calling_hold_the_ramp() {
 }
 
 #[test]
-fn j26_refusals_after_the_last_step_fail_back() {
+fn refusals_after_the_last_step_fail_back() {
     let faults = [
         ending(Ending::Forbidden, 1.0),
         ending(NotFound, 1.0),
@@ -117,7 +117,7 @@ fn j26_refusals_after_the_last_step_fail_back() {
 }
 
 #[test]
-fn j27_worse_last_step_is_not_promoted() {
+fn worse_last_step_is_not_promoted() {
     for (seed, restarts) in seeds(0..3).flat_map(|seed| [(seed, false), (seed, true)]) {
         let mut world = at_step(seed, &[50, 100], 100.0);
         world.run(4).clients()[0].answers[0] = taking(500);
@@ -150,7 +150,7 @@ fn overloaded(world: &mut World, from: f64, fault: Answers, seconds: u64) {
 }
 
 #[test]
-fn j28_step_that_hurts_both_versions_is_taken_back() {
+fn step_that_hurts_both_versions_is_taken_back() {
     let faults = [
         failing(0.22),
         failing(0.9),
@@ -169,7 +169,7 @@ fn j28_step_that_hurts_both_versions_is_taken_back() {
 }
 
 #[test]
-fn j29_unrelated_fault_after_a_step_counts_no_trip() {
+fn unrelated_fault_after_a_step_counts_no_trip() {
     for seed in seeds(0..6) {
         let mut world = at_step(seed, &[10, 60, 100], 60.0);
         world.clients()[0].answers = [failing(0.3); 2];
@@ -281,7 +281,7 @@ fn nothing_is_tested_against_an_operator_or_a_sync_log() {
 }
 
 #[test]
-fn j30_j31_background_of_errors_hides_and_holds_nothing() {
+fn background_of_errors_hides_and_holds_nothing() {
     let retried = |fraction| ending(Ending::Retried, fraction);
     let cookieless = Clients {
         minted: true,
@@ -316,7 +316,7 @@ fn j30_j31_background_of_errors_hides_and_holds_nothing() {
 }
 
 #[test]
-fn j32_j33_tail_and_envoy_hold_the_ramp() {
+fn tail_and_envoy_hold_the_ramp() {
     let tail = Answers {
         streams: 0.03,
         stream_millis: 600,
@@ -367,7 +367,7 @@ fn accepted_difference_holds_nothing_and_hides_no_fault() {
 }
 
 #[test]
-fn j34_victims_are_served_by_the_stable_version() {
+fn victims_are_served_by_the_stable_version() {
     let tenant = |number, from, answers| Clients::unit(number, from, 40.0, answers);
     let tenants = vec![
         tenant(0, 1.0, [failing(1.0), WELL]),
@@ -394,7 +394,7 @@ fn j34_victims_are_served_by_the_stable_version() {
 }
 
 #[test]
-fn j34_redirect_loop_on_a_catch_all_route_is_found() {
+fn redirect_loop_on_a_catch_all_route_is_found() {
     for (stable, fails_back) in [(WELL, true), (ending(Ending::Redirect, 1.0), false)] {
         let mut world = ramp(1, &[50, 100], &[CROWD, CROWD]);
         let answers = [ending(Ending::Redirect, 1.0), stable];
@@ -425,7 +425,7 @@ fn tests_of_bots_are_bounded_and_move_nobody_else() {
 }
 
 #[test]
-fn j35_fault_that_follows_its_users_is_excused_once() {
+fn fault_that_follows_its_users_is_excused_once() {
     let stays = Clients::unit(99, 100.0, 100.0, [WELL; 2]);
     let mut world = World::new(1, 5, &[stays, bot(0, 0.0, WELL)]);
     let trips = [0, 1].map(|number| {
@@ -438,7 +438,7 @@ fn j35_fault_that_follows_its_users_is_excused_once() {
 }
 
 #[test]
-fn j36_cool_down_waits_for_every_envoy() {
+fn cool_down_waits_for_every_envoy() {
     let mut world = World::new(1, 50, &crowd(failing(1.0), WELL));
     assert_eq!(end(&mut world, 60), FailedBack);
     world.clients()[0].answers[0] = WELL;
