@@ -85,6 +85,7 @@ const RECIPES: &[Step] = &[
     Shell(
         r#"
 sed -i 's/^class App.*/&\n    def do_POST(self): self.send_response(500 if build == "unpaid" else 200); self.end_headers()/' app.py
+OMBRE_SLOT=home OMBRE_BUILD=r1 ./deploy
 sed 's/^/                          /' mirror.yaml | sed -i -e '/route: {/{r /dev/stdin' -e 'd}' envoy.yaml
 ombre init --envoy-config envoy.yaml --canary checkout=127.0.0.1:9002
 sed -i '/rollout:/,$d' policy.yaml
