@@ -102,8 +102,16 @@ impl Side<'_> {
     /// Whether filters or the controller treat a service otherwise.
     fn differs(&self, other: &Self, name: &str) -> bool {
         let alone = |side: &Self| {
+            let mut service = side.policy.service(name).cloned();
+            // Between releases, an edit changes the next one.
+            if let Some(service) = &mut service {
+                service.rollout = service.planned_rollout().cloned();
+            }
+            let home = service
+                .as_ref()
+                .and_then(|it| it.rollout.as_ref()?.home.clone());
             let policy = Policy {
-                services: side.policy.service(name).cloned().into_iter().collect(),
+                services: service.into_iter().collect(),
                 methods: side.policy.methods.clone(),
                 ..Policy::default()
             };
@@ -112,13 +120,15 @@ impl Side<'_> {
             (
                 plan,
                 policy.releases(),
+                policy.terms_of(name),
+                home,
                 Vec::from_iter(
                     policy
                         .experiments(side.slots)
                         .into_iter()
                         .map(|spec| (spec.evaluation, spec.protocol)),
                 ),
-                degrade.map(|it| it.settings.clone()),
+                degrade.map(|it| (it.settings.clone(), it.apply_urls.clone())),
                 Vec::from_iter(policy.lanes().map(|it| it.version.to_owned())),
             )
         };

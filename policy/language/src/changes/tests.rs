@@ -74,6 +74,27 @@ fn another_spelling_changes_nothing() {
 }
 
 #[test]
+fn edit_between_releases_is_a_change() {
+    let rollout = "slots: [v1, v2], home: v1, weight: 10, within: 5m, pin_pages: true";
+    let before =
+        SHOP.replace("candidate: v2, weight: 10", rollout) + "\n    degrade: { rescue: {} }";
+    assert_eq!(changes(&before, &before.replace("5m", "300s")).0, []);
+    for (old, new) in [
+        ("5m", "30m"),
+        ("weight: 10", "weight: 25"),
+        ("home: v1, ", ""),
+        ("true", "false"),
+        ("rescue: {}", ""),
+    ] {
+        assert_eq!(
+            changes(&before, &before.replace(old, new)).0.len(),
+            1,
+            "{old}"
+        );
+    }
+}
+
+#[test]
 fn users_are_moved_by_the_code_of_the_filters() {
     for (name, text, version, group) in [
         (
