@@ -20,7 +20,7 @@ use crate::route::{Route, RouteKind};
 use crate::setup::{DELIVERY_PORT, NAME, Setup};
 use crate::target::Target;
 
-const REPAIR: &str = "with the objects of ombre 43b4065, twins bypass policies with a `sectionName`. To check and repair them, run `kubectl get gatewayclass,gateway,envoyproxy,clienttrafficpolicy,envoyextensionpolicy -A -o yaml | ombre init --for envoy-gateway - --out DIRECTORY`";
+const REPAIR: &str = "with the objects of ombre 0.1.2, twins bypass policies with a `sectionName`. To check and repair them, run `kubectl get gatewayclass,gateway,envoyproxy,clienttrafficpolicy,envoyextensionpolicy -A -o yaml | ombre init --for envoy-gateway - --out DIRECTORY`";
 
 pub(super) struct EnvoyGateway;
 
