@@ -10,3 +10,5 @@ spread: false
 stamped: false
 # ombre only routes to the Service, and leaves the Deployment alone.
 plain: false
+# Half of the users test the candidate.
+experiment: false

@@ -49,6 +49,10 @@ async fn undo_rolls_at_once_and_a_second_gets_a_canary() -> Result<()> {
 }
 
 mod long {
+    use ombre_tests::kubernetes::run;
+    use ombre_tests::poll::eventually;
+    use ombre_tests::release::LONG;
+
     use super::*;
 
     /// With one replica, the rollout is shortest, so a delay weighs most.
@@ -89,6 +93,43 @@ mod long {
             "{with} against {without}"
         );
         team.rests_on("shop:1").await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn shipped_experiment_gives_the_next_template_no_users() -> Result<()> {
+        let team = Team::start(true).await?;
+        let values = "experiment=true,rollout.weight=0,rollout.ramp=manual";
+        let ombre = async |line: &str| {
+            run(team.shop.controller.cli(&Vec::from_iter(line.split(' ')))?).await
+        };
+        let _load = team.shop.load()?;
+        team.upgrade(&format!("image=shop:1,{values}")).await?;
+        team.rests_on("shop:1").await?;
+        team.upgrade(&format!("image=shop:2,{values}")).await?;
+        eventually(LONG, "the group gets the candidate", async || {
+            ensure!(team.shop.versions().await?.contains(&"shop:2".to_owned()));
+            Ok(())
+        })
+        .await?;
+        ombre("experiment ship shop.checkout look new --reason won").await?;
+        team.shop.serves_only("shop:2").await?;
+        team.kubectl(RESUME).await?;
+        team.rests_on("shop:2").await?;
+
+        team.upgrade(&format!("image=shop:3,{values}")).await?;
+        team.has(CANDIDATE, "/status/availableReplicas", json!(1))
+            .await?;
+        eventually(LONG, "the next release has begun", async || {
+            let status = ombre("status shop.checkout").await?;
+            ensure!(
+                status.contains("tested build") && status.contains("candidate 0%"),
+                "{status}"
+            );
+            Ok(())
+        })
+        .await?;
+        ensure!(team.shop.versions().await?.iter().all(|it| it == "shop:2"));
+        Ok(())
     }
 
     async fn helm_waits_for_each_template(has_admission: bool) -> Result<()> {

@@ -64,6 +64,9 @@ spec:
   routes: [{ name: pages, hosts: [shop.example.com], path: "/shop/{*rest}" }]
   unit: [{ header: x-user-id }]
   rollout: {{ toJson .Values.rollout }}
+  {{- if .Values.experiment }}
+  experiment: { experiment: look, groups: [{ name: old, weight: 50 }, { name: new, weight: 50, version: candidate }] }
+  {{- end }}
   degrade:
     outage: { requests: 10 }
     sustained: { for: 2s, latency: 2s, slow: 0.2, errors: 0.05 }
