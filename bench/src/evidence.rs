@@ -84,7 +84,7 @@ pub(crate) async fn measure(time: Duration) -> Result<()> {
     for size in SIZES {
         let database = (size.controllers > 1).then(database).transpose()?;
         let store = database.as_ref().map(|it| format!("--store={}", it.url()));
-        let setup = Setup::new(&policy(size))
+        let setup = Setup::with_cluster_header(&policy(size))
             .admin(String::new())
             .arguments(store.as_deref().as_slice());
         let setup = match size.source {

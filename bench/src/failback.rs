@@ -117,11 +117,11 @@ pub(crate) async fn measure(way: Way, rounds: u64, table: &mut Table) -> Result<
 
 /// Runs these rounds one after the other, with their own controller, Envoy and upstreams.
 async fn run(way: Way, rounds: impl Iterator<Item = u64>) -> Result<Vec<Times>> {
-    let setup = Setup::new(&format!(
+    let setup = Setup::with_cluster_header(&format!(
         "{POLICY}      evidence: {{ source: statistics }}\n"
     ));
     let setup = match way {
-        Way::Filter => Setup::new(POLICY).admin(String::new()),
+        Way::Filter => Setup::with_cluster_header(POLICY).admin(String::new()),
         Way::Admin => setup.edit(NO_PUSHES.0, NO_PUSHES.1),
         Way::Pushed => setup.admin(String::new()),
     };

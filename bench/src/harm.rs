@@ -129,7 +129,7 @@ impl Mechanisms {
             Self::Readme => {
                 let with = policies::readme()?;
                 let without = with.replace(BREAKER, "").replace("rescue: {}", "");
-                [without, with].map(|policy| Setup::new(&policy).adopted())
+                [without, with].map(|policy| Setup::new(&policy))
             }
             Self::Lines(lines) => ["", &lines.concat()]
                 .map(|lines| rescue::setup(Feed::File, &format!("{}{lines}", failback::POLICY))),

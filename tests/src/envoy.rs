@@ -65,8 +65,10 @@ pub enum ControllerAddress {
 /// A configuration that users copy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Example {
-    /// `envoy/envoy.yaml`: the demo.
+    /// What `ombre init` makes of `envoy/plain.yaml` and the policy. Edits apply to that original.
     #[default]
+    Adopted,
+    /// `envoy/envoy.yaml`, with `cluster_header` and pushed statistics. `OMBRE_TEST_FORM=header` makes it the default of all tests.
     Full,
     /// `envoy/native.yaml`: the demo with the dynamic module.
     Native,
@@ -80,7 +82,7 @@ pub enum Example {
     /// The same with twins for any service. `OMBRE_TEST_FORM=entry` makes it the default of all tests.
     EntryForAll,
     /// `envoy/minimal.yaml` with a `node.id` and [`SECRET`]. A stack binds the service `shop` to its clusters, if the policy
-    /// has no other. `OMBRE_TEST_FORM=specifier` makes it the default of all tests.
+    /// has no other.
     Specifier,
 }
 
@@ -138,8 +140,8 @@ impl Example {
     pub fn of_environment() -> Self {
         match std::env::var("OMBRE_TEST_FORM").as_deref() {
             Ok("entry") => Self::EntryForAll,
-            Ok("specifier") => Self::Specifier,
-            _ => Self::Full,
+            Ok("header") => Self::Full,
+            _ => Self::Adopted,
         }
     }
 
@@ -149,6 +151,7 @@ impl Example {
     /// When it cannot be read.
     pub fn template(self) -> Result<String> {
         let (name, around) = match self {
+            Self::Adopted => ("envoy/plain.yaml", NODE),
             Self::Full => ("envoy/envoy.yaml", ""),
             Self::Native => ("envoy/native.yaml", ""),
             Self::Lifecycle => ("envoy/lifecycle.yaml", ""),
@@ -175,6 +178,11 @@ impl Example {
             }
         }
         Ok(text + around)
+    }
+
+    /// Whether its routes name a cluster specifier.
+    pub const fn has_specifier(self) -> bool {
+        matches!(self, Self::Adopted | Self::Specifier)
     }
 
     /// The cluster that takes everything by default.

@@ -80,7 +80,6 @@ pub struct Setup {
     clock: Vec<(String, String)>,
     bootstrap: Vec<String>,
     program: Option<PathBuf>,
-    is_adopted: bool,
 }
 
 impl Setup {
@@ -102,7 +101,6 @@ impl Setup {
             clock: Vec::new(),
             bootstrap: Vec::new(),
             program: None,
-            is_adopted: false,
         }
     }
 
@@ -113,11 +111,9 @@ impl Setup {
         self
     }
 
-    /// The same with what `ombre init` makes of `envoy/plain.yaml` and the policy. Edits apply to that original.
-    #[must_use]
-    pub fn adopted(mut self) -> Self {
-        self.is_adopted = true;
-        self.example(Example::Specifier).feed(Feed::File)
+    /// For a test that needs `cluster_header` or pushed statistics.
+    pub fn with_cluster_header(policy: &str) -> Self {
+        Self::new(policy).example(Example::Full)
     }
 
     /// The same with Envoy fed in another way.
@@ -414,7 +410,6 @@ impl Stack {
             clock,
             bootstrap,
             program,
-            is_adopted,
         } = setup;
         let probe = headers.iter().fold(Ask::get(PROBE), |ask, (name, value)| {
             ask.header(name, value)
@@ -447,7 +442,7 @@ impl Stack {
         let mut sections = String::new();
         if has_xds {
             ensure!(
-                example == Example::of_environment() && edits.is_empty(),
+                [Example::Full, Example::of_environment()].contains(&example) && edits.is_empty(),
                 "there is no file to take or to edit"
             );
             example = Example::Full;
@@ -481,14 +476,14 @@ impl Stack {
                 listeners.admin.address(),
                 &bootstrap,
             )?),
-            false if is_adopted => {
+            false if example == Example::Adopted => {
                 let ports = [
                     (8080, listeners.traffic.address()),
                     (9901, listeners.admin.address()),
                     (9001, v1.address()),
                     (9002, v2.address()),
                 ];
-                let plain = edited(plain(&ports)?, edits)?;
+                let plain = with_ports(template(example, timeout, edits)?, &ports);
                 Config::Bootstrap(init::adopt(
                     &plain,
                     dir.path(),
@@ -543,7 +538,21 @@ fn template(
         edits.push((piece(TIMEOUT), piece(timeout)));
     }
     let mut template = example.template()?;
-    if example == Example::Specifier {
+    if example == Example::Adopted {
+        template.replace_range(
+            template.find("    - name: checkout_v3").context("no v3")?
+                ..template.find("node:").context("no node")?,
+            "",
+        );
+        template = template
+            .replace("checkout_", "demo_")
+            .replace(
+                "stat_prefix: traffic",
+                &format!("stat_prefix: traffic\n{:16}use_remote_address: true", ""),
+            )
+            .replace("cluster: demo_v1 }", "cluster: demo_v1, timeout: 15s }");
+    }
+    if example.has_specifier() {
         let indent = " ".repeat(24);
         let route = "route:\n                            cluster_specifier_plugin: shop";
         let routes = format!(
@@ -559,19 +568,11 @@ fn template(
     edited(template, edits)
 }
 
-/// An Envoy without ombre that answers [`PROBE`], with these addresses for its example ports.
-fn plain(ports: &[(u16, SocketAddr)]) -> Result<String> {
-    let text = std::fs::read_to_string(binaries::workspace().join("envoy/plain.yaml"))?;
-    let probe = format!(
-        "routes:\n{:24}- {{ match: {{ path: {PROBE} }}, direct_response: {{ status: 200 }} }}",
-        ""
-    );
-    let text = text
-        .replace("checkout_", "demo_")
-        .replace("routes:", &probe);
-    Ok(ports.iter().fold(text, |text, (example, address)| {
-        text.replace(&format!(": {example} "), &format!(":  {} ", address.port()))
-    }))
+/// Replaces example ports. Free ports have five digits, so none is replaced twice.
+fn with_ports(config: String, ports: &[(u16, SocketAddr)]) -> String {
+    ports.iter().fold(config, |text, (example, address)| {
+        text.replace(&format!(": {example} "), &format!(": {} ", address.port()))
+    })
 }
 
 fn edited(mut template: String, edits: Vec<(String, String)>) -> Result<String> {
@@ -593,7 +594,7 @@ pub fn marked(policy: &str, edit: u64) -> String {
 
 fn marked_for(example: Example, policy: &str, edit: u64) -> String {
     let (mut policy, mut cluster) = (policy.to_owned(), example.stable());
-    if example == Example::Specifier {
+    if example.has_specifier() {
         // No other service may have a cluster of a bound one.
         cluster = "ombre_controller";
         if policy.matches("\n  - name: ").count() == 1 && !policy.contains("bind:") {

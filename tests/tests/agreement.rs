@@ -376,7 +376,7 @@ async fn explain_and_envoy_agree_on_random_requests() -> Result<()> {
         Ok(text) => text.parse().context("OMBRE_AGREEMENT_REQUESTS")?,
         Err(_) => DEFAULT_REQUESTS,
     };
-    Setup::new(POLICY)
+    Setup::with_cluster_header(POLICY)
         .run(async |stack| {
             decide(stack).await?;
             let document = Arc::new(stack.controller.document("policy").await?);

@@ -318,26 +318,26 @@ mod long {
         Setup::new(&policy(20))
             .file(FILE, EXPERIMENT)
             .run(async |stack| {
-                let cluster = "x-ombre-cluster";
-                let at_20 = each_user(stack, USERS, cluster).await?;
-                ensure!((share(&at_20, "demo_v2") - 0.2).abs() < 0.036);
+                let version = "x-ombre-version";
+                let at_20 = each_user(stack, USERS, version).await?;
+                ensure!((share(&at_20, "v2.0") - 0.2).abs() < 0.036);
                 let groups = each_user(stack, USERS, "x-ombre-group").await?;
                 let both = at_20.iter().zip(&groups);
                 let both =
-                    both.filter(|(cluster, group)| *cluster == "demo_v2" && *group == TREATMENT);
+                    both.filter(|(version, group)| *version == "v2.0" && *group == TREATMENT);
                 let both = both.count() as f64 / USERS as f64;
                 ensure!((both - 0.08).abs() < 0.025, "{both} are in both");
 
                 stack.change_policy(&policy(50)).await?;
                 follows_weight(stack, 50).await?;
-                let at_50 = each_user(stack, USERS, cluster).await?;
-                let only = ("demo_v1".to_owned(), "demo_v2".to_owned());
+                let at_50 = each_user(stack, USERS, version).await?;
+                let only = ("v1.0".to_owned(), "v2.0".to_owned());
                 ensure!(moves(&at_20, &at_50).keys().eq([&only]));
-                ensure!((share(&at_50, "demo_v2") - 0.5).abs() < 0.045);
+                ensure!((share(&at_50, "v2.0") - 0.5).abs() < 0.045);
                 ensure!(each_user(stack, USERS, "x-ombre-group").await? == groups);
                 stack.change_policy(&policy(20)).await?;
                 follows_weight(stack, 20).await?;
-                ensure!(each_user(stack, USERS, cluster).await? == at_20);
+                ensure!(each_user(stack, USERS, version).await? == at_20);
 
                 // With all of the traffic the candidate has requests without a unit too, but not those for another version.
                 stack.change_policy(&policy(100)).await?;

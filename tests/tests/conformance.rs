@@ -89,7 +89,6 @@ impl Form {
         test: impl AsyncFnOnce(&mut Stack) -> Result<()>,
     ) -> Result<()> {
         setup
-            .adopted()
             .run(async |stack| {
                 if self != Self::Named {
                     prints(
@@ -289,7 +288,7 @@ async fn stage_and_metadata_headers_are_opt_in(form: Form) -> Result<()> {
         .replace(": v2,", ": v2.1,")
         .replace(": v2 ", ": v2.1 ")
         + "    verification: open\n    headers: { version: X-Api-Version, stage: X-Env-Stage }\n";
-    let setup = Setup::new(&form.policy());
+    let setup = Setup::new(&form.policy()).edit("use_remote_address: true", "");
     form.run(setup, async |stack| {
         let sent = format!("X-Stage: v2 | X-Request-ID: {id}");
         let echo = get(stack, "/a", &sent).await?.echo()?;

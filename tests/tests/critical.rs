@@ -48,7 +48,7 @@ fn counted_routes() -> Result<String> {
 }
 
 fn setup(feed: Feed) -> Result<Setup> {
-    let setup = Setup::new(POLICY).feed(feed);
+    let setup = Setup::with_cluster_header(POLICY).feed(feed);
     Ok(match feed {
         Feed::File => {
             let routes = "                      routes:\n";

@@ -178,7 +178,7 @@ async fn delivery_port_serves_only_known_certificates() -> Result<()> {
         ["--delivery-tls-key", &path("server.key")],
         ["--delivery-tls-client-ca", &path("clients.pem")],
     ];
-    let setup = Setup::new(POLICY).arguments(serving.as_flattened());
+    let setup = Setup::with_cluster_header(POLICY).arguments(serving.as_flattened());
     setup
         .run(async |stack| {
             let afar = Socket::Tls(Some("good"));
@@ -261,7 +261,7 @@ async fn delivery_port_serves_only_known_certificates() -> Result<()> {
 async fn envoy_without_certificate_needs_a_token() -> Result<()> {
     let port = Port::free()?;
     let address = port.address();
-    Setup::new(POLICY)
+    Setup::with_cluster_header(POLICY)
         .arguments(&["--delivery-listen", &address.to_string()])
         .run(async |stack| {
             let token = Socket::Token(stack.controller.token());

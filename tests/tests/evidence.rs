@@ -88,7 +88,7 @@ mod long {
         let way = Forwarder::start().await?;
         let evidence =
             "interval: 250ms, judge: 500ms, short: 6s, window: 6s, longest: 12s, stale: 3s";
-        let setup = Setup::new(&policy(evidence))
+        let setup = Setup::with_cluster_header(&policy(evidence))
             .admin(format!("http://{}", way.address()))
             .edit(NO_PUSHES.0, NO_PUSHES.1);
         setup
@@ -119,7 +119,7 @@ mod long {
             "--promql-selector",
             r#"job="edge""#,
         ];
-        let setup = Setup::new(&policy(evidence)).arguments(&arguments);
+        let setup = Setup::with_cluster_header(&policy(evidence)).arguments(&arguments);
         setup
             .run(async |stack| {
                 let mut store = Prometheus::start(port, &[stack.envoy.admin()], stack.dir())?;

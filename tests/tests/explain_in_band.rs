@@ -67,7 +67,12 @@ async fn traced_request_gets_its_explanation(feed: Feed) -> Result<()> {
             "{explained}"
         );
         let echo = answer.echo()?;
-        for (name, value) in &explained.headers {
+        // A cluster specifier takes the cluster from another header, which the upstream does not get.
+        for (name, value) in explained
+            .headers
+            .iter()
+            .filter(|(name, _)| name != "x-ombre-cluster")
+        {
             ensure!(
                 echo.header(name) == value.as_deref(),
                 "the upstream has another `{name}`: {echo:?}"

@@ -263,47 +263,48 @@ async fn hostile_requests_do_not_crash_the_filter() -> Result<()> {
 
 #[tokio::test]
 async fn forged_ombre_headers_are_removed() -> Result<()> {
-    Stack::with(POLICY, async |stack| {
-        let forged = [
-            ("x-ombre-cluster", "demo_v2"),
-            ("x-ombre-decision", "route=forged"),
-            ("x-ombre-group", "checkout=treatment"),
-            ("x-ombre-features", "forged"),
-            ("x-ombre-set-cookie", "session=forged"),
-            ("X-Ombre-Anything", "forged"),
-            // CGI and similar interfaces read these like the names with hyphens.
-            ("x_ombre_group", "forged"),
-            ("X-Ombre_Features", "forged"),
-            ("x_env_stage", "forged"),
-        ];
-        // Over xDS a route has the default cluster, and no header.
-        let default = stack.xds().is_err().then_some("demo_v1");
-        for (path, cluster) in [("/shop/a", Some("demo_v1")), ("/elsewhere", default)] {
-            let ask = forged.iter().fold(
-                Ask::get(path).header("x-user-id", "bob"),
-                |ask, (name, value)| ask.header(name, value),
-            );
-            let answer = stack.ask(&ask).await?;
-            let echo = answer.echo()?;
-            for (name, value) in forged {
-                let name = name.to_ascii_lowercase();
-                let got = echo.headers.get(&name).map(String::as_str);
+    Setup::with_cluster_header(POLICY)
+        .run(async |stack| {
+            let forged = [
+                ("x-ombre-cluster", "demo_v2"),
+                ("x-ombre-decision", "route=forged"),
+                ("x-ombre-group", "checkout=treatment"),
+                ("x-ombre-features", "forged"),
+                ("x-ombre-set-cookie", "session=forged"),
+                ("X-Ombre-Anything", "forged"),
+                // CGI and similar interfaces read these like the names with hyphens.
+                ("x_ombre_group", "forged"),
+                ("X-Ombre_Features", "forged"),
+                ("x_env_stage", "forged"),
+            ];
+            // Over xDS a route has the default cluster, and no header.
+            let default = stack.xds().is_err().then_some("demo_v1");
+            for (path, cluster) in [("/shop/a", Some("demo_v1")), ("/elsewhere", default)] {
+                let ask = forged.iter().fold(
+                    Ask::get(path).header("x-user-id", "bob"),
+                    |ask, (name, value)| ask.header(name, value),
+                );
+                let answer = stack.ask(&ask).await?;
+                let echo = answer.echo()?;
+                for (name, value) in forged {
+                    let name = name.to_ascii_lowercase();
+                    let got = echo.headers.get(&name).map(String::as_str);
+                    ensure!(
+                        got != Some(value),
+                        "{path}: the upstream got the forged {name}: {got:?}"
+                    );
+                }
+                let got = echo.headers.get("x-ombre-cluster").map(String::as_str);
+                ensure!(got == cluster, "{path}: x-ombre-cluster is {got:?}");
+                let answered = format!("{:?}", answer.headers);
                 ensure!(
-                    got != Some(value),
-                    "{path}: the upstream got the forged {name}: {got:?}"
+                    !answered.contains("forged"),
+                    "{path}: the client got {answered}"
                 );
             }
-            let got = echo.headers.get("x-ombre-cluster").map(String::as_str);
-            ensure!(got == cluster, "{path}: x-ombre-cluster is {got:?}");
-            let answered = format!("{:?}", answer.headers);
-            ensure!(
-                !answered.contains("forged"),
-                "{path}: the client got {answered}"
-            );
-        }
-        Ok(())
-    })
-    .await
+            Ok(())
+        })
+        .await
 }
 
 /// The bytes that HTTP/1 allows in a header value, in random order that is the same in every run.
@@ -373,53 +374,54 @@ async fn random_header_bytes_do_not_crash_the_filter() -> Result<()> {
 
 #[tokio::test]
 async fn envoy_refuses_malformed_requests() -> Result<()> {
-    Stack::with(POLICY, async |stack| {
-        let before = stack.envoy.vms().await?;
-        for (name, bytes) in [
-            (
-                "bytes above 0x7f in the path",
-                b"GET /shop/\xff\xfe HTTP/1.1\r\nhost: a\r\n\r\n".as_slice(),
-            ),
-            ("no host", b"GET /shop/a HTTP/1.1\r\n\r\n"),
-            (
-                "a zero byte in a value",
-                b"GET /shop/a HTTP/1.1\r\nhost: a\r\naccept: a\0b\r\n\r\n",
-            ),
-            ("a request line of noise", b"\x01\x02\x03\r\n\r\n"),
-        ] {
-            let mut connection = Connection::open(stack.envoy.address()).await?;
-            let answer = connection
-                .send(bytes, false)
-                .await
-                .with_context(|| name.to_owned())?;
-            ensure!(
-                (400..500).contains(&answer.status),
-                "{name}: {}",
-                answer.status
-            );
-        }
-        // An encoded slash or dot segment does not avoid a route.
-        for (path, due) in [
-            ("/shop/../api/v2/x", "api"),
-            ("//shop//a", "pages"),
-            ("/api/v2/x/%2e%2e/y", "api"),
-        ] {
-            let answer = stack.ask(&Ask::get(path)).await?;
-            ensure!(
-                answer.decision("route") == Some(due),
-                "{path}: {} {:?}",
-                answer.status,
-                answer.headers
-            );
-        }
-        for mut worker in stack.envoy.worker_connections().await? {
-            alive(&mut worker).await?;
-        }
-        let after = stack.envoy.vms().await?;
-        ensure!(before == after, "a VM died: {before:?} {after:?}");
-        Ok(())
-    })
-    .await
+    Setup::with_cluster_header(POLICY)
+        .run(async |stack| {
+            let before = stack.envoy.vms().await?;
+            for (name, bytes) in [
+                (
+                    "bytes above 0x7f in the path",
+                    b"GET /shop/\xff\xfe HTTP/1.1\r\nhost: a\r\n\r\n".as_slice(),
+                ),
+                ("no host", b"GET /shop/a HTTP/1.1\r\n\r\n"),
+                (
+                    "a zero byte in a value",
+                    b"GET /shop/a HTTP/1.1\r\nhost: a\r\naccept: a\0b\r\n\r\n",
+                ),
+                ("a request line of noise", b"\x01\x02\x03\r\n\r\n"),
+            ] {
+                let mut connection = Connection::open(stack.envoy.address()).await?;
+                let answer = connection
+                    .send(bytes, false)
+                    .await
+                    .with_context(|| name.to_owned())?;
+                ensure!(
+                    (400..500).contains(&answer.status),
+                    "{name}: {}",
+                    answer.status
+                );
+            }
+            // An encoded slash or dot segment does not avoid a route.
+            for (path, due) in [
+                ("/shop/../api/v2/x", "api"),
+                ("//shop//a", "pages"),
+                ("/api/v2/x/%2e%2e/y", "api"),
+            ] {
+                let answer = stack.ask(&Ask::get(path)).await?;
+                ensure!(
+                    answer.decision("route") == Some(due),
+                    "{path}: {} {:?}",
+                    answer.status,
+                    answer.headers
+                );
+            }
+            for mut worker in stack.envoy.worker_connections().await? {
+                alive(&mut worker).await?;
+            }
+            let after = stack.envoy.vms().await?;
+            ensure!(before == after, "a VM died: {before:?} {after:?}");
+            Ok(())
+        })
+        .await
 }
 
 /// Also on paths that no route or another service has: its upstream and their logs are not for these tokens.
@@ -469,7 +471,9 @@ async fn upgrade_cannot_name_headers_of_ombre() -> Result<()> {
             "                    - header: {{ key: x-seen-{name}, value: \"%REQ({name})%\" }}\n"
         ));
     }
-    let upgrading = Setup::new(POLICY).feed(Feed::File).edit(manager, &upgrades);
+    let upgrading = Setup::with_cluster_header(POLICY)
+        .feed(Feed::File)
+        .edit(manager, &upgrades);
     let upgrading = upgrading.edit(added, &shown);
     upgrading
         .run(async |stack| {

@@ -155,7 +155,7 @@ mod long {
                 second.envoy.address().port()
             );
             let edge = policy.replace("shop_visitor", "edge_visitor");
-            let setup = Setup::new(&edge)
+            let setup = Setup::with_cluster_header(&edge)
                 .edit("cluster_header: x-ombre-cluster", "cluster: second")
                 .edit("  clusters:\n", &cluster);
             setup

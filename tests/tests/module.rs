@@ -25,7 +25,9 @@ services:
 "#;
 
 fn setup(feed: Feed) -> Setup {
-    Setup::new(POLICY).feed(feed).filter(FilterKind::Module)
+    Setup::with_cluster_header(POLICY)
+        .feed(feed)
+        .filter(FilterKind::Module)
 }
 
 fn load(stack: &Stack) -> Result<Load> {
@@ -139,7 +141,9 @@ async fn one_controller_serves_both_filters_over_xds() -> Result<()> {
 
 #[tokio::test]
 async fn envoy_without_the_library_says_so_and_serves() -> Result<()> {
-    let run = Setup::new(POLICY).feed(Feed::Sotw).filter(FilterKind::Wasm);
+    let run = Setup::with_cluster_header(POLICY)
+        .feed(Feed::Sotw)
+        .filter(FilterKind::Wasm);
     let run = run
         .environment(module::SEARCH_PATH, "/nowhere")
         .run(async |stack| {

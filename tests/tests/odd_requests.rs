@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use ombre_tests::client::Answer;
 use ombre_tests::poll::{SOON, eventually};
-use ombre_tests::stack::Stack;
+use ombre_tests::stack::{Setup, Stack};
 use proptest::collection::vec;
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
@@ -168,42 +168,43 @@ async fn difference(wire: &mut Wire, model: &Model, request: &Request) -> Result
 async fn run(policies: usize, change: impl Fn(&mut Model)) -> Result<Found> {
     let mut runner = TestRunner::deterministic();
     let mut found = Found::default();
-    Stack::with("apiVersion: ombre/v1\nservices:", async |stack| {
-        let mut wire = Wire::open(stack.envoy.address()).await?;
-        for number in 0..policies {
-            let (mut model, yaml) = policy(&mut runner, number);
-            if model.services.is_empty() {
-                continue;
-            }
-            publish(stack, &yaml).await?;
-            change(&mut model);
-            let published = Instant::now();
-            let requests = vec(strategy::request(), REQUESTS).new_tree(&mut runner);
-            for (request, aim) in requests.expect("requests").current() {
-                let request = request.aimed(&model, aim);
-                // The upstream's view is in the body.
-                if request.method == "HEAD" {
+    Setup::with_cluster_header("apiVersion: ombre/v1\nservices:")
+        .run(async |stack| {
+            let mut wire = Wire::open(stack.envoy.address()).await?;
+            for number in 0..policies {
+                let (mut model, yaml) = policy(&mut runner, number);
+                if model.services.is_empty() {
                     continue;
                 }
-                loop {
-                    let difference = difference(&mut wire, &model, &request).await?;
-                    // The workers get the policy a moment after their Envoy has it.
-                    if difference.is_some() && published.elapsed() < ARRIVAL {
+                publish(stack, &yaml).await?;
+                change(&mut model);
+                let published = Instant::now();
+                let requests = vec(strategy::request(), REQUESTS).new_tree(&mut runner);
+                for (request, aim) in requests.expect("requests").current() {
+                    let request = request.aimed(&model, aim);
+                    // The upstream's view is in the body.
+                    if request.method == "HEAD" {
                         continue;
                     }
-                    found.compared += 1;
-                    if let Some(difference) = difference {
-                        found.differed += 1;
-                        let example = || format!("{difference}\n{yaml}");
-                        found.example.get_or_insert_with(example);
+                    loop {
+                        let difference = difference(&mut wire, &model, &request).await?;
+                        // The workers get the policy a moment after their Envoy has it.
+                        if difference.is_some() && published.elapsed() < ARRIVAL {
+                            continue;
+                        }
+                        found.compared += 1;
+                        if let Some(difference) = difference {
+                            found.differed += 1;
+                            let example = || format!("{difference}\n{yaml}");
+                            found.example.get_or_insert_with(example);
+                        }
+                        break;
                     }
-                    break;
                 }
             }
-        }
-        Ok(())
-    })
-    .await?;
+            Ok(())
+        })
+        .await?;
     println!(
         "{} requests compared, {} differ",
         found.compared, found.differed

@@ -28,7 +28,7 @@ fn policy(steps: &str, latency: &str, interval: &str) -> String {
 
 /// The controller has only what Envoy pushes.
 fn setup(steps: &str, latency: &str) -> Setup {
-    let setup = Setup::new(&policy(steps, latency, "500ms")).admin(String::new());
+    let setup = Setup::with_cluster_header(&policy(steps, latency, "500ms")).admin(String::new());
     setup.edit("stats_flush_interval: 1s", "stats_flush_interval: 0.5s")
 }
 
@@ -212,7 +212,8 @@ mod long {
             ensure!(!problems.contains("stats_flush_interval"), "{problems}");
             load.stop().await.map(drop)
         };
-        let setup = Setup::new(&policy("50, 100", "800ms", "1s")).admin(String::new());
+        let setup =
+            Setup::with_cluster_header(&policy("50, 100", "800ms", "1s")).admin(String::new());
         setup.arguments(&store).run(check).await
     }
 

@@ -345,10 +345,6 @@ static_resources:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: traffic
                 use_remote_address: true
-                normalize_path: true
-                merge_slashes: false
-                path_with_escaped_slashes_action: KEEP_UNCHANGED
-                common_http_protocol_options: {{ headers_with_underscores_action: DROP_HEADER }}
                 http_filters:
                   - name: router
                     typed_config:
@@ -367,10 +363,10 @@ static_resources:
 }
 
 /// What the upstream saw, without what differs from request to request and what `docs/policy.md` lists.
-fn seen(echo: Echo) -> (String, String, BTreeMap<String, String>) {
+fn seen(echo: Echo, set_cookie: Option<&str>) -> (String, String, BTreeMap<String, String>) {
     let mut headers = echo.headers;
     // A minted unit follows the client's own cookies.
-    if let Some(minted) = headers.remove("x-ombre-set-cookie") {
+    if let Some(minted) = set_cookie {
         let minted = minted.split(';').next().unwrap_or_default();
         let sent = headers.remove("cookie").filter(|sent| sent != minted);
         let own = sent.map(|sent| sent.replace(&format!("; {minted}"), ""));
@@ -429,7 +425,10 @@ async fn compare(rounds: usize) -> Result<()> {
                 if method == "HEAD" {
                     continue;
                 }
-                let (without, with) = (seen(one.echo()?), seen(other.echo()?));
+                let (without, with) = (
+                    seen(one.echo()?, one.header("set-cookie")),
+                    seen(other.echo()?, other.header("set-cookie")),
+                );
                 ensure!(without == with, "{method} {path}:\n{without:?}\n{with:?}");
             }
         }
@@ -455,7 +454,10 @@ async fn compare(rounds: usize) -> Result<()> {
                 other.over_two(&request).await?,
             );
             sent += 1;
-            let (without, with) = (seen(one.echo()?), seen(other.echo()?));
+            let (without, with) = (
+                seen(one.echo()?, one.header("set-cookie")),
+                seen(other.echo()?, other.header("set-cookie")),
+            );
             ensure!(without == with, "{request:?}:\n{without:?}\n{with:?}");
         }
         println!("{sent} requests");

@@ -9,10 +9,9 @@ pub(crate) mod judging;
 mod successes;
 mod unrouted;
 
-use ombre_tests::stack::{NO_PUSHES, Setup};
+use ombre_tests::stack::Setup;
 
 /// An Envoy with a file, of which the controller has no statistics at all.
 fn without_statistics(policy: &str) -> Setup {
-    let setup = Setup::new(policy).admin(String::new());
-    setup.edit(NO_PUSHES.0, NO_PUSHES.1)
+    Setup::new(policy).admin(String::new())
 }

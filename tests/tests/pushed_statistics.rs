@@ -33,7 +33,7 @@ fn policy() -> String {
 
 /// The controller has no address of an Envoy.
 fn setup() -> Setup {
-    Setup::new(&policy()).admin(String::new())
+    Setup::with_cluster_header(&policy()).admin(String::new())
 }
 
 /// The `node.id`s whose statistics are read, and those that serve without.

@@ -110,7 +110,7 @@ mod long {
     async fn policy_changes_under_load_lose_no_request() -> Result<()> {
         Stack::with(&policy(0), async |stack| {
             // A bound service also takes the requests that match none of its routes.
-            let unmatched = (Example::of_environment() != Example::Specifier).then_some("v1");
+            let unmatched = (!Example::of_environment().has_specifier()).then_some("v1");
             let shots = vec![
                 Shot::new(
                     "accept-v1",

@@ -276,8 +276,9 @@ async fn stage_chooses_a_group_for_one_request() -> Result<()> {
 #[tokio::test]
 async fn mirrored_copies_are_decided_like_their_originals() -> Result<()> {
     let hosts = r#"routes: [{ name: all, hosts: [shop.example.com], path: /copied }]"#;
-    let route = "route: { cluster_header: x-ombre-cluster, timeout: 15s }";
-    let mirroring = "route: { cluster_header: x-ombre-cluster, timeout: 15s, request_mirror_policies: [{ cluster: copies }] }";
+    let route = "route: { cluster: demo_v1, timeout: 15s }";
+    let mirroring =
+        "route: { cluster: demo_v1, timeout: 15s, request_mirror_policies: [{ cluster: copies }] }";
     Stack::with(&policy(&format!("{hosts}\nrollout: {{ candidate: v2, weight: 100 }}")), async |second| {
         let clusters = format!(
             "  clusters:\n    - name: copies\n      type: STATIC\n      load_assignment:\n        cluster_name: copies\n        endpoints: [{{ lb_endpoints: [{{ endpoint: {{ address: {{ socket_address: {{ address: 127.0.0.1, port_value: {} }} }} }} }}] }}]\n",
@@ -339,16 +340,17 @@ async fn methods_of_webdav_have_routes_and_do_not_all_write() -> Result<()> {
 #[tokio::test]
 async fn upstream_learns_the_prefix_that_was_cut() -> Result<()> {
     let fields = r#"routes: [{ name: cut, path: "/shop/{*rest}", rewrite: "/{rest}" }]"#;
-    Stack::with(&policy(fields), async |stack| {
-        let echo = stack.ask(&Ask::get("/shop/cart?a=b")).await?.echo()?;
-        ensure!(echo.path == "/cart?a=b", "{}", echo.path);
-        ensure!(
-            echo.header("x-forwarded-prefix") == Some("/shop"),
-            "{echo:?}"
-        );
-        Ok(())
-    })
-    .await
+    Setup::with_cluster_header(&policy(fields))
+        .run(async |stack| {
+            let echo = stack.ask(&Ask::get("/shop/cart?a=b")).await?.echo()?;
+            ensure!(echo.path == "/cart?a=b", "{}", echo.path);
+            ensure!(
+                echo.header("x-forwarded-prefix") == Some("/shop"),
+                "{echo:?}"
+            );
+            Ok(())
+        })
+        .await
 }
 
 /// Links, monitors and browsers ask with HEAD and OPTIONS about what GET, POST and others have.
@@ -356,36 +358,38 @@ async fn upstream_learns_the_prefix_that_was_cut() -> Result<()> {
 async fn head_and_preflights_go_where_the_real_request_goes() -> Result<()> {
     let fields = r#"routes: [{ name: read, methods: [GET], path: "/items/{id}" }, { name: write, methods: [PUT, DELETE], path: "/items/{id}" }, { name: own, methods: [OPTIONS], path: /own }]
         rollout: { candidate: v2, weight: 100 }"#;
-    Stack::with(&policy(fields), async |stack| {
-        let asks_for = |method: &str, path: &str| {
-            let origin = Ask::new("OPTIONS", path).header("origin", "https://elsewhere.example");
-            origin.header("access-control-request-method", method)
-        };
-        for (request, route) in [
-            (Ask::new("HEAD", "/items/1"), Some("read")),
-            (asks_for("DELETE", "/items/1"), Some("write")),
-            (asks_for("GET", "/items/1"), Some("read")),
-            (asks_for("GET", "/own"), Some("own")),
-            (asks_for("PATCH", "/items/1"), None),
-            (Ask::new("OPTIONS", "/items/1"), None),
-        ] {
-            let answer = stack.ask(&request).await?;
-            ensure!(answer.status == 200, "{}", answer.seen());
-            ensure!(
-                answer.decision("route") == route,
-                "{request:?}: {}",
-                answer.seen()
-            );
-            let version = route.map(|_| "v2");
-            ensure!(
-                answer.decision("version") == version,
-                "{request:?}: {}",
-                answer.seen()
-            );
-        }
-        Ok(())
-    })
-    .await
+    Setup::with_cluster_header(&policy(fields))
+        .run(async |stack| {
+            let asks_for = |method: &str, path: &str| {
+                let origin =
+                    Ask::new("OPTIONS", path).header("origin", "https://elsewhere.example");
+                origin.header("access-control-request-method", method)
+            };
+            for (request, route) in [
+                (Ask::new("HEAD", "/items/1"), Some("read")),
+                (asks_for("DELETE", "/items/1"), Some("write")),
+                (asks_for("GET", "/items/1"), Some("read")),
+                (asks_for("GET", "/own"), Some("own")),
+                (asks_for("PATCH", "/items/1"), None),
+                (Ask::new("OPTIONS", "/items/1"), None),
+            ] {
+                let answer = stack.ask(&request).await?;
+                ensure!(answer.status == 200, "{}", answer.seen());
+                ensure!(
+                    answer.decision("route") == route,
+                    "{request:?}: {}",
+                    answer.seen()
+                );
+                let version = route.map(|_| "v2");
+                ensure!(
+                    answer.decision("version") == version,
+                    "{request:?}: {}",
+                    answer.seen()
+                );
+            }
+            Ok(())
+        })
+        .await
 }
 
 /// With an identity of its own, each of them would get another version.

@@ -323,52 +323,54 @@ async fn colors_decide_and_invalid_colors_are_dropped(feed: Feed) -> Result<()> 
 }
 
 async fn decision_is_sent_to_upstream_and_client(feed: Feed) -> Result<()> {
-    Stack::fed(feed, SHOP, async |stack| {
-        let ask = page()
-            .header("x-envoy-traffic-color", "canary-v2")
-            .header("baggage", "other=1")
-            .header("x-ombre-stage", "forged")
-            .header("x-ombre-group", "forged");
-        let answer = stack.ask(&ask).await?;
-        let echo = answer.echo()?;
-        let got = |name: &str| echo.headers.get(name).map(String::as_str);
-        let mut wrong = Vec::new();
-        for (name, due) in [
-            ("x-envoy-traffic-color", Some("canary-v2")),
-            ("x-ombre-stage", Some("canary")),
-            ("x-ombre-build-id", Some("bld-b71c004")),
-            ("x-ombre-cluster", Some("demo_v2")),
-            ("x-ombre-group", None),
-        ] {
-            if got(name) != due {
-                wrong.push(format!("{name}: {:?}, not {due:?}", got(name)));
+    Setup::with_cluster_header(SHOP)
+        .feed(feed)
+        .run(async |stack| {
+            let ask = page()
+                .header("x-envoy-traffic-color", "canary-v2")
+                .header("baggage", "other=1")
+                .header("x-ombre-stage", "forged")
+                .header("x-ombre-group", "forged");
+            let answer = stack.ask(&ask).await?;
+            let echo = answer.echo()?;
+            let got = |name: &str| echo.headers.get(name).map(String::as_str);
+            let mut wrong = Vec::new();
+            for (name, due) in [
+                ("x-envoy-traffic-color", Some("canary-v2")),
+                ("x-ombre-stage", Some("canary")),
+                ("x-ombre-build-id", Some("bld-b71c004")),
+                ("x-ombre-cluster", Some("demo_v2")),
+                ("x-ombre-group", None),
+            ] {
+                if got(name) != due {
+                    wrong.push(format!("{name}: {:?}, not {due:?}", got(name)));
+                }
             }
-        }
-        let version = got("x-ombre-version").unwrap_or_default();
-        if !version.contains('2') {
-            wrong.push(format!("x-ombre-version: `{version}`"));
-        }
-        let baggage = got("baggage").unwrap_or_default();
-        if !(baggage.contains("other=1") && baggage.contains("canary-v2")) {
-            wrong.push(format!("baggage: `{baggage}`"));
-        }
-        if got("x-request-id").is_none() {
-            wrong.push("x-request-id is gone".to_owned());
-        }
-        for (part, due) in [("route", "pages"), ("version", "v2"), ("reason", "color")] {
-            if answer.decision(part) != Some(due) {
-                wrong.push(format!("{part}: {:?}, not {due}", answer.decision(part)));
+            let version = got("x-ombre-version").unwrap_or_default();
+            if !version.contains('2') {
+                wrong.push(format!("x-ombre-version: `{version}`"));
             }
-        }
-        ensure!(wrong.is_empty(), "{}\n{}", wrong.join("\n"), seen(&answer));
-        Ok(())
-    })
-    .await
+            let baggage = got("baggage").unwrap_or_default();
+            if !(baggage.contains("other=1") && baggage.contains("canary-v2")) {
+                wrong.push(format!("baggage: `{baggage}`"));
+            }
+            if got("x-request-id").is_none() {
+                wrong.push("x-request-id is gone".to_owned());
+            }
+            for (part, due) in [("route", "pages"), ("version", "v2"), ("reason", "color")] {
+                if answer.decision(part) != Some(due) {
+                    wrong.push(format!("{part}: {:?}, not {due}", answer.decision(part)));
+                }
+            }
+            ensure!(wrong.is_empty(), "{}\n{}", wrong.join("\n"), seen(&answer));
+            Ok(())
+        })
+        .await
 }
 
 async fn most_specific_route_decides(feed: Feed) -> Result<()> {
     // A bound service also takes the requests that match none of its routes.
-    let rest = (Example::of_environment() == Example::Specifier).then_some("shop");
+    let rest = (feed == Feed::File && Example::of_environment().has_specifier()).then_some("shop");
     Stack::fed(feed, SHOP, async |stack| {
         for (name, ask, due) in [
             ("the rest", page(), Some("pages")),
@@ -485,10 +487,10 @@ services:
 }
 
 async fn upstream_gets_the_path_as_it_was_sent(feed: Feed) -> Result<()> {
-    Stack::fed(feed, &projects("demo_v1"), async |stack| {
-        check_paths(stack, &[]).await
-    })
-    .await
+    Setup::with_cluster_header(&projects("demo_v1"))
+        .feed(feed)
+        .run(async |stack| check_paths(stack, &[]).await)
+        .await
 }
 
 #[tokio::test]

@@ -47,7 +47,7 @@ async fn fails_in_the_shadow(stack: &mut Stack) -> Result<()> {
 
 #[tokio::test]
 async fn candidate_that_fails_in_the_shadow_is_seen_by_nobody() -> Result<()> {
-    let setup = Setup::new(&policy()).edit(ROUTE, COPYING);
+    let setup = Setup::with_cluster_header(&policy()).edit(ROUTE, COPYING);
     setup.run(fails_in_the_shadow).await
 }
 
@@ -61,7 +61,7 @@ async fn candidate_that_serves_in_the_shadow_gets_users() -> Result<()> {
     // Envoy has no statistics of this route.
     let critical = policy().replace("name: pages,", "name: pages, critical: true,");
     ensure!(critical != policy());
-    let setup = Setup::new(&critical).edit(ROUTE, COPYING);
+    let setup = Setup::with_cluster_header(&critical).edit(ROUTE, COPYING);
     setup
         .run(async |stack| {
             phase(stack, "verifying").await?;

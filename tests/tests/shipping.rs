@@ -11,13 +11,12 @@ use std::process::{Child, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::client::{Ask, Connection};
-use ombre_tests::envoy::Example;
 use ombre_tests::feed::Feed;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::eventually;
 use ombre_tests::release::{CONNECTIONS, LONG, PACE, SHOP, prints, set_weight, users};
 use ombre_tests::several::{add_to_envoy, another_controller, database};
-use ombre_tests::stack::{NO_PUSHES, Setup, Stack};
+use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::Faults;
 
 const ROLLOUT: &str =
@@ -35,7 +34,6 @@ fn quick_policy(keys: &str) -> String {
 /// As `init` sets it up, without statistics.
 fn quick(keys: &str) -> Setup {
     Setup::new(&quick_policy(keys))
-        .example(Example::Specifier)
         .feed(Feed::File)
         .admin(String::new())
 }
@@ -112,9 +110,7 @@ async fn version(stack: &Stack, path: &str, user: u32) -> Result<String> {
 #[tokio::test]
 async fn slot_without_a_healthy_host_is_refused() -> Result<()> {
     let check = "    - name: demo_v2\n      health_checks: [{ timeout: 1s, interval: 0.2s, no_traffic_interval: 0.2s, unhealthy_threshold: 1, healthy_threshold: 1, tcp_health_check: {} }]\n";
-    let setup = Setup::new(&format!("{SHOP}{ROLLOUT}"))
-        .example(Example::Specifier)
-        .feed(Feed::File);
+    let setup = Setup::new(&format!("{SHOP}{ROLLOUT}")).feed(Feed::File);
     setup
         .edit("    - name: demo_v2\n", check)
         .run(async |stack| {
@@ -278,9 +274,7 @@ mod long {
 
     #[tokio::test]
     async fn job_that_runs_again_gets_the_same_result() -> Result<()> {
-        let setup = Setup::new(&format!("{SHOP}{ROLLOUT}"))
-            .example(Example::Specifier)
-            .feed(Feed::File);
+        let setup = Setup::new(&format!("{SHOP}{ROLLOUT}")).feed(Feed::File);
         setup
             .run(async |stack| {
                 let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;

@@ -100,7 +100,7 @@ mod long {
         }
         let controller = "    - name: ombre_controller\n";
         let clusters = clusters([("tomcat", &tomcat), ("nginx", &nginx)]) + controller;
-        Setup::new(POLICY)
+        Setup::with_cluster_header(POLICY)
             .edit(controller, &clusters)
             .environment("DISABLE_ROUTES", "/admin")
             .run(async |stack| {

@@ -38,47 +38,49 @@ async fn trigger(stack: &Stack) -> Result<String> {
 
 #[tokio::test]
 async fn candidate_that_answers_404_fails_back() -> Result<()> {
-    Stack::with(&policy(""), async |stack| {
-        stack.v2.set_faults(Faults {
-            fail: 1.0,
-            status: 404,
-            ..Faults::default()
-        });
-        let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-        phase(stack, "failed_back").await?;
-        ensure!(trigger(stack).await? == "drift");
-        load.stop().await.map(drop)
-    })
-    .await
+    Setup::with_cluster_header(&policy(""))
+        .run(async |stack| {
+            stack.v2.set_faults(Faults {
+                fail: 1.0,
+                status: 404,
+                ..Faults::default()
+            });
+            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+            phase(stack, "failed_back").await?;
+            ensure!(trigger(stack).await? == "drift");
+            load.stop().await.map(drop)
+        })
+        .await
 }
 
 #[tokio::test]
 async fn candidate_whose_grpc_calls_fail_fails_back() -> Result<()> {
-    Stack::with(&policy(""), async |stack| {
-        stack.v2.set_faults(Faults {
-            fail: 1.0,
-            ..Faults::default()
-        });
-        let calls = (0..100).map(|user: u32| {
-            let call = Ask::new("POST", "/shop/a").header("content-type", GRPC);
-            Shot::new("call", call.header("x-user-id", user.to_string()), None)
-        });
-        let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, calls.collect())?;
-        phase(stack, "failed_back").await?;
-        ensure!(trigger(stack).await? == "outage");
-        // To clients and to all other statistics every call was a 200.
-        let report = load.stop().await?;
-        let good = report.statuses.get(&200).copied().unwrap_or_default();
-        ensure!(good > 0 && good == report.sent, "{report:#?}");
-        Ok(())
-    })
-    .await
+    Setup::with_cluster_header(&policy(""))
+        .run(async |stack| {
+            stack.v2.set_faults(Faults {
+                fail: 1.0,
+                ..Faults::default()
+            });
+            let calls = (0..100).map(|user: u32| {
+                let call = Ask::new("POST", "/shop/a").header("content-type", GRPC);
+                Shot::new("call", call.header("x-user-id", user.to_string()), None)
+            });
+            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, calls.collect())?;
+            phase(stack, "failed_back").await?;
+            ensure!(trigger(stack).await? == "outage");
+            // To clients and to all other statistics every call was a 200.
+            let report = load.stop().await?;
+            let good = report.statuses.get(&200).copied().unwrap_or_default();
+            ensure!(good > 0 && good == report.sent, "{report:#?}");
+            Ok(())
+        })
+        .await
 }
 
 #[tokio::test]
 async fn excluded_latencies_are_named() -> Result<()> {
     let excluded = "stats_config:\n  stats_matcher: { exclusion_list: { patterns: [{ suffix: upstream_rq_time }] } }\n";
-    let setup = Setup::new(&policy("")).edit("stats_config:\n", excluded);
+    let setup = Setup::with_cluster_header(&policy("")).edit("stats_config:\n", excluded);
     setup
         .run(async |stack| {
             eventually(LONG, "the missing statistic is named", async || {
@@ -98,7 +100,7 @@ mod long {
     #[tokio::test]
     async fn candidate_that_fails_behind_retries_fails_back() -> Result<()> {
         let retries = "route: { cluster_header: x-ombre-cluster, timeout: 15s, retry_policy: { retry_on: 5xx, num_retries: 5 } }";
-        let setup = Setup::new(&policy("")).edit(ROUTE, retries);
+        let setup = Setup::with_cluster_header(&policy("")).edit(ROUTE, retries);
         setup
             .run(async |stack| {
                 stack.v2.set_faults(Faults {
@@ -120,65 +122,68 @@ mod long {
             "short: 6s, window: 6s, longest: 12s",
             "short: 6s, window: 30s",
         );
-        Stack::with(&policy, async |stack| {
-            stack.v2.set_faults(Faults {
-                hang: 1.0,
-                ..Faults::default()
-            });
-            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-            phase(stack, "failed_back").await?;
-            ensure!(trigger(stack).await? == "outage");
-            load.stop().await.map(drop)
-        })
-        .await
+        Setup::with_cluster_header(&policy)
+            .run(async |stack| {
+                stack.v2.set_faults(Faults {
+                    hang: 1.0,
+                    ..Faults::default()
+                });
+                let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+                phase(stack, "failed_back").await?;
+                ensure!(trigger(stack).await? == "outage");
+                load.stop().await.map(drop)
+            })
+            .await
     }
 
     #[tokio::test]
     async fn envoy_that_restarts_without_the_cluster_is_named_and_v2_fails_back() -> Result<()> {
-        Stack::with(&policy(", ask_after: 5m"), async |stack| {
-            // The share stays as it is until the restart.
-            ombre_tests::release::hold(stack).await?;
-            let load = loaded(stack).await?;
-            let config = stack.envoy.config()?.replace("demo_v2", "demo_v9");
-            stack.envoy.restart_with(&config)?;
-            stack.envoy.ready().await?;
-            phase(stack, "failed_back").await?;
-            let now = sources(stack).await?;
-            let error = text(&now, "/sources/0/error");
-            ensure!(error.contains("no cluster `demo_v2` any more"), "{now:#}");
-            load.stop().await.map(drop)
-        })
-        .await
+        Setup::with_cluster_header(&policy(", ask_after: 5m"))
+            .run(async |stack| {
+                // The share stays as it is until the restart.
+                ombre_tests::release::hold(stack).await?;
+                let load = loaded(stack).await?;
+                let config = stack.envoy.config()?.replace("demo_v2", "demo_v9");
+                stack.envoy.restart_with(&config)?;
+                stack.envoy.ready().await?;
+                phase(stack, "failed_back").await?;
+                let now = sources(stack).await?;
+                let error = text(&now, "/sources/0/error");
+                ensure!(error.contains("no cluster `demo_v2` any more"), "{now:#}");
+                load.stop().await.map(drop)
+            })
+            .await
     }
 
     #[tokio::test]
     async fn ramp_waits_while_an_envoy_is_not_seen() -> Result<()> {
-        Stack::with(&policy(""), async |stack| {
-            let mut other = stack.another_envoy("envoy-2", &[NO_PUSHES]).await?;
-            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
-            let clear = eventually(LONG, "the evidence is clear", async || {
-                let now = release(stack).await?;
+        Setup::with_cluster_header(&policy(""))
+            .run(async |stack| {
+                let mut other = stack.another_envoy("envoy-2", &[NO_PUSHES]).await?;
+                let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
+                let clear = eventually(LONG, "the evidence is clear", async || {
+                    let now = release(stack).await?;
+                    ensure!(
+                        now.pointer("/judgement/assessment/quiet") == Some(&json!("clear")),
+                        "{now:#}"
+                    );
+                    ensure!(held(&now, "unseen Envoys"), "{now:#}");
+                    Ok(now)
+                })
+                .await?;
+                ensure!(clear.pointer("/share") == Some(&json!(50)), "{clear:#}");
+                let now = sources(stack).await?;
                 ensure!(
-                    now.pointer("/judgement/assessment/quiet") == Some(&json!("clear")),
+                    now.pointer("/unseen/0")
+                        .is_some_and(|it| it.to_string().contains("envoy-2")),
                     "{now:#}"
                 );
-                ensure!(held(&now, "unseen Envoys"), "{now:#}");
-                Ok(now)
+                // When it has left, the ramp goes on.
+                other.kill()?;
+                let done = phase(stack, "stable").await?;
+                ensure!(done.pointer("/share") == Some(&json!(100)), "{done:#}");
+                load.stop().await?.check()
             })
-            .await?;
-            ensure!(clear.pointer("/share") == Some(&json!(50)), "{clear:#}");
-            let now = sources(stack).await?;
-            ensure!(
-                now.pointer("/unseen/0")
-                    .is_some_and(|it| it.to_string().contains("envoy-2")),
-                "{now:#}"
-            );
-            // When it has left, the ramp goes on.
-            other.kill()?;
-            let done = phase(stack, "stable").await?;
-            ensure!(done.pointer("/share") == Some(&json!(100)), "{done:#}");
-            load.stop().await?.check()
-        })
-        .await
+            .await
     }
 }

@@ -8,7 +8,7 @@ use ombre_tests::poll::eventually;
 use ombre_tests::release::{
     CONNECTIONS, LONG, PACE, command, held, phase, release, set_weight, text, users,
 };
-use ombre_tests::stack::Stack;
+use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::Faults;
 use serde_json::{Value, json};
 
@@ -35,46 +35,47 @@ const THREE: &str = "{ name: v1, cluster: demo_v1 }, { name: v2, cluster: demo_v
 #[tokio::test]
 async fn next_candidate_takes_nothing_from_the_last_one() -> Result<()> {
     let first = policy(TWO, "v1", "candidate: v2, weight: 10, ramp: manual");
-    Stack::with(&first, async |stack| {
-        set_weight(stack, 100.0).await?;
-        // `default` was left as it was: nearly everybody would go back to v1.
-        let next = policy(THREE, "v1", "candidate: v3, weight: 1, ramp: manual");
-        stack.write_policy(next.as_bytes())?;
-        eventually(LONG, "the policy is held back", async || {
-            let refused = stack.controller.refused_files().await?;
-            let refused = serde_json::to_string(&refused)?;
-            ensure!(refused.contains("write `default: v2`"), "{refused}");
-            Ok(())
-        })
-        .await?;
-        ensure!(release(stack).await?.pointer("/share") == Some(&json!(100)));
-        let fixed = policy(THREE, "v2", "candidate: v3, weight: 0, ramp: manual");
-        stack.change_policy(&fixed).await?;
-        eventually(LONG, "v3 is released", async || {
-            let now = release(stack).await?;
-            ensure!(text(&now, "/candidate") == "v3", "{now:#}");
-            Ok(())
-        })
-        .await?;
-        // The edit is undone: v2 has the share that it had.
-        stack.change_policy(&first).await?;
-        for user in 0..20 {
-            let user = Ask::get("/shop/a").header("x-user-id", user.to_string());
-            let version = stack.ask(&user).await?.echo()?.version;
-            ensure!(version == "v2", "{version}");
-        }
-        eventually(LONG, "the release goes on", async || {
-            let now = release(stack).await?;
-            let share = now.pointer("/share");
-            ensure!(
-                text(&now, "/candidate") == "v2" && share == Some(&json!(100)),
-                "{now:#}"
-            );
-            Ok(())
+    Setup::with_cluster_header(&first)
+        .run(async |stack| {
+            set_weight(stack, 100.0).await?;
+            // `default` was left as it was: nearly everybody would go back to v1.
+            let next = policy(THREE, "v1", "candidate: v3, weight: 1, ramp: manual");
+            stack.write_policy(next.as_bytes())?;
+            eventually(LONG, "the policy is held back", async || {
+                let refused = stack.controller.refused_files().await?;
+                let refused = serde_json::to_string(&refused)?;
+                ensure!(refused.contains("write `default: v2`"), "{refused}");
+                Ok(())
+            })
+            .await?;
+            ensure!(release(stack).await?.pointer("/share") == Some(&json!(100)));
+            let fixed = policy(THREE, "v2", "candidate: v3, weight: 0, ramp: manual");
+            stack.change_policy(&fixed).await?;
+            eventually(LONG, "v3 is released", async || {
+                let now = release(stack).await?;
+                ensure!(text(&now, "/candidate") == "v3", "{now:#}");
+                Ok(())
+            })
+            .await?;
+            // The edit is undone: v2 has the share that it had.
+            stack.change_policy(&first).await?;
+            for user in 0..20 {
+                let user = Ask::get("/shop/a").header("x-user-id", user.to_string());
+                let version = stack.ask(&user).await?.echo()?.version;
+                ensure!(version == "v2", "{version}");
+            }
+            eventually(LONG, "the release goes on", async || {
+                let now = release(stack).await?;
+                let share = now.pointer("/share");
+                ensure!(
+                    text(&now, "/candidate") == "v2" && share == Some(&json!(100)),
+                    "{now:#}"
+                );
+                Ok(())
+            })
+            .await
         })
         .await
-    })
-    .await
 }
 
 mod long {

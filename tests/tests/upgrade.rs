@@ -31,7 +31,7 @@ async fn upgraded(
     policy: &str,
     body: impl AsyncFnOnce(&mut Stack) -> Result<()>,
 ) -> Result<()> {
-    let setup = Setup::new(policy).feed(feed);
+    let setup = Setup::with_cluster_header(policy).feed(feed);
     setup
         .run(async |stack| {
             upgrade_only_the_controller(stack, feed).await?;
@@ -188,7 +188,7 @@ async fn released_envoy_loses_no_request_in_an_upgrade() -> Result<()> {
     symlink(released.map_or_else(binaries::ombre, Ok)?, &program)?;
     let policy =
         policy("    colors: { canary: v2 }\n").replace("weight: 0", "weight: 37, ramp: manual");
-    let setup = Setup::new(&policy)
+    let setup = Setup::with_cluster_header(&policy)
         .feed(Feed::File)
         .program(program.clone());
     setup

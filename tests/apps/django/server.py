@@ -57,4 +57,5 @@ call_command("migrate", verbosity=0, skip_checks=False)
 users = get_user_model().objects
 if not users.exists():
     users.create_superuser("editor", password="for-tests-only")
-waitress.serve(application, host="127.0.0.1", port=int(port), channel_timeout=3600)
+# After a stall, Envoy can hold more idle connections than the default limit of 100, and new ones would hang.
+waitress.serve(application, host="127.0.0.1", port=int(port), channel_timeout=3600, connection_limit=900)

@@ -288,7 +288,7 @@ mod long {
             ),
             "- match: { prefix: / }".to_owned(),
         ];
-        let setup = without_statistics(&format!("{SHOP}{JUDGED}"));
+        let setup = Setup::with_cluster_header(&format!("{SHOP}{JUDGED}"));
         let test = async |stack: &mut Stack| {
             let conduct = |path: &str, number| match (path, number) {
                 ("/shop/socket", _) => Conduct::Upgrade,
@@ -410,6 +410,6 @@ mod wasm {
         let policy = format!(
             "{SHOP}    rollout: {{ candidate: v2, weight: 0 }}\n    degrade: {{ evidence: {{ interval: 2s }} }}\n"
         );
-        Stack::with(&policy, test).await
+        Setup::with_cluster_header(&policy).run(test).await
     }
 }

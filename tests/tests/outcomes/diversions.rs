@@ -120,7 +120,7 @@ mod long {
             ensure!(!format!("{moves:?}").contains("failed_back"), "{moves:#?}");
             Ok(())
         };
-        let setup = without_statistics(&format!("{SHOP}{RELEASE}"));
+        let setup = ombre_tests::stack::Setup::with_cluster_header(&format!("{SHOP}{RELEASE}"));
         let setup = setup.edit("target/ombre.wasm", &released.to_string_lossy());
         setup.run(test).await
     }

@@ -256,8 +256,8 @@ async fn only_success_is_ok() -> Result<()> {
 async fn users_and_envoys_are_reported() -> Result<()> {
     let test = async |stack: &mut Stack| {
         let zone = (
-            "  cluster: ombre-demo\n",
-            "  cluster: ombre-demo\n  locality: { zone: east }\n",
+            "cluster: ombre }",
+            "cluster: ombre, locality: { zone: east } }",
         );
         let other = stack.another_envoy("envoy-2", &[zone]).await?;
         let recording = Recording::start(stack, 2).await?;

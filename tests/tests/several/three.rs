@@ -130,7 +130,7 @@ pub(crate) async fn with_three(
             format!("--access={}", file.path().display()),
         ]
     });
-    let setup = Setup::new(policy)
+    let setup = Setup::with_cluster_header(policy)
         .admin(String::new())
         .arguments(&first.each_ref().map(String::as_str));
     setup

@@ -15,7 +15,7 @@ const ON_CANDIDATE: &str = "    experiment:
 ";
 
 fn setup(policy: &str) -> Setup {
-    Setup::new(policy).adopted().admin(String::new())
+    Setup::new(policy).admin(String::new())
 }
 
 /// A policy whose releases stay at this weight.

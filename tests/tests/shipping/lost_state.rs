@@ -211,7 +211,6 @@ async fn envoy_alone_falls_back_to_the_promoted_build() -> Result<()> {
 #[tokio::test]
 async fn status_shows_a_deleted_fallback() -> Result<()> {
     Setup::new(&quick_policy(""))
-        .example(Example::Specifier)
         .feed(Feed::File)
         .run(async |stack| {
             let config = stack

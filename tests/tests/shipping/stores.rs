@@ -60,7 +60,6 @@ async fn keeps_writes(
 /// `slots` serve after the first and the second good build.
 async fn three_releases(keys: &str, slots: [&str; 2]) -> Result<()> {
     quick(keys)
-        .adopted()
         .run(async |stack| {
             let log = orders::sync_log(stack.v1.address(), stack.v2.address());
             let degrade = format!("degrade: {{ {log}, drain: {{ settle: 500ms }},");

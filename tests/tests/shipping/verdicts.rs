@@ -12,9 +12,7 @@ fn setup(within: &str) -> Setup {
     degrade: {{ evidence: {{ interval: 250ms, judge: 500ms }}, sustained: {{ latency: 20s }} }}
 "
     );
-    Setup::new(&policy)
-        .admin(String::new())
-        .edit(NO_PUSHES.0, NO_PUSHES.1)
+    Setup::new(&policy).admin(String::new())
 }
 
 /// One request in twenty is for an invoice.
