@@ -15,3 +15,4 @@ mod installation;
 mod program_5e5d1f5;
 mod record;
 mod step;
+mod upgrade;

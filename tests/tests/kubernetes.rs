@@ -6,6 +6,7 @@
     reason = "a test that cannot go on must stop"
 )]
 
+mod argocd;
 mod candidates;
 mod chart;
 mod control_plane;

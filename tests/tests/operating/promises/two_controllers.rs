@@ -12,7 +12,7 @@ use ombre_tests::process::{Group, Process};
 use ombre_tests::release::{CONNECTIONS, LONG, PACE, users};
 use ombre_tests::stack::Stack;
 
-use crate::promises::shop;
+use crate::operating::promises::shop;
 
 /// Starts another controller, and returns what it printed when it has ended by itself.
 async fn start_second(stack: &Stack, state: &Path, socket: &Path) -> Result<String> {

@@ -12,7 +12,7 @@ use ombre_tests::writes::{Writer, count};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::several::three::{FAULTS, Three, command, with_three};
+use crate::operating::several::three::{FAULTS, Three, command, with_three};
 
 /// A fail-back is stored so often: frozen, draining, prepared, switched. No factor of it is one of the number of faults,
 /// and so 20 rounds have every pair.

@@ -12,7 +12,7 @@ use ombre_tests::stack::Stack;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use tokio::net::TcpStream;
 
-use crate::promises::shop;
+use crate::operating::promises::shop;
 
 /// Lets the program open this many files in all; `None`: as many as this test may.
 fn limit_descriptors(process: &Process, count: Option<u64>) -> Result<()> {

@@ -6,15 +6,15 @@
     reason = "a test that cannot go on must stop"
 )]
 
-#[path = "../../policy/language/tests/agreement/audience.rs"]
+#[path = "../../../policy/language/tests/agreement/audience.rs"]
 mod audience;
-#[path = "../../policy/language/tests/agreement/interpreter.rs"]
+#[path = "../../../policy/language/tests/agreement/interpreter.rs"]
 #[expect(dead_code, reason = "the test of the plan needs more of it")]
 mod interpreter;
-#[path = "../../policy/language/tests/agreement/model.rs"]
+#[path = "../../../policy/language/tests/agreement/model.rs"]
 #[expect(dead_code, reason = "the test of the plan needs more of it")]
 mod model;
-#[path = "../../policy/language/tests/agreement/strategy.rs"]
+#[path = "../../../policy/language/tests/agreement/strategy.rs"]
 mod strategy;
 
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ use serde_json::Value;
 use interpreter::{Outcome, decide_minting};
 use model::{Decision, Model, Request};
 
-use crate::wire::Wire;
+use crate::traffic::raw_client::Wire;
 
 const REQUESTS: usize = 250;
 const ARRIVAL: Duration = Duration::from_millis(500);

@@ -340,7 +340,7 @@ macro_rules! rows {
         })+
         mod other_feeds {
             mod long {
-                use crate::cuts::*;
+                use crate::releasing::interruptions::*;
                 $(#[tokio::test]
                 async fn $name() -> Result<()> {
                     for feed in [Feed::File, Feed::Sotw, Feed::Delta] {

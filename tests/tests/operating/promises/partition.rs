@@ -12,7 +12,7 @@ use ombre_tests::ports::Port;
 use ombre_tests::release::{CONNECTIONS, PACE, users};
 use ombre_tests::stack::Setup;
 
-use crate::promises::shop;
+use crate::operating::promises::shop;
 
 const CUT: Duration = Duration::from_secs(8);
 

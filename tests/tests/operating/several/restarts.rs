@@ -12,7 +12,7 @@ use ombre_tests::several::database;
 use ombre_tests::stack::Setup;
 use serde_json::json;
 
-use crate::several::three::command;
+use crate::operating::several::three::command;
 
 /// Restarts the database so many times under load and changes, and then brings back its data from before a fail-back.
 pub(crate) async fn restarts(number: u32) -> Result<()> {

@@ -14,7 +14,7 @@ use tokio::time::{Duration, sleep};
 use walrus::ir::{BinaryOp, Value};
 use walrus::{ConstExpr, FunctionBuilder, Module, ValType};
 
-use crate::promises::shop;
+use crate::operating::promises::shop;
 
 /// A VM dies with this request of its own.
 pub(crate) const DEADLY: i32 = 40;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ombre_tests::upstream::Upstream;
 
 use super::*;
-use crate::adoption::dice::Dice;
+use crate::installing::adoption::dice::Dice;
 
 const SERVICES: usize = 16;
 const CLUSTER: &str = "

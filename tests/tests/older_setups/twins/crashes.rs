@@ -11,7 +11,7 @@ use ombre_tests::stack::Stack;
 use serde_json::json;
 
 use super::{all_follow, forged, page, setup};
-use crate::promises::filter_crash::{DEADLY, write_mortal_filter};
+use crate::operating::promises::filter_crash::{DEADLY, write_mortal_filter};
 
 /// Restarts Envoy with a filter that crashes on one worker, and returns a connection to that worker.
 pub(crate) async fn crash(stack: &mut Stack) -> Result<Connection> {

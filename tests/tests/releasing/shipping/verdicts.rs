@@ -115,7 +115,7 @@ mod long {
                 delay_ms: 200,
                 ..Faults::default()
             });
-            let _users = tokio::spawn(crate::outcomes::judging::impatient_users(
+            let _users = tokio::spawn(crate::releasing::outcomes::judging::impatient_users(
                 stack.envoy.address(),
             ));
             let job = start(stack, "release shop --build 1 --wait")?;

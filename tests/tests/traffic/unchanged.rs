@@ -9,7 +9,7 @@ use ombre_tests::envoy::{Envoy, Listeners};
 use ombre_tests::stack::Stack;
 use ombre_tests::upstream::Echo;
 
-use crate::wire::Wire;
+use crate::traffic::raw_client::Wire;
 
 const POLICY: &str = r#"apiVersion: ombre/v1
 services:

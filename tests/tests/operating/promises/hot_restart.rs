@@ -17,8 +17,8 @@ use ombre_tests::upstream::Upstream;
 use ombre_tests::{binaries, module};
 use serde_json::{Value, json};
 
-use crate::promises::shop;
-use crate::promises::writer::{Period, Writer, owners};
+use crate::operating::promises::shop;
+use crate::operating::promises::writer::{Period, Writer, owners};
 
 /// Starts an Envoy that can be restarted hot, on the configuration of the one that the harness has started.
 fn envoy(stack: &Stack, arguments: &[&str]) -> Result<Process> {

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use super::site::{Site, filter, listener, route, served, table};
 use super::{NO_ROLLOUT, rollout};
-use crate::adoption::filters::{bearer, descriptor, jwt};
+use crate::installing::adoption::filters::{bearer, descriptor, jwt};
 
 const EMPTY_MESSAGE: &str = "\0\0\0\0\0";
 

@@ -16,8 +16,8 @@ use ombre_tests::upstream::Upstream;
 use serde_json::{Value, json};
 
 use super::attackers::{Attackers, VIEWERS};
-use crate::promises::shop;
-use crate::promises::writer::{Writer, owners};
+use crate::operating::promises::shop;
+use crate::operating::promises::writer::{Writer, owners};
 
 const LENGTH: Duration = Duration::from_secs(60);
 /// Changes that each fail-back applies to the stable version.

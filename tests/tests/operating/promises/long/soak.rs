@@ -10,7 +10,7 @@ use ombre_tests::stack::{Setup, Stack};
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::promises::shop;
+use crate::operating::promises::shop;
 
 const MIB: u64 = 1024 * 1024;
 /// Between two rounds of changes.

@@ -1,0 +1,10 @@
+//! Adding ombre to an Envoy, and checking the result.
+
+mod adoption;
+mod delivery;
+mod demo;
+mod doctor;
+mod init;
+mod installed;
+mod module;
+mod oci_image;
