@@ -9,10 +9,13 @@ help: ## list these targets
 
 run: ## build everything and start the demo: two versions, the controller and Envoy (FUNC_E=1: run Envoy with func-e; XDS=1: configure Envoy over xDS; NATIVE=1: the filter as a dynamic module; HA=3: three controllers with a PostgreSQL, and two Envoys)
 	@echo '[1/2] building the controller, the demo and the filter, and finding Envoy'
-	@.ci/build-debug
+	@.ci/tools
+	@envoy/find-envoy >/dev/null
+	@cargo build --locked --profile demo -p ombre-controller -p ombre-tests --no-default-features --bin ombre --bin ombre-demo
+	@target/demo/ombre filter target/ombre.wasm
 	@$(if $(filter-out 0,$(NATIVE)),module/build)
 	@echo '[2/2] starting'
-	@export OMBRE_BIN=$(CURDIR)/target/debug/ombre OMBRE_WASM=$(CURDIR)/target/ombre.wasm ENVOY_PATH="$$(envoy/find-envoy 2>/dev/null)"; exec target/debug/ombre-demo
+	@export OMBRE_BIN=$(CURDIR)/target/demo/ombre OMBRE_WASM=$(CURDIR)/target/ombre.wasm ENVOY_PATH="$$(envoy/find-envoy 2>/dev/null)"; exec target/demo/ombre-demo
 
 test: ## run the tests that the CI runs: unit, property, HTTP, real Envoy, the console
 	@.ci/test
@@ -41,8 +44,10 @@ bench: ## run all benchmarks with a real Envoy, about an hour: bench/results/
 bench-quick: ## the same with fewer rounds and wider intervals
 	@bench/run --quick
 
-build: wasm ## build the filter and the programs for production
+build: ## build the filter and the programs for production
+	@.ci/tools
 	@cargo build --locked --release -p ombre-controller --bin ombre
+	@target/release/ombre filter target/ombre.wasm
 
 PREFIX ?= $(HOME)/.local
 install: build ## build the program, which carries the filter, and copy it to ~/.local/bin (PREFIX=/usr/local: there)
