@@ -1,6 +1,6 @@
 import { expect } from "@playwright/test";
 import { test } from "./demo";
-import { act, button, commands, confirm, expectAccessible, open, region, signIn, status } from "./person";
+import { act, button, commands, confirm, expectAccessible, inspect, open, region, signIn, status } from "./person";
 
 test("an operator releases, retries and undoes a build", async ({ demo, page }) => {
   await demo.start();
@@ -35,6 +35,8 @@ test("an operator releases, retries and undoes a build", async ({ demo, page }) 
   await expect(region(page, "Releases")).toContainText("blue → build 1.4.2");
   await open(page, "cart");
   await demo.command("cart", { rollback: { force: false } });
+  await expect(status(page, "Phase")).toContainText("rolled back");
+  await inspect(page, "rollback");
   await act(page, "Retry build", "starts its ramp again");
   await expect(builds).toContainText("running 1.4.2");
   await demo.command("cart", { set_weight: 100 });

@@ -64,7 +64,7 @@ export async function expectLegible(page: Page) {
   expect.soft(faults, `${page.url()} at ${page.viewportSize()!.width} px`).toEqual([]);
 }
 
-/** Checks a screen in both themes and on a phone. With OMBRE_BLESS=1 it writes the pictures in docs/console/. */
+/** Checks a screen in both themes and on a phone. OMBRE_BLESS=1 writes docs/console/ and target/screens/. */
 export async function inspect(page: Page, name: string) {
   const usual = page.viewportSize()!;
   await expect(page.getByText("Loading…")).toHaveCount(0);
@@ -74,7 +74,9 @@ export async function inspect(page: Page, name: string) {
     await expect(page.locator("html.dark")).toHaveCount(look === "dark" ? 1 : 0);
     if (look === "phone") await page.setViewportSize({ width: 390, height: 740 });
     await expectAccessible(page);
-    if (process.env.OMBRE_BLESS && PICTURES.includes(`${name}-${look}`)) await picture(page, `${name}-${look}`);
+    if (!process.env.OMBRE_BLESS) continue;
+    await page.screenshot({ path: `../../target/screens/${name}-${look}.png`, fullPage: true });
+    if (PICTURES.includes(`${name}-${look}`)) await picture(page, `${name}-${look}`);
   }
   await page.setViewportSize(usual);
 }

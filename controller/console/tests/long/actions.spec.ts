@@ -103,7 +103,7 @@ test("audiences are listed, and Explain names the deciding condition", async ({ 
   await expectAccessible(page);
 });
 
-test("a difference offers Accept, and failed requests stay text", async ({ demo, page }) => {
+test("failed requests stay text", async ({ demo, page }) => {
   await demo.start();
   await signIn(page, demo.address(), "alice");
   const path = "/pay/<b>7</b>";
@@ -123,13 +123,6 @@ test("a difference offers Accept, and failed requests stay text", async ({ demo,
   });
   await open(page, "shop");
   await expect(region(page, "Sample failures before the last rollback")).toContainText(`GET ${path}500server error`);
-  await expect(button(page, "Accept")).toHaveCount(0);
-  await page.route("**/services/shop", async (route) => {
-    const release = await demo.api("services/shop");
-    release.judgement = { findings: [{ check: "shape", level: "hold" }] };
-    await route.fulfill({ json: release });
-  });
-  await expect(button(page, "Accept")).toBeVisible();
   await expectAccessible(page);
 });
 

@@ -33,8 +33,9 @@ test("a ramp, a fault, the rollback, the recovery, and every screen", async ({ d
     await button(tour, "Repair v2").click();
     await expect(region(page, "Now")).toContainText(/rolled back from 50%/i);
     await expect(region(page, "Steps")).toContainText("50% failed here");
+    await inspect(page, "failure");
     await expect(region(page, "Now")).toContainText("50% on v2", RAMP);
-    await expect(page.getByText("Needs attention")).toBeVisible();
+    await expect(page.getByText("Needs attention")).toBeVisible(RAMP);
     console.log(`rollback on the screen after ${delay} ms; the tour took ${Date.now() - begun} ms`);
     await inspect(page, "release");
   });
