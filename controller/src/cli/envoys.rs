@@ -114,7 +114,7 @@ mod tests {
         );
         assert!(first.ends_with("read        the latest update"), "{text}");
         assert!(
-            second.ends_with("missing     shop with 10% for the candidate, not 20%"),
+            second.ends_with("none        shop with 10% for the candidate, not 20%"),
             "{text}"
         );
         let wide = envoys_text(&answer, true, now);

@@ -216,7 +216,7 @@ fn releases_and_policies_are_stored_on_a_full_disk() {
 fn rollbacks_are_stored_while_another_program_takes_all_freed_space() {
     let dir = released();
     let disk = SmallDisk::for_state_of(dir.path());
-    let stored = disk.start();
+    let mut stored = disk.start();
     stored.begun();
     // The other program wins every race for what the controller gives back.
     fs::rename(disk.state().join("reserve"), disk.state().join("taken")).unwrap();
@@ -225,6 +225,10 @@ fn rollbacks_are_stored_while_another_program_takes_all_freed_space() {
     for _ in 0..100 {
         stored.command(&["set-weight", "shop", "20"]);
         stored.command(&["rollback", "shop", "--force"]);
+        // An unread log would block the controller.
+        for _ in 0..2 {
+            stored.serving.until("command applied");
+        }
     }
     stored.ready(503);
     let shown = text(&stored.ombre(&["status"]).stdout);

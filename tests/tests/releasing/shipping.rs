@@ -245,7 +245,7 @@ mod long {
             run(stack, "release shop --idle --wait", 0, "v1\n").await?;
             load.stop().await?.check()
         };
-        Setup::new(&format!("{SHOP}{ROLLOUT}"))
+        Setup::with_cluster_header(&format!("{SHOP}{ROLLOUT}"))
             .feed(Feed::File)
             .arguments(&store)
             .run(check)
