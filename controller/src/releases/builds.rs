@@ -9,6 +9,8 @@ mod stable;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ombre_language::experiments::ExperimentSpec;
+use ombre_language::policy::TestedBuild;
 use ombre_release::builds::{BuildCommand, BuildRefusal, Slots, Usage};
 use ombre_release::duration::{Millis, Moment};
 use tracing::info;
@@ -211,10 +213,8 @@ impl Engine {
         let after = after.expecting(signed.expected.clone());
         Ok(Some(if *intent == Intent::Lease {
             after.leased()
-        } else if after.testable().is_some() && compiled.policy.awaits_build(service) {
-            after.waiting()
         } else {
-            after
+            awaiting_admission(&compiled, service, after)
         }))
     }
 
@@ -244,5 +244,20 @@ impl Engine {
         published.map_err(|error| BuildError::Unavailable(error.to_string()))?;
         self.reconcile().await;
         Ok(())
+    }
+}
+
+/// Holds a candidate back from an experiment that would start or continue with it, until its release may have users.
+fn awaiting_admission(compiled: &Compiled, service: &str, slots: Slots) -> Slots {
+    let is_retry = |spec: &ExperimentSpec| {
+        spec.service == service
+            && matches!(&spec.tested, Some(TestedBuild::Ended { build, .. }) if *build == slots.spare.build)
+    };
+    let is_tested =
+        compiled.policy.awaits_build(service) || compiled.experiments.iter().any(is_retry);
+    if is_tested && slots.testable().is_some() {
+        slots.waiting()
+    } else {
+        slots
     }
 }

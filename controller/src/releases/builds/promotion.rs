@@ -30,7 +30,9 @@ impl Engine {
         };
         let followed = compiled.slots.builds.iter().filter_map(|(service, slots)| {
             let member = self.fleet.member(service)?;
-            let following = slots.following(&member.release, now);
+            let following = slots
+                .following(&member.release, now)
+                .map(|slots| super::awaiting_admission(&compiled, service, slots));
             if let Some(slots) = following.or_else(|| slots.admitted(member, outside, now)) {
                 return Some((service.clone(), (slots, None)));
             }

@@ -54,6 +54,8 @@ struct World {
     is_frozen: bool,
     /// The first candidate that could get users from the experiment.
     first: Option<String>,
+    /// The last candidate that was allowed to have users.
+    admitted: Option<String>,
     groups: Option<Vec<String>>,
 }
 
@@ -100,6 +102,7 @@ impl World {
             writes: 0,
             is_frozen: false,
             first: None,
+            admitted: None,
             groups: None,
         }
     }
@@ -108,6 +111,13 @@ impl World {
     fn running(&self, service: &str) -> Option<&Release> {
         let release = &self.fixture.engine.fleet.member(service)?.release;
         (!release.decision().degraded).then_some(release)
+    }
+
+    /// The same, or that of a retried build which only testers reach so far.
+    fn unfinished(&self, service: &str) -> Option<&Release> {
+        let release = &self.fixture.engine.fleet.member(service)?.release;
+        self.running(service)
+            .or((release.phase.name() == PhaseName::Verifying).then_some(release))
     }
 
     fn has_own_experiment(&self) -> bool {
@@ -151,11 +161,12 @@ impl World {
             // An experiment that was stopped before it had users starts with the build at which it is resumed.
             let active = engine.publisher.status().active.unwrap();
             let has_started = !active.compiled.policy.awaits_build("api");
-            if self.first.is_none()
-                && has_started
-                && (is_open || release.phase.share() > Share::ZERO)
-            {
-                self.first = self.fixture.slots("api").spare.build;
+            let build = self.fixture.slots("api").spare.build;
+            if is_open || release.phase.share() > Share::ZERO {
+                self.admitted.clone_from(&build);
+            }
+            if self.first.is_none() && has_started && self.admitted == build {
+                self.first = build;
             }
         }
         self.check();
@@ -289,7 +300,7 @@ impl World {
     async fn promote(mut self) -> Self {
         for round in 0..6 {
             for service in self.features.services() {
-                if self.running(service).is_some_and(|it| !it.promoted) {
+                if self.unfinished(service).is_some_and(|it| !it.promoted) {
                     self.fixture
                         .command_to(service, Command::SetWeight(Share::FULL))
                         .await
@@ -312,7 +323,7 @@ impl World {
                 .features
                 .services()
                 .iter()
-                .all(|it| self.running(it).is_none())
+                .all(|it| self.unfinished(it).is_none())
             {
                 return self;
             }
@@ -339,7 +350,7 @@ async fn run(features: Features, shipments: [Shipment; 3]) {
     for (build, shipment) in ["a", "b", "c"].into_iter().zip(shipments) {
         world = world.take_all(shipment.before).await;
         // An operator may have retried the last build.
-        if world.running("api").is_some() || world.fixture.slots("api").is_away() {
+        if world.unfinished("api").is_some() || world.fixture.slots("api").is_away() {
             world = world.finish().await;
         }
         world.deploy(build).await;
@@ -349,6 +360,30 @@ async fn run(features: Features, shipments: [Shipment; 3]) {
             world = world.take(Step::Command(ROLLBACK)).await;
         }
         world = world.finish().await;
+    }
+}
+
+#[tokio::test]
+async fn blackout_holds_the_experiment_of_a_retried_build() {
+    let [rollback, retry] = [ROLLBACK, Command::SetWeight(Share::ZERO)].map(Step::Command);
+    for before in [Step::Blackout, Step::Judge] {
+        let features = Features {
+            experiment: Some(Experiment::OnCandidate),
+            ..Features::default()
+        };
+        let mut world = World::new(features).await.take(before).await;
+        world.deploy("a").await;
+        world = world
+            .take_all([rollback.clone(), Step::Blackout, retry.clone()])
+            .await;
+        for is_open in [false, true] {
+            let filter = &mut policies::filter(&world.fixture.engine.publisher);
+            assert_eq!(
+                (0..50).any(|user| slot(filter, &request(user, &[])) == "green"),
+                is_open
+            );
+            world = world.take(Step::EndOverrides).await;
+        }
     }
 }
 
