@@ -126,7 +126,17 @@ impl Evidence<'_> {
         } = self.judgement;
         let checks = [
             outage_tick.map(|check| (check, "one interval".to_owned())),
-            outage_window.map(|check| (check, span(self.settings.evidence.window))),
+            outage_window.map(|check| {
+                (
+                    check,
+                    rounded_span(
+                        self.judgement
+                            .candidate
+                            .observed
+                            .min(self.settings.evidence.window),
+                    ),
+                )
+            }),
         ];
         let (out, window) = checks
             .into_iter()
@@ -282,4 +292,56 @@ pub(in crate::releases) fn lacking(
 fn per_second(sum: &Sum) -> Option<f64> {
     let rate = sum.requests as f64 / sum.observed.as_secs_f64();
     (rate.is_finite() && rate > 0.0).then_some(rate)
+}
+
+#[cfg(test)]
+mod tests {
+    use ombre_release::duration::Moment;
+    use ombre_release::judge::{Judge, TrialSpan};
+    use ombre_release::samples::{Counts, Sample};
+
+    use super::*;
+
+    #[test]
+    fn young_release_claims_no_longer_window() {
+        let settings = Settings::default();
+        let mut judge = Judge::new(settings.clone());
+        let sample = |errors| {
+            Sample::fresh(Counts {
+                requests: 2,
+                errors,
+                ..Counts::default()
+            })
+        };
+        let judgements = (1..=14).filter_map(|second| {
+            let at = Moment::from_unix_millis(1_000_000_000 + second * 1000);
+            Some((
+                second,
+                judge.observe(
+                    at,
+                    sample(2),
+                    sample(0),
+                    TrialSpan {
+                        since: at,
+                        base: Millis::from_secs(10),
+                        is_warmup: false,
+                    },
+                )?,
+            ))
+        });
+        let (second, judgement) = Vec::from_iter(judgements).pop().unwrap();
+        let attempt = Attempt {
+            candidate: "v2".to_owned(),
+            build_id: None,
+            stable: "v1".to_owned(),
+        };
+        let text = Evidence {
+            judgement: &judgement,
+            attempt: &attempt,
+            settings: &settings,
+        }
+        .window();
+        assert_eq!(judgement.span, settings.evidence.longest);
+        assert_eq!(text, format!("{second}s"));
+    }
 }
