@@ -8,7 +8,7 @@ use ombre_language::explain::{Explanation, read_trace};
 use ombre_tests::binaries;
 use ombre_tests::client::{Answer, Ask};
 use ombre_tests::feed::Feed;
-use ombre_tests::stack::Stack;
+use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::with_every_feed;
 
 const TOKEN: &str = "a-secret-of-many-bytes";
@@ -58,41 +58,38 @@ fn explanation(answer: &Answer) -> Result<Explanation> {
 }
 
 async fn traced_request_gets_its_explanation(feed: Feed) -> Result<()> {
-    Stack::fed(feed, &policy(), async |stack| {
-        let answer = stack.ask(&traced("/api/v2/a")).await?;
-        let explained = explanation(&answer)?;
-        ensure!(
-            explained.version.as_deref() == Some("v2")
-                && explained.reason.as_deref() == answer.decision("reason"),
-            "{explained}"
-        );
-        let echo = answer.echo()?;
-        // A cluster specifier takes the cluster from another header, which the upstream does not get.
-        for (name, value) in explained
-            .headers
-            .iter()
-            .filter(|(name, _)| name != "x-ombre-cluster")
-        {
+    Setup::with_cluster_header(&policy())
+        .feed(feed)
+        .run(async |stack| {
+            let answer = stack.ask(&traced("/api/v2/a")).await?;
+            let explained = explanation(&answer)?;
             ensure!(
-                echo.header(name) == value.as_deref(),
-                "the upstream has another `{name}`: {echo:?}"
+                explained.version.as_deref() == Some("v2")
+                    && explained.reason.as_deref() == answer.decision("reason"),
+                "{explained}"
             );
-        }
-        ensure!(
-            echo.header(HEADER).is_none() && echo.header("x-ombre-trace").is_none(),
-            "the token or the trace reached the upstream: {echo:?}"
-        );
+            let echo = answer.echo()?;
+            for (name, value) in &explained.headers {
+                ensure!(
+                    echo.header(name) == value.as_deref(),
+                    "the upstream has another `{name}`: {echo:?}"
+                );
+            }
+            ensure!(
+                echo.header(HEADER).is_none() && echo.header("x-ombre-trace").is_none(),
+                "the token or the trace reached the upstream: {echo:?}"
+            );
 
-        let unmatched = stack.ask(&traced("/other")).await?;
-        ensure!(explanation(&unmatched)?.decision == "pass");
-        ensure!(unmatched.echo()?.header(HEADER).is_none());
+            let unmatched = stack.ask(&traced("/other")).await?;
+            ensure!(explanation(&unmatched)?.decision == "pass");
+            ensure!(unmatched.echo()?.header(HEADER).is_none());
 
-        let refused = stack.ask(&traced("/api/v9/a")).await?;
-        ensure!(refused.status == 404);
-        ensure!(explanation(&refused)?.status == Some(404));
-        Ok(())
-    })
-    .await
+            let refused = stack.ask(&traced("/api/v9/a")).await?;
+            ensure!(refused.status == 404);
+            ensure!(explanation(&refused)?.status == Some(404));
+            Ok(())
+        })
+        .await
 }
 
 async fn request_without_the_token_gets_no_trace(feed: Feed) -> Result<()> {

@@ -63,7 +63,7 @@ pub(crate) fn write_mortal_filter(path: &Path) -> Result<()> {
 #[tokio::test]
 async fn crashed_filter_costs_one_request_and_keeps_the_policy() -> Result<()> {
     // Without its policy the filter would send everything to v1, Envoy's default.
-    Setup::new(&shop("v2", ""))
+    Setup::with_cluster_header(&shop("v2", ""))
         .run(async |stack| {
             let mortal = stack.dir().join("mortal.wasm");
             write_mortal_filter(&mortal)?;
