@@ -150,8 +150,10 @@ impl<'a> Pipeline<'a> {
         let client = &self.sender.client;
         let wanted = &switched.view.slots.stable;
         if !step.deploy.is_empty() {
-            self.output
-                .remark(format_args!("{service}: all users are back on {wanted}"));
+            let envoys = Followers::wait(client).text();
+            self.output.remark(format_args!(
+                "{service}: switched all users back to {wanted}; {envoys}"
+            ));
         }
         for peer in &switched.peers {
             self.output.remark(format_args!(
