@@ -171,6 +171,21 @@ async fn failed_candidate_stays_out_if_the_policy_says_so() {
 }
 
 #[tokio::test]
+async fn weight_edit_after_a_failure_is_for_the_next_build() {
+    let mut fixture = Fixture::with(&policy(SLOTS)).await;
+    fixture.ship("api", "1").await;
+    fixture.judge("api", OUTAGE).await;
+    let edited = policy(SLOTS).replace("weight: 20", "weight: 50");
+    policies::publish(&fixture.engine.publisher, &edited);
+    fixture.tick().await;
+    assert_eq!(fixture.view().pending_edit, None);
+    assert_eq!(fixture.green()[0], 0);
+
+    fixture.ship("api", "2").await;
+    assert_eq!(fixture.green()[0], 5);
+}
+
+#[tokio::test]
 async fn all_users_at_once_are_judged_before_the_promotion() {
     let mut fixture = Fixture::with(&policy(SLOTS).replace("weight: 20", "weight: 100")).await;
     fixture.ship("api", "1").await;
