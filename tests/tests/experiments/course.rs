@@ -128,7 +128,7 @@ async fn users_from_before_the_split_are_exposed_anew() -> Result<()> {
 }
 
 #[tokio::test]
-async fn route_goal_counts_after_ship_until_its_window_closes() -> Result<()> {
+async fn route_goal_counts_after_ship_within_its_window() -> Result<()> {
     Stack::with(
         &policy(&format!("{GOAL}      conversion_window: 8s\n")),
         async |stack| {

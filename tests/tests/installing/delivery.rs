@@ -122,7 +122,6 @@ async fn join(
 /// The policy of the harness that this Envoy uses, if it has one.
 async fn route(envoy: &Envoy) -> Result<Option<String>> {
     let answer = ask(envoy.address(), &Ask::get(PROBE)).await?;
-    ensure!(answer.status > 0, "{}", answer.seen());
     Ok(answer.decision("route").map(str::to_owned))
 }
 

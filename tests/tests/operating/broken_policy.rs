@@ -146,11 +146,16 @@ async fn reported(
             "{name}: validate does not say {word}: {printed}"
         );
     }
-    let log = stack.controller.process().log();
-    let logged = log
-        .lines()
-        .any(|line| line.contains(&file) && expected.iter().all(|word| line.contains(word)));
-    ensure!(logged, "{name}: the log does not say it");
+    eventually(SOON, "the log reports the mistake", async || {
+        let log = stack.controller.process().log();
+        // Earlier mistakes precede the last good policy.
+        let (_, recent) = log.rsplit_once("policy published").context("no policy")?;
+        let is_report =
+            |line: &str| line.contains(&file) && expected.iter().all(|word| line.contains(word));
+        ensure!(recent.lines().any(is_report), "{name}: {recent}");
+        Ok(())
+    })
+    .await?;
     println!("{name}: {status}");
     good_in_force(stack).await.with_context(|| name.to_owned())
 }

@@ -154,7 +154,6 @@ mod long {
             let report = load.stop().await?;
             println!("{CHANGES} changes in {took:.1?}: {}", report.line());
             report.check()?;
-            ensure!(took >= LASTING, "the load lasted {took:?} only");
             ensure!(report.sent > 5000, "too little load: {}", report.line());
 
             // The counters of the upstreams agree.

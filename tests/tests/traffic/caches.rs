@@ -219,7 +219,7 @@ static_resources:
         cache.ready().await?;
         let counted = asked_upstreams(stack, cache.address(), "/page").await;
         let (asked, sent) = counted.with_context(|| cache.process().log_tail())?;
-        println!("Envoy: {} of {sent} from the cache", sent - asked);
+        ensure!(asked < sent, "the cache served none of {sent} requests");
         visitors_get_own_cookies(cache.address(), "/new").await
     })
     .await

@@ -228,7 +228,10 @@ async fn shares_have_three_decimals_everywhere() -> Result<()> {
             let output = stack.controller.cli(arguments)?.output()?;
             let text = String::from_utf8_lossy(&output.stdout).into_owned()
                 + &String::from_utf8_lossy(&output.stderr);
-            ensure!(text.contains(expected), "{arguments:?}: {text}");
+            ensure!(
+                output.status.success() && text.contains(expected),
+                "{arguments:?}: {text}"
+            );
         }
         let wrong = stack
             .controller

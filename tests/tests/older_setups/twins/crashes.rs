@@ -64,10 +64,12 @@ async fn bypassed_worker_holds_the_ramp_until_envoy_restarts() -> Result<()> {
                 "bypass a crashed filter: restart envoy-1",
             )
             .await?;
+            let now = release(stack).await?;
+            ensure!(held(&now, "unseen Envoys"), "{now:#}");
             stack.envoy.restart()?;
             eventually(LONG, "the hold ends", async || {
                 let now = release(stack).await?;
-                ensure!(!held(&now, "unseen_envoys"), "{now:#}");
+                ensure!(!held(&now, "unseen Envoys"), "{now:#}");
                 Ok(())
             })
             .await
