@@ -164,8 +164,10 @@ fn evidence(release: &Release, row: &mut impl FnMut(&str, &str)) {
         (judged.stable, &release.stable),
     ] {
         let (requests, errors, slow, timed) = (sum.requests, sum.errors, sum.slow, sum.timed);
-        let mut counts =
-            format!("{requests} requests{route}, {errors} failed, {slow} of {timed} slow");
+        let mut counts = format!("{requests} requests{route}, {errors} failed");
+        if timed > 0 {
+            counts = format!("{counts}, {slow} of {timed} slow");
+        }
         if sum.absent > 0 {
             counts = format!("{counts}, {} unknown", sum.absent);
         }

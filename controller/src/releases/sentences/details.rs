@@ -145,18 +145,22 @@ fn name(side: Side, attempt: &Attempt) -> &str {
     }
 }
 
-/// One clause for each version. `None` when there is nothing to say of either.
-fn of_both(attempt: &Attempt, clause: impl Fn(Side) -> Option<String>) -> Option<String> {
+/// One clause for each version, or `missing` in its place. `None` when there is nothing to say of either.
+fn of_both(
+    attempt: &Attempt,
+    missing: &str,
+    clause: impl Fn(Side) -> Option<String>,
+) -> Option<String> {
     let clauses = Side::BOTH.map(|side| (name(side, attempt), clause(side)));
     clauses.iter().any(|(_, it)| it.is_some()).then(|| {
         let clauses =
-            clauses.map(|(name, it)| format!("{name}: {}", it.as_deref().unwrap_or("none")));
+            clauses.map(|(name, it)| format!("{name}: {}", it.as_deref().unwrap_or(missing)));
         clauses.join("; ")
     })
 }
 
 fn latencies(check: &LatencyCheck, attempt: &Attempt) -> Option<String> {
-    of_both(attempt, |side| {
+    of_both(attempt, "not measured", |side| {
         let found: Percentiles = match side {
             Side::Candidate => check.candidate?,
             Side::Stable => check.stable?,
@@ -167,7 +171,7 @@ fn latencies(check: &LatencyCheck, attempt: &Attempt) -> Option<String> {
 }
 
 fn failures(breakdown: &Breakdown, attempt: &Attempt) -> Option<String> {
-    of_both(attempt, |side| {
+    of_both(attempt, "none", |side| {
         let kinds = most_first(&breakdown.failures[side]).into_iter();
         let kinds =
             kinds.map(
@@ -249,7 +253,7 @@ pub(super) fn misrouted(breakdown: &Breakdown, attempt: &Attempt) -> Option<Stri
 }
 
 fn undecided(breakdown: &Breakdown, attempt: &Attempt) -> Option<String> {
-    let parts = of_both(attempt, |side| {
+    let parts = of_both(attempt, "none", |side| {
         let part = breakdown.undecided[side];
         (part >= NOTABLE).then(|| fraction(part))
     })?;

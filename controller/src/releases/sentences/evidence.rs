@@ -77,6 +77,11 @@ impl Evidence<'_> {
         let slow = match sum.timed {
             0 => String::new(),
             _ if sum.absent > 0 && sum.slow == 0 => format!(", and {} are unknown", sum.absent),
+            // Requests during a warm-up are not timed.
+            timed if timed + sum.errors < requests => format!(
+                ", and {} of {timed} timed requests took longer than {latency}",
+                percent(sum.slow, timed)
+            ),
             timed => format!(
                 ", and {} took longer than {latency}",
                 percent(sum.slow, timed)

@@ -38,7 +38,7 @@ fn failing_candidate_is_told_with_its_numbers() {
     story.pass(400, GOOD, GOOD);
     let expected = "\
    0 begun: release of v2 started at 10% (stable: v1)
- 301 transition: v2 weight 10% -> 25%: none of 30000 requests to v2 failed, and none took longer than 800ms
+ 301 transition: v2 weight 10% -> 25%: none of 30000 requests to v2 failed, and none of 27100 timed requests took longer than 800ms
  401 transition: v2 is unhealthy at 25%: 96% of 100 requests to v2 failed in one interval (v1: none of 3000 in 30s)
  402 transition: v2 rolled back from 25%: 96% of 100 requests to v2 failed in one interval (v1: none of 3000 in 30s). It was unhealthy for 1s
  706 transition: v2 weight 0% -> 1%: the cool-down ended";
@@ -198,7 +198,7 @@ fn step_that_waits_for_a_person_is_told_with_who_approved_it() {
  301 alert: v2 is healthy at 10% and awaiting approval: run `ombre approve shop --if-weight 10 --reason WHY` to continue, or `ombre rollback shop --reason WHY` to abort
  310 command: ann approved the next step of v2 (because)
  310 refused: `approve` by ann refused: the next step is already approved, and starts once the analysis passes
- 311 transition: v2 weight 10% -> 50%: none of 30000 requests to v2 failed, and none took longer than 800ms";
+ 311 transition: v2 weight 10% -> 50%: none of 30000 requests to v2 failed, and none of 28100 timed requests took longer than 800ms";
     assert_eq!(last.join("\n").trim_start(), expected);
 }
 
