@@ -136,8 +136,13 @@ impl<'a> Pipeline<'a> {
             }
             // A build that was undone gets a canary again.
             Some(_) => return self.ship(),
+            None if build.is_none() => bail!(
+                "there is nothing to undo: {} is stable, and the controller knows no earlier stable build. To release one, pass `--build` instead of `--undo`",
+                slots.stable
+            ),
             None => bail!(
-                "the controller knows no such earlier build: release it with `--build` instead of `--undo`"
+                "the controller does not know build {}: to release it, omit `--undo`",
+                self.build()
             ),
         };
         self.sender.request.retry = false;

@@ -347,7 +347,9 @@ async fn restore_does_not_bring_back_an_overwritten_build() {
         .await
         .unwrap_err();
     assert!(
-        refusal.to_string().contains("no previous stable build"),
+        refusal
+            .to_string()
+            .contains("does not run the previous stable build"),
         "{refusal}"
     );
 }

@@ -47,6 +47,8 @@ async fn deployed(stack: &Stack, expected: &str) -> Result<()> {
 async fn one_line_brings_only_good_builds_home() -> Result<()> {
     with_home(async |stack| {
         let load = traffic(stack)?;
+        run(stack, &line("--undo"), 1, "nothing to undo: v1 is stable").await?;
+        run(stack, &line("--undo --build x"), 1, "does not know build x").await?;
         run(
             stack,
             &line("--build a"),
