@@ -236,7 +236,7 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
                 info!(%revision, services, versions, routes, "policy published");
             }
             Ok(PublishOutcome::Unchanged(revision)) => {
-                info!(%revision, "policy files reloaded: no changes");
+                info!(%revision, "policy files reloaded: no changes for Envoys");
             }
             Ok(PublishOutcome::Outdated) => {}
             Err(error) => {

@@ -49,7 +49,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
         }
         if !last.is_empty() {
             self.changes.notes.push(format!(
-                "the filter is last in {}: it sees the final path and user, and responses before any bridge",
+                "the filter is last in {}: it sees each request as your other filters leave it",
                 last.join(", ")
             ));
         }
