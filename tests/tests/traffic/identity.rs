@@ -22,7 +22,7 @@ fn version(answer: &Answer) -> Result<String> {
 
 #[tokio::test]
 async fn nobody_changes_version_at_login() -> Result<()> {
-    let heading = "Visitors and users, and nobody changes version at login";
+    let heading = "The same version before and after login";
     Stack::with(&recipes::policy(heading, "")?, async |stack| {
         for visitor in 0..VISITORS {
             let first = stack.ask(&Ask::get("/")).await?;
@@ -110,7 +110,7 @@ async fn programs_without_cookies_are_known_by_their_address() -> Result<()> {
 #[tokio::test]
 async fn first_of_two_cookies_of_one_name_counts() -> Result<()> {
     Stack::with(
-        &recipes::policy("Several services that make cookies", "")?,
+        &recipes::policy("Several services that set cookies", "")?,
         async |stack| {
             for visitor in 0..VISITORS {
                 let one = format!("shop_visitor=one-{visitor}");
@@ -148,7 +148,7 @@ mod long {
     /// The second Envoy is the upstream of the first.
     #[tokio::test]
     async fn two_hops_with_cookies_of_their_own_are_stable() -> Result<()> {
-        let policy = recipes::policy("Several services that make cookies", "")?;
+        let policy = recipes::policy("Several services that set cookies", "")?;
         Stack::with(&policy, async |second| {
             let cluster = format!(
                 "  clusters:\n    - name: second\n      type: STATIC\n      load_assignment:\n        cluster_name: second\n        endpoints: [{{ lb_endpoints: [{{ endpoint: {{ address: {{ socket_address: {{ address: 127.0.0.1, port_value: {} }} }} }} }}] }}]\n",
