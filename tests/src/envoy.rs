@@ -534,6 +534,8 @@ impl Settings {
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         // Several Envoys run on one machine, and none is ever replaced hot.
         command.args(["--disable-hot-restart", "--log-level", "info"]);
+        // By default, a test would wait up to 10 s for the access log.
+        command.args(["--file-flush-interval-msec", "100"]);
         command.args(["--concurrency", &self.concurrency.to_string()]);
         Process::start("envoy", command, log, group)
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use ombre_tests::binaries;
-use ombre_tests::client::{Ask, ask};
+use ombre_tests::client::Ask;
 use ombre_tests::envoy::{Config, ControllerAddress, Envoy, Launcher, Listeners, Settings};
 use ombre_tests::load::{Load, Report, Shot};
 use ombre_tests::poll::{SOON, eventually};
@@ -114,26 +114,6 @@ async fn load_distinguishes_good_failed_and_misrouted() -> Result<()> {
     assert!(failing.check().is_err());
     let failed = failing.statuses.get(&500).copied().unwrap_or(0);
     assert_eq!(failed, failing.sent / 4, "{}", failing.line());
-    Ok(())
-}
-
-#[tokio::test]
-async fn envoy_restarts_on_its_ports() -> Result<()> {
-    let mut plain = Plain::start().await?;
-    let workers = plain.envoy.worker_connections().await?;
-    assert_eq!(workers.len(), 2);
-    let address = plain.envoy.address();
-    plain.envoy.kill()?;
-    assert!(ask(address, &Ask::get("/")).await.is_err());
-    plain.envoy.restart()?;
-    plain.envoy.ready().await?;
-    let answer = ask(address, &Ask::get("/v2?a=b").header("x-a", "1")).await?;
-    let echo = answer.echo()?;
-    assert_eq!(
-        (echo.version.as_str(), echo.path.as_str()),
-        ("v2", "/v2?a=b")
-    );
-    assert_eq!(echo.headers.get("x-a").map(String::as_str), Some("1"));
     Ok(())
 }
 

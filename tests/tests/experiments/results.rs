@@ -11,17 +11,13 @@ use ombre_tests::client::Ask;
 use ombre_tests::feed::Feed;
 use ombre_tests::stack::Stack;
 use ombre_tests::upstream::Faults;
-use ombre_tests::with_every_feed;
+use ombre_tests::{with_every_xds, with_feed};
 use serde_json::{Value, json};
 
 use super::{RESULTS, as_user, ask_all, is_green, ombre, page, policy, results_with, visit};
 
-with_every_feed!(only_what_exposed_users_do_counts);
-
-#[tokio::test]
-async fn exposures_arrive_over_xds() -> Result<()> {
-    only_what_exposed_users_do_counts(Feed::Sotw).await
-}
+with_feed!(file, File, only_what_exposed_users_do_counts);
+with_every_xds!(only_what_exposed_users_do_counts);
 
 const GOALS: &str = "      goals:
         - { name: purchase, route: checkout, status: 2xx }

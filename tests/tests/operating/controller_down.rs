@@ -9,7 +9,6 @@ use ombre_tests::client::{Ask, Connection, ask};
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::stack::{Setup, Stack};
-use ombre_tests::upstream::Faults;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixListener;
 use tokio::time::{Instant, sleep};
@@ -169,27 +168,6 @@ async fn envoy_without_controller_uses_default_cluster() -> Result<()> {
             stack.in_force().await
         })
         .await
-}
-
-#[tokio::test]
-async fn failing_version_affects_only_its_users() -> Result<()> {
-    Stack::with(&policy("v1"), async |stack| {
-        stack.v2.set_faults(Faults {
-            fail: 1.0,
-            ..Faults::default()
-        });
-        let wants_v2 = page().header("x-api-version", "2.0");
-        let answer = stack.ask(&wants_v2).await?;
-        ensure!(answer.status == 500, "{}", answer.status);
-        ensure!(
-            answer.decision("version") == Some("v2"),
-            "{:?}",
-            answer.headers
-        );
-        ensure!(stack.ask(&page()).await?.status == 200);
-        Ok(())
-    })
-    .await
 }
 
 /// Whether connections may be refused because Envoy is starting.

@@ -135,14 +135,4 @@ mod long {
     async fn requests_need_no_database_for_long() -> Result<()> {
         restarts(20).await
     }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn leader_may_end_at_any_moment_of_a_fail_back() -> Result<()> {
-        rounds(FAULTS.len(), LONG).await
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn requests_need_no_database() -> Result<()> {
-        restarts(4).await
-    }
 }

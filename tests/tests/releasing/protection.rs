@@ -312,13 +312,9 @@ async fn breaker_opens_and_closes_without_the_controller() -> Result<()> {
                 Ok(())
             })
             .await?;
-        ensure!(
-            stack
-                .ask(&by_user("GET", "/shop/a").header("x-api-version", "2"))
-                .await?
-                .status
-                == 500
-        );
+        let wants_v2 = by_user("GET", "/shop/a").header("x-api-version", "2");
+        let answer = stack.ask(&wants_v2).await?;
+        ensure!(answer.status == 500 && answer.decision("version") == Some("v2"));
 
         fail(&stack.v2, 0.0);
         serves(&stack.v2, 200).await

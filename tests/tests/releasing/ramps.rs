@@ -86,12 +86,13 @@ fn trigger(transition: &Value) -> &str {
     text(transition, "/detail/state/phase/cause/trigger")
 }
 
-async fn outage_of_candidate_fails_back(feed: Feed) -> Result<()> {
+#[tokio::test]
+async fn outage_over_xds_rolls_back() -> Result<()> {
     let faults = Faults {
         fail: 1.0,
         ..Faults::default()
     };
-    let (report, transition) = degraded_by(feed, faults).await?;
+    let (report, transition) = degraded_by(Feed::Delta, faults).await?;
     ensure!(trigger(&transition) == "outage", "{transition:#}");
     ensure!(
         failed(&report) > 0 && failed(&report) * 3 < report.sent,
@@ -310,16 +311,10 @@ async fn recovered_candidate_is_verified_and_ramps_up(feed: Feed) -> Result<()> 
 }
 
 with_every_feed!(
-    outage_of_candidate_fails_back,
     five_percent_errors_of_candidate_fail_back,
     fault_of_both_versions_moves_nothing,
     recovered_candidate_is_verified_and_ramps_up
 );
-
-#[tokio::test]
-async fn outage_over_xds_rolls_back() -> Result<()> {
-    outage_of_candidate_fails_back(Feed::Delta).await
-}
 
 mod long {
     use super::*;

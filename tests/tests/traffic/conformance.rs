@@ -118,24 +118,29 @@ impl Form {
     }
 }
 
+/// `make test` runs the form that `init` writes, and `make test-all` the older ones too.
 macro_rules! in_each_form {
     ($($test:ident),+ $(,)?) => {$(
         mod $test {
             use super::*;
 
             #[tokio::test]
-            async fn named() -> Result<()> {
-                $test(Form::Named).await
-            }
-
-            #[tokio::test]
-            async fn slots() -> Result<()> {
-                $test(Form::Slots).await
-            }
-
-            #[tokio::test]
             async fn home() -> Result<()> {
                 $test(Form::Home).await
+            }
+
+            mod long {
+                use super::*;
+
+                #[tokio::test]
+                async fn named() -> Result<()> {
+                    $test(Form::Named).await
+                }
+
+                #[tokio::test]
+                async fn slots() -> Result<()> {
+                    $test(Form::Slots).await
+                }
             }
         }
     )+};

@@ -44,25 +44,6 @@ fn due(headers: [Option<&str>; 3]) -> [Option<String>; 3] {
 }
 
 #[tokio::test]
-async fn upstream_and_client_get_version_metadata() -> Result<()> {
-    Stack::with(&policy("canary", "bld-1", ""), async |stack| {
-        let headers = upstream_headers(stack, &asking("2"), "v2.3").await?;
-        ensure!(
-            headers == due([Some("v2.3"), Some("canary"), Some("bld-1")]),
-            "{headers:?}"
-        );
-        // Claims of the client about them are removed.
-        let claimed = asking("1")
-            .header("x-ombre-stage", "claimed")
-            .header("x-ombre-build-id", "claimed");
-        let headers = upstream_headers(stack, &claimed, "v1").await?;
-        ensure!(headers == due([Some("v1.0"), None, None]), "{headers:?}");
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
 async fn metadata_is_cut_at_512_bytes_and_counted() -> Result<()> {
     let counter = "ombre_metadata_truncated_total";
     // `v2.3` and the stage take 10 bytes.
@@ -92,14 +73,27 @@ async fn metadata_is_cut_at_512_bytes_and_counted() -> Result<()> {
             let counted = stack.envoy.sum(counter).await?;
             ensure!(counted == count, "counted {counted}, not {count}");
         }
-        // Requests to the other version are not cut and not counted.
-        upstream_headers(stack, &asking("1"), "v1").await?;
+        // Requests to the other version are not cut and not counted, and forged metadata is removed.
+        let forged = asking("1")
+            .header("x-ombre-stage", "claimed")
+            .header("x-ombre-build-id", "claimed");
+        let headers = upstream_headers(stack, &forged, "v1").await?;
+        ensure!(headers == due([Some("v1.0"), None, None]), "{headers:?}");
         ensure!(stack.envoy.sum(counter).await? == 3);
         let warned = stack.controller.json("/v1/status").await?;
         let warnings = warned.pointer("/policy/warnings").map(ToString::to_string);
         ensure!(
             warnings.as_ref().is_some_and(|text| text.contains("512")),
             "{warnings:?}"
+        );
+
+        // A value that is cut to nothing is not sent.
+        let stage = "s".repeat(508);
+        stack.change_policy(&policy(&stage, "b1", "")).await?;
+        let headers = upstream_headers(stack, &asking("2"), "v2.3").await?;
+        ensure!(
+            headers == due([Some("v2.3"), Some(&stage), None]),
+            "{headers:?}"
         );
         Ok(())
     })
@@ -123,20 +117,6 @@ async fn secrets_never_leave_envoy() -> Result<()> {
             let headers = FACTS.map(|fact| echo.header(fact));
             ensure!(headers == [Some("v2.3"), None, None], "{headers:?}");
         }
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn metadata_that_is_cut_to_nothing_is_not_sent() -> Result<()> {
-    let stage = "s".repeat(508);
-    Stack::with(&policy(&stage, "b1", ""), async |stack| {
-        let headers = upstream_headers(stack, &asking("2"), "v2.3").await?;
-        ensure!(
-            headers == due([Some("v2.3"), Some(&stage), None]),
-            "{headers:?}"
-        );
         Ok(())
     })
     .await

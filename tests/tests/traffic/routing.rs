@@ -493,21 +493,6 @@ async fn upstream_gets_the_path_as_it_was_sent(feed: Feed) -> Result<()> {
         .await
 }
 
-#[tokio::test]
-async fn every_example_keeps_the_path() -> Result<()> {
-    let minimal = Setup::new(&projects("my_service")).example(Example::EightPlaces);
-    minimal
-        .run(async |stack| check_paths(stack, &[]).await)
-        .await?;
-    // The credentials demo:demo.
-    let known = ("authorization", "Basic ZGVtbzpkZW1v");
-    let lifecycle = Setup::new(&projects("demo_v1")).example(Example::Lifecycle);
-    lifecycle
-        .header(known.0, known.1)
-        .run(async |stack| check_paths(stack, &[known]).await)
-        .await
-}
-
 /// The users out of 200 that v2 serves, requested over one connection.
 async fn on_v2(stack: &Stack) -> Result<BTreeSet<u32>> {
     let mut connection = Connection::open(stack.envoy.address()).await?;
@@ -591,4 +576,19 @@ mod cluster_header {
         decision_is_sent_to_upstream_and_client,
         upstream_gets_the_path_as_it_was_sent
     );
+
+    #[tokio::test]
+    async fn every_example_keeps_the_path() -> Result<()> {
+        let minimal = Setup::new(&projects("my_service")).example(Example::EightPlaces);
+        minimal
+            .run(async |stack| check_paths(stack, &[]).await)
+            .await?;
+        // The credentials demo:demo.
+        let known = ("authorization", "Basic ZGVtbzpkZW1v");
+        let lifecycle = Setup::new(&projects("demo_v1")).example(Example::Lifecycle);
+        lifecycle
+            .header(known.0, known.1)
+            .run(async |stack| check_paths(stack, &[known]).await)
+            .await
+    }
 }

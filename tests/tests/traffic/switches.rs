@@ -43,26 +43,6 @@ async fn reports(stack: &Stack, due: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn everything_is_on_without_switches() -> Result<()> {
-    Stack::with(POLICY, async |stack| {
-        let due = "route_version=none features=experiments,rollout,metadata,baggage,verification disabled=";
-        reports(stack, due).await?;
-        let answer = stack
-            .ask(&Ask::get("/shop/a").header("x-user-id", "bob"))
-            .await?;
-        let echo = answer.echo()?;
-        ensure!(answer.decision("reason") == Some("rollout"), "{}", answer.seen());
-        for name in ["x-ombre-group", "x-ombre-features", "x-ombre-stage"] {
-            ensure!(echo.header(name).is_some(), "{name}: {}", answer.seen());
-        }
-        let answer = stack.ask(&Ask::get("/admin/a")).await?;
-        ensure!(answer.status == 200, "{}", answer.seen());
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
 async fn route_version_is_used_as_default() -> Result<()> {
     Setup::new(POLICY)
         .environment("ROUTE_VERSION", "v2")

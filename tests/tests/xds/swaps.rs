@@ -177,10 +177,13 @@ async fn hosts_move(feed: Feed) -> Result<()> {
     Ok(())
 }
 
-with_every_xds!(hosts_move);
-
 mod long {
     use super::*;
 
-    with_every_xds!(versions_are_swapped, weights_change, decisions_change);
+    with_every_xds!(
+        hosts_move,
+        versions_are_swapped,
+        weights_change,
+        decisions_change
+    );
 }

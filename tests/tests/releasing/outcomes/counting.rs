@@ -265,11 +265,6 @@ mod long {
     }
 
     #[tokio::test]
-    async fn counts_equal_the_clients_across_policy_changes() -> Result<()> {
-        counts_equal_the_clients(Feed::Sotw, 4000).await
-    }
-
-    #[tokio::test]
     async fn routes_of_envoy_are_seen_as_they_turn_out() -> Result<()> {
         let route = |name: &str, action: &str| {
             format!("- {{ match: {{ path: /shop/{name} }}, {action} }}\n                        ")

@@ -55,22 +55,6 @@ async fn ends_in(wanted: &str, hold: &str, v1: Conduct, v2: Conduct) -> Result<(
 }
 
 #[tokio::test]
-async fn candidate_that_breaks_streams_fails_back() -> Result<()> {
-    ends_in(
-        "failed_back",
-        "1h",
-        Conduct::OpenStream,
-        Conduct::BrokenStream,
-    )
-    .await
-}
-
-#[tokio::test]
-async fn candidate_that_clients_give_up_on_fails_back() -> Result<()> {
-    ends_in("failed_back", "1h", Conduct::Status(200), Conduct::Hang).await
-}
-
-#[tokio::test]
 async fn services_with_the_same_clusters_are_judged_apart() -> Result<()> {
     let shop = policy(50, "1h");
     let (_, service) = shop.split_once("services:\n").unwrap_or_default();
@@ -137,6 +121,22 @@ async fn user_who_asks_for_a_missing_page_decides_nothing() -> Result<()> {
 
 mod long {
     use super::*;
+
+    #[tokio::test]
+    async fn candidate_that_breaks_streams_fails_back() -> Result<()> {
+        ends_in(
+            "failed_back",
+            "1h",
+            Conduct::OpenStream,
+            Conduct::BrokenStream,
+        )
+        .await
+    }
+
+    #[tokio::test]
+    async fn candidate_that_clients_give_up_on_fails_back() -> Result<()> {
+        ends_in("failed_back", "1h", Conduct::Status(200), Conduct::Hang).await
+    }
 
     #[tokio::test]
     async fn equal_impatience_lets_the_candidate_ramp() -> Result<()> {

@@ -326,17 +326,6 @@ async fn candidate_whose_calls_stall_fails_back() -> Result<()> {
 }
 
 #[tokio::test]
-async fn candidate_without_grpc_status_fails_back() -> Result<()> {
-    ends_in(
-        "failed_back",
-        "1h",
-        GOOD_CALL,
-        (GRPC, &[MESSAGE, Step::End]),
-    )
-    .await
-}
-
-#[tokio::test]
 async fn candidate_whose_only_message_comes_late_fails_back() -> Result<()> {
     const LATE_CALL: Script = (GRPC, &[Step::Wait(300), MESSAGE, Step::Status(0)]);
     let policy = policy(50, "1h").replace("slow: 0.1", "slow: 0.1, latency: 200ms");

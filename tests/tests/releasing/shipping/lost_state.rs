@@ -86,10 +86,7 @@ async fn empty_state_moves_nobody() -> Result<()> {
 
 #[tokio::test]
 async fn empty_state_moves_nobody_over_xds() -> Result<()> {
-    for feed in [Feed::Sotw, Feed::Delta] {
-        Stack::fed(feed, &quick_policy(""), replace_controller).await?;
-    }
-    Ok(())
+    Stack::fed(Feed::Sotw, &quick_policy(""), replace_controller).await
 }
 
 mod wasm {
@@ -231,6 +228,11 @@ async fn status_shows_a_deleted_fallback() -> Result<()> {
 
 mod long {
     use super::*;
+
+    #[tokio::test]
+    async fn empty_state_moves_nobody_over_delta_xds() -> Result<()> {
+        Stack::fed(Feed::Delta, &quick_policy(""), replace_controller).await
+    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn database_that_goes_back_moves_nobody() -> Result<()> {
