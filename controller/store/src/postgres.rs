@@ -24,7 +24,8 @@ use crate::directory::Lock;
 use crate::freshness::Lease;
 use crate::sql::{Db, SqlError, SqlResult, Transaction};
 use crate::sqlite::schema;
-use crate::{Store, StoreError};
+use crate::tables::published;
+use crate::{Store, StoreError, Stored};
 pub use address::PostgresAddressError;
 use leader::Rival;
 use readers::Readers;
@@ -304,18 +305,20 @@ pub(crate) fn copy_to(server: &PostgresServer, file: &SqliteConnection) -> Resul
     with_tables(server, BEGIN_READING, |db| transfer::to_sqlite(db, file))
 }
 
-/// Replaces everything by what a database of SQLite has, and does `then` in the same transaction. The controllers go on from there.
+/// Replaces everything by what a database of SQLite has, and calls `then` with the replaced contents in the same transaction.
+/// The controllers go on from there.
 pub(crate) fn restore(
     server: &PostgresServer,
     file: &SqliteConnection,
-    then: impl FnOnce(&Transaction<'_>) -> SqlResult<()>,
+    then: impl FnOnce(&Transaction<'_>, Stored) -> SqlResult<()>,
 ) -> Result<(), StoreError> {
     with_tables(server, "BEGIN", |change| {
         // The leader waits, and finds that it is replaced.
         let end = "UPDATE leader SET epoch = epoch + 1, heartbeat = 0, newest = 0";
         change.execute(end, &[])?;
+        let replaced = published::read(change).unwrap_or_default();
         transfer::from_sqlite(change, file)?;
-        then(change)
+        then(change, replaced)
     })
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use rusqlite::{Connection, TransactionBehavior};
 use strum::VariantArray;
 
+use ombre_language::policy::SlotTables;
 use ombre_release::builds::Slots;
 
 use crate::catalog::Treatment;
@@ -169,35 +170,6 @@ impl<'a> Restore<'a> {
         Sqlite::new(self.backup.0.clone(), self.backup.open()?).read(published::read)
     }
 
-    /// A restore brings back no deployment, and a backup from before the first experiment must not orphan its results. This
-    /// changes the private copy of the backup.
-    fn carry_over(&self) -> Result<(), StoreError> {
-        let (newer, before) = (
-            self.current().ok().flatten().unwrap_or_default().slots,
-            self.restored()?.slots,
-        );
-        let mut slots = before.clone();
-        for (service, newer) in &newer.builds {
-            let first = Slots::new(newer.stable.clone(), newer.spare.clone());
-            slots
-                .builds
-                .entry(service.clone())
-                .or_insert(first)
-                .restore_over(newer);
-        }
-        let (server, dir) = self.target.experiments();
-        slots.secret = slots
-            .secret
-            .or(newer.secret)
-            .or_else(|| ExperimentStore::assignment(server, dir)?.secret);
-        if slots == before {
-            return Ok(());
-        }
-        let copy = Sqlite::open_beside(&self.backup.0)?;
-        let written = policies::replace_slots(&Transaction::new(Db::Sqlite(&copy.db())), &slots);
-        written.map_err(|error| copy.failed(error))
-    }
-
     /// Replaces the contents and adds the record, in one transaction for each store.
     pub fn commit(self, record: &RestoreRecord) -> Result<(), StoreError> {
         self.commit_each(record).map_err(|(_, error)| error)
@@ -220,15 +192,28 @@ impl<'a> Restore<'a> {
     }
 
     fn replace_releases(&self, record: &RestoreRecord) -> Result<(), StoreError> {
-        self.carry_over()?;
+        let (server, dir) = self.target.experiments();
+        let restored = self.restored()?.slots;
+        // A backup from before the first experiment must not orphan its results.
+        let secret = restored
+            .secret
+            .or_else(|| ExperimentStore::assignment(server, dir)?.secret);
+        let finish = |change: &Transaction<'_>, replaced: Stored| {
+            let mut slots = carry_over(restored.clone(), &replaced);
+            slots.secret = slots.secret.or(replaced.slots.secret).or(secret);
+            if slots != restored {
+                policies::replace_slots(change, &slots)?;
+            }
+            record.add(change)
+        };
         match self.target {
             RestoreTarget::Directory(dir) => {
                 let target = Sqlite::open_to_replace(dir)?;
-                let replaced = replace(&mut target.db(), &self.backup.0, record);
+                let replaced = replace(&mut target.db(), &self.backup.0, finish);
                 replaced.map_err(|error| target.failed(error))
             }
             RestoreTarget::Postgres(server) => {
-                postgres::restore(server, &self.backup.open()?, |change| record.add(change))
+                postgres::restore(server, &self.backup.open()?, finish)
             }
         }
     }
@@ -334,12 +319,38 @@ fn check(backup: &Sqlite) -> Result<i64, StoreError> {
     schema::version(&db, backup.path())
 }
 
-fn replace(db: &mut Connection, backup: &Path, record: &RestoreRecord) -> SqlResult<()> {
+/// Keeps the newer builds of the replaced contents, because a restore brings back no deployment.
+fn carry_over(mut slots: SlotTables, replaced: &Stored) -> SlotTables {
+    for (service, newer) in &replaced.slots.builds {
+        // The slots record a rollback up to one tick later than the release does.
+        let rolled_back = replaced
+            .releases
+            .get(service)
+            .filter(|record| record.release.is_out())
+            .and_then(|record| newer.following(&record.release, record.release.failed?));
+        let first = Slots::new(newer.stable.clone(), newer.spare.clone());
+        slots
+            .builds
+            .entry(service.clone())
+            .or_insert(first)
+            .restore_over(rolled_back.as_ref().unwrap_or(newer));
+    }
+    slots
+}
+
+/// Replaces the contents by the backup's. `finish` runs in the same transaction, and gets the replaced contents if they
+/// were readable.
+fn replace(
+    db: &mut Connection,
+    backup: &Path,
+    finish: impl FnOnce(&Transaction<'_>, Stored) -> SqlResult<()>,
+) -> SqlResult<()> {
     db.busy_timeout(PATIENCE)?;
     db.execute("ATTACH ?1 AS backup", [backup.to_string_lossy()])?;
     let change = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
     let shared = Transaction::new(Db::Sqlite(&change));
     let before = revisions::read(&shared)?;
+    let replaced = published::read(&shared).unwrap_or_default();
     for (table, treatment) in StoreKind::Releases.restored() {
         let insert = format!("INSERT INTO main.{table} SELECT * FROM backup.{table}");
         change.execute_batch(&match treatment {
@@ -348,7 +359,7 @@ fn replace(db: &mut Connection, backup: &Path, record: &RestoreRecord) -> SqlRes
         })?;
     }
     revisions::publish_above(&shared, before.last)?;
-    record.add(&shared)?;
+    finish(&shared, replaced)?;
     #[cfg(test)]
     crate::fault::step();
     change.commit()?;

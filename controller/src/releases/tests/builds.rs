@@ -355,6 +355,24 @@ async fn restore_does_not_bring_back_an_overwritten_build() {
 }
 
 #[tokio::test]
+async fn restore_right_after_a_rollback_keeps_the_build_out() {
+    let mut fixture = Fixture::with(&policy(SLOTS)).await;
+    fixture.ship("api", "bad").await;
+    let backup = fixture.dir.path().join("backup");
+    Store::backup(fixture.dir.path(), &backup).unwrap();
+    fixture.judge("api", OUTAGE).await;
+    assert_eq!(fixture.green(), [0, 0]);
+
+    // No tick has recorded the failure in the slots yet.
+    Store::restore(fixture.dir.path(), &backup).unwrap();
+    fixture.engine.reload().await;
+    fixture.tick().await;
+    assert_eq!(fixture.green(), [0, 0]);
+    assert_eq!(fixture.slots("api").usage, Usage::Free);
+    assert!(!fixture.slots("api").is_recovered());
+}
+
+#[tokio::test]
 async fn forgotten_override_gives_no_build_all_users() {
     let mut fixture = Fixture::with(&policy(SLOTS)).await;
     let publisher = Arc::clone(&fixture.engine.publisher);
