@@ -226,10 +226,7 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
         self.unstored = published.is_err();
         // Also an edit that filters do not see, such as one of `degrade`.
         if let Some(before) = before.filter(|_| published.is_ok()) {
-            let publisher = Arc::clone(&self.publisher);
-            drop(spawn_blocking(move || {
-                publisher.record_edit_of(&before, releases, edited_at)
-            }));
+            self.publisher.queue_edit(before, releases, edited_at);
         }
         match published {
             Ok(PublishOutcome::Published(revision)) => {

@@ -57,6 +57,7 @@ pub struct Publisher {
     changes: watch::Sender<()>,
     hosts: watch::Sender<Arc<KnownHosts>>,
     notes: Mutex<BTreeMap<String, SlotNote>>,
+    edits: edits::EditQueue,
 }
 
 /// What the next change starts from.
@@ -114,6 +115,7 @@ impl Publisher {
             changes: watch::Sender::default(),
             hosts: watch::Sender::default(),
             notes: Mutex::default(),
+            edits: edits::EditQueue::default(),
         }
     }
 

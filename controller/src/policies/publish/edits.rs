@@ -1,13 +1,16 @@
 //! Records what an edit of the policy changed: in which file, what, and whom it moved. It is no condition for publishing:
 //! comparing many services takes seconds.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
+use std::sync::Arc;
 
 use ombre_api::history::HistoryEvent;
 use ombre_language::changes::{ChangeKind, FieldChange, ServiceChange, changed_services};
 use ombre_plan::decisions::DecisionTable;
 use ombre_release::duration::Moment;
+use parking_lot::Mutex;
+use tokio::task::spawn_blocking;
 use tracing::warn;
 
 use super::{ActivePolicy, Publisher};
@@ -21,27 +24,94 @@ use crate::terminal::escaped;
 const MOST_FIELDS: usize = 3;
 /// The digits of a commit that people read.
 const SHORT_COMMIT: usize = 7;
+/// Each waiting edit keeps a compiled policy in memory, so further ones are merged into the last.
+const MOST_WAITING: usize = 8;
+
+/// An edit that the history does not have yet.
+struct Edit {
+    before: ActivePolicy,
+    after: ActivePolicy,
+    /// The releases before the edit. The release loop follows an edit a moment after it is published, so the users that it
+    /// moves are computed as for a preview.
+    releases: Vec<StoredRelease>,
+    /// Precedes the publication, and so the entries that it causes.
+    at: Moment,
+}
+
+/// Edits are compared on one thread, so that a burst of them cannot starve the release loop.
+#[derive(Default)]
+pub(super) struct EditQueue {
+    /// `None` while no thread is recording.
+    waiting: Mutex<Option<VecDeque<Edit>>>,
+}
+
+impl EditQueue {
+    /// Returns whether the caller must start the recording thread.
+    fn push(&self, edit: Edit) -> bool {
+        let mut waiting = self.waiting.lock();
+        let was_idle = waiting.is_none();
+        let edits = waiting.get_or_insert_default();
+        match edits.get_mut(MOST_WAITING - 1) {
+            Some(last) => last.after = edit.after,
+            None => edits.push_back(edit),
+        }
+        was_idle
+    }
+
+    /// After `None`, the recording thread must exit.
+    fn pop(&self) -> Option<Edit> {
+        let mut waiting = self.waiting.lock();
+        waiting.take_if(|edits| edits.is_empty());
+        waiting.as_mut()?.pop_front()
+    }
+}
 
 impl Publisher {
     /// Writes the difference between `before` and the active policy into the history.
     pub fn record_edit(&self, before: &ActivePolicy) {
-        self.record_edit_of(before, Vec::new(), wall());
+        if let Some(edit) = self.edit_since(before.clone(), Vec::new(), wall()) {
+            self.save_edit(edit);
+        }
     }
 
-    /// The same with the `releases` before the edit. The release loop follows an edit a moment after it is published, so
-    /// the users that it moves are computed as for a preview. `at` precedes the publication, and so the entries that it causes.
-    pub(crate) fn record_edit_of(
-        &self,
-        before: &ActivePolicy,
+    /// The same in the background.
+    pub(crate) fn queue_edit(
+        self: &Arc<Self>,
+        before: ActivePolicy,
         releases: Vec<StoredRelease>,
         at: Moment,
     ) {
-        let Some(active) = self.status().active.filter(|it| it.files != before.files) else {
-            return;
-        };
-        let in_force = InForce::of(before, releases.into_iter());
-        let decisions = &decisions_under(&in_force, &active.compiled, wall());
-        let entries = entries(before, &active, decisions, at);
+        if let Some(edit) = self.edit_since(before, releases, at)
+            && self.edits.push(edit)
+        {
+            let publisher = Arc::clone(self);
+            spawn_blocking(move || {
+                while let Some(edit) = publisher.edits.pop() {
+                    publisher.save_edit(edit);
+                }
+            });
+        }
+    }
+
+    fn edit_since(
+        &self,
+        before: ActivePolicy,
+        releases: Vec<StoredRelease>,
+        at: Moment,
+    ) -> Option<Edit> {
+        let after = self.status().active.filter(|it| it.files != before.files)?;
+        Some(Edit {
+            before,
+            after,
+            releases,
+            at,
+        })
+    }
+
+    fn save_edit(&self, edit: Edit) {
+        let in_force = InForce::of(&edit.before, edit.releases.into_iter());
+        let decisions = &decisions_under(&in_force, &edit.after.compiled, wall());
+        let entries = entries(&edit.before, &edit.after, decisions, edit.at);
         if entries.is_empty() {
             return;
         }
@@ -175,6 +245,33 @@ mod tests {
         assert_eq!(text, "policy.yaml was edited: rollout.weight 10 -> 25");
         let text = ended.detail["text"].as_str().unwrap();
         assert!(text.contains("% change version"), "{text}");
+    }
+
+    #[test]
+    fn burst_of_edits_has_one_thread_and_a_bounded_queue() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, publisher, _) = start(dir.path());
+        publish(&publisher, &text("canary"));
+        let starts_thread = |weight: &u32| {
+            let before = publisher.status().active.unwrap();
+            let edited = text("canary").replace("weight: 10", &format!("weight: {weight}"));
+            publish(&publisher, &edited);
+            let edit = publisher.edit_since(before, Vec::new(), wall()).unwrap();
+            publisher.edits.push(edit)
+        };
+        assert_eq!(Vec::from_iter((11..=30).filter(starts_thread)), [11]);
+        while let Some(edit) = publisher.edits.pop() {
+            publisher.save_edit(edit);
+        }
+        assert!(starts_thread(&31));
+
+        let query = serde_json::from_value(json!({ "service": "shop" })).unwrap();
+        let history = store.read(|store| store.history(&query)).unwrap();
+        assert_eq!(history.len(), MOST_WAITING);
+        for (entry, weights) in history.iter().zip(["17 -> 30", "16 -> 17"]) {
+            let expected = format!("policy.yaml was edited: rollout.weight {weights}");
+            assert_eq!(entry.detail["text"], expected);
+        }
     }
 
     #[test]
