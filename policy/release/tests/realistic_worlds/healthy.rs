@@ -143,7 +143,7 @@ fn healthy_ramps_finish_without_an_operator() {
     ramps_finish(1000.0, 0.03, seeds(0..4));
 }
 
-/// docs/performance.md has the command for twenty seeds each.
+/// docs/performance.md has the command for more seeds.
 mod long {
     use super::*;
 

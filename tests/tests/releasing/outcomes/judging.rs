@@ -8,7 +8,7 @@ use ombre_tests::client::Ask;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::misbehaving::{Conduct, Misbehaving, ask_and_leave};
 use ombre_tests::poll::eventually;
-use ombre_tests::release::{LONG, PACE, SHOP, phase, text, transitions, users};
+use ombre_tests::release::{LONG, PACE, SHOP, phase, prints, text, transitions, users};
 use ombre_tests::stack::Stack;
 use tokio::task::JoinSet;
 
@@ -52,6 +52,17 @@ async fn ends_in(wanted: &str, hold: &str, v1: Conduct, v2: Conduct) -> Result<(
         phase(stack, wanted).await.map(drop)
     };
     without_statistics(&policy(50, hold)).run(test).await
+}
+
+#[tokio::test]
+async fn status_claims_no_latency_during_the_warmup() -> Result<()> {
+    let test = async |stack: &mut Stack| {
+        let _users = tokio::spawn(impatient_users(stack.envoy.address()));
+        let status = prints(stack, &["status", "shop"], "v2: not measured; v1: P50").await?;
+        ensure!(status.contains("0 failed in the last"), "{status}");
+        Ok(())
+    };
+    without_statistics(&policy(50, "1h")).run(test).await
 }
 
 #[tokio::test]
