@@ -23,6 +23,8 @@ pub(crate) struct Args {
 pub(crate) enum Command {
     #[command(flatten)]
     Part(Part),
+    /// The parts whose figures are published in docs/performance.md.
+    Published,
     /// The external processor, which `requests` starts.
     #[command(hide = true)]
     Processor { listen: SocketAddr },

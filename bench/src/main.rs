@@ -29,14 +29,15 @@ use anyhow::Result;
 use clap::Parser;
 use tokio::runtime::Runtime;
 
-use args::{Args, Command};
+use args::{Args, Command, Part};
 use requests::Effort;
 
 fn main() -> Result<()> {
     let Args { quick, command } = Args::parse();
     let effort = if quick { Effort::Quick } else { Effort::Full };
     match command {
-        None => Runtime::new()?.block_on(parts::all(effort)),
+        None => Runtime::new()?.block_on(parts::run(Part::all(), effort)),
+        Some(Command::Published) => Runtime::new()?.block_on(parts::run(Part::published(), effort)),
         Some(Command::Part(part)) => Runtime::new()?.block_on(part.measure(effort)),
         Some(Command::Processor { listen }) => requests::processor::serve(listen),
         Some(Command::Decide {

@@ -20,10 +20,10 @@ use crate::{
 /// Numbers of clients, and of routes in their policy.
 const CLIENTS_AND_ROUTES: [(usize, usize); 3] = [(1000, 3), (1000, 1000), (100, 10_000)];
 
-/// Runs all benchmarks, and prints how long each took. A failed one does not stop the others.
-pub(crate) async fn all(effort: Effort) -> Result<()> {
+/// Runs these benchmarks, and prints how long each took. A failed one does not stop the others.
+pub(crate) async fn run(parts: Vec<(&str, Part)>, effort: Effort) -> Result<()> {
     let (mut spent, mut failed) = (Vec::new(), Vec::new());
-    for (name, part) in Part::all() {
+    for (name, part) in parts {
         let start = Instant::now();
         if let Err(error) = part.measure(effort).await {
             eprintln!("{name}: {error:?}");
@@ -42,10 +42,10 @@ pub(crate) async fn all(effort: Effort) -> Result<()> {
 
 impl Part {
     /// All benchmarks with their names.
-    fn all() -> [(&'static str, Self); 18] {
+    pub(crate) fn all() -> Vec<(&'static str, Self)> {
         let (build, selection) = (Vec::new(), requests::Selection::default());
         let (clients, routes) = (None, None);
-        [
+        vec![
             ("requests", Self::Requests { build, selection }),
             ("node", Self::Node),
             ("counts", Self::Counts),
@@ -64,6 +64,24 @@ impl Part {
             ("kubernetes", Self::Kubernetes),
             ("workloads", Self::Workloads),
             ("plans", Self::Plans),
+        ]
+    }
+
+    /// The benchmarks of `docs/performance.md`, in its order.
+    pub(crate) fn published() -> Vec<(&'static str, Self)> {
+        let requests = Self::Requests {
+            build: Vec::new(),
+            selection: requests::Selection::TARGETS,
+        };
+        vec![
+            ("releases", Self::Releases(releases::Options::default())),
+            ("harm", Self::Harm),
+            ("requests", requests),
+            ("memory", Self::Memory),
+            ("takeover", Self::Takeover),
+            ("plans", Self::Plans),
+            ("fanout", Self::Fanout),
+            ("evidence", Self::Evidence),
         ]
     }
 

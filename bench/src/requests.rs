@@ -35,10 +35,12 @@ const BURST: usize = 1000;
 /// Requests of a case before the first burst, so that all code is compiled and all memory is allocated.
 const WARM_UP: usize = 2400;
 
-/// The cases of the overview, which all count outcomes, each with a name that needs no explanation.
-const OVERVIEW: [(&str, &str); 3] = [
-    (targets::MODULE_BOUND, "ombre as a dynamic module"),
-    (targets::BOUND, "ombre as wasm (the default)"),
+/// The cases of the overview, each with a name that needs no explanation.
+const OVERVIEW: [(&str, &str); 5] = [
+    (targets::MODULE_IDLE, "module, between releases"),
+    (targets::MODULE_RELEASING, "module, during a release"),
+    (targets::IDLE, "wasm, between releases"),
+    (targets::RELEASING, "wasm, during a release"),
     (cases::LUA_COUNTED, "a Lua script"),
 ];
 
@@ -81,6 +83,14 @@ impl<'a> Measured<'a> {
     fn rounds(&self) -> Vec<f64> {
         self.starts.concat()
     }
+}
+
+impl Selection {
+    /// The same as `--targets`.
+    pub(crate) const TARGETS: Self = Self {
+        only: Vec::new(),
+        targets: true,
+    };
 }
 
 impl Effort {
@@ -158,14 +168,14 @@ pub(crate) fn run(effort: Effort, builds: &[Build], selection: &Selection) -> Re
             &format!("requests-{}.svg", answers.key()),
             &plot::bars(&title, "µs", &bars),
         )?;
-        if answers == Answers::Upstream && !targets {
+        if answers == Answers::Upstream && only.is_empty() {
             report::file("overview.svg", &overview(&measured))?;
         }
     }
     report::write("requests", &text, &Value::Object(all))
 }
 
-/// The chart with which `docs/performance.md` begins.
+/// The chart in `docs/performance.md`.
 fn overview(measured: &[Measured<'_>]) -> String {
     let bar = |(name, label)| Some((label, added(measured, name)?));
     let bars: Vec<_> = OVERVIEW.into_iter().filter_map(bar).collect();

@@ -2,14 +2,14 @@
 
 use super::cases::{Build, Case, Frame, Kind, LUA_COUNTED, NONE, Policy};
 
-pub(super) const BOUND: &str = "ombre wasm, specifier, 3 routes";
-pub(super) const MODULE_BOUND: &str = "ombre module, specifier, 3 routes";
+const BOUND: &str = "ombre wasm, specifier, 3 routes";
+const MODULE_BOUND: &str = "ombre module, specifier, 3 routes";
 const PROTECTED: &str = "ombre wasm, rescue and breaker";
 const MODULE_PROTECTED: &str = "ombre module, rescue and breaker";
 pub(super) const RELEASING: &str = "ombre wasm, README, during a release";
 pub(super) const MODULE_RELEASING: &str = "ombre module, README, during a release";
-const IDLE: &str = "ombre wasm, README, between releases";
-const MODULE_IDLE: &str = "ombre module, README, between releases";
+pub(super) const IDLE: &str = "ombre wasm, README, between releases";
+pub(super) const MODULE_IDLE: &str = "ombre module, README, between releases";
 const TWINS: &str = "ombre wasm, twins, 3 routes";
 const MANY_BOUND: &str = "ombre wasm, specifier, 500 routes";
 const MANY_TWINS: &str = "ombre wasm, twins, 500 routes";
