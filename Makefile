@@ -38,7 +38,7 @@ soak: ## five minutes of changes under load: no request is lost, and memory stay
 check: ## formatting, lints for host and wasm, docs, licences, stray files
 	@.ci/check
 
-bench: ## run all benchmarks with a real Envoy, about an hour: bench/results/
+bench: ## run all benchmarks with a real Envoy, for over an hour: bench/results/
 	@bench/run
 
 bench-quick: ## the same with fewer rounds and wider intervals

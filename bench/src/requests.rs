@@ -37,10 +37,10 @@ const WARM_UP: usize = 2400;
 
 /// The cases of the overview, each with a name that needs no explanation.
 const OVERVIEW: [(&str, &str); 5] = [
-    (targets::MODULE_IDLE, "module, between releases"),
-    (targets::MODULE_RELEASING, "module, during a release"),
-    (targets::IDLE, "wasm, between releases"),
-    (targets::RELEASING, "wasm, during a release"),
+    (targets::MODULE_IDLE, "ombre module, between releases"),
+    (targets::MODULE_RELEASING, "ombre module, during a release"),
+    (targets::IDLE, "ombre wasm, between releases"),
+    (targets::RELEASING, "ombre wasm, during a release"),
     (cases::LUA_COUNTED, "a Lua script"),
 ];
 
