@@ -311,7 +311,7 @@ fn ramp(rate: f64, seed: u64, seconds: u64) -> RampTimes {
 }
 
 /// Each ramp ends in the time of the table, and no step keeps a person waiting without a word.
-fn ramps_end_or_ask(seconds: u64, seeds: std::ops::Range<u64>) {
+fn ramps_end_or_ask(rates: &[(f64, u64)], seconds: u64, seeds: std::ops::Range<u64>) {
     println!(
         "a healthy candidate from 1 % on, six steps of 5 min or more, seeds {seeds:?}, in min:"
     );
@@ -320,7 +320,7 @@ fn ramps_end_or_ask(seconds: u64, seeds: std::ops::Range<u64>) {
         "rps", "median", "slowest", "asks"
     );
     let mut late = Vec::new();
-    for (rate, limit) in RAMPS {
+    for &(rate, limit) in rates {
         let ramps: Vec<_> = seeds
             .clone()
             .map(|seed| ramp(rate, seed, seconds))
@@ -347,29 +347,34 @@ fn ramps_end_or_ask(seconds: u64, seeds: std::ops::Range<u64>) {
 /// Seven days of each rate, with seeds that no rule was tuned with.
 mod long {
     use super::*;
-    macro_rules! healthy_weeks {
-        ($($name:ident: $rate:expr),+) => {
+
+    macro_rules! weeks {
+        ($($name:ident: $row:expr),+) => {
             $(
-                #[test]
-                fn $name() {
-                    super::healthy_for(7, 1_000..1_020, $rate);
+                mod $name {
+                    use super::*;
+
+                    #[test]
+                    fn healthy_weeks() {
+                        healthy_for(7, 1_000..1_020, $row.0);
+                    }
+
+                    #[test]
+                    fn every_ramp_ends_or_asks_with_other_seeds() {
+                        ramps_end_or_ask(&[$row], 7 * 86_400, 1_000..1_020);
+                    }
                 }
             )+
         };
     }
 
-    healthy_weeks! {
-        healthy_weeks_at_a_request_in_five_seconds: 0.2,
-        healthy_weeks_at_1_request_a_second: 1.0,
-        healthy_weeks_at_5_requests_a_second: 5.0,
-        healthy_weeks_at_20_requests_a_second: 20.0,
-        healthy_weeks_at_100_requests_a_second: 100.0,
-        healthy_weeks_at_1000_requests_a_second: 1000.0
-    }
-
-    #[test]
-    fn every_ramp_ends_or_asks_with_other_seeds() {
-        super::ramps_end_or_ask(7 * 86_400, 1_000..1_020);
+    weeks! {
+        at_a_request_in_five_seconds: RAMPS[0],
+        at_1_request_a_second: RAMPS[1],
+        at_5_requests_a_second: RAMPS[2],
+        at_20_requests_a_second: RAMPS[3],
+        at_100_requests_a_second: RAMPS[4],
+        at_1000_requests_a_second: RAMPS[5]
     }
 
     #[test]
@@ -433,7 +438,7 @@ mod long {
 
     #[test]
     fn every_ramp_ends_or_asks() {
-        ramps_end_or_ask(6 * 3600, 0..5);
+        ramps_end_or_ask(&RAMPS, 6 * 3600, 0..5);
     }
 
     #[test]
