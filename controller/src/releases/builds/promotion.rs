@@ -17,6 +17,15 @@ impl Engine {
         let now = self.now();
         self.note_overrides(now);
         let outside = self.outside(self.blackout().as_ref());
+        // A rollback, retry or admission that the slots have yet to record.
+        let pending = |service: &str| {
+            let member = self.fleet.member(service)?;
+            let slots = compiled.slots.builds.get(service)?;
+            slots
+                .following(&member.release, now)
+                .map(|slots| super::awaiting_admission(&compiled, service, slots))
+                .or_else(|| slots.admitted(member, outside, now))
+        };
         let promoted = |service: &str| {
             let member = self.fleet.member(service)?;
             let slots = compiled
@@ -28,18 +37,15 @@ impl Engine {
             let is_watched = member.watch_left(now, outside.blackout).is_none();
             (is_shown && is_watched && self.swap_obstacle(service).is_none()).then_some(slots)
         };
-        let followed = compiled.slots.builds.iter().filter_map(|(service, slots)| {
-            let member = self.fleet.member(service)?;
-            let following = slots
-                .following(&member.release, now)
-                .map(|slots| super::awaiting_admission(&compiled, service, slots));
-            if let Some(slots) = following.or_else(|| slots.admitted(member, outside, now)) {
+        let followed = compiled.slots.builds.keys().filter_map(|service| {
+            if let Some(slots) = pending(service) {
                 return Some((service.clone(), (slots, None)));
             }
             let slots = promoted(service)?;
             let mut peers = self.fleet.peers(service);
-            let is_group_done =
-                peers.all(|(name, peer)| peer.release.has_ended() || promoted(name).is_some());
+            // An undo takes along only the members that swapped in the same pass.
+            let swaps = |name| pending(name).is_none() && promoted(name).is_some();
+            let is_group_done = peers.all(|(name, peer)| peer.release.has_ended() || swaps(name));
             let entry = sentences::stabilized(&slots, now);
             is_group_done.then(|| (service.clone(), (slots, Some(entry))))
         });

@@ -450,6 +450,21 @@ fn next_build_gets_the_writes_of_the_promoted_one() {
 }
 
 #[test]
+fn undo_reverts_a_group_that_was_promoted_outside_its_window() {
+    let features = Features {
+        keys: vec!["windows: [{ days: [mon-sun], from: '06:00', to: '20:00' }]"],
+        experiment: Some(Experiment::OnCandidate),
+        exclusive: Some(Exclusive::Group),
+        ..Features::default()
+    };
+    let undone = Shipment {
+        before: vec![Step::Undo],
+        ..Shipment::default()
+    };
+    run(features, [Shipment::default(), undone, Shipment::default()]);
+}
+
+#[test]
 fn freeze_holds_the_promotion() {
     ships(Features::default(), &[Step::Freeze]);
 }
