@@ -7,6 +7,7 @@ use ombre_plan::active::ActivePlan;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
 use ombre_plan::headers::HeaderMap;
+use ombre_plan::outcomes::{Batch, Ending};
 use ombre_plan::plan::Plan;
 use ombre_plan::protection::Passage::{Candidate, Rescuable, Stable};
 use ombre_plan::verdict::{Edit, Verdict};
@@ -165,6 +166,65 @@ fn page_keeps_its_build_until_it_navigates() {
             (pin_of(&text).is_some(), text.contains("private")),
             (sets_pin, is_private),
             "{name}: {text}"
+        );
+    }
+}
+
+#[test]
+fn both_builds_count_the_same_fraction_of_open_pages() {
+    let step = |build: &str, weight: u8| {
+        let rollout = format!("{weight}, pin_pages: true }}\n    unit: [{{ header: user }}]");
+        let version = format!("shop_v2, build_id: {build}");
+        activate(
+            &POLICY
+                .replace("100 }", &rollout)
+                .replace("shop_v2", &version),
+        )
+    };
+    // Returns the version, whether the request is compared, and the new pin.
+    let send = |active: &mut ActivePlan, user: &str, header: (&str, &str)| {
+        let headers = HeaderMap::encode(&[
+            (":method", "GET"),
+            (":path", "/shop"),
+            ("user", user),
+            header,
+        ]);
+        let Verdict::Route(mut routed) = active.decide(HeaderMap::new(&headers), || [0; 16]) else {
+            panic!("no route");
+        };
+        let mut batch = Batch::default();
+        routed.counted().unwrap().count(&mut batch, Ending::Ok, 1);
+        let mut outcomes = batch.service("shop").flat_map(|(.., it)| it.outcomes());
+        let is_compared = outcomes.any(|(outcome, _)| outcome.decided);
+        let version = usize::from(routed.version() == "v2");
+        let mut pin = String::new();
+        routed.write(|edit| {
+            if let Edit::Set(name, value) = edit
+                && name.ends_with("set-cookie")
+            {
+                pin = value.escape_ascii().to_string();
+            }
+        });
+        (version, is_compared, pin)
+    };
+    for (name, build, weight, expected) in [
+        ("before the release", "b", 0, 0..1),
+        // Pages of the failed build follow the share, and those of the stable one are left out.
+        ("in an earlier release", "a", 10, 70..130),
+        ("in the first step", "b", 10, 160..240),
+        ("in this step", "b", 50, 920..1080),
+    ] {
+        let mut earlier = step(build, weight);
+        let mut now = step("b", 50);
+        let mut compared = [0; 2];
+        for user in (0..2000).map(|user| user.to_string()) {
+            let (.., pin) = send(&mut earlier, &user, ("sec-fetch-mode", "navigate"));
+            let (version, is_compared, _) = send(&mut now, &user, ("cookie", &pin));
+            compared[version] += u32::from(is_compared);
+        }
+        assert!(
+            compared.iter().all(|it| expected.contains(it)),
+            "loaded {name}: {compared:?}"
         );
     }
 }

@@ -24,7 +24,7 @@ use crate::snapshot::PlanSnapshot;
 use crate::switches::Switches;
 use crate::targeting::{Admission, Client, EVERYONE, KnownClient, Versions};
 use crate::verdict::{
-    Choice, MINTED_LENGTH, Reason, Refusal, RefusalReason, ResolvedUnit, Routed, Verdict,
+    Choice, MINTED_LENGTH, OpenPage, Reason, Refusal, RefusalReason, ResolvedUnit, Routed, Verdict,
 };
 use crate::vocabulary::{Writes, is_unsafe_method};
 use admission::Admitter;
@@ -205,8 +205,11 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         } else if is_unserved && matches!(reason, Reason::Default | Reason::RouteVersion) {
             reason = Reason::UnknownVersion;
         }
-        let pinned = self.pinned(reason, request);
-        (version, reason) = pinned.unwrap_or((version, reason));
+        let page = self.open_page(reason, request);
+        if let Some(OpenPage::Pinned(to, why)) = page {
+            version = to;
+            reason = why;
+        }
         let mut degraded = None;
         if reason != Reason::Verification
             && let Some(fallback) = self.decision.fallback(version)
@@ -251,7 +254,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             is_minted: matches!(counted, ResolvedUnit::Minted(_)),
             is_unserved,
             is_split: self.is_split(),
-            is_pinned: pinned.is_some(),
+            page,
             allowed: self.passage(version, degraded.is_none().then_some(reason), request),
             is_staged: stage.is_some(),
             recolored_by: self.recolored_by(&color),

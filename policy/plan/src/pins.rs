@@ -1,8 +1,10 @@
 //! Keeps the scripts and calls of an open page on the build that served it. A navigation leaves a cookie with that
 //! build's tag, and for a candidate with the user's slot. So a pin reaches no build that its slot would not reach.
+//! A pin to the stable build also records the step in which its page was loaded.
 
 use serde::{Deserialize, Serialize};
 
+use crate::hash::SLOTS;
 use crate::outcomes::build_tag;
 use crate::request::{Field, RequestView};
 
@@ -22,6 +24,25 @@ pub(crate) struct PinPlan {
 pub(crate) struct Pin {
     pub(crate) tag: u32,
     pub(crate) slot: Option<u32>,
+    /// The candidate's tag and its share in slots, when the page was loaded.
+    step: Option<(u32, u32)>,
+}
+
+impl Pin {
+    /// Whether the calls of a stable page are compared, while the `candidate` has the slots `below`.
+    ///
+    /// Pins keep the calls of older pages from the candidate. At 50 %, it has only a fifth of its users' pages that were
+    /// loaded at 10 %, and none from before the release. The stable version counts the same fraction of its own users'
+    /// pages, so both have the same mix of navigations and calls.
+    pub(crate) fn is_compared(self, candidate: u32, slot: u32, below: u32) -> bool {
+        let loaded_at = match self.step {
+            Some((tag, share)) if tag == candidate => share,
+            _ => 0,
+        };
+        let position = u64::from(slot.saturating_sub(below));
+        let stable_slots = u64::from(SLOTS.saturating_sub(below));
+        loaded_at >= below || position * u64::from(below) < stable_slots * u64::from(loaded_at)
+    }
 }
 
 impl PinPlan {
@@ -36,7 +57,7 @@ impl PinPlan {
         self.tags.get(usize::from(version)).copied()
     }
 
-    /// Reads `TAG` or `TAG.SLOT`.
+    /// Reads `TAG`, `TAG.SLOT` or `TAG..CANDIDATE.SHARE`.
     pub(crate) fn read(&self, request: &RequestView<'_>) -> Option<Pin> {
         request.cookie(&self.cookie, |value| {
             let mut numbers = str::from_utf8(value)
@@ -46,6 +67,7 @@ impl PinPlan {
             Some(Pin {
                 tag: numbers.next()??,
                 slot: numbers.next().flatten(),
+                step: numbers.next().flatten().zip(numbers.next().flatten()),
             })
         })
     }

@@ -59,6 +59,15 @@ pub struct Routed<'a> {
     pub(crate) buffer: &'a mut Vec<u8>,
 }
 
+/// The effect of an open page on one of its requests.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum OpenPage {
+    /// The request goes to the build of its page, and not to that of its unit.
+    Pinned(u8, Reason),
+    /// The request is not compared, because pins keep its counterparts from the candidate.
+    Uncompared,
+}
+
 /// The version that a request goes to, and everything that led to it.
 #[derive(Clone, Debug)]
 pub(crate) struct Choice<'a> {
@@ -79,8 +88,7 @@ pub(crate) struct Choice<'a> {
     pub(crate) is_unserved: bool,
     /// Whether the candidate has some of the users now.
     pub(crate) is_split: bool,
-    /// Whether it goes to the build of its page, and not to that of its unit.
-    pub(crate) is_pinned: bool,
+    pub(crate) page: Option<OpenPage>,
     /// Whether the request uses the verification channel, for a version or for a group.
     pub(crate) is_staged: bool,
     /// The source of its color, unless the URL alone gives the same color.
@@ -93,6 +101,12 @@ pub(crate) struct Choice<'a> {
     pub(crate) rule: Option<u8>,
     /// The most protection that the policy allows.
     pub(crate) allowed: Option<Passage>,
+}
+
+impl Choice<'_> {
+    const fn is_pinned(&self) -> bool {
+        matches!(self.page, Some(OpenPage::Pinned(..)))
+    }
 }
 
 /// Why a version serves a request.
@@ -227,8 +241,7 @@ impl<'a> Routed<'a> {
             .filter_map(|(position, visit)| self.plan.measuring.participation(*position, *visit));
         let unit = self.choice.fingerprint;
         let decided = match self.choice.reason {
-            // Its user may count for the other version too.
-            Reason::Default if self.choice.is_pinned => false,
+            Reason::Default if self.choice.page.is_some() => false,
             Reason::Rollout | Reason::Diverted => true,
             Reason::Breaker if self.choice.rollout.is_some() => true,
             // A hash has chosen the group too.

@@ -6,7 +6,7 @@ use crate::decisions::{Diversion, Diverted};
 use crate::outcomes::Fingerprint;
 use crate::pins::is_navigation;
 use crate::protection::Passage;
-use crate::verdict::{Reason, VersionRequest};
+use crate::verdict::{OpenPage, Reason, RolloutSlot, VersionRequest};
 
 impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
     /// Whether the test is about this request, and the other version may serve it.
@@ -25,25 +25,38 @@ impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
         is_tested && self.may_move(candidate, diversion.to, request)
     }
 
-    /// The version of the page that sends this request, if the rollout alone has chosen the other one.
-    pub(super) fn pinned(
+    /// What the page that sends this request changes about it, if the rollout alone has chosen its version.
+    pub(super) fn open_page(
         &self,
         reason: Reason,
         request: Option<VersionRequest>,
-    ) -> Option<(u8, Reason)> {
+    ) -> Option<OpenPage> {
         let pins = self.plan.pins(self.route.service)?;
-        let below = self.rollout.get()?.slot.below;
+        let RolloutSlot { slot, below } = self.rollout.get()?.slot;
         let pin = pins.read(self.request)?;
         let candidate = self.service.rollout.as_ref()?.candidate;
         let stable = self.service.default;
-        let (from, to, reason) = match reason {
-            Reason::Rollout => (candidate, stable, Reason::Default),
-            Reason::Default if pin.slot? < below => (stable, candidate, Reason::Rollout),
-            _ => return None,
+        let keeps = |own, other| {
+            pins.tag(own) == Some(pin.tag)
+                && pins.tag(other) != Some(pin.tag)
+                && self.may_move(other, own, request)
+                && !is_navigation(self.request)
         };
-        let is_its_build = pins.tag(to) == Some(pin.tag) && pins.tag(from) != Some(pin.tag);
-        (is_its_build && self.may_move(from, to, request) && !is_navigation(self.request))
-            .then_some((to, reason))
+        match reason {
+            Reason::Rollout if keeps(stable, candidate) => {
+                Some(OpenPage::Pinned(stable, Reason::Default))
+            }
+            Reason::Default if keeps(candidate, stable) && pin.slot? < below => {
+                Some(OpenPage::Pinned(candidate, Reason::Rollout))
+            }
+            Reason::Default
+                if keeps(stable, candidate)
+                    && !pin.is_compared(pins.tag(candidate)?, slot?, below) =>
+            {
+                Some(OpenPage::Uncompared)
+            }
+            _ => None,
+        }
     }
 
     /// The most protection that the policy allows for this request. `reason` is `None` if its version replaces a degraded one.

@@ -13,7 +13,7 @@ impl Choice<'_> {
     pub(super) fn is_personal(&self, service: &ServicePlan) -> bool {
         let is_lane = |source| self.reason == Reason::Color || source == &ColorSource::Tag;
         self.is_staged
-            || self.is_pinned
+            || self.is_pinned()
             || matches!(self.unit, ResolvedUnit::Header(UnitSource::ADDRESS, _))
             || matches!(self.reason, Reason::Diverted | Reason::Breaker)
             || matches!(self.unit, ResolvedUnit::Minted(_))

@@ -97,7 +97,7 @@ impl Routed<'_> {
             // Writing to memory cannot fail.
             let _ = write!(self.buffer, ";rule={}", u32::from(rule) + 1);
         }
-        if choice.is_pinned {
+        if choice.is_pinned() {
             put(self.buffer, &[";pinned=page"]);
         }
         if let Some(degraded) = choice.degraded {
@@ -244,6 +244,11 @@ impl Routed<'_> {
             self.choice.rollout.and_then(|it| it.slot),
         ) {
             write!(self.buffer, ".{slot}").ok()?;
+        } else if self.choice.is_split
+            && let (Some(rollout), Some(share)) = (&self.service.rollout, self.choice.rollout)
+        {
+            let candidate = pins.tag(rollout.candidate)?;
+            write!(self.buffer, "..{candidate}.{}", share.below).ok()?;
         }
         put(self.buffer, &[pins::ATTRIBUTES]);
         self.finish_cookie(edit);
