@@ -105,6 +105,7 @@ impl Member {
         self.clock.is_overdue = is_running
             && standing != Standing::Sound
             && self.time_left() == Some(Millis::ZERO)
+            && !holds.contains(&Hold::StableBreaker)
             && !self.terms.is_return;
         let confidence = match assessment? {
             Assessment::Quiet(_) | Assessment::Idle if self.may_step(standing) => Confidence::Clear,
@@ -127,7 +128,7 @@ impl Member {
             | Hold::Guardrail
             | Hold::NoHost
             | Hold::CandidateBreaker => false,
-            hold => hold.stops_step() || matches!(hold, Hold::StableBreaker | Hold::StableFailed),
+            hold => hold.stops_step() || *hold == Hold::StableFailed,
         };
         let newest = self.judge.recent(now, None).newest_stable;
         holds.iter().any(stops) || self.is_cold(now) || newest.absent > 0

@@ -94,3 +94,24 @@ async fn retries_and_removal_stay_with_a_build_away_from_home() -> Result<()> {
         .await
         .map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fix_is_shipped_while_home_is_down() -> Result<()> {
+    let mut site = Site::new(&["shop"]).await?;
+    let manager = json!({ "route_config": table(&json!([route("/", "shop")])) });
+    let _canary = start(&mut site, manager, "").await?;
+    site.upstreams[0].set_faults(failing());
+    let _load = Load::start(site.traffic, 2, PACE, users())?;
+    site.prints(
+        "release shop --build fix --wait --timeout 1m",
+        0,
+        "stable on canary",
+    )?;
+    site.is_served_by(&Ask::get("/"), &["canary"]).await?;
+    site.upstreams[0].set_faults(Faults::default());
+    site.prints(
+        "release shop --build fix --timeout 1m -- true",
+        0,
+        "stable on home",
+    )
+}
