@@ -9,13 +9,14 @@
 #[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../tests/random.rs"]
 mod random;
+#[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../tests/user_worlds/site.rs"]
 mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
-use ombre_plan::outcomes::{Ending, SampleLabel, Sampler};
+use ombre_plan::outcomes::{Content, Ending, SampleLabel, Sampler};
 use site::{Reply, Site, Verdict};
 
 const SECONDS: usize = 300;
@@ -105,6 +106,7 @@ fn parse<'t>(line: &'t str, clients: &mut BTreeMap<&'t str, u64>) -> Option<Line
             .chain([endpoint.name().to_owned()])
             .collect(),
         reply: Reply {
+            content: Content::Html,
             ending,
             millis: 20,
             bytes: response.next()?.parse().unwrap_or(0),

@@ -9,7 +9,9 @@ mod deadlines;
 mod endpoints;
 mod errors;
 mod harmless;
-mod site;
+mod scenario;
+mod scoreboard;
+pub(crate) mod site;
 
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
@@ -20,18 +22,9 @@ use ombre_release::samples::Ending::{self, Forbidden, NotFound, Redirect, Server
 use crate::random::Random;
 use crate::realistic_worlds::seeds;
 use site::Verdict::{Inconclusive, Promoted, RolledBack, Running};
-use site::{Reply, SERVICE, Site, Verdict};
+use site::{OK, Reply, SERVICE, Site, Verdict, reply};
 
-const OK: Reply = reply(Ending::Ok);
 const PAGES: [&str; 4] = ["GET /", "GET /items/17", "GET /cart", "POST /cart/items"];
-
-const fn reply(ending: Ending) -> Reply {
-    Reply {
-        ending,
-        millis: 20,
-        bytes: 9000,
-    }
-}
 
 /// A site and its visitors.
 struct Run {

@@ -2,23 +2,29 @@
 
 use std::collections::BTreeMap;
 
+use ombre_language::load::load_text;
+use ombre_language::policy::SlotTables;
+use ombre_plan::document::Revision;
 use ombre_plan::outcomes::{
     Batch, Content, Ending, Fingerprint, Latency, NamedUnits, Outcome, OutcomeDetails, Sampler,
     Shape, Tally, sample_of,
 };
-use ombre_plan::share::Share;
+use ombre_release::breaker::ClusterChange;
+use ombre_release::builds::{BuildCommand, BuildRequest, Slots};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{
-    Attempt, Circumstances, Fleet, Member, Proposal, ReleaseSamples, ReleaseSpec, Samples,
+    Circumstances, Fleet, Member, Proposal, ReleaseSamples, ReleaseSpec, Samples,
 };
-use ombre_release::machine::{Action, Alert, MovePolicy, PhaseName, Retry};
+use ombre_release::machine::{Action, Alert, Diversion, PhaseName};
 use ombre_release::samples::{Details, Outcomes, Sample, rows_of};
-use ombre_release::settings::{Settings, Terms};
+use ombre_release::settings::Terms;
 
 use crate::random::Random;
 
-pub(crate) const SERVICE: &str = "site";
+pub(crate) const SERVICE: &str = "checkout";
 const VERSIONS: [&str; 2] = ["v2", "v1"];
+/// Stands for a version in the tally of the requests that a test diverts.
+const DIVERTED: &str = "diverted";
 
 /// How a version answers a request.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +32,18 @@ pub(crate) struct Reply {
     pub(crate) ending: Ending,
     pub(crate) millis: u64,
     pub(crate) bytes: u64,
+    pub(crate) content: Content,
+}
+
+pub(crate) const OK: Reply = reply(Ending::Ok);
+
+pub(crate) const fn reply(ending: Ending) -> Reply {
+    Reply {
+        ending,
+        millis: 20,
+        bytes: 9000,
+        content: Content::Html,
+    }
 }
 
 /// How a release stands.
@@ -50,6 +68,9 @@ pub(crate) struct Site {
     pub(crate) batch: Batch,
     /// The name of the route that the next requests take.
     pub(crate) route: &'static str,
+    /// Whether filters report. Otherwise there are only Envoy's statistics.
+    pub(crate) has_outcomes: bool,
+    slots: Slots,
     salt: u64,
     strangers: Random,
     sampler: Sampler,
@@ -58,29 +79,7 @@ pub(crate) struct Site {
 impl Site {
     /// A release from 10 % with a deadline of five minutes, after `edit` has changed its policy.
     pub(crate) fn new(seed: u64, edit: impl FnOnce(&mut ReleaseSpec, &mut Terms)) -> Self {
-        let settings = Settings::all_triggers();
-        let steps = [1, 5, 10, 25, 50, 100].map(Share::whole_percent);
-        let [candidate, stable] = VERSIONS.map(str::to_owned);
-        let mut spec = ReleaseSpec {
-            candidate_cluster: candidate.clone(),
-            stable_cluster: stable.clone(),
-            attempt: Attempt {
-                candidate,
-                build_id: None,
-                stable,
-            },
-            critical: BTreeMap::new(),
-            rules: MovePolicy {
-                weight: Share::whole_percent(10),
-                has_verification: false,
-                retry: Retry::Manual,
-                ..MovePolicy::new(&settings, steps.into(), Millis::from_secs(25))
-            },
-            settings,
-            is_limited: false,
-        };
-        let mut terms = Terms::default();
-        terms.within = Some(Millis::from_secs(300));
+        let (slots, mut spec, mut terms) = deploy(None, Moment::default());
         edit(&mut spec, &mut terms);
         let mut site = Self {
             fleet: Fleet::default(),
@@ -93,6 +92,8 @@ impl Site {
             failed: 0,
             batch: Batch::default(),
             route: SERVICE,
+            has_outcomes: true,
+            slots,
             salt: Random(seed).next(),
             strangers: Random(!seed),
             sampler: Sampler::default(),
@@ -109,6 +110,31 @@ impl Site {
             (name.to_owned(), (member.attempt.clone(), release))
         });
         self.fleet = Fleet::restore(stored.collect());
+        for cluster in [&self.spec.candidate_cluster, &self.spec.stable_cluster] {
+            self.fleet
+                .breakers
+                .update(cluster, Revision::default(), ClusterChange::Set);
+        }
+        self.reconcile();
+    }
+
+    /// The slots with the candidate as the stable build, once its watch is over.
+    pub(crate) fn finished(&self) -> Option<Slots> {
+        let now = self.circumstances().now;
+        let slots = self.slots.promoted(&self.member().release, now)?;
+        self.member()
+            .watch_left(now, false)
+            .is_none()
+            .then_some(slots)
+    }
+
+    /// Deploys the build to home, and begins the return of its users.
+    pub(crate) fn return_home(&mut self, finished: Slots) {
+        (self.slots, self.spec, self.terms) = deploy(Some(finished), self.circumstances().now);
+        self.reconcile();
+    }
+
+    fn reconcile(&mut self) {
         let specs = [(SERVICE.to_owned(), self.spec.clone())].into();
         let begun = self.fleet.reconcile(&specs, &self.circumstances());
         self.fleet.know_terms(|_| self.terms);
@@ -138,26 +164,46 @@ impl Site {
 
     /// Counts a request such as `GET /cart`. A client without a user keeps no cookie. The candidate's reply comes first.
     pub(crate) fn send(&mut self, user: Option<u64>, request: &str, replies: [Reply; 2]) {
+        self.serve(user, request, replies);
+    }
+
+    /// The same, and returns the position of the reply that the client got.
+    pub(crate) fn serve(&mut self, user: Option<u64>, request: &str, replies: [Reply; 2]) -> usize {
         let unit = user.unwrap_or_else(|| self.strangers.next());
-        let side = usize::from(!self.has_candidate(unit));
+        let fingerprint = Fingerprint::new(Random(unit ^ !self.salt).next());
+        let has_candidate = self.has_candidate(unit);
+        let is_diverted = has_candidate
+            && [
+                Diversion::Unit(fingerprint.get()),
+                Diversion::Route(self.route),
+            ]
+            .map(Some)
+            .contains(&self.member().release.diversion());
+        let side = usize::from(!has_candidate || is_diverted);
         let Reply {
             ending,
             millis,
             bytes,
+            content,
         } = replies[side];
         self.failed += u64::from(side == 0 && ending.is_failure());
         let is_answer = ending.is_success() || ending.is_client_error();
         let mut outcome = Outcome {
             route: self.route,
             decided: true,
-            unit: Some(Fingerprint::new(Random(unit ^ !self.salt).next())),
+            unit: Some(fingerprint),
             ending,
             latency: is_answer.then(|| Latency::new(millis * 1000, 800_000)),
         };
         let details = OutcomeDetails {
             minted: user.is_none(),
-            shape: (ending == Ending::Ok).then_some(Shape::new(Content::Html, false, bytes)),
+            shape: (ending == Ending::Ok).then_some(Shape::new(content, false, bytes)),
         };
+        if is_diverted {
+            self.batch
+                .add_detailed((SERVICE, DIVERTED, 0), &outcome, details);
+            return side;
+        }
         self.batch
             .add_detailed((SERVICE, VERSIONS[side], 0), &outcome, details);
         let (method, path) = request.split_once(' ').expect("a method and a path");
@@ -166,6 +212,7 @@ impl Site {
         outcome.route = self.sampler.label(self.route, ending);
         self.batch
             .add_detailed((SERVICE, &sample_of(VERSIONS[side]), 0), &outcome, details);
+        side
     }
 
     /// Ends a second.
@@ -178,30 +225,38 @@ impl Site {
             let found = batch.service(SERVICE).find(|it| it.0 == name);
             found.map_or(&none, |(.., tally)| tally)
         };
+        let limit = self.spec.settings.limits.latency;
         let outcomes = |name: fn(&str) -> String| {
-            let limit = self.spec.settings.limits.latency;
             let [candidate, stable] = VERSIONS.map(|it| rows_of(tally(&name(it)), limit));
             Outcomes { candidate, stable }
         };
         let all = outcomes(str::to_owned);
         let [candidate_users, stable_users] = VERSIONS.map(|it| tally(it).users());
+        let candidate = Sample::fresh(all.candidate.iter().collect());
+        let stable = Sample::fresh(all.stable.iter().collect());
         let mut samples = Samples {
+            clusters: BTreeMap::from([
+                (self.spec.candidate_cluster.clone(), candidate.clone()),
+                (self.spec.stable_cluster.clone(), stable.clone()),
+            ]),
             releases: of_service(ReleaseSamples {
-                candidate: Sample::fresh(all.candidate.iter().collect()),
-                stable: Sample::fresh(all.stable.iter().collect()),
+                candidate,
+                stable,
                 critical: BTreeMap::new(),
-            }),
-            outcomes: of_service(all),
-
-            details: of_service(Details {
-                candidate_users,
-                stable_users,
-                ..Details::default()
             }),
             interval: Millis::from_secs(1),
             ..Samples::default()
         };
-        samples.set_sample(SERVICE, outcomes(sample_of));
+        if self.has_outcomes {
+            samples.outcomes = of_service(all);
+            samples.diverted = of_service(rows_of(tally(DIVERTED), limit));
+            samples.details = of_service(Details {
+                candidate_users,
+                stable_users,
+                ..Details::default()
+            });
+            samples.set_sample(SERVICE, outcomes(sample_of));
+        }
         let ticked = self.fleet.tick(&samples, self.circumstances().now);
         self.accept(ticked.proposals);
     }
@@ -229,4 +284,32 @@ impl Site {
 
 fn of_service<T>(value: T) -> BTreeMap<String, T> {
     [(SERVICE.to_owned(), value)].into()
+}
+
+/// Releases a build to the idle slot of the README's policy, which is the one that `ombre init --canary` writes.
+pub(crate) fn deploy(slots: Option<Slots>, now: Moment) -> (Slots, ReleaseSpec, Terms) {
+    let mut blocks = include_str!("../../../../README.md").split("```");
+    let text = blocks.find_map(|block| block.strip_prefix("yaml\n"));
+    let policy = load_text(text.expect("a policy"))
+        .expect("a valid policy")
+        .policy;
+    let mut stored = SlotTables::default();
+    let slots = slots.or(policy.slots_of(SERVICE, &stored)).expect("slots");
+    let request = BuildRequest {
+        command: BuildCommand::Release {
+            build: "next".to_owned(),
+            slot: Some(slots.spare.name.clone()),
+        },
+        owner: "ci".to_owned(),
+        retry: false,
+        force: false,
+    };
+    let slots = slots
+        .after(&request, None, now)
+        .expect("an idle slot")
+        .expect("a new release");
+    stored.builds = of_service(slots.clone());
+    let policy = policy.with_builds(&stored);
+    let spec = policy.release_of(SERVICE).expect("a release");
+    (slots, spec, policy.terms_of(SERVICE))
 }

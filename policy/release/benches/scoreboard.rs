@@ -1,0 +1,125 @@
+//! `bench/run scoreboard [FROM..TO] [ROW] [init|no-deadline|statistics]`: what clients lose in simulated releases,
+//! beside a plain deployment and no deployment. With a ROW, it runs only the rows whose names contain that.
+#![expect(
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    reason = "a benchmark that cannot go on must stop"
+)]
+
+#[expect(dead_code, reason = "the tests use the rest")]
+#[path = "../tests/random.rs"]
+mod random;
+#[path = "../tests/user_worlds/scenario.rs"]
+mod scenario;
+#[path = "../tests/user_worlds/scoreboard.rs"]
+mod scoreboard;
+#[path = "../tests/user_worlds/site.rs"]
+mod site;
+
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+
+use scenario::Fault::{Crowded, Dead, Endpoint, Form, Healthy, Partial, Poisoned, Refusals};
+use scoreboard::Kind::{self, Any, Noisy, OneUser, Steady};
+use scoreboard::Score;
+use site::Site;
+
+const ROWS: [(&str, Kind); 12] = [
+    ("stable is dead", Steady([Healthy, Dead])),
+    ("stable fails some requests", Steady([Healthy, Partial])),
+    ("stable fails one endpoint", Steady([Healthy, Endpoint])),
+    ("candidate fails one endpoint", Steady([Endpoint, Healthy])),
+    (
+        "candidate refuses one endpoint",
+        Steady([Refusals, Healthy]),
+    ),
+    ("candidate breaks a form", Steady([Form, Healthy])),
+    (
+        "candidate fixes one and breaks another",
+        Steady([Endpoint, Endpoint]),
+    ),
+    ("candidate overloads stable", Steady([Healthy, Crowded])),
+    (
+        "candidate corrupts stable's data",
+        Steady([Healthy, Poisoned]),
+    ),
+    ("equal, one user fails on both", OneUser),
+    ("equal, with noise", Noisy),
+    ("any", Any(1000.0)),
+];
+
+fn main() -> ExitCode {
+    if measure().is_none() {
+        eprintln!("usage: bench/run scoreboard [FROM..TO] [ROW] [init|no-deadline|statistics]");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+/// `None` for wrong arguments.
+fn measure() -> Option<()> {
+    let arguments = Vec::from_iter(std::env::args().skip(1).filter(|it| it != "--bench"));
+    let argument =
+        |position: usize, default| arguments.get(position).map_or(default, String::as_str);
+    let (from, to) = argument(0, "0..1000").split_once("..")?;
+    let seeds = from.parse().ok()?..to.parse().ok()?;
+    let rows = Vec::from_iter(
+        ROWS.iter()
+            .filter(|(name, _)| name.contains(argument(1, ""))),
+    );
+    let site: fn(u64) -> Site = match argument(2, "init") {
+        _ if seeds.is_empty() || rows.is_empty() => return None,
+        "init" => |seed| Site::new(seed, |_, _| {}),
+        "no-deadline" => |seed| Site::new(seed, |_, terms| terms.within = None),
+        "statistics" => |seed| {
+            let mut site = Site::new(seed, |_, _| {});
+            site.has_outcomes = false;
+            site
+        },
+        _ => return None,
+    };
+    println!(
+        "| World | Verdicts | Job, s | All users moved, s | Users harmed | Failures | Plain deployment | No deployment |"
+    );
+    println!("|{}", " --- |".repeat(8));
+    for (name, kind) in rows {
+        let mut groups = BTreeMap::<String, Vec<Score>>::new();
+        for seed in seeds.clone() {
+            let (scenario, score) = kind.play(seed, site(seed));
+            if let Any(_) = kind {
+                for (role, build) in ["candidate", "stable"].iter().zip(&scenario.builds) {
+                    let group = format!("{name}, {role} {:?}", build.fault);
+                    groups.entry(group).or_default().push(score.clone());
+                }
+            }
+            groups.entry((*name).to_owned()).or_default().push(score);
+        }
+        groups.iter().for_each(|(name, scores)| print(name, scores));
+    }
+    Some(())
+}
+
+/// Times and users are medians, and failures are means.
+fn print(name: &str, scores: &[Score]) {
+    let mut ends = BTreeMap::<_, usize>::new();
+    for score in scores {
+        *ends.entry(score.end).or_default() += 1;
+    }
+    let ends = Vec::from_iter(ends.iter().map(|(end, count)| format!("{count} {end:?}")));
+    let median = |value: fn(&Score) -> Option<u64>| {
+        let mut values = Vec::from_iter(scores.iter().filter_map(value));
+        values.sort_unstable();
+        values
+            .get(scores.len() / 2)
+            .map_or("never".to_owned(), u64::to_string)
+    };
+    let [ombre, plain, none] = [0, 1, 2]
+        .map(|way| scores.iter().map(|it| it.lost[way]).sum::<u64>() / scores.len() as u64);
+    println!(
+        "| {name} | {} | {} | {} | {} | {ombre} | {plain} | {none} |",
+        ends.join(", "),
+        median(|it| Some(it.seconds)),
+        median(|it| it.had_all),
+        median(|it| Some(it.harmed.len() as u64)),
+    );
+}

@@ -1,0 +1,228 @@
+//! A drawn world: the faults of both builds, when they occur, and the traffic that meets them.
+
+use std::ops::Range;
+
+use ombre_plan::outcomes::Ending;
+
+use super::site::{OK, Reply, reply};
+use crate::random::Random;
+
+/// Three deadlines. Losses are counted for this many seconds, however soon the job ends.
+pub(crate) const HORIZON: u64 = 900;
+
+/// The endpoint that a fault of the candidate breaks, and that of the stable build. Rescue covers neither.
+const FORMS: [&str; 2] = ["POST /pages/save", "POST /orders"];
+const PAGES: [&str; 4] = ["GET /", "GET /items/17", "GET /cart", "GET /search"];
+const ERROR: Reply = reply(Ending::ServerError);
+const SLOW: Reply = Reply { millis: 2000, ..OK };
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    Healthy,
+    Dead,
+    /// Between 5 and 75 % of the requests fail.
+    Partial,
+    /// A form with a tenth of the requests fails, refuses its users, or is shown again instead of its redirect.
+    Endpoint,
+    Refusals,
+    Form,
+    Slow,
+    /// Requests beyond 40 % of the traffic fail.
+    UnderLoad,
+    /// Requests fail in proportion to the other build's share.
+    Crowded,
+    /// The other build writes records that this one cannot read, until half of the requests fail.
+    Poisoned,
+    /// Both builds fail, throttle or slow down alike.
+    Shared,
+}
+
+impl Fault {
+    pub(crate) const ALL: [Self; 11] = [
+        Self::Healthy,
+        Self::Dead,
+        Self::Partial,
+        Self::Endpoint,
+        Self::Refusals,
+        Self::Form,
+        Self::Slow,
+        Self::UnderLoad,
+        Self::Crowded,
+        Self::Poisoned,
+        Self::Shared,
+    ];
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Build {
+    pub(crate) fault: Fault,
+    pub(crate) during: Range<u64>,
+    /// From 0 to 1.
+    severity: f64,
+}
+
+/// A client that repeats one request, which both builds answer alike.
+#[derive(Clone, Debug)]
+pub(crate) struct Bot {
+    pub(crate) user: u64,
+    pub(crate) rate: f64,
+    pub(crate) during: Range<u64>,
+    pub(crate) reply: Reply,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Scenario {
+    /// The candidate comes first.
+    pub(crate) builds: [Build; 2],
+    pub(crate) rate: f64,
+    pub(crate) users: u64,
+    pub(crate) bots: Vec<Bot>,
+    pub(crate) has_probe: bool,
+    /// The traffic is five times as high for three seconds in so many.
+    burst_period: Option<u64>,
+}
+
+/// How one way of deploying has used the builds.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Exposure {
+    shares: [f64; 2],
+    /// The fraction of the records that each build has written.
+    written: [f64; 2],
+}
+
+/// One request. Its `luck` decides whether a partial fault hits it.
+#[derive(Clone, Copy)]
+pub(crate) struct Request {
+    pub(crate) user: u64,
+    pub(crate) line: &'static str,
+    second: u64,
+    luck: f64,
+}
+
+impl Scenario {
+    /// Faults that last throughout, at 20 requests/s from 5,000 users.
+    pub(crate) fn steady(faults: [Fault; 2], random: &mut Random) -> Self {
+        Self {
+            builds: faults.map(|fault| Build {
+                fault,
+                during: 0..HORIZON,
+                severity: random.fraction(),
+            }),
+            rate: 20.0,
+            users: 5000,
+            bots: Vec::new(),
+            has_probe: false,
+            burst_period: None,
+        }
+    }
+
+    /// Draws when each fault begins and ends, and traffic of up to `top_rate` requests/s.
+    pub(crate) fn drawn(faults: [Fault; 2], top_rate: f64, random: &mut Random) -> Self {
+        let mut scenario = Self::steady(faults, random);
+        for build in &mut scenario.builds {
+            build.during = period(random);
+        }
+        scenario.rate = 0.3 * (top_rate / 0.3).powf(random.fraction());
+        scenario.users = 10_000f64.powf(random.fraction()) as u64;
+        scenario.with_noise(random)
+    }
+
+    /// Draws up to two bots, a probe and bursts.
+    pub(crate) fn with_noise(mut self, random: &mut Random) -> Self {
+        for number in 0..random.next() % 3 {
+            let endings = [Ending::ServerError, Ending::NotFound, Ending::Redirect];
+            self.bots.push(Bot {
+                user: self.users + number,
+                rate: self.rate * 0.1 * random.fraction(),
+                during: period(random),
+                reply: reply(endings[random.next() as usize % endings.len()]),
+            });
+        }
+        self.has_probe = random.fraction() < 0.5;
+        self.burst_period = (random.fraction() < 0.5).then(|| 30 + random.next() % 120);
+        self
+    }
+
+    /// The users' requests in one second.
+    pub(crate) fn requests(&self, second: u64, random: &mut Random) -> Vec<Request> {
+        let is_burst = self.burst_period.is_some_and(|it| second % it >= it - 3);
+        let count = random.arrivals(if is_burst { 5.0 * self.rate } else { self.rate });
+        let requests = (0..count).map(|_| {
+            let tenth = random.next() as usize % 10;
+            Request {
+                user: random.next() % self.users,
+                line: FORMS.get(tenth).unwrap_or(&PAGES[tenth % PAGES.len()]),
+                second,
+                luck: random.fraction(),
+            }
+        });
+        requests.collect()
+    }
+
+    /// The answer of a build, if a fault hits the request.
+    pub(crate) fn fault(
+        &self,
+        side: usize,
+        request: Request,
+        exposure: &Exposure,
+    ) -> Option<Reply> {
+        self.builds.iter().enumerate().find_map(|(owner, build)| {
+            let at_form = f64::from(request.line == FORMS[side]);
+            let (fraction, answer) = match build.fault {
+                _ if !build.during.contains(&request.second) => return None,
+                Fault::Shared => match build.severity {
+                    ..0.2 => (1.0, SLOW),
+                    ..0.4 => (0.4, reply(Ending::TooMany)),
+                    ..0.6 => (0.2, ERROR),
+                    ..0.8 => (0.5, ERROR),
+                    _ => (1.0, ERROR),
+                },
+                _ if owner != side => return None,
+                Fault::Healthy => return None,
+                Fault::Dead => (1.0, ERROR),
+                Fault::Partial => (0.05 + 0.7 * build.severity, ERROR),
+                Fault::Endpoint => (at_form, ERROR),
+                Fault::Refusals => (at_form, reply(Ending::Forbidden)),
+                Fault::Form => (at_form, OK),
+                Fault::Slow => (1.0, SLOW),
+                Fault::UnderLoad => (1.0 - 0.4 / exposure.shares[side], ERROR),
+                Fault::Crowded => (exposure.shares[1 - side], ERROR),
+                Fault::Poisoned => (exposure.written[1 - side], ERROR),
+            };
+            (request.luck <= fraction).then_some(answer)
+        })
+    }
+}
+
+impl Exposure {
+    /// Adds a second in which the new build has this fraction of the users.
+    pub(crate) fn advance(&mut self, share: f64) {
+        self.shares = [share, 1.0 - share];
+        for (written, share) in self.written.iter_mut().zip(self.shares) {
+            *written = (*written + share / 40.0).min(0.5);
+        }
+    }
+}
+
+impl Request {
+    pub(crate) fn is_read(self) -> bool {
+        self.line.starts_with("GET")
+    }
+
+    pub(crate) fn usual_reply(self) -> Reply {
+        if self.is_read() {
+            OK
+        } else {
+            reply(Ending::Redirect)
+        }
+    }
+}
+
+/// Half of the periods begin with the release, and half never end.
+fn period(random: &mut Random) -> Range<u64> {
+    let start = (random.next() % 800).saturating_sub(400);
+    match random.next() % 400 {
+        length @ ..200 => start..start + 5 + length,
+        _ => start..HORIZON,
+    }
+}
