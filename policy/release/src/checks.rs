@@ -6,11 +6,13 @@ mod dead;
 mod errors;
 mod redirect_loop;
 mod shape;
+mod stable;
 mod tail;
 mod volume;
 
 use std::cmp::Reverse;
 
+use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::share::Share;
 
 use crate::duration::Moment;
@@ -20,6 +22,8 @@ use crate::table::{Answer, Entry, Load, Profile, Table};
 use crate::tick::Sides;
 use crate::wilson;
 pub(crate) use bursts::confirmed;
+pub use stable::StableFault;
+pub(crate) use stable::{Extent, stable_fault};
 
 /// The checks of latencies, shapes and volume. A new one is listed here.
 const OF_PROFILES: [fn(&Part<'_>) -> Option<Finding>; 7] = [
@@ -110,6 +114,22 @@ pub(crate) fn findings(table: &Table, situation: Situation<'_>) -> Vec<Finding> 
     });
     best.map(|(finding, entry)| finding.clone().within(entry.shown(&finding.scope)))
         .collect()
+}
+
+/// The endpoints whose successful responses differ, as `ombre release --expect` declares them.
+pub(crate) fn changes(table: &Table, situation: Situation<'_>) -> Vec<String> {
+    let changed = parts(table, situation).filter_map(|part| {
+        let name = part.scope.endpoint()?.name();
+        let shapes = [
+            shape::empty(&part),
+            shape::content(&part),
+            shape::size(&part),
+        ];
+        let differs = shapes.iter().flatten().any(|it| it.level >= Level::Hold);
+        (differs && part.entry.shown(part.scope) == *part.scope).then(|| format!("{name} 200"))
+    });
+    let valid = changed.filter(|change| change.parse::<ExpectedChange>().is_ok());
+    valid.take(ExpectedChange::MOST).collect()
 }
 
 /// Whether the requests of the newest tick may complete the evidence for a rollback.

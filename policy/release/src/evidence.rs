@@ -18,6 +18,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
+pub use crate::checks::StableFault;
 use crate::duration::{Millis, Moment};
 use crate::finding::{self, Check, Finding, Level, Measure, MeasureKind};
 use crate::samples::{Counts, Ending, Exemplar, Row, Sample, Sum};
@@ -363,6 +364,11 @@ impl EvidenceStage {
             symptom => symptom,
         };
         self.units.blame(symptom, now, settings);
+    }
+
+    /// Names the users who are known to fail on both versions.
+    pub(crate) fn excuse(&mut self, users: Vec<u32>) {
+        self.units.excused = users;
     }
 
     /// Whether the users who made the last trigger fire fare no better at the stable version.

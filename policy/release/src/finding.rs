@@ -159,6 +159,15 @@ impl Finding {
             && (self.check.is_optional() || self.check == Check::Drift)
     }
 
+    /// Whether it is only a difference in size, volume or mild latency.
+    pub(crate) fn is_harmless(&self) -> bool {
+        self.is_acceptable()
+            && matches!(
+                self.measure,
+                Measure::Above(_) | Measure::Smaller(_) | Measure::Larger(_) | Measure::Share
+            )
+    }
+
     pub(crate) fn subject(&self) -> Subject {
         Subject {
             check: self.check,

@@ -4,6 +4,7 @@
 //! Nothing here changes a release: each function returns proposals. The caller stores a proposal,
 //! hands it to [`Fleet::accept`], and only then performs its actions.
 
+mod adjust;
 mod concerns;
 mod critical;
 mod findings;
@@ -17,7 +18,9 @@ mod promotion;
 mod reconcile;
 mod routing;
 mod samples;
+mod stable;
 mod test_watch;
+mod verdict;
 
 use std::collections::BTreeMap;
 
@@ -29,8 +32,8 @@ use crate::breaker::{BreakerChange, BreakerSet, Watched};
 use crate::duration::Moment;
 use crate::judge::Assessment;
 use crate::machine::{
-    Action, Circuits, Context, Event, HoldContext, HostStatus, Jitter, MovePolicy, Outside, Permit,
-    Release, step_by,
+    Action, Circuits, Context, Course, Event, HoldContext, HostStatus, Jitter, MovePolicy, Outside,
+    Permit, Release, step_by,
 };
 use crate::settings::{Settings, Terms};
 pub use critical::CriticalRoute;
@@ -198,12 +201,13 @@ impl Fleet {
         };
         let judged = self.members.iter_mut().map(|(name, member)| {
             member.observe(samples.guardrails.get(name), now);
-            member.judge(name, samples, now)
+            member.course = Course::Steady;
+            Some(member.judge(name, samples, now)?.assessment)
         });
         let mut judged: Vec<_> = judged.collect();
         self.watch_hosts(samples, &judged, now);
         if !samples.early {
-            self.pace(samples, &mut judged, now);
+            self.conclude(samples, &mut judged, now);
         }
         let permits = self.permits(&judged, now);
         let common = Circumstances {
@@ -368,9 +372,9 @@ impl Fleet {
         proposal
     }
 
-    fn pace(&mut self, samples: &Samples, judged: &mut [Option<Assessment>], now: Moment) {
+    fn conclude(&mut self, samples: &Samples, judged: &mut [Option<Assessment>], now: Moment) {
         let holds = Vec::from_iter(self.members.iter().map(|(service, member)| {
-            member.time_left()?;
+            member.terms.within?;
             Some(member.release.holds(&HoldContext {
                 policy: &member.spec.rules,
                 now,
@@ -385,7 +389,11 @@ impl Fleet {
             }))
         }));
         for ((member, assessment), holds) in self.members.values_mut().zip(judged).zip(holds) {
-            *assessment = member.pace(*assessment, &holds.unwrap_or_default(), now);
+            let holds = holds.unwrap_or_default();
+            member.run_clock(&holds, now);
+            if assessment.is_some() {
+                *assessment = member.conclude(&holds, now);
+            }
         }
     }
 

@@ -259,8 +259,9 @@ impl Judge {
             .trial
             .account(at, trial, &self.allowed(at, slow_allowed));
         judgement.trial = Some(account);
-        let findings = self.findings(&judgement);
-        judgement.assessed(findings, self.settings.guards.idle_stable)
+        judgement.findings = self.findings(&judgement);
+        judgement.assess(self.settings.guards.idle_stable);
+        judgement
     }
 
     /// A judgement with the windows' counts, before any trigger is checked.

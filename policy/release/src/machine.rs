@@ -85,14 +85,25 @@ pub(crate) struct Evidence<'a> {
     pub(crate) since_move: Sides<Sum>,
     /// Whether the candidate has been clearly slower since then.
     pub(crate) is_slower: bool,
-    /// Whether the deadline has passed, and the build cannot be promoted.
-    pub(crate) is_overdue: bool,
+    pub(crate) course: Course,
+    pub(crate) has_deadline: bool,
     /// Whether requests of the newest tick found no host, at a build that none has reached.
     pub(crate) is_unready: bool,
     /// Whether a build in a slot has yet to show that it can serve all users.
     pub(crate) is_unproven: bool,
     /// Whether an experiment gives the candidate users.
     pub(crate) has_group: bool,
+}
+
+/// What a verdict asks for beside its assessment.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Course {
+    #[default]
+    Steady,
+    /// The stable version harms users, so a step need not last for its `hold`.
+    Hurry,
+    /// The build cannot be promoted.
+    Withdraw,
 }
 
 /// A step under way.
@@ -158,7 +169,7 @@ pub(crate) fn step_by(
     match event {
         Event::Restarted => step.restart(),
         Event::Clock => {}
-        Event::Judged { .. } if evidence.is_overdue => step.withdraw(),
+        Event::Judged { .. } if evidence.course == Course::Withdraw => step.withdraw(),
         Event::Judged { assessment, permit } => step.judged(*assessment, *permit),
         Event::Frozen {
             decision_id,

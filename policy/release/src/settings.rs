@@ -59,6 +59,8 @@ pub struct Terms {
     pub lasting: Millis,
     /// The same for `guards.min_requests`.
     pub min_requests: u64,
+    /// Whether the policy sets `hold`. Its default does not bind a build that fixes the stable one.
+    pub has_hold: bool,
     /// How long a promoted build in a slot can still be rolled back.
     pub watch: Millis,
     /// Whether the candidate is the stable build, whose users return home.

@@ -10,6 +10,7 @@ pub(crate) mod profile;
 mod scopes;
 mod strangers;
 mod summary;
+mod trend;
 mod visitors;
 
 use std::cmp::Reverse;
@@ -32,6 +33,7 @@ pub use strangers::SplitSessions;
 use strangers::Strangers;
 pub use summary::Seen;
 pub(crate) use summary::StoredTable;
+pub(crate) use trend::Harm;
 use visitors::SEVERAL;
 
 const MOST_SCOPES: usize = 4096 + MOST_ENDPOINTS;
@@ -77,7 +79,8 @@ impl Table {
         if tick.rows == Sides::default() {
             let rows = Sides::of(|side| summed(totals[side]));
             let whole = self.entries.entry(Scope::All).or_default();
-            return whole.totals.add(&Sides::of(|side| vec![&rows[side]]), tick);
+            let harm = whole.totals.add(&Sides::of(|side| vec![&rows[side]]), tick);
+            return whole.trend.add(harm, tick.now);
         }
         self.add_requests(tick, &is_compared);
         self.add_users(tick, &is_compared);
@@ -101,8 +104,12 @@ impl Table {
             if self.entries.len() >= MOST_SCOPES && !self.entries.contains_key(&scope) {
                 continue;
             }
+            let is_whole = scope == Scope::All;
             let entry = self.entries.entry(scope).or_default();
-            entry.totals.add(&rows, tick);
+            let harm = entry.totals.add(&rows, tick);
+            if is_whole {
+                entry.trend.add(harm, tick.now);
+            }
             for side in Side::BOTH {
                 let rows = rows[side]
                     .iter()
@@ -133,7 +140,10 @@ impl Table {
                 rows[side].retain(|row| is_compared(side, row));
             }
             if let Some(endpoint) = endpoint {
-                entry.totals.add(&rows, tick);
+                let harm = entry.totals.add(&rows, tick);
+                if !endpoint.is_section() && !endpoint.is_hashed_file() {
+                    entry.trend.add(harm, tick.now);
+                }
                 entry.is_public |= endpoint.is_grpc() || entry.visitors.are_several();
                 let row = rows.stable.last().or(rows.candidate.last());
                 if let Some(label) = row.and_then(|row| SampleLabel::parse(&row.route)) {

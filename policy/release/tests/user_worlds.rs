@@ -5,6 +5,7 @@
     reason = "a test that cannot go on must stop"
 )]
 
+mod better_build;
 mod deadlines;
 mod endpoints;
 mod errors;

@@ -79,6 +79,7 @@ impl Service {
         let rollout = self.planned_rollout()?;
         let mut terms = self.degrade.as_ref()?.terms;
         terms.within = rollout.within;
+        terms.has_hold = rollout.has_hold;
         terms.watch = rollout.watch.unwrap_or_default();
         terms.is_return = rollout.is_return;
         terms.pins_pages = rollout.pins_pages;

@@ -38,6 +38,8 @@ pub(crate) struct Rollout {
     pub(crate) calendar: Calendar,
     pub(crate) gates: Vec<GateRule>,
     pub(crate) hold: Millis,
+    /// Whether the policy sets `hold`.
+    pub(crate) has_hold: bool,
     pub(crate) within: Option<Millis>,
     pub(crate) promotes_unreached: bool,
     pub(crate) expected: Vec<ExpectedChange>,
@@ -116,6 +118,7 @@ impl Rollout {
             gates,
             calendar,
             hold,
+            has_hold: raw.hold.is_some(),
             within: raw.within,
             promotes_unreached: raw.on_no_traffic == Some(OnNoTraffic::Promote),
             expected,

@@ -1,5 +1,5 @@
-//! One kind of answer affects more users of the candidate. Errors that last roll it back, and so does an endpoint that
-//! refuses most of its users if the release has a deadline. Without users to count, requests can only hold the ramp.
+//! One kind of answer affects more users of the candidate. Errors that last roll it back. If the release has a deadline,
+//! so do refusals and a form that has stopped working.
 
 use ombre_plan::outcomes::Endpoint;
 use ombre_plan::share::Share;
@@ -18,7 +18,7 @@ const CURRENT: f64 = 6.0;
 /// Without a deadline, an excess that nothing confirms stops holding the ramp after this time.
 const FORGOTTEN: Millis = Millis::from_secs(3600);
 /// An answer is widespread from this fraction of all requests on.
-const WIDESPREAD: f64 = 0.1;
+const WIDESPREAD: f64 = 0.25;
 
 /// A cell with an episode.
 struct Excess<'a> {
@@ -137,17 +137,7 @@ impl Excess<'_> {
             && users.hits >= FEWEST_USERS
             && episode.contrast() > CURRENT
         {
-            let lasted = episode.last_hit().since(episode.since);
-            let has_lasted = self.patience(is_most).is_some_and(|least| lasted >= least)
-                && episode.outlasts_a_burst();
-            let goes_on =
-                part.release.now.since(episode.last_hit()) < part.release.settings.evidence.window;
-            // With all users, the reference is the past, and the fault may be one that both versions would have.
-            return if has_lasted && goes_on && part.release.share < Share::FULL {
-                Level::FailBack
-            } else {
-                Level::Hold
-            };
+            return self.confirmed(is_most);
         }
 
         let is_doubtful = if answer.is_failure() {
@@ -164,6 +154,22 @@ impl Excess<'_> {
         }
     }
 
+    /// The level of a significant excess. `is_most` says whether it hits most of many users.
+    fn confirmed(&self, is_most: bool) -> Level {
+        let Self { part, episode, .. } = *self;
+        let lasted = episode.last_hit().since(episode.since);
+        let has_lasted = self.patience(is_most).is_some_and(|least| lasted >= least)
+            && episode.outlasts_a_burst();
+        let goes_on =
+            part.release.now.since(episode.last_hit()) < part.release.settings.evidence.window;
+        // With all users, the reference is the past, and the fault may be one that both versions would have.
+        if has_lasted && goes_on && part.release.share < Share::FULL {
+            Level::FailBack
+        } else {
+            Level::Hold
+        }
+    }
+
     /// How long the excess must last to roll the candidate back. `None` if it only holds the ramp.
     fn patience(&self, is_most: bool) -> Option<Millis> {
         let Situation {
@@ -176,12 +182,16 @@ impl Excess<'_> {
         } else {
             let is_large =
                 requests.candidate.ratio() - requests.stable.ratio() > settings.drift?.difference;
-            terms.within.is_some() && self.answer.is_refusal() && is_most && is_large
+            terms.within.is_some()
+                && (self.answer.is_refusal() || self.answer == Answer::Ok)
+                && is_large
         };
         // Hosts need time to restart, and users who lose their sessions at a step need time to sign in again.
         let may_pass = match self.answer {
             Answer::Error => false,
             Answer::Interrupted | Answer::Unauthorized => true,
+            _ if !is_most => true,
+            Answer::Ok => false,
             answer => all.totals.count(Side::Candidate, |it| it == answer).ratio() > WIDESPREAD,
         };
         let least = if may_pass {
@@ -202,7 +212,7 @@ impl Excess<'_> {
         let is_endpoint = part.scope.endpoint().is_some();
         // The few callers of an endpoint may ask for different things.
         let may_be_callers =
-            answer.is_status() && (*part.scope == Scope::All || is_endpoint && own.ratio() <= 0.5);
+            answer.is_status() && (*part.scope == Scope::All || is_endpoint && own.ratio() < 0.5);
         let is_total = own.hits == own.trials && own.hits >= 3 && episode.requests.stable.hits == 0;
         if may_be_callers || part.has_crowd && (is_endpoint || answer.is_status()) {
             Level::Clear
@@ -210,7 +220,11 @@ impl Excess<'_> {
             && own.hits >= 3
             && *part.scope != Scope::All
         {
-            Level::Hold
+            if is_endpoint && answer.is_status() {
+                self.confirmed(false)
+            } else {
+                Level::Hold
+            }
         } else if is_total
             || part.release.terms.within.is_some()
                 && !part.has_crowd

@@ -24,12 +24,9 @@ pub(super) fn empty(part: &Part<'_>) -> Option<Finding> {
     let mut finding = differs(part, Measure::Empty, &|shape| shape.size == 0, &is_trivial)?;
     let small = part.reference.shaped(|shape| shape.size <= SMALL);
     let difference = finding.candidate.ratio() - small / part.reference.shaped(|_| true);
-    // At a learned endpoint, it only holds the ramp like other differences.
-    let drift = part
-        .scope
-        .endpoint()
-        .map_or(part.release.settings.drift, |_| None);
-    if finding.level == Level::Hold && drift.is_some_and(|drift| difference > drift.difference) {
+    // Without a deadline, an operator decides about a learned endpoint.
+    let may_roll_back = part.scope.endpoint().is_none() || part.release.terms.within.is_some();
+    if may_roll_back && is_large(part, &finding, difference) {
         finding.level = if has_few_users(part) {
             Level::Test
         } else {
@@ -40,7 +37,7 @@ pub(super) fn empty(part: &Part<'_>) -> Option<Finding> {
 }
 
 pub(super) fn content(part: &Part<'_>) -> Option<Finding> {
-    largest(part, |own| {
+    let mut finding = largest(part, |own| {
         let is_type = |shape: &Shape| shape.content == own.content && shape.size > 0;
         let is_near = |shape: &Shape| is_type(shape) || shape.size == 0;
         [differs(
@@ -49,7 +46,24 @@ pub(super) fn content(part: &Part<'_>) -> Option<Finding> {
             &is_type,
             &is_near,
         )]
-    })
+    })?;
+    // In a wider scope, a new build's pages may simply make other calls.
+    let may_roll_back = part.scope.endpoint().is_some() && part.release.terms.within.is_some();
+    if may_roll_back
+        && is_large(
+            part,
+            &finding,
+            finding.candidate.ratio() - finding.reference.ratio(),
+        )
+    {
+        finding.level = Level::FailBack;
+    }
+    Some(finding)
+}
+
+fn is_large(part: &Part<'_>, finding: &Finding, difference: f64) -> bool {
+    let drift = part.release.settings.drift;
+    finding.level == Level::Hold && drift.is_some_and(|drift| difference > drift.difference)
 }
 
 pub(super) fn size(part: &Part<'_>) -> Option<Finding> {

@@ -49,6 +49,8 @@ pub(super) struct Units {
     ledgers: Sides<Ledger>,
     slots: Sides<Vec<Slot>>,
     blame: Option<Blame>,
+    /// The users who fared no better when a test sent them to the stable version.
+    pub(super) excused: Vec<u32>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -148,7 +150,11 @@ impl Units {
             let findings = Symptom::ALL.into_iter();
             let findings = findings.filter_map(|symptom| examination.finding(symptom));
             let gravest = findings.min_by_key(|it| (!it.is_certain, it.precedent, it.symptom));
-            gravest.or_else(|| pace::finding(&examination))
+            let mut gravest = gravest.or_else(|| pace::finding(&examination))?;
+            if self.excused.contains(&id) {
+                gravest.precedent = Precedent::Alike;
+            }
+            Some(gravest)
         };
         ids.iter().map(|id| (*id, gravest(*id))).collect()
     }

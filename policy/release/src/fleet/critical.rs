@@ -59,13 +59,8 @@ impl CriticalRoutes {
             judgement.route = Some(name);
             if let Some(trial) = &mut judgement.trial {
                 trial.missing = missing(trial, settings);
-                if let Assessment::Quiet(confidence) = &mut judgement.assessment {
-                    *confidence = match trial.missing {
-                        0 => Confidence::Clear,
-                        _ => Confidence::Open,
-                    };
-                }
             }
+            judgement.assess(settings.guards.idle_stable);
             *last = Some(judgement);
         }
     }

@@ -9,13 +9,11 @@ use crate::checks::{self, Budget, Situation};
 use crate::duration::{Millis, Moment};
 use crate::evidence::{RouteCheck, Sides};
 
-use crate::finding::{Check, Finding, Level, MeasureKind, Scope};
+use crate::finding::{Check, Finding, MeasureKind, Scope};
 use crate::judge::{Assessment, Judgement};
 use crate::machine::{Action, Event, Evidence, Phase, PhaseName, Retry, TestVerdict};
 use crate::triggers::Trigger;
 
-/// A user or route is tested when this much more of its requests is affected. A milder fault would take too long to show.
-const BROKEN: f64 = 0.25;
 /// The most findings about parts of the traffic in one judgement.
 const SHOWN: usize = 8;
 
@@ -23,15 +21,13 @@ const SHOWN: usize = 8;
 const RECORDED: Millis = Millis::from_secs(60);
 
 impl Member {
-    pub(super) fn add_findings(&self, mut judgement: Judgement) -> Judgement {
-        let settings = &self.spec.settings;
-        judgement.clear(|finding| self.is_settled(finding));
+    /// The findings about parts of the traffic that nothing has settled.
+    pub(super) fn findings(&self, judgement: &mut Judgement) -> Vec<Finding> {
+        let limit = self.spec.settings.limits.latency;
         let breakdown = judgement.breakdown.as_ref();
-        let mut findings =
-            breakdown.map_or_else(Vec::new, |found| found.findings(settings.limits.latency));
-        findings.retain(|finding| {
-            !self.is_settled(finding) && !self.is_background(finding, &judgement)
-        });
+        let mut findings = breakdown.map_or_else(Vec::new, |found| found.findings(limit));
+        findings
+            .retain(|finding| !self.is_settled(finding) && !self.is_background(finding, judgement));
         let more = self.differences(judgement.at);
         if let Some(breakdown) = &mut judgement.breakdown {
             breakdown.routes = RouteCheck::list(&self.stage.table, &more);
@@ -41,66 +37,15 @@ impl Member {
                 .filter(|it| !self.is_settled(it))
                 .take(SHOWN),
         );
-        for finding in &mut findings {
-            if finding.level == Level::Hold && self.is_worth_a_test(finding, judgement.at) {
-                finding.level = Level::Test;
-            }
-        }
-        // Diverting requests would hide them from a trigger that is about to fire.
-        let is_left_to_triggers = judgement.drift.is_some_and(|drift| drift.above)
-            || judgement
-                .findings
-                .iter()
-                .any(|finding| finding.level >= Level::Suspect && finding.check != Check::Drift);
-        for finding in findings
-            .iter_mut()
-            .filter(|finding| finding.level == Level::Test)
-        {
-            if is_left_to_triggers && finding.scope != Scope::All {
-                finding.level = Level::Hold;
-            }
-        }
-        judgement.extended(findings, settings.limits.errors)
+        findings.extend(self.worse_stable());
+        findings
     }
 
-    /// A judgement outside the schedule, if the table asks for a rollback.
-    pub(super) fn between_judgements(&self, now: Moment) -> Option<Judgement> {
-        let is_urgent = self.release.may_fail_back(now, Trigger::Sustained)
+    /// Whether the table may ask for a rollback before the next judgement.
+    pub(super) fn is_urgent(&self, now: Moment) -> bool {
+        self.release.may_fail_back(now, Trigger::Sustained)
             && self.judgement.as_ref().is_none_or(|it| it.fired.is_none())
-            && checks::is_urgent(&self.stage.table, self.situation(now));
-        let account = is_urgent.then(|| self.judge.account(now, None))?;
-        self.add_findings(account.clone()).fired.and(Some(account))
-    }
-
-    /// Keeps the differences in the totals that users confirm.
-    pub(super) fn without_bursts(&self, mut judgement: Judgement) -> Judgement {
-        if judgement.findings.is_empty() {
-            return judgement;
-        }
-        let situation = self.situation(judgement.at);
-        let findings = std::mem::take(&mut judgement.findings).into_iter();
-        let findings =
-            findings.filter_map(|it| checks::confirmed(it, &self.stage.table, situation));
-        judgement.assessed(findings.collect(), self.spec.settings.guards.idle_stable)
-    }
-
-    /// Whether a user or route is broken now, and the rest of the traffic is not.
-    fn is_worth_a_test(&self, finding: &Finding, now: Moment) -> bool {
-        let (settings, measure) = (&self.spec.settings, finding.measure.kind());
-        let may_be_broken = match measure {
-            _ if finding.check != Check::User && finding.scope.route().is_none() => false,
-            MeasureKind::Failed | MeasureKind::Unfinished => true,
-            MeasureKind::Refused | MeasureKind::Answered => settings.drift.is_some(),
-            _ => false,
-        };
-        let own = finding.candidate;
-        // A fault that ends by itself makes any test succeed. Those of a whole service do so all the time.
-        let goes_on = self.stage.last_hit(finding, settings) > now.before(settings.evidence.short);
-        let whole = || measure.count(&self.judge.candidate_lately(now, own.trials));
-        may_be_broken
-            && goes_on
-            && own.ratio() - finding.reference.ratio() > BROKEN
-            && (matches!(finding.scope, Scope::User(_)) || own.ratio() > 2.0 * whole().ratio())
+            && checks::is_urgent(&self.stage.table, self.situation(now))
     }
 
     /// Whether a user's errors may be those that everybody has. Reports name a user who is not among the four busiest only
@@ -119,7 +64,10 @@ impl Member {
     /// Drops the findings that have just been accepted from the last judgement.
     pub(super) fn settle(&mut self) {
         if let Some(mut judgement) = self.judgement.take() {
-            judgement.clear(|finding| self.is_settled(finding));
+            judgement
+                .findings
+                .retain(|finding| !self.is_settled(finding));
+            judgement.assess(self.spec.settings.guards.idle_stable);
             self.judgement = Some(judgement);
         }
     }
@@ -134,7 +82,8 @@ impl Member {
                 .map_or(&[], |judgement| &judgement.findings),
             may_test: self.is_judged() && self.spec.settings.checks(Check::Test),
             test: self.test.result,
-            is_overdue: self.clock.is_overdue || self.is_hopeless(now),
+            course: self.course,
+            has_deadline: self.terms.within.is_some(),
             is_unproven: self.is_unproven(now),
             has_group: self.terms.group_has_candidate,
             // Other policies try such a candidate again after a rollback.
@@ -149,7 +98,7 @@ impl Member {
         }
     }
 
-    fn situation(&self, now: Moment) -> Situation<'_> {
+    pub(super) fn situation(&self, now: Moment) -> Situation<'_> {
         let share = self.release.phase.share();
         Situation {
             service: &self.service,
@@ -195,12 +144,14 @@ impl Member {
             .collect()
     }
 
-    /// Whether the policy disables a finding, an operator has accepted it, or it stayed when its step was taken back.
-    fn is_settled(&self, finding: &Finding) -> bool {
+    /// Whether the policy disables a finding, an operator has accepted it, it stayed when its step was taken back, or a
+    /// fault of the stable version explains it.
+    pub(super) fn is_settled(&self, finding: &Finding) -> bool {
         let (release, subject) = (&self.release, finding.subject());
         let is_unrelated = finding.check == Check::Baseline
             && release.tested(&subject) == Some(TestVerdict::Unchanged);
         is_unrelated
+            || self.is_explained(finding)
             || finding.is_acceptable()
                 && (!self.spec.settings.checks(finding.check) || release.has_accepted(finding))
     }
@@ -213,7 +164,7 @@ impl Member {
             .as_ref()
             .map(|judgement| judgement.assessment);
         let was_good = matches!(before.phase.name(), PhaseName::Stable | PhaseName::Ramping)
-            && matches!(assessment, Some(Assessment::Quiet(_)))
+            && matches!(assessment, Some(Assessment::Quiet(_) | Assessment::Idle))
             && before.test().is_none();
         if was_good && share > Share::ZERO && proposal.after.phase.share() > share {
             let whole = self.stage.table.whole().filter(|_| self.stage.has_rows());
@@ -231,10 +182,21 @@ impl Member {
     /// Lets a proposal store the table and the clock, if that is due.
     pub(super) fn note_evidence(&self, proposal: &mut Proposal, now: Moment) {
         let after = &mut proposal.after;
-        let split = &mut after.record.split_sessions;
+        let record = &mut after.record;
         match after.phase.share().cmp(&self.release.phase.share()) {
-            Ordering::Less => *split = self.stage.table.strangers.verdict().or(*split),
-            Ordering::Greater => *split = None,
+            Ordering::Less => {
+                record.split_sessions = self
+                    .stage
+                    .table
+                    .strangers
+                    .verdict()
+                    .or(record.split_sessions);
+                record.changes = checks::changes(&self.stage.table, self.situation(now));
+            }
+            Ordering::Greater => {
+                record.split_sessions = None;
+                record.changes.clear();
+            }
             Ordering::Equal => {}
         }
         let has_doubt = self

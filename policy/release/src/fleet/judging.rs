@@ -10,15 +10,16 @@ use crate::finding::{Check, Finding, Level, Measure, deciding};
 use crate::judge::{Assessment, Judge, Judgement};
 use crate::machine::{Action, Alert, Phase};
 use crate::samples::{Details, Row, Sample};
+use crate::triggers::Trigger;
 
 impl Member {
-    /// The assessment of new samples, if there is one.
+    /// Takes new samples. `None` unless they lead to a new judgement.
     pub(super) fn judge(
         &mut self,
         service: &str,
         all: &Samples,
         now: Moment,
-    ) -> Option<Assessment> {
+    ) -> Option<&Judgement> {
         let samples = all.releases.get(service).filter(|_| self.is_judged())?;
         let rows = all.outcomes.get(service).map(Sides::from);
         let rows = rows.unwrap_or_default();
@@ -34,13 +35,10 @@ impl Member {
             self.watch_test(all.diverted.get(service).map_or(&[], Vec::as_slice), now);
             (judgement?, self.routing.misrouted())
         };
+        let is_whole = judgement.is_whole();
         let judgement = self.explain(judgement, misrouted);
-        let assessment = judgement.assessment;
-        // Between two judging ticks only outages are checked: that must not replace a whole judgement.
-        if judgement.is_whole() {
-            self.judgement = Some(judgement);
-        }
-        Some(assessment)
+        // Between two judging ticks, only a rollback replaces the last judgement.
+        (is_whole || judgement.is_whole()).then(|| &*self.judgement.insert(judgement))
     }
 
     fn judge_early(
@@ -70,6 +68,7 @@ impl Member {
         self.ticked = now;
         let concerns: Vec<_> = self.concerns().collect();
         self.alerts.observe(&concerns, now, &self.spec.settings);
+        self.stage.excuse(self.excused_users().collect());
         self.watch_warmup(&samples.candidate);
         let mut trial = self.release.trial(now, &self.spec.rules);
         trial.is_warmup |= self.is_cold(now);
@@ -83,9 +82,10 @@ impl Member {
         );
         let compared = self.stage.compared(None, totals(samples), rows);
         let repeats = |since| self.stage.repeats(None, since);
-        let of_all = self.judge.observe_users(now, compared, trial, &repeats);
-        let mut of_all = of_all.map(|judgement| self.without_bursts(judgement));
-        if let Some(of_all) = &of_all {
+        let mut of_all = self.judge.observe_users(now, compared, trial, &repeats);
+        if let Some(of_all) = &mut of_all {
+            self.confirm(of_all);
+            self.examine_stable(now);
             self.stable_serves = of_all.stable.requests > 0;
         }
         if self.stage.has_rows() {
@@ -100,22 +100,29 @@ impl Member {
                 of_all = outage;
             }
         }
-        of_all = of_all.or_else(|| self.between_judgements(now));
+        of_all = of_all.or_else(|| self.is_urgent(now).then(|| self.judge.account(now, None)));
         let settings = &self.spec.settings;
         self.critical
             .judge(critical, &self.stage, settings, now, trial);
         if self.routing.fires() {
-            let judgement = of_all.unwrap_or_else(|| self.judge.account(now, None));
-            let finding = Finding::new(Check::Misrouted, Level::FailBack, Measure::Misrouted);
-            of_all = Some(judgement.fired_by(finding, settings.limits.errors));
+            let judgement = of_all.get_or_insert_with(|| self.judge.account(now, None));
+            self.admit(
+                judgement,
+                Finding::new(Check::Misrouted, Level::FailBack, Measure::Misrouted),
+            );
         }
-        let fired = self.guardrails.fired(&self.spec.rules.guardrails, now);
-        let fired = fired.filter(|_| self.release.has_users());
         // A guardrail speaks with the evidence of all requests: a critical route may say something more urgent.
-        let of_all = of_all.map(|of_all| match fired {
-            Some(fired) => of_all.broken_by(fired, settings.limits.errors),
-            None => of_all,
-        });
+        if let Some(judgement) = &mut of_all
+            && let Some(fired) = self.guardrails.fired(&self.spec.rules.guardrails, now)
+            && self.release.has_users()
+        {
+            self.admit(
+                judgement,
+                Finding::new(Check::Guardrail, Level::FailBack, Measure::Other),
+            );
+            let has_fired = judgement.assessment == Assessment::Fired(Trigger::Guardrail);
+            judgement.guardrail = has_fired.then(|| fired.clone());
+        }
         let is_ramping = matches!(self.release.phase, Phase::Ramping { .. });
         self.critical.deciding(of_all, is_ramping, now)
     }
@@ -163,28 +170,43 @@ impl Member {
 
     /// Adds what the stage knows.
     fn explain(&mut self, mut judgement: Judgement, misrouted: BTreeMap<String, u64>) -> Judgement {
-        let (at, settings) = (self.ticked, &self.spec.settings);
+        let at = self.ticked;
         let route = judgement.route.as_deref();
         judgement.breakdown = self.stage.breakdown(route, at, judgement.span);
         if !misrouted.is_empty() {
             judgement.breakdown.get_or_insert_default().misrouted = misrouted;
         }
-        let judgement = self.add_findings(judgement);
+        self.adjust(&mut judgement);
         // Later the users who caused it have left.
         if matches!(judgement.assessment, Assessment::Fired(_))
             && self.release.watched_since().is_none()
             && let Some(finding) = deciding(&judgement.findings)
         {
             self.stage
-                .blame(finding.measure.kind().into(), at, settings);
+                .blame(finding.measure.kind().into(), at, &self.spec.settings);
         }
         judgement
     }
 
-    /// Adds to a tick's proposal what only the stage knows: new concerns, and that a fault has followed its users.
+    /// Adds to a tick's proposal the alerts that the state machine cannot know of.
     pub(super) fn amend(&self, proposal: &mut Proposal, now: Moment) {
         if self.stage.has_fault_followed() && proposal.after.acquit(now) {
             proposal.actions.push(Action::Alert(Alert::FaultFollowed));
+        }
+        let is_stalled = self.is_stalled() && proposal.after.has_users();
+        if !std::mem::replace(&mut proposal.after.record.stalled, is_stalled) && is_stalled {
+            proposal.actions.push(Action::Alert(Alert::Undecided));
+        }
+        let is_rise = proposal.after.phase.share() > self.release.phase.share();
+        if is_rise
+            && self
+                .fault_to_leave()
+                .is_some_and(|it| it.grown_from.is_some())
+            && !std::mem::replace(&mut proposal.after.record.stable_alerted, true)
+        {
+            proposal
+                .actions
+                .push(Action::Alert(Alert::StableFailed(Trigger::Test)));
         }
         let alerts = self.alerts.due(now).map(Alert::Concern);
         proposal.actions.extend(alerts.map(Action::Alert));
@@ -199,6 +221,7 @@ impl Member {
         self.routing.forget_candidate();
         self.critical = CriticalRoutes::default();
         self.judgement = None;
+        self.stable_fault = None;
     }
 }
 

@@ -11,12 +11,12 @@ use super::test_watch::TestWatch;
 use super::{Attempt, ReleaseSpec};
 use crate::breaker::Watched;
 use crate::duration::Moment;
-use crate::evidence::{Concern, EvidenceStage, Sides};
+use crate::evidence::{Concern, EvidenceStage, Sides, StableFault};
 use crate::finding::{Count, Finding};
 use crate::guardrail::{GuardrailStatus, Guardrails, Reading};
 use crate::judge::{Assessment, Judge, Judgement};
 use crate::machine::{
-    GateRule, OLDEST_EVIDENCE, Outside, Permit, PhaseName, Ramp, Release, StepHold,
+    Course, GateRule, OLDEST_EVIDENCE, Outside, Permit, PhaseName, Ramp, Release, StepHold,
 };
 use crate::samples::Ending;
 use crate::settings::Terms;
@@ -40,6 +40,11 @@ pub struct Member {
     /// Since when this controller judges it.
     pub(super) started: Moment,
     pub(super) clock: Clock,
+    /// What the verdict of this tick asks for beside its assessment.
+    pub(super) course: Course,
+    pub(super) stable_fault: Option<StableFault>,
+    /// Since when the candidate's responses have been empty or wrongly typed.
+    pub(super) misshapen: Option<Moment>,
     /// When the evidence about its build was last stored.
     pub(super) recorded: Moment,
     pub(super) stage: EvidenceStage,
@@ -75,6 +80,9 @@ impl Member {
             names: None,
             started: now,
             clock: Clock::default(),
+            course: Course::Steady,
+            stable_fault: None,
+            misshapen: None,
             recorded: now,
             stage: EvidenceStage::default(),
             judge,

@@ -1,22 +1,14 @@
-//! When the evidence about a build allows its next step. With a deadline, a build without doubts follows a schedule,
-//! and any other is withdrawn when its time is up. Without one, a step needs evidence in proportion to its new users.
+//! The clock of a deadline: the schedule of the steps, and the waits that stop it.
 
 use ombre_plan::share::Share;
 
 use super::Member;
-use super::promotion::SILENT;
 use crate::duration::{Millis, Moment};
-use crate::finding::Level;
-use crate::judge::{Assessment, Confidence, missing};
-use crate::machine::{Hold, Phase, ResumeTo, Routing};
+use crate::machine::{Hold, Phase, PhaseName, ResumeTo};
 use crate::samples::Sample;
-use crate::table::Answer;
-use crate::tick::Side;
 
-/// A doubtful build stays where it can be compared.
-const COMPARABLE: Share = Share::whole_percent(50);
-/// No caller is in a share that should have brought this many requests.
-const EXPECTED: f64 = 8.0;
+/// A release is stalled after waits of this length, or of half its deadline, that nobody has asked for.
+const LONGEST_WAIT: Millis = Millis::from_secs(240);
 /// A candidate is cold while this fraction of its last [`RECENT`] requests takes clearly longer than stable's P95.
 const COLD: f64 = 0.25;
 const RECENT: f64 = 10.0;
@@ -25,20 +17,24 @@ const RECENT: f64 = 10.0;
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Clock {
     pub(super) spent: Millis,
-    pub(super) is_overdue: bool,
+    /// The time since the build was last free of doubts, without the waits.
+    pub(super) doubted: Millis,
+    waited: Millis,
+    time: Time,
     ticked: Option<Moment>,
     coldness: f64,
 }
 
-/// What the evidence says about a build.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
-    Sound,
-    /// No request has reached it.
-    Unreached,
-    /// More users would settle a doubt.
-    Doubtful,
-    Held,
+/// How time passes for a release.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Time {
+    /// It counts towards the deadline, or the watch.
+    #[default]
+    Running,
+    /// The release waits as its policy or an operator wants.
+    Stopped,
+    /// It waits for evidence, or for a fault to end.
+    Waiting,
 }
 
 impl Member {
@@ -80,128 +76,94 @@ impl Member {
         Some(Millis::new((seconds * 1000.0) as u64))
     }
 
-    /// Runs the clock for a tick, and returns its assessment with the confidence for a step.
-    pub(super) fn pace(
-        &mut self,
-        assessment: Option<Assessment>,
-        holds: &[Hold],
-        now: Moment,
-    ) -> Option<Assessment> {
+    /// Runs the clock for a tick.
+    pub(super) fn run_clock(&mut self, holds: &[Hold], now: Moment) {
         let elapsed = now.since(self.clock.ticked.replace(now).unwrap_or(now));
-        self.clock.is_overdue = false;
-        if self.time_left().is_none() {
-            return self.by_evidence(assessment?).or(assessment);
-        }
-        let is_running = !self.is_clock_stopped(holds, now);
+        self.clock.time = self.time(holds, now);
+        let left = self.time_left();
+        let clock = &mut self.clock;
         // A longer gap is a stall of the controller.
-        if is_running && elapsed <= self.spec.settings.evidence.stale {
-            self.clock.spent = self.clock.spent.saturating_add(elapsed);
+        if elapsed > self.spec.settings.evidence.stale || clock.time == Time::Stopped {
+            return;
         }
-        let standing = match assessment? {
-            Assessment::Quiet(_) | Assessment::Idle => self.standing(holds, now),
-            Assessment::Breached | Assessment::Held(_) => Standing::Held,
-            _ => return assessment,
-        };
-        self.clock.is_overdue = is_running
-            && standing != Standing::Sound
-            && self.time_left() == Some(Millis::ZERO)
-            && !holds.contains(&Hold::StableBreaker)
-            && !self.terms.is_return;
-        let confidence = match assessment? {
-            Assessment::Quiet(_) | Assessment::Idle if self.may_step(standing) => Confidence::Clear,
-            Assessment::Quiet(_) => Confidence::Open,
-            _ => return assessment,
-        };
-        self.judgement.as_mut()?.assessment = Assessment::Quiet(confidence);
-        Some(Assessment::Quiet(confidence))
-    }
-
-    fn is_clock_stopped(&self, holds: &[Hold], now: Moment) -> bool {
-        let approval = &self.release.approval;
-        let stops = |hold: &Hold| match hold {
-            Hold::Approval => approval.ready.is_some(),
-            Hold::Gate => approval.asks_gates.is_some(),
-            Hold::Capacity => self.time_to_step() == Some(Millis::ZERO),
-            // These are about the build.
-            Hold::Time
-            | Hold::Evidence
-            | Hold::Guardrail
-            | Hold::NoHost
-            | Hold::CandidateBreaker => false,
-            hold => hold.stops_step() || *hold == Hold::StableFailed,
-        };
-        let newest = self.judge.recent(now, None).newest_stable;
-        holds.iter().any(stops) || self.is_cold(now) || newest.absent > 0
-    }
-
-    fn standing(&self, holds: &[Hold], now: Moment) -> Standing {
-        let findings = self.judgement.iter().flat_map(|it| &it.findings);
-        let level = findings.map(|it| it.level).max().unwrap_or(Level::Clear);
-        let successes = self
-            .stage
-            .table
-            .count(Side::Candidate, |answer| answer >= Answer::Redirect);
-        let failures = self.stage.table.count(Side::Candidate, Answer::is_failure);
-        let is_held = holds
-            .iter()
-            .any(|it| matches!(it, Hold::Guardrail | Hold::NoHost | Hold::CandidateBreaker))
-            || self.release.reach.routing != Routing::Follows;
-        match successes.pair() {
-            _ if is_held || level >= Level::Hold => Standing::Held,
-            (0, _) if failures.hits > 0 => Standing::Held,
-            (0, _) if self.terms.is_return && self.since_raise(now).0 < SILENT => Standing::Held,
-            _ if self.terms.is_return && level == Level::Clear => Standing::Sound,
-            (_, 0) if self.terms.promotes_unreached => Standing::Sound,
-            (_, 0) => Standing::Unreached,
-            (1.., _) if level == Level::Clear && self.critical.are_proven() => Standing::Sound,
-            _ => Standing::Doubtful,
+        if clock.time == Time::Running && left.is_some() {
+            clock.spent = clock.spent.saturating_add(elapsed);
+            clock.doubted = clock.doubted.saturating_add(elapsed);
+        }
+        if clock.time == Time::Waiting || left == Some(Millis::ZERO) {
+            clock.waited = clock.waited.saturating_add(elapsed);
         }
     }
 
-    fn may_step(&self, standing: Standing) -> bool {
-        let share = self.release.phase.share();
-        let next = self.spec.rules.step_after(share, self.release.target);
-        let is_due = self.time_to_step() == Some(Millis::ZERO);
-        let stays_comparable = next.is_some_and(|next| next <= COMPARABLE);
-        let others = self.stage.table.count(Side::Stable, |_| false).trials;
-        match standing {
-            Standing::Sound => is_due,
-            Standing::Unreached if others as f64 * share.fraction() >= EXPECTED => next.is_some(),
-            Standing::Unreached | Standing::Doubtful => is_due && stays_comparable,
-            Standing::Held => false,
-        }
-    }
-
-    /// Lets all requests of the build count for a step that passes by itself. The policy's limit is proven for a step
-    /// that adds half of the users, and a proportionally higher one for a smaller step.
-    fn by_evidence(&mut self, assessment: Assessment) -> Option<Assessment> {
-        let Phase::Ramping { share, .. } = self.release.phase else {
-            return None;
+    /// Whether the deadline has passed. A doubt that has only just come up gets a window's time to go away.
+    pub(super) fn is_overdue(&self) -> bool {
+        let (Some(within), Some(Millis::ZERO)) = (self.terms.within, self.time_left()) else {
+            return false;
         };
-        let next = self.spec.rules.step_after(share, self.release.target);
-        let added = next.map_or(1.0, |next| next.fraction() - share.fraction());
-        let judgement = self.judgement.as_mut().filter(|it| it.route.is_none())?;
-        let trial = judgement
-            .trial
-            .as_mut()
-            .filter(|it| it.sum.absent == 0 && it.sum.timed > 0 && self.stage.table.is_sampled)?;
-        let failures = self.stage.table.count(Side::Candidate, Answer::is_failure);
-        let allowed = trial.errors_allowed * (COMPARABLE.fraction() / added).max(1.0);
-        let least = self
+        let grace = self
             .spec
             .settings
-            .verify
-            .requests
-            .saturating_sub(trial.sum.requests);
-        if trial.confidence == Confidence::Passing || least > 0 {
-            trial.missing = trial
-                .missing
-                .min(missing(failures.pair(), allowed).max(least));
-        }
-        (trial.missing == 0 && assessment == Assessment::Quiet(Confidence::Passing)).then(|| {
-            judgement.assessment = Assessment::Quiet(Confidence::Clear);
-            judgement.assessment
-        })
+            .evidence
+            .window
+            .min(Millis::new(within.get() / 2));
+        let is_late = self.clock.spent >= within.saturating_add(grace.saturating_mul(4));
+        self.clock.time == Time::Running && (self.clock.doubted > grace || is_late)
+    }
+
+    /// Whether it has waited for so long that its pipeline should end.
+    pub(super) fn is_stalled(&self) -> bool {
+        let half = Millis::new(self.terms.within.unwrap_or_default().get() / 2);
+        let waits = match self.clock.time {
+            Time::Running => self.time_left() == Some(Millis::ZERO),
+            Time::Stopped => false,
+            Time::Waiting => true,
+        };
+        waits && self.clock.waited >= half.max(LONGEST_WAIT)
+    }
+
+    fn time(&self, holds: &[Hold], now: Moment) -> Time {
+        let release = &self.release;
+        let is_wanted = |hold: &Hold| match hold {
+            Hold::Approval => release.approval.ready.is_some(),
+            Hold::Gate => release.approval.asks_gates.is_some(),
+            Hold::Capacity => self.time_to_step() == Some(Millis::ZERO),
+            hold => matches!(
+                hold,
+                Hold::Manual | Hold::Locked | Hold::Paused | Hold::Closed | Hold::Group
+            ),
+        };
+        let is_wait = |hold: &Hold| {
+            matches!(
+                hold,
+                Hold::Observing
+                    | Hold::SharedFault
+                    | Hold::UnknownEvidence
+                    | Hold::Propagation
+                    | Hold::TooFewEnvoys
+                    | Hold::UnseenEnvoys
+                    | Hold::Test
+                    | Hold::Failed
+                    | Hold::StableFailed
+            )
+        };
+        let waits = match release.phase.name() {
+            _ if self.terms.within.is_none()
+                || !release.has_users()
+                || holds.iter().any(is_wanted) =>
+            {
+                return Time::Stopped;
+            }
+            _ if self.time_left().is_some() => {
+                let newest = self.judge.recent(now, None).newest_stable;
+                holds.iter().any(is_wait)
+                    || self.is_cold(now)
+                    || newest.absent > 0
+                    || self.is_blame_open()
+            }
+            PhaseName::Stable => self.watch_left(now, false) == Some(Millis::ZERO),
+            _ => !release.has_ended() || release.failed.is_some(),
+        };
+        if waits { Time::Waiting } else { Time::Running }
     }
 
     /// Whether the candidate is still warming up. The steps of a short deadline would leave it too little time for that.

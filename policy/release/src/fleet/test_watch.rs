@@ -21,6 +21,18 @@ pub(super) struct TestWatch {
 }
 
 impl Member {
+    /// The users who fared no better on the stable version in a test. With a deadline, they do not hold the ramp.
+    pub fn excused_users(&self) -> impl Iterator<Item = u32> {
+        self.release.tests.iter().filter_map(|test| {
+            match (&test.subject.scope, test.result?.verdict) {
+                (Scope::User(unit), TestVerdict::Unchanged) if self.terms.within.is_some() => {
+                    Some(*unit)
+                }
+                _ => None,
+            }
+        })
+    }
+
     /// Takes the diverted requests of a tick.
     pub(super) fn watch_test(&mut self, rows: &[Row], now: Moment) {
         let Some(test) = self.release.test() else {

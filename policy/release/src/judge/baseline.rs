@@ -33,7 +33,7 @@ pub struct Baseline {
 }
 
 impl Judge {
-    /// The step that ends at `at`. `None` if the candidate had too few requests in it.
+    /// The step that ends at `at`. `None` if it had too few requests.
     pub(crate) fn baseline(
         &self,
         at: Moment,
@@ -42,13 +42,17 @@ impl Judge {
     ) -> Option<Baseline> {
         let span = self.of_step(at, self.settings.evidence.longest);
         let candidate = self.candidate.sum(at, span);
-        (candidate.requests >= self.settings.guards.min_requests).then(|| Baseline {
-            share,
-            at,
-            candidate,
-            stable: self.stable.sum(at, span),
-            latency: self.candidate.latency(at, span),
-            profile: profile.cloned(),
+        let stable = self.stable.sum(at, span);
+        let requests = candidate.requests.saturating_add(stable.requests);
+        (candidate.requests > 0 && requests >= self.settings.guards.min_requests).then(|| {
+            Baseline {
+                share,
+                at,
+                candidate,
+                stable,
+                latency: self.candidate.latency(at, span),
+                profile: profile.cloned(),
+            }
         })
     }
 
@@ -75,7 +79,12 @@ impl Judge {
         ];
         let findings = measures.into_iter().filter_map(|(measure, margin)| {
             let of = |sum: &Sum| measure.kind().count(sum);
-            let (own, before) = (of(&candidate), of(&baseline.candidate));
+            let own = of(&candidate);
+            let mut before = of(&baseline.candidate);
+            if before.trials < evidence.enough / 3 && measure != Measure::Refused {
+                // After a short step, the stable version's requests also show what was usual.
+                before = before + of(&baseline.stable);
+            }
             let least = self.settings.guards.relative.times * before.ratio() + margin;
             let is_shared = is_lower(of(&baseline.stable).pair(), of(&stable).pair())
                 && 2.0 * of(&stable).ratio() > own.ratio();

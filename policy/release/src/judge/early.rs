@@ -114,9 +114,9 @@ impl Judge {
         tick: Option<OutageCheck>,
         comparison: Comparison,
     ) -> Option<Judgement> {
-        let account = self.account(at, tick);
-        let finding = failed(Check::Outage, &account).fired(comparison);
-        let idle_stable = self.settings.guards.idle_stable;
-        (finding.level > Level::Clear).then(|| account.assessed(vec![finding], idle_stable))
+        let mut judgement = self.account(at, tick);
+        judgement.findings = vec![failed(Check::Outage, &judgement).fired(comparison)];
+        judgement.assess(self.settings.guards.idle_stable);
+        (judgement.level() > Level::Clear).then_some(judgement)
     }
 }

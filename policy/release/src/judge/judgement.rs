@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{LatencyCheck, Tally, TrialCheck};
 use crate::duration::{Millis, Moment};
 use crate::evidence::{Breakdown, Concern};
-use crate::finding::{Check, Finding, Level, Measure, deciding};
+use crate::finding::{Finding, Level, deciding};
 use crate::guardrail::GuardrailStatus;
 use crate::samples::{Gap, Sum};
 use crate::settings::IdleStable;
@@ -102,9 +102,11 @@ impl Judgement {
         Concern::of(&self.findings)
     }
 
-    /// Folds the findings into the assessment.
-    pub(crate) fn assessed(mut self, findings: Vec<Finding>, idle_stable: IdleStable) -> Self {
-        self.findings = findings;
+    /// Folds the findings into the assessment. Unknown evidence stays unknown.
+    pub(crate) fn assess(&mut self, idle_stable: IdleStable) {
+        if let Assessment::Unknown(_) = self.assessment {
+            return;
+        }
         self.fired = deciding(&self.findings)
             .and_then(|finding| Some((finding.trigger(), finding.comparison?)));
         self.assessment = match (self.fired, idle_stable) {
@@ -113,88 +115,31 @@ impl Judgement {
                 Assessment::Fired(trigger)
             }
             (Some((trigger, Comparison::Shared)), _) => Assessment::SharedFault(trigger),
-            _ if self.has(Level::Suspect) => Assessment::Breached,
+            _ if self.level() >= Level::Suspect => Assessment::Breached,
             _ if self.candidate.requests == 0 => Assessment::Idle,
-            _ => Assessment::Quiet(
-                self.trial
-                    .map_or(Confidence::Open, |trial| trial.confidence),
-            ),
+            _ => Assessment::Quiet(self.confidence()),
         };
-        self
     }
 
-    /// Adds findings that need more than the totals. Any of them takes away the confidence for a step. `limit` is that of
-    /// the error ratio.
-    pub(crate) fn extended(mut self, findings: Vec<Finding>, limit: f64) -> Self {
-        for finding in findings {
-            if finding.level == Level::FailBack && !matches!(self.assessment, Assessment::Fired(_))
-            {
-                self = self.fired_by(finding, limit);
-            } else {
-                self.findings.push(finding);
-            }
-        }
-        if matches!(self.assessment, Assessment::Quiet(_)) && self.has(Level::Watch) {
-            self.assessment = Assessment::Quiet(Confidence::Open);
-        }
-        self
+    /// The level of the gravest finding.
+    pub(crate) fn level(&self) -> Level {
+        let levels = self.findings.iter().map(|finding| finding.level);
+        levels.max().unwrap_or(Level::Clear)
     }
 
-    /// Drops findings. Without the last suspicion, the evidence of the step decides again.
-    pub(crate) fn clear(&mut self, is_settled: impl Fn(&Finding) -> bool) {
-        let was_suspect = self.has(Level::Suspect);
-        self.findings.retain(|finding| !is_settled(finding));
-        if was_suspect && !self.has(Level::Suspect) && self.assessment == Assessment::Breached {
+    /// Whether the stable version's error ratio exceeds `limit`, and the candidate's is significantly lower.
+    pub(crate) fn favors_candidate(&self, limit: f64) -> bool {
+        self.stable.errors as f64 > limit * self.stable.requests as f64
+            && is_lower(self.candidate.error_counts(), self.stable.error_counts())
+    }
+
+    fn confidence(&self) -> Confidence {
+        match self.trial {
+            _ if self.level() > Level::Clear => Confidence::Open,
+            Some(trial) if self.route.is_none() => trial.confidence,
             // A critical route has its own count of missing requests.
-            let confidence = self.trial.map(|trial| match trial.missing {
-                0 => Confidence::Clear,
-                _ => trial.confidence.min(Confidence::Passing),
-            });
-            self.assessment = Assessment::Quiet(confidence.unwrap_or(Confidence::Open));
-        }
-    }
-
-    /// Whether a finding has at least this level.
-    fn has(&self, least: Level) -> bool {
-        self.findings.iter().any(|finding| finding.level >= least)
-    }
-
-    /// Lets a guardrail ask for a fail-back.
-    pub(crate) fn broken_by(self, guardrail: &GuardrailStatus, limit: f64) -> Self {
-        let judgement = self.fired_by(
-            Finding::new(Check::Guardrail, Level::FailBack, Measure::Other),
-            limit,
-        );
-        let has_fired = judgement.assessment == Assessment::Fired(Trigger::Guardrail);
-        Self {
-            guardrail: has_fired.then(|| guardrail.clone()),
-            ..judgement
-        }
-    }
-
-    /// Lets a check that reads no window ask for a fail-back, unless the requests themselves say more: that the candidate
-    /// fails, or that the stable version does, with more errors than the limit allows.
-    pub(crate) fn fired_by(mut self, finding: Finding, limit: f64) -> Self {
-        let (candidate, stable) = (self.candidate.error_counts(), self.stable.error_counts());
-        let stable_fails = stable.0 as f64 > limit * stable.1 as f64;
-        let says_less = matches!(
-            self.assessment,
-            Assessment::Idle | Assessment::Quiet(_) | Assessment::Breached
-        );
-        if !says_less || stable_fails && is_lower(candidate, stable) {
-            let is_shown = finding.check.is_optional();
-            self.findings.extend(is_shown.then_some(Finding {
-                level: Level::Hold,
-                ..finding
-            }));
-            return self;
-        }
-        let trigger = finding.trigger();
-        self.findings.push(finding.fired(Comparison::Worse));
-        Self {
-            assessment: Assessment::Fired(trigger),
-            fired: Some((trigger, Comparison::Worse)),
-            ..self
+            Some(trial) if trial.missing == 0 => Confidence::Clear,
+            _ => Confidence::Open,
         }
     }
 

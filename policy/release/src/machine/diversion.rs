@@ -8,9 +8,10 @@ use super::action::Action;
 use super::decision::{Diversion, MovedBy};
 use super::doubt::{Test, TestResult, TestVerdict};
 use super::phase::{Cause, Phase, PhaseName, ResumeTo};
+use super::receiver::part_of;
 use super::state::Release;
 use crate::duration::Millis;
-use crate::finding::{Count, Finding, Level, Reference, Scope, Subject};
+use crate::finding::{Check, Count, Finding, Level, Reference, Scope, Subject};
 use crate::triggers::Trigger;
 
 /// No test takes longer.
@@ -20,6 +21,8 @@ const MOST_TESTS: usize = 6;
 const DAY: Millis = Millis::from_secs(86_400);
 /// A fault that is found later than this after a step must come back with the step once more: it may have ended by chance.
 const WITH_THE_STEP: Millis = Millis::from_secs(20);
+/// A test of the stable version leaves the candidate this fraction of its share.
+const REMNANT: f64 = 0.1;
 
 impl Release {
     /// The test under way.
@@ -92,15 +95,31 @@ impl Step<'_> {
             (Scope::All, Reference::Baseline) => Some(release.baseline.as_ref()?.share)
                 .filter(|good| *good < share)
                 .map(Some)?,
+            // The stable version has got worse, perhaps with the first step already.
+            (Scope::All, Reference::Stable) if finding.check == Check::Baseline => {
+                Some(part_of(share, REMNANT))
+                    .filter(|remnant| *remnant > Share::ZERO)
+                    .map(Some)?
+            }
             // Filters divert only what a policy can name.
             (scope, _) if scope.endpoint().is_some() => return None,
             // In a group, a diverted user would keep the other candidates.
             (Scope::User(_) | Scope::Route(_), _) if self.context.policy.group.is_none() => None,
             _ => return None,
         };
-        let is_late = release
-            .raised
-            .is_none_or(|raised| now.since(raised) > WITH_THE_STEP);
+        // The steps of a deadline follow each other so closely that a passing fault often begins with one.
+        let may_be_chance = if self.evidence.has_deadline {
+            !release.tests.iter().any(|it| {
+                it.subject == subject
+                    && it
+                        .result
+                        .is_some_and(|it| it.verdict == TestVerdict::Helped)
+            })
+        } else {
+            release
+                .raised
+                .is_none_or(|raised| now.since(raised) > WITH_THE_STEP)
+        };
         release.tested(&subject).is_none().then_some(Test {
             subject,
             since: now,
@@ -108,7 +127,7 @@ impl Step<'_> {
             lowered_to,
             before: finding.candidate,
             usual: finding.reference,
-            is_tentative: lowered_to.is_some() && is_late,
+            is_tentative: lowered_to.is_some() && may_be_chance,
             result: None,
         })
     }

@@ -2,7 +2,6 @@
 
 use ombre_plan::share::Share;
 
-use super::Step;
 use super::action::Alert;
 use super::decision::MovedBy;
 use super::event::Permit;
@@ -11,6 +10,7 @@ use super::phase::{Cause, Phase, PhaseName, ResumeTo};
 use super::rules::{Ramp, RolloutQuorum};
 use super::state::{StepTime, Unconfirmed};
 use super::step_hold::StepHold;
+use super::{Course, Step};
 use crate::breaker::Circuit;
 use crate::duration::Millis;
 use crate::judge::Assessment;
@@ -98,7 +98,9 @@ impl Step<'_> {
                 quiet,
                 ..
             } => {
-                if now.since(*quiet.get_or_insert(now)) >= QUIET {
+                if now.since(*quiet.get_or_insert(now)) >= QUIET
+                    || self.evidence.course == Course::Hurry
+                {
                     self.release.phase = Phase::on(*resume_to, *share, now);
                     self.release.stable_failed = None;
                     self.release.shared_fault = None;

@@ -25,22 +25,25 @@ impl Step<'_> {
         self.fail_back(cause);
     }
 
-    /// Rolls an inconclusive build back, as the policy commands. Trips bound the automatic retries.
+    /// Rolls an inconclusive build back, as the policy commands. That is no trip, but it doubles the cool-down.
     pub(super) fn withdraw(&mut self) {
         self.release.record.inconclusive = true;
         self.release.reach.blame = Blame::Version;
-        if self.context.policy.retry == Retry::Automatic {
-            self.count_trip();
-        }
+        self.count_fail_back();
         self.fail_back(Cause::Command);
+    }
+
+    fn count_fail_back(&mut self) {
+        let now = self.context.now;
+        let fail_backs = &mut self.release.reach.fail_backs;
+        fail_backs.retain(|at| now.since(*at) < DAY);
+        fail_backs.push(now);
     }
 
     pub(super) fn count_trip(&mut self) {
         let now = self.context.now;
         if self.release.reach.blame != Blame::Version {
-            let fail_backs = &mut self.release.reach.fail_backs;
-            fail_backs.retain(|at| now.since(*at) < DAY);
-            return fail_backs.push(now);
+            return self.count_fail_back();
         }
         self.release.trips.retain(|at| now.since(*at) < DAY);
         self.release.trips.push(now);

@@ -3,7 +3,6 @@
 use ombre_plan::share::Share;
 use strum::{IntoStaticStr, VariantArray, VariantNames};
 
-use super::Step;
 use super::action::{Alert, CommandRefusal};
 use super::event::{Circuits, Permit};
 use super::moves::Move;
@@ -11,6 +10,7 @@ use super::phase::{Phase, PhaseName};
 use super::rules::{MovePolicy, Ramp};
 use super::state::Release;
 use super::step_hold::{Outside, StepHold};
+use super::{Course, Step};
 use crate::breaker::Circuit;
 use crate::duration::Moment;
 use crate::judge::Confidence;
@@ -274,7 +274,8 @@ impl Step<'_> {
             permit: None,
             confidence: self.confidence,
         };
-        let mut holds = wanted.stopped_by().iter().copied();
+        let binds = |hold: &Hold| *hold != Hold::Time || self.evidence.course != Course::Hurry;
+        let mut holds = wanted.stopped_by().iter().copied().filter(binds);
         holds.find(|hold| self.release.has_hold(*hold, wanted, &context))
     }
 

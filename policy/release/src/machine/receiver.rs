@@ -121,6 +121,10 @@ impl Step<'_> {
                 let rate = |(failed, all)| Ppm::of(failed, all);
                 rate(answers(cause, &both)).max(rate(answers(cause, &self.context.recent.stable)))
             }
+            // A fault that the stable version already has is no harm of the rollback, however few the newest errors.
+            _ if self.evidence.has_deadline => {
+                self.context.recent.failure_rate().max(both.failure_rate())
+            }
             _ => self.context.recent.failure_rate(),
         };
         (share > Share::ZERO).then(|| Origin {

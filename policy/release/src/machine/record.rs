@@ -22,6 +22,18 @@ pub struct BuildRecord {
     #[schemars(skip)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub split_sessions: Option<SplitSessions>,
+    /// Whether it has waited for evidence, or for a fault to end, for so long that its pipeline should exit.
+    #[schemars(skip)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stalled: bool,
+    /// The values of `--expect` that declare how its responses differed when it was rolled back.
+    #[schemars(skip)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<String>,
+    /// Whether an alert has said that the stable version got worse during its release.
+    #[schemars(skip)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) stable_alerted: bool,
     /// The part of the deadline that has passed.
     #[schemars(skip)]
     pub(crate) spent: Millis,

@@ -9,6 +9,7 @@ use super::answer::Answer;
 use super::episode::Episode;
 use super::odds::Odds;
 use super::profile::Profile;
+use super::trend::{Harm, Trend};
 use super::visitors::{Visitors, count};
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
@@ -23,6 +24,8 @@ pub(crate) struct Entry {
     pub(crate) totals: Totals,
     /// Latencies and shapes, which fade.
     pub(crate) profile: Sides<Profile>,
+    /// Kept for all requests, and for single endpoints.
+    pub(crate) trend: Trend,
     pub(super) visitors: Visitors,
     /// For an endpoint: its route, whether filters know it well, and whether its name may be shown.
     pub(crate) route: String,
@@ -65,7 +68,8 @@ impl Totals {
             .filter_map(|(answer, cell)| Some((*answer, cell.episode.as_ref()?)))
     }
 
-    pub(super) fn add(&mut self, rows: &Sides<Vec<&Row>>, tick: &TickRows<'_>) {
+    /// Adds a tick, and returns its harm.
+    pub(super) fn add(&mut self, rows: &Sides<Vec<&Row>>, tick: &TickRows<'_>) -> Sides<Harm> {
         let mut requests = Sides::<u64>::default();
         let mut hits = BTreeMap::<Answer, Sides<u64>>::new();
         for side in Side::BOTH {
@@ -80,7 +84,24 @@ impl Totals {
             }
             self.requests[side] = self.requests[side].saturating_add(requests[side]);
         }
+        let sum = |side: Side, is_counted: fn(Answer) -> bool| {
+            let counted = hits.iter().filter(|(answer, _)| is_counted(**answer));
+            let sum = counted.fold(0, |sum, (_, hits)| hits[side].saturating_add(sum));
+            Count::from((sum, requests[side]))
+        };
+        let harm = Sides::of(|side| Harm {
+            failed: sum(side, Answer::is_failure),
+            refused: sum(side, Answer::is_refusal),
+        });
+        let past = Harm {
+            failed: self.count(Side::Stable, Answer::is_failure),
+            refused: self.count(Side::Stable, Answer::is_refusal),
+        };
         for (answer, cell) in &mut self.cells {
+            let requests = Sides {
+                stable: harm.stable.comparable(*answer),
+                ..requests
+            };
             let hits = hits.get(answer).copied().unwrap_or_default();
             cell.hits = Sides::of(|side| cell.hits[side].saturating_add(hits[side]));
             if hits.candidate > 0 {
@@ -94,7 +115,7 @@ impl Totals {
                 tick.now,
             );
             if tick.share == Share::FULL {
-                episode.requests.stable = (cell.hits.stable, self.requests.stable).into();
+                episode.requests.stable = (cell.hits.stable, past.comparable(*answer)).into();
             }
             let usual = episode.requests.stable.ratio();
             let most = (usual * tick.settings.guards.relative.times)
@@ -103,6 +124,7 @@ impl Totals {
                 cell.episode = None;
             }
         }
+        harm
     }
 
     /// Takes back a row of a user who has been set aside since.

@@ -7,14 +7,17 @@ use ombre_plan::outcomes::{Endpoint, build_tag};
 use serde::{Deserialize, Serialize};
 
 use super::entry::Totals;
+use super::trend::Start;
 use super::{Answer, Entry, Episode, Table};
 use crate::finding::{Count, Finding, Scope};
 use crate::samples::UserSketch;
 use crate::settings::Settings;
-use crate::tick::Side;
+use crate::tick::{Side, Sides};
 
 /// Beside all requests, this many scopes with an excess are stored, and this many endpoints that lack the candidate.
 const MOST_STORED: usize = 8;
+/// An endpoint is in use if it has more than this fraction of the sampled successes.
+const IN_USE: f64 = 0.005;
 
 /// What is known of a build since its release began.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -33,6 +36,8 @@ pub(crate) struct StoredTable {
     entries: Vec<(Scope, Totals)>,
     users: UserSketch,
     served: BTreeSet<u16>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    start: Option<Start>,
 }
 
 impl Entry {
@@ -67,6 +72,18 @@ impl Table {
             users: self.users,
             unserved: unserved.map(|it| it.name().to_owned()).collect(),
         }
+    }
+
+    /// Whether the build has succeeded at each endpoint that is in use, and that works on the stable version.
+    pub(crate) fn has_compared_endpoints(&self) -> bool {
+        let endpoints = self
+            .entries
+            .iter()
+            .filter(|(scope, entry)| entry.is_public && tag(scope).is_some());
+        let mut successes =
+            endpoints.map(|(_, entry)| Sides::of(|side| entry.totals.successes(side).hits));
+        let all: f64 = successes.clone().map(|it| it.stable as f64).sum();
+        self.is_sampled && successes.all(|it| it.candidate > 0 || it.stable as f64 <= IN_USE * all)
     }
 
     fn unserved(&self) -> impl Iterator<Item = (&Scope, &Entry)> {
@@ -112,6 +129,7 @@ impl Table {
                 .map(|(scope, entry)| (scope.clone(), entry.stored()))
                 .collect(),
             users: self.users,
+            start: self.whole().map(|whole| whole.trend.start),
             served: served.take(2 * super::MOST_ENDPOINTS).collect(),
         }
     }
@@ -126,6 +144,9 @@ impl Table {
             let entry = table.entries.entry(scope).or_default();
             entry.totals = totals;
             entry.is_public = true;
+        }
+        if let Some(whole) = table.entries.get_mut(&Scope::All) {
+            whole.trend.start = stored.start.unwrap_or_default();
         }
         table
     }

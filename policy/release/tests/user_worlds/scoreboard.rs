@@ -198,6 +198,7 @@ impl Job {
             (_, Verdict::RolledBack | Verdict::Inconclusive) if is_return => End::NotHome,
             (_, Verdict::RolledBack) => End::RolledBack,
             (_, Verdict::Inconclusive) => End::Withdrawn,
+            _ if self.site.member().release.record.stalled => End::Stalled,
             _ => End::Running,
         };
     }

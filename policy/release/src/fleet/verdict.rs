@@ -1,0 +1,198 @@
+//! Decides what a judgement means for a build. With a deadline, users move towards the better build. Without one, a
+//! step needs evidence in proportion to its new users, and every doubt waits for an operator.
+
+use ombre_plan::share::Share;
+
+use super::Member;
+use super::promotion::SILENT;
+use crate::checks::Extent;
+use crate::duration::{Millis, Moment};
+use crate::finding::{Finding, Level};
+use crate::judge::{Assessment, Confidence, missing};
+use crate::machine::{Course, Hold, Phase, Routing};
+use crate::table::Answer;
+use crate::tick::Side;
+
+/// A doubtful build stays where it can be compared.
+const COMPARABLE: Share = Share::whole_percent(50);
+/// No caller is in a share that should have brought this many requests.
+const EXPECTED: f64 = 8.0;
+
+/// What the evidence says about a build that no finding rolls back.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Standing {
+    Sound,
+    /// No request has reached it.
+    Unreached,
+    /// More users would settle a doubt.
+    Doubtful,
+    /// Its responses have another size or latency, and harm nobody.
+    Different,
+    Held,
+}
+
+/// The next move of a release.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    Wait,
+    Step,
+    /// A step ahead of the schedule.
+    Hurry,
+    Withdraw,
+}
+
+impl Member {
+    /// Decides on the newest judgement, and returns its final assessment.
+    pub(super) fn conclude(&mut self, holds: &[Hold], now: Moment) -> Option<Assessment> {
+        let assessment = self.judgement.as_ref()?.assessment;
+        let verdict = match assessment {
+            _ if self.is_hopeless(now) => Verdict::Withdraw,
+            Assessment::Unknown(_) | Assessment::Fired(_) | Assessment::SharedFault(_) => {
+                Verdict::Wait
+            }
+            _ if self.time_left().is_some() => {
+                let standing = self.standing(holds, now);
+                if standing == Standing::Sound {
+                    self.clock.doubted = Millis::ZERO;
+                }
+                self.decide(standing, holds, now)
+            }
+            _ if self.count_missing() == Some(0)
+                && assessment == Assessment::Quiet(Confidence::Passing) =>
+            {
+                Verdict::Step
+            }
+            _ => return Some(assessment),
+        };
+        self.course = match verdict {
+            Verdict::Withdraw => Course::Withdraw,
+            Verdict::Hurry if !self.terms.has_hold => Course::Hurry,
+            _ => Course::Steady,
+        };
+        let judgement = self.judgement.as_mut()?;
+        judgement.assessment = match (verdict, assessment) {
+            (Verdict::Step | Verdict::Hurry, _) => Assessment::Quiet(Confidence::Clear),
+            (_, Assessment::Quiet(_)) => Assessment::Quiet(Confidence::Open),
+            _ => assessment,
+        };
+        Some(judgement.assessment)
+    }
+
+    /// The move of a release with a deadline. `docs/analysis.md` has this table in words.
+    fn decide(&self, standing: Standing, holds: &[Hold], now: Moment) -> Verdict {
+        use Standing::{Different, Doubtful, Sound, Unreached};
+
+        let table = &self.stage.table;
+        let share = self.release.phase.share();
+        let next = self.spec.rules.step_after(share, self.release.target);
+        let stays_comparable = next.is_some_and(|next| next <= COMPARABLE);
+        let is_due = self.time_to_step() == Some(Millis::ZERO);
+        let is_overdue = self.is_overdue() && !self.terms.is_return;
+        let lacks_callers = table.count(Side::Stable, Answer::is_failure).trials as f64
+            * share.fraction()
+            >= EXPECTED;
+        // A fault that grows with the share needs time to show that.
+        let has_lasted =
+            now.since(self.release.raised.unwrap_or_default()) >= self.spec.settings.evidence.short;
+        let has_served = self.judge.since_move(now).candidate.requests > 0;
+        match (standing, self.fault_to_leave().map(|fault| fault.extent)) {
+            // The last step moves no users, so it keeps its `hold`.
+            (Sound, Some(_)) if next.is_none() => Verdict::Step,
+            (Sound, Some(Extent::Outage)) if has_served => Verdict::Hurry,
+            (Unreached, Some(Extent::Outage)) if next.is_some() && lacks_callers => Verdict::Hurry,
+            (Sound, Some(_))
+                if has_served
+                    && has_lasted
+                    && (stays_comparable || table.has_compared_endpoints()) =>
+            {
+                Verdict::Hurry
+            }
+            (Sound, _) if is_due => Verdict::Step,
+            (Sound, _) => Verdict::Wait,
+            (Different, Some(_)) if is_overdue => Verdict::Step,
+            _ if is_overdue
+                && !self.is_better_overall()
+                && !holds.contains(&Hold::StableBreaker) =>
+            {
+                Verdict::Withdraw
+            }
+            (Unreached, _) if next.is_some() && lacks_callers => Verdict::Step,
+            (Unreached | Doubtful, _) if is_due && stays_comparable => Verdict::Step,
+            _ => Verdict::Wait,
+        }
+    }
+
+    fn standing(&self, holds: &[Hold], now: Moment) -> Standing {
+        let table = &self.stage.table;
+        let level = self
+            .judgement
+            .as_ref()
+            .map_or(Level::Clear, |it| it.level());
+        let successes = table.count(Side::Candidate, |answer| answer >= Answer::Redirect);
+        let failures = table.count(Side::Candidate, Answer::is_failure);
+        let is_held = holds
+            .iter()
+            .any(|it| matches!(it, Hold::Guardrail | Hold::NoHost | Hold::CandidateBreaker))
+            || self.release.reach.routing != Routing::Follows
+            || self.is_blame_open();
+        let only_differs =
+            self.open_findings().all(Finding::is_harmless) && self.critical.are_proven();
+        match successes.pair() {
+            _ if is_held => Standing::Held,
+            (1.., _) if level >= Level::Hold && only_differs => Standing::Different,
+            _ if level >= Level::Hold => Standing::Held,
+            (0, _) if failures.hits > 0 => Standing::Held,
+            (0, _) if self.terms.is_return && self.since_raise(now).0 < SILENT => Standing::Held,
+            _ if self.terms.is_return && level == Level::Clear => Standing::Sound,
+            (_, 0) if self.terms.promotes_unreached => Standing::Sound,
+            (_, 0) => Standing::Unreached,
+            (1.., _) if level == Level::Clear && self.critical.are_proven() => Standing::Sound,
+            _ => Standing::Doubtful,
+        }
+    }
+
+    /// Whether the stable version has got worse, or breaches a limit as much as the candidate does.
+    pub(super) fn is_blame_open(&self) -> bool {
+        let times = self.spec.settings.guards.relative.times;
+        let is_shared = |it: &Finding| {
+            it.level == Level::Suspect
+                && !it.is_acceptable()
+                && times * it.reference.ratio() > it.candidate.ratio()
+        };
+        self.worse_stable().is_some() || self.open_findings().any(is_shared)
+    }
+
+    fn open_findings(&self) -> impl Iterator<Item = &Finding> {
+        let findings = self.judgement.iter().flat_map(|it| &it.findings);
+        findings.filter(|finding| finding.level > Level::Clear)
+    }
+
+    /// Lets all requests of the build count for a step that passes by itself, and returns how many more it needs. The
+    /// policy's limit is proven for a step that adds half of the users, and a proportionally higher one for a smaller step.
+    fn count_missing(&mut self) -> Option<u64> {
+        let Phase::Ramping { share, .. } = self.release.phase else {
+            return None;
+        };
+        let next = self.spec.rules.step_after(share, self.release.target);
+        let added = next.map_or(1.0, |next| next.fraction() - share.fraction());
+        let judgement = self.judgement.as_mut().filter(|it| it.route.is_none())?;
+        let trial = judgement
+            .trial
+            .as_mut()
+            .filter(|it| it.sum.absent == 0 && it.sum.timed > 0 && self.stage.table.is_sampled)?;
+        let failures = self.stage.table.count(Side::Candidate, Answer::is_failure);
+        let allowed = trial.errors_allowed * (COMPARABLE.fraction() / added).max(1.0);
+        let least = self
+            .spec
+            .settings
+            .verify
+            .requests
+            .saturating_sub(trial.sum.requests);
+        if trial.confidence == Confidence::Passing || least > 0 {
+            trial.missing = trial
+                .missing
+                .min(missing(failures.pair(), allowed).max(least));
+        }
+        Some(trial.missing)
+    }
+}

@@ -1,0 +1,205 @@
+//! Users move towards the better build. `bench/run scoreboard` runs these worlds with many more seeds.
+
+use ombre_plan::outcomes::Content;
+use ombre_release::machine::{Alert, Retry};
+use ombre_release::triggers::Trigger;
+
+use super::scenario::Fault::{Crowded, Dead, Endpoint, Form, Healthy, Refusals};
+use super::scoreboard::{End, Kind, Score};
+use super::*;
+
+const ERROR: Reply = reply(ServerError);
+
+#[track_caller]
+fn scores(kind: Kind, expected: End) -> impl Iterator<Item = Score> {
+    seeds(0..3).map(move |seed| {
+        let (scenario, score) = kind.play(seed, Site::new(seed, |_, _| {}));
+        assert_eq!(score.end, expected, "seed {seed}: {scenario:?}");
+        score
+    })
+}
+
+/// One second in which the stable build fails this fraction of 20 requests.
+fn stable_fails(run: &mut Run, fraction: f64) {
+    run.browse(20.0 * fraction, [OK, ERROR]);
+    run.browse(20.0 * (1.0 - fraction), [OK; 2]);
+}
+
+#[test]
+fn fix_gets_all_users_as_soon_as_it_is_proven() {
+    for (fault, seconds) in [(Dead, 30), (Endpoint, 90), (Refusals, 90)] {
+        let scores = scores(Kind::Steady([Healthy, fault]), End::Promoted);
+        assert!(
+            median(scores.filter_map(|it| it.had_all)) <= seconds,
+            "{fault:?}"
+        );
+    }
+}
+
+#[test]
+fn harm_is_rolled_back_even_beside_a_fix() {
+    for faults in [
+        [Endpoint, Healthy],
+        [Refusals, Healthy],
+        [Form, Healthy],
+        [Endpoint; 2],
+    ] {
+        let scores = scores(Kind::Steady(faults), End::RolledBack);
+        assert!(
+            median(scores.map(|it| it.harmed.len() as u64)) <= 8,
+            "{faults:?}"
+        );
+    }
+}
+
+#[test]
+fn build_that_overloads_stable_is_rolled_back() {
+    assert!(
+        scores(Kind::Steady([Healthy, Crowded]), End::RolledBack).all(|it| it.had_all.is_none())
+    );
+}
+
+#[test]
+fn equal_builds_are_promoted_despite_bots_and_shared_faults() {
+    for kind in [Kind::OneUser, Kind::Noisy] {
+        assert!(scores(kind, End::Promoted).all(|it| it.lost[0] <= it.lost[1]));
+    }
+}
+
+#[test]
+fn every_job_ends_within_three_deadlines() {
+    for seed in seeds(0..20) {
+        let (scenario, score) = Kind::Any(20.0).play(seed, Site::new(seed, |_, _| {}));
+        assert_ne!(score.end, End::Running, "seed {seed}: {scenario:?}");
+    }
+}
+
+#[test]
+fn verdict_names_the_fixed_endpoint() {
+    let mut run = Run::new(1);
+    run.expect(Promoted, 120, |run| {
+        run.browse(18.0, [OK; 2]);
+        run.send(2.0, "GET /orders/7", [OK, ERROR]);
+    });
+    let fault = run.site.member().stable_fault().expect("a fault");
+    assert_eq!(fault.scope, Scope::Route("GET /orders/*".to_owned()));
+    assert_eq!(fault.grown_from, None);
+}
+
+#[test]
+fn hold_approval_and_pause_bind_a_fix() {
+    let share_after = |edit: fn(&mut Run)| {
+        let mut run = Run::new(1);
+        edit(&mut run);
+        run.until_end(30, |run| stable_fails(run, 0.72));
+        run.site.share()
+    };
+    assert_eq!(share_after(|_| {}), 100.0);
+    assert_eq!(share_after(|run| run.command(Command::Pause)), 10.0);
+    assert_eq!(
+        share_after(|run| run.site = Site::new(1, |_, terms| terms.has_hold = true)),
+        25.0
+    );
+    let approval = |run: &mut Run| {
+        run.site = Site::new(1, |spec, _| {
+            spec.rules.approved_steps = vec![Share::whole_percent(50)]
+        });
+    };
+    assert_eq!(share_after(approval), 50.0);
+}
+
+#[test]
+fn build_that_corrupts_stable_is_tested_and_not_called_a_fix() {
+    let mut run = Run::new(1);
+    run.expect(Promoted, 400, |run| {
+        let tests = &run.site.member().release.tests;
+        assert!(run.site.share() <= 10.0 || tests.iter().any(|it| it.result.is_some()));
+        stable_fails(run, (run.site.second as f64 / 200.0).min(0.5));
+    });
+    let fault = run.site.member().stable_fault().expect("a fault");
+    assert!(fault.grown_from.is_some());
+    assert!(
+        run.site
+            .alerts
+            .contains(&Alert::StableFailed(Trigger::Test))
+    );
+}
+
+#[test]
+fn sync_log_holds_and_alerts_when_stable_gets_worse() {
+    let mut run = Run::of(1, Site::new(1, |spec, _| spec.rules.sync_log = true));
+    run.expect(Running, 400, |run| {
+        stable_fails(run, (run.site.second as f64 / 200.0).min(0.5))
+    });
+    assert_eq!(run.site.highest, 10.0);
+    assert!(run.site.alerts.contains(&Alert::Undecided));
+}
+
+#[test]
+fn shared_outage_stalls_the_job_and_moves_nobody() {
+    let mut run = Run::new(1);
+    run.expect(Running, 300, |run| run.browse(20.0, [ERROR; 2]));
+    assert!(run.site.member().release.record.stalled);
+    assert_eq!(run.site.share(), 10.0);
+    run.expect(Promoted, 900, |run| run.browse(20.0, [OK; 2]));
+}
+
+#[test]
+fn empty_or_wrongly_typed_answers_are_rolled_back() {
+    let json = Reply {
+        content: Content::Json,
+        ..OK
+    };
+    for broken in [OK, Reply { bytes: 0, ..json }] {
+        let mut run = Run::new(1);
+        run.expect(RolledBack, 120, |run| {
+            run.browse(18.0, [OK; 2]);
+            run.send(2.0, "GET /api/items", [broken, json]);
+        });
+    }
+}
+
+#[test]
+fn refusal_of_six_users_is_rolled_back() {
+    let mut run = Run::new(1);
+    run.users = 6;
+    run.expect(RolledBack, 250, |run| {
+        run.browse(5.0, [OK; 2]);
+        run.send(1.0, "GET /repo/info/refs", [reply(Forbidden), OK]);
+    });
+}
+
+#[test]
+fn short_step_is_a_baseline() {
+    for seed in seeds(0..5) {
+        let mut run = Run::without_deadline(seed, 5);
+        run.expect(Running, 5, |run| run.browse(100.0, [OK; 2]));
+        run.command(Command::Promote);
+        run.expect(RolledBack, 120, |run| {
+            let failing = if run.site.share() > 5.0 { 30.0 } else { 0.0 };
+            run.browse(failing, [ERROR; 2]);
+            run.browse(100.0 - failing, [OK; 2]);
+        });
+    }
+}
+
+#[test]
+fn smaller_list_is_withdrawn_unless_stable_fails() {
+    for (orders, expected, changes) in [
+        (OK, Inconclusive, &["GET /list 200"][..]),
+        (ERROR, Promoted, &[]),
+    ] {
+        let mut run = Run::of(
+            1,
+            Site::new(1, |spec, _| spec.rules.retry = Retry::Automatic),
+        );
+        run.expect(expected, 450, |run| {
+            run.browse(16.0, [OK; 2]);
+            run.send(4.0, "GET /list", [Reply { bytes: 300, ..OK }, OK]);
+            run.send(2.0, "GET /orders/7", [OK, orders]);
+        });
+        let release = &run.site.member().release;
+        assert_eq!(release.record.changes, changes);
+        assert_eq!(release.trips, []);
+    }
+}
