@@ -87,6 +87,7 @@ tests:
       - { series: 'ombre_release_held{service="cart",by="paused"}', values: "1x24" }
       - { series: 'ombre_release_trips_total{service="shop",trigger="sustained"}', values: "0x4 1x20" }
       - { series: 'ombre_release_trips_total{service="cart",trigger="sustained"}', values: "7x24" }
+      - { series: 'ombre_release_withdrawals_total{service="shop"}', values: "0x4 1x20" }
       - { series: 'ombre_release_alerts_total{service="shop",alert="undecided"}', values: "0x4 1x20" }
     alert_rule_test:
       - alertname: OmbreReleaseAborted
@@ -110,6 +111,13 @@ tests:
             exp_annotations:
               summary: shop rolled back (sustained)
               action: Its candidate has no traffic until the cool-down ends. `ombre history` has the evidence.
+      - alertname: OmbreReleaseWithdrawn
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: ticket, service: shop }
+            exp_annotations:
+              summary: a build of shop was withdrawn as inconclusive
+              action: "`ombre why` says what was in doubt, and how to release it."
       - alertname: OmbreReleaseAsks
         eval_time: 2m
         exp_alerts:

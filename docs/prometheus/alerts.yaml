@@ -83,6 +83,13 @@ groups:
           summary: "{{ $labels.service }} rolled back ({{ $labels.trigger }})"
           action: Its candidate has no traffic until the cool-down ends. `ombre history` has the evidence.
 
+      - alert: OmbreReleaseWithdrawn
+        expr: increase(ombre_release_withdrawals_total[15m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "a build of {{ $labels.service }} was withdrawn as inconclusive"
+          action: "`ombre why` says what was in doubt, and how to release it."
+
       - alert: OmbreReleaseAsks
         expr: increase(ombre_release_alerts_total{alert=~"concern|stable_idle|withheld|undecided|unconfirmed|forced_switch|stable_failed|taken_back|unguarded|needs_approval|guardrail_holds|gates_hold"}[15m]) > 0
         labels: { severity: ticket }

@@ -215,6 +215,16 @@ impl MetricsPage {
             }),
         )?;
         out.counters(
+            "release_withdrawals",
+            "Builds that were rolled back as inconclusive, such as at their deadline",
+            all.iter().map(|release| {
+                (
+                    [("service", &*release.service)],
+                    release.metrics.withdrawals(),
+                )
+            }),
+        )?;
+        out.counters(
             "release_alerts",
             "Alerts raised by the release, by kind; each is also sent to webhooks",
             for_each(all, "alert", &ALERTS, |release, alert| {

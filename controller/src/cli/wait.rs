@@ -10,7 +10,7 @@ use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
 use ombre_release::builds::{Build, BuildState};
 use ombre_release::duration::Millis;
-use ombre_release::machine::PhaseName;
+use ombre_release::machine::{BuildRecord, PhaseName};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -105,6 +105,8 @@ struct State {
     #[serde(default)]
     waits: bool,
     serial: Option<u64>,
+    #[serde(default)]
+    record: Box<BuildRecord>,
 }
 
 impl Standing {
@@ -112,6 +114,10 @@ impl Standing {
     pub(super) fn of(client: &ControllerClient, service: &str) -> anyhow::Result<Self> {
         let answer = client.get(&service_path(service, "")?)?;
         Ok(serde_json::from_value(answer)?)
+    }
+
+    pub(super) fn record(&self) -> &BuildRecord {
+        &self.state.record
     }
 
     /// Its last move and what it waits for, with the reasons for a hold and the requests behind them.
@@ -406,6 +412,7 @@ mod tests {
             state: State {
                 waits,
                 serial: None,
+                record: Box::default(),
             },
             account: Account::default(),
         };

@@ -283,6 +283,13 @@ impl Engine {
                     runtime
                         .metrics
                         .transition(transition, &proposal.after.phase);
+                    let was_withdrawn = proposal
+                        .before
+                        .as_ref()
+                        .is_some_and(|it| it.record.inconclusive);
+                    if proposal.after.record.inconclusive && !was_withdrawn {
+                        runtime.metrics.withdrawal();
+                    }
                 }
                 let (from, to) = (transition.from, transition.to);
                 let (from_share, share) = (transition.from_share, transition.to_share);

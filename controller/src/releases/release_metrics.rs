@@ -45,6 +45,9 @@ pub const ALERTS: [&str; 17] = [
     "fault_followed",
 ];
 
+/// The key of withdrawals among the transitions. No phase has this name.
+const WITHDRAWN: &str = "withdrawn";
+
 impl ReleaseMetrics {
     /// Counts a transition. `phase` is the new phase.
     pub(crate) fn transition(&mut self, transition: &Transition, phase: &Phase) {
@@ -64,6 +67,15 @@ impl ReleaseMetrics {
         if let Some(Cause::Trigger(trigger)) = cause {
             *self.trips.entry(trigger.into()).or_default() += 1;
         }
+    }
+
+    /// Counts a build that was withdrawn as inconclusive.
+    pub(crate) fn withdrawal(&mut self) {
+        *self.transitions.entry(WITHDRAWN).or_default() += 1;
+    }
+
+    pub(crate) fn withdrawals(&self) -> u64 {
+        self.transitions.get(WITHDRAWN).copied().unwrap_or(0)
     }
 
     /// Counts an alert.

@@ -109,6 +109,20 @@ async fn one_upgrade_ships_each_image_or_keeps_it_out() -> Result<()> {
 mod long {
     use super::*;
 
+    /// By its schedule, the fix would need longer than `ombre wait` gets.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn fix_replaces_failing_pods_ahead_of_its_schedule() -> Result<()> {
+        let team = Team::start(true).await?;
+        team.kubelet.break_pods("shop:1").await;
+        let _load = team.shop.load()?;
+        team.upgrade(
+            "image=shop:2,rollout.hold=null,rollout.weight=10,rollout.within=5m,rollout.watch=1s",
+        )
+        .await?;
+        team.ends(0, "is released").await?;
+        team.rests_on("shop:2").await
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn standing_pause_ships_the_same() -> Result<()> {
         Team::start(false).await?.ships_four_images().await

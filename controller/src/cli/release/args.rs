@@ -28,9 +28,10 @@ pub struct ReleaseArgs {
     pub(super) service: String,
     #[command(flatten)]
     pub(super) step: StepArgs,
-    /// The maximum time to wait. The release continues after a timeout.
-    #[arg(long, value_name = "DURATION", default_value = "2h", value_parser = duration)]
-    pub(super) timeout: Millis,
+    /// The maximum time to wait. The release continues after a timeout. Without this flag, a stalled release also ends
+    /// the wait [default: 2h].
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(super) timeout: Option<Millis>,
     /// The reason to record in the history.
     #[arg(long, value_name = "WHY", default_value = "ombre release")]
     pub(super) reason: String,
@@ -94,10 +95,38 @@ impl ReleaseArgs {
                 undo: true,
                 ..StepArgs::default()
             },
-            timeout: Millis::from_secs(60),
+            timeout: Some(Millis::from_secs(60)),
             reason: by.reason.clone(),
             actor: by.actor.clone(),
         }
+    }
+
+    /// The command that releases its build again, with these changes declared too.
+    pub(super) fn retry_line(&self, changes: &[String]) -> Option<String> {
+        let mut words = vec![
+            "ombre",
+            "release",
+            &self.service,
+            "--build",
+            self.step.build.as_ref()?,
+            "--retry",
+        ];
+        for change in self.step.expect.iter().chain(changes) {
+            words.extend(["--expect", change]);
+        }
+        words.push(if self.step.deploy.is_empty() {
+            "--wait"
+        } else {
+            "--"
+        });
+        words.extend(self.step.deploy.first().and_then(|it| it.to_str()));
+        // The deploy command's arguments may be secrets.
+        let rest = if self.step.deploy.len() > 1 {
+            " ..."
+        } else {
+            ""
+        };
+        Some(shlex::try_join(words).ok()? + rest)
     }
 
     /// The fields that all of its requests share.

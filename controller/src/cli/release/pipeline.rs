@@ -6,6 +6,7 @@ use std::{env, process};
 use anyhow::{Context, anyhow, bail, ensure};
 use ombre_api::builds::{BuildAction, BuildsStatus, SlotUsage};
 use ombre_release::builds::{BuildState, HomeState};
+use ombre_release::duration::Millis;
 use ombre_release::machine::PhaseName;
 
 use super::args::ReleaseArgs;
@@ -19,6 +20,8 @@ use crate::cli::polling::{Polling, Progress, UNAPPLIED};
 use crate::cli::propagation::Followers;
 use crate::cli::wait::Standing;
 
+/// The default of `--timeout`.
+const TIMEOUT: Millis = Millis::from_secs(2 * 3600);
 /// How long an undo waits for requests that prove it. The controller keeps watching after that.
 const PROOF: Duration = Duration::from_secs(5);
 const PROOF_WHILE_WAITING: Duration = Duration::from_secs(30);
@@ -41,7 +44,7 @@ impl<'a> Pipeline<'a> {
                 args,
                 request,
             },
-            polling: Polling::new(args.timeout, output),
+            polling: Polling::new(args.timeout.unwrap_or(TIMEOUT), output),
             output,
         })
     }
@@ -254,6 +257,14 @@ impl<'a> Pipeline<'a> {
                     Progress::Ended(Ended::Otherwise)
                 }
                 _ if !step.waits() => Progress::Ended(Ended::Done),
+                (_, Ok(release)) if release.record().stalled && self.args.timeout.is_none() => {
+                    let slots = &status.view.slots;
+                    polling.output.warn(format_args!(
+                        "the release has stalled: {} serves {} of the users, and {} the rest. To keep waiting, pass `--timeout`",
+                        slots.spare, release.share, slots.stable
+                    ));
+                    Progress::Ended(Ended::TimeUp)
+                }
                 (_, Ok(release)) => release.progress(service),
                 (_, Err(_)) => Progress::waiting("waiting for the controller"),
             };
@@ -290,6 +301,13 @@ impl<'a> Pipeline<'a> {
             Standing::of(client, service)
                 .ok()
                 .map(|release| release.next)
+        } else if build.state == BuildState::Failed
+            && slots.spare.build.as_deref() == Some(id)
+            && let Ok(release) = Standing::of(client, service)
+            && !release.record().changes.is_empty()
+        {
+            let line = self.args.retry_line(&release.record().changes);
+            line.map(|line| format!("fix the build, or declare the change: {line}"))
         } else {
             (ended == Ended::TimeUp).then(|| UNAPPLIED.to_owned())
         };

@@ -1,7 +1,7 @@
-//! Findings and tests in words. Nothing here names a check, so a new one needs no sentence.
+//! Findings and tests in words. A new check needs no sentence of its own.
 
 use ombre_release::evidence::Concern;
-use ombre_release::finding::{Count, Finding, Measure, MeasureKind, Reference, Scope};
+use ombre_release::finding::{Check, Count, Finding, Measure, MeasureKind, Reference, Scope};
 use ombre_release::fleet::Attempt;
 use ombre_release::judge::Judgement;
 use ombre_release::machine::{Test, TestVerdict};
@@ -26,6 +26,15 @@ pub(super) fn finding(finding: &Finding, attempt: &Attempt) -> String {
         return format!(
             "{candidate} received {} requests, expected {expected}",
             of(own)
+        );
+    }
+    if finding.check == Check::Baseline && finding.against == Reference::Stable {
+        return format!(
+            "{} requests to {} {} (at the start of the release: {})",
+            of(own),
+            attempt.stable,
+            finding.measure,
+            of(other)
         );
     }
     let reference = match finding.against {
@@ -88,7 +97,7 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
     }
 }
 
-fn of(count: Count) -> String {
+pub(super) fn of(count: Count) -> String {
     format!("{} of {}", percent(count.hits, count.trials), count.trials)
 }
 

@@ -132,7 +132,12 @@ fn of_action(
             (text, HistoryEvent::Test { test: test.into() })
         }
         Action::Alert(alert) => (
-            sentences::alert_in_full(*alert, service, (attempt, &state.phase), judgement),
+            known
+                .member
+                .and_then(|member| super::verdict::alert(*alert, state, member))
+                .unwrap_or_else(|| {
+                    sentences::alert_in_full(*alert, service, (attempt, &state.phase), judgement)
+                }),
             HistoryEvent::Alert(AlertEvent::Release {
                 alert: alert.into(),
                 state: state.into(),

@@ -75,6 +75,14 @@ impl MoveContext<'_> {
             Some(advice) if proposal.after.phase.share() == Share::ZERO => {
                 format!("{advice}. Evidence: {cause}")
             }
+            _ if matches!(proposal.after.phase, Phase::FailedBack { .. })
+                && matches!(proposal.event, Some(Event::Judged { .. }))
+                && let Some(advice) = self
+                    .member
+                    .and_then(|it| verdict::declaration(&proposal.after, it)) =>
+            {
+                format!("{cause}. {advice}")
+            }
             _ => cause,
         })
     }
@@ -170,7 +178,7 @@ impl MoveContext<'_> {
             settings: &member.spec.settings,
         };
         match assessment {
-            Assessment::Quiet(_) => evidence.in_favour(),
+            Assessment::Quiet(_) => verdict::stable_fault(member).or_else(|| evidence.in_favour()),
             Assessment::Unknown(_) | Assessment::Idle => None,
             Assessment::Fired(_) if is_unreachable(&proposal.after) => Some(format!(
                 "{}; unreachable hosts do not count towards the lock",
@@ -223,7 +231,9 @@ impl MoveContext<'_> {
             (Some(Phase::Suspect { .. }), Phase::Stable { .. } | Phase::Ramping { .. })
                 if from == to && matches!(proposal.event, Some(Event::Judged { .. })) =>
             {
-                return format!("{candidate} recovered at {to}: no breach for 30s");
+                let fault = self.member.and_then(verdict::stable_fault);
+                let reason = fault.as_deref().unwrap_or("no breach for 30s");
+                return format!("{candidate} recovered at {to}: {reason}");
             }
             (_, Phase::Suspect { .. }) => format!("{candidate} is unhealthy at {to}"),
             (_, Phase::Probing { .. }) => format!(

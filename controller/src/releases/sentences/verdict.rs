@@ -1,9 +1,10 @@
 //! What was seen of a build: the users that a fault affects, and what its good requests rule out.
 
+use ombre_plan::share::Share;
 use ombre_release::evidence::Sides;
-use ombre_release::finding::{Check, Finding, Measure, Scope};
-use ombre_release::fleet::Member;
-use ombre_release::machine::{Release, SplitSessions};
+use ombre_release::finding::{Check, Finding, Level, Measure, Scope};
+use ombre_release::fleet::{Attempt, Member};
+use ombre_release::machine::{Alert, Release, SplitSessions};
 use ombre_release::triggers::drift::AnswerKind;
 use ombre_release::wilson;
 
@@ -60,6 +61,79 @@ pub(super) fn victims(member: &Member) -> Option<String> {
         .iter()
         .find(|it| it.check == Check::Route && it.measure == fired.measure);
     affected(located.unwrap_or(fired), member)
+}
+
+/// What the build fixes, or how the stable version has got worse beside it.
+pub(super) fn stable_fault(member: &Member) -> Option<String> {
+    let fault = member.stable_fault()?;
+    let Attempt {
+        candidate, stable, ..
+    } = member.names();
+    let place = fault
+        .scope
+        .endpoint()
+        .map(|it| format!(" at {}", it.name()))
+        .unwrap_or_default();
+    let counts = format!(
+        "{} requests to {stable} {} ({candidate}: {})",
+        findings::of(fault.requests.stable),
+        fault.measure,
+        findings::of(fault.requests.candidate)
+    );
+    Some(match fault.grown_from {
+        None => format!("{candidate} fixes a fault{place}: {counts}"),
+        Some(start) => format!(
+            "{stable} got worse during this release, possibly because of {candidate}: {counts}, up from {}",
+            findings::of(start)
+        ),
+    })
+}
+
+/// An alert that has another meaning in a release with a deadline.
+pub(super) fn alert(alert: Alert, release: &Release, member: &Member) -> Option<String> {
+    let Attempt {
+        candidate, stable, ..
+    } = member.names();
+    match alert {
+        Alert::Undecided if release.record.stalled => Some(format!(
+            "the release of {candidate} has stalled: it serves {} of the users, and {stable} the rest; see `ombre status {}`",
+            release.phase.share(),
+            member.service()
+        )),
+        Alert::StableFailed(_)
+            if release.stable_failed.is_none() && release.phase.share() > Share::ZERO =>
+        {
+            Some(format!(
+                "{}; users are moving to {candidate}, so check {stable} before you roll back",
+                stable_fault(member)?
+            ))
+        }
+        _ => None,
+    }
+}
+
+/// How to release a build whose responses differ on purpose.
+pub(super) fn declaration(release: &Release, member: &Member) -> Option<String> {
+    let changes = &release.record.changes;
+    let has_slots = release.serial.is_some() && !member.spec.rules.is_scaled;
+    let mut findings = member.judgement.as_ref()?.findings.iter();
+    let advice = if changes.is_empty() {
+        findings.find(|it| {
+            release.record.inconclusive && it.level >= Level::Hold && it.is_acceptable()
+        })?;
+        format!(
+            "retry it, and run `ombre accept {} --reason WHY` when it is held",
+            member.service()
+        )
+    } else if has_slots {
+        format!(
+            "retry it with `--expect '{}'`",
+            changes.join("' --expect '")
+        )
+    } else {
+        format!("set `rollout.expect: {changes:?}`, and retry it")
+    };
+    (!member.terms.is_return).then(|| format!("If the difference is intended, {advice}"))
 }
 
 /// The gravest finding.
@@ -133,6 +207,12 @@ pub(super) fn seen(member: &Member) -> String {
     }
     if seen.unserved.len() > MOST_NAMED {
         text += &format!(" and {} more", seen.unserved.len() - MOST_NAMED);
+    }
+    for unit in member.excused_users() {
+        text += &format!(". One user ({unit:06x}) fails on both builds, and was not counted");
+    }
+    if let Some(fault) = stable_fault(member) {
+        text += &format!("; {fault}");
     }
     text
 }

@@ -1,7 +1,8 @@
 //! Releases on what `ombre init --canary` writes.
 
 use ombre_tests::load::Load;
-use ombre_tests::release::{PACE, users};
+use ombre_tests::poll::eventually;
+use ombre_tests::release::{LONG, PACE, users};
 use ombre_tests::upstream::{Faults, Upstream};
 
 use super::*;
@@ -100,12 +101,22 @@ async fn fix_is_shipped_while_home_is_down() -> Result<()> {
     let mut site = Site::new(&["shop"]).await?;
     let manager = json!({ "route_config": table(&json!([route("/", "shop")])) });
     let _canary = start(&mut site, manager, "").await?;
+    // By its schedule, the fix would not be promoted before the timeout.
+    site.edit(
+        "policy.yaml",
+        "weight: 50, within: 8s",
+        "weight: 10, within: 90s",
+    )?;
+    eventually(LONG, "the edit is active", async || {
+        site.ombre(&["plan", &site.path("policy.yaml").to_string_lossy()])
+    })
+    .await?;
     site.upstreams[0].set_faults(failing());
     let _load = Load::start(site.traffic, 2, PACE, users())?;
     site.prints(
         "release shop --build fix --wait --timeout 1m",
         0,
-        "stable on canary",
+        "build fix fixes a fault: 100%",
     )?;
     site.is_served_by(&Ask::get("/"), &["canary"]).await?;
     site.upstreams[0].set_faults(Faults::default());
@@ -114,4 +125,19 @@ async fn fix_is_shipped_while_home_is_down() -> Result<()> {
         0,
         "stable on home",
     )
+}
+
+/// The simulations and benchmarks take the policy from there.
+#[tokio::test]
+async fn readme_shows_the_policy_that_init_writes() -> Result<()> {
+    let site = Site::new(&["checkout"]).await?;
+    site.route(&json!([route("/", "checkout")]))?;
+    site.init("envoy.yaml", &["--canary", "checkout=127.0.0.1:9002"])?;
+    let mut blocks = include_str!("../../../../README.md").split("```");
+    let shown = blocks.find_map(|block| block.strip_prefix("yaml\n"));
+    assert_eq!(
+        serde_saphyr::from_str::<Value>(shown.unwrap_or_default())?,
+        serde_saphyr::from_str::<Value>(&site.read("policy.yaml")?)?
+    );
+    Ok(())
 }

@@ -1,7 +1,11 @@
 //! What `ombre release --wait` says of builds with a deadline.
 
+use axum::Router;
+use axum::routing::get;
 use ombre_tests::misbehaving::{Conduct, Misbehaving};
 use ombre_tests::release::printed;
+use ombre_tests::upstream::Upstream;
+use tokio::net::TcpListener;
 
 use super::*;
 
@@ -16,7 +20,7 @@ fn setup(within: &str) -> Setup {
 }
 
 /// One request in twenty is for an invoice.
-fn customers(stack: &Stack) -> Result<Load> {
+fn customers(stack: &Stack, method: &str) -> Result<Load> {
     let shots = (0..2000).map(|user| {
         let path = match user % 20 {
             0 => format!("/shop/invoices/{user}"),
@@ -24,11 +28,23 @@ fn customers(stack: &Stack) -> Result<Load> {
         };
         Shot::new(
             "user",
-            Ask::get(&path).header("x-user-id", user.to_string()),
+            Ask::new(method, &path).header("x-user-id", user.to_string()),
             None,
         )
     });
     Load::start(stack.envoy.address(), 2, PACE, shots.collect())
+}
+
+/// Replaces an upstream by one whose invoices have so many bytes.
+async fn serve_invoices(upstream: &Upstream, bytes: usize) -> Result<()> {
+    upstream.close();
+    let bind = async || Ok(TcpListener::bind(upstream.address()).await?);
+    let listener = eventually(LONG, "the address is free", bind).await?;
+    let router = Router::new()
+        .route("/shop/invoices/{id}", get("x".repeat(bytes)))
+        .fallback("x".repeat(4000));
+    tokio::spawn(axum::serve(listener, router).into_future());
+    Ok(())
 }
 
 #[tokio::test]
@@ -38,7 +54,7 @@ async fn removed_endpoint_is_rolled_back_unless_declared() -> Result<()> {
             |path: &str, _| Conduct::Status(if path.contains("invoices") { 404 } else { 200 });
         let _v1 = Misbehaving::in_place_of(&stack.v1, |_, _| Conduct::Status(200)).await?;
         let _v2 = Misbehaving::in_place_of(&stack.v2, without_invoices).await?;
-        let _customers = customers(stack)?;
+        let _customers = customers(stack, "GET")?;
         let line = "release shop --build 7f3a --wait";
         run(
             stack,
@@ -67,6 +83,43 @@ async fn removed_endpoint_is_rolled_back_unless_declared() -> Result<()> {
 }
 
 #[tokio::test]
+async fn form_that_stops_redirecting_is_rolled_back() -> Result<()> {
+    let test = async |stack: &mut Stack| {
+        let saves = |path: &str, _| {
+            if path.contains("invoices") {
+                Conduct::Redirect
+            } else {
+                Conduct::Status(200)
+            }
+        };
+        let _v1 = Misbehaving::in_place_of(&stack.v1, saves).await?;
+        let _v2 = Misbehaving::in_place_of(&stack.v2, |_, _| Conduct::Status(200)).await?;
+        let _customers = customers(stack, "POST")?;
+        let verdict = "rolled back from 50%: POST /shop/invoices/* answered 200 to";
+        run(stack, "release shop --build 1 --wait", 2, verdict).await
+    };
+    setup("5m").run(test).await
+}
+
+#[tokio::test]
+async fn verdict_has_the_line_that_declares_a_change() -> Result<()> {
+    let test = async |stack: &mut Stack| {
+        serve_invoices(&stack.v1, 4000).await?;
+        serve_invoices(&stack.v2, 100).await?;
+        let _customers = customers(stack, "GET")?;
+        let line =
+            "ombre release shop --build 1 --retry --expect 'GET /shop/invoices/* 200' -- true";
+        run(stack, "release shop --build 1 -- true", 2, line).await?;
+        let mut retry = stack
+            .controller
+            .cli(&["release", "shop", "--build", "1", "--retry"])?;
+        retry.args(["--expect", "GET /shop/invoices/* 200", "--", "true"]);
+        ends(retry.stdout(Stdio::piped()).spawn()?, 0, "is promoted").await
+    };
+    setup("12s").run(test).await
+}
+
+#[tokio::test]
 async fn build_without_traffic_is_inconclusive_and_frees_the_slot() -> Result<()> {
     let test = async |stack: &mut Stack| {
         run(
@@ -82,6 +135,9 @@ async fn build_without_traffic_is_inconclusive_and_frees_the_slot() -> Result<()
             "inconclusive after 3s: it needs traffic",
         )
         .await?;
+        let withdrawals = r#"ombre_release_withdrawals_total{service="shop"} 1"#;
+        let (_, page) = stack.controller.text("/metrics").await?;
+        ensure!(page.contains(withdrawals));
         run(stack, "release shop --idle", 0, "v2").await
     };
     setup("3s").run(test).await
@@ -92,7 +148,7 @@ async fn build_that_starts_late_is_promoted() -> Result<()> {
     let test = async |stack: &mut Stack| {
         let _v1 = Misbehaving::in_place_of(&stack.v1, |_, _| Conduct::Status(200)).await?;
         stack.v2.close();
-        let _customers = customers(stack)?;
+        let _customers = customers(stack, "GET")?;
         let job = start(stack, "release shop --build 1 --wait")?;
         prints(stack, &["why", "shop"], "its cluster has no healthy host").await?;
         let _v2 = Misbehaving::in_place_of(&stack.v2, |_, _| Conduct::Status(200)).await?;
