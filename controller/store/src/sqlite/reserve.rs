@@ -4,7 +4,7 @@
 //! checkpoints. A separate file is given back in parts when that is not enough, such as for a start on a full disk.
 
 use std::fs::File;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -92,11 +92,11 @@ impl Reserve {
     fn write(&self) -> io::Result<()> {
         let mut file = append_private(&self.dir.join(FILE))?;
         let missing = (SIZE + CHANGE).saturating_sub(file.metadata()?.len());
-        let written = io::copy(&mut io::repeat(0).take(missing), &mut file);
+        let written = file.write_all(&vec![0; missing as usize]);
         if file.metadata()?.len() > SIZE {
             file.set_len(SIZE)?;
         }
-        written.map(drop)
+        written
     }
 
     /// Gives a part back to the disk. Whether there was one.
