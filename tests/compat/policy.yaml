@@ -1,5 +1,5 @@
 # The policy of scenario.txt: a guarded release with an experiment, one that fails, one without guards, an
-# experiment with goals, and two services with slots.
+# experiment with goals, two services with slots, one with a home for each stage of a release, and one with a sync log.
 apiVersion: ombre/v1
 services:
   - name: shop
@@ -55,3 +55,53 @@ services:
     rollout: { slots: [blue, green], weight: 20, steps: [20, 40, 100], hold: 1h }
     local_breaker: true
     degrade: {}
+  - name: deploying
+    routes: [{ name: deploying, path: "/deploying/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
+    degrade: {}
+  - name: ramping
+    routes: [{ name: ramping, path: "/ramping/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, pin_pages: true }
+    degrade: {}
+  - name: watched
+    routes: [{ name: watched, path: "/watched/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 12h }
+    degrade: {}
+  - name: away
+    routes: [{ name: away, path: "/away/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
+    degrade: {}
+  - name: returning
+    routes: [{ name: returning, path: "/returning/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
+    degrade: {}
+  - name: returned
+    routes: [{ name: returned, path: "/returned/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
+    degrade: {}
+  - name: ledger
+    routes: [{ name: ledger, path: "/ledger/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
+    degrade:
+      sync_log: { apply_urls: { home: "http://127.0.0.1:9/home", canary: "http://127.0.0.1:9/canary" } }

@@ -13,6 +13,8 @@ mod installation;
 )]
 #[path = "../compat/5e5d1f5/program/main.rs"]
 mod program_5e5d1f5;
+#[path = "../compat/acedba2/program/main.rs"]
+mod program_acedba2;
 mod record;
 mod step;
 mod upgrade;

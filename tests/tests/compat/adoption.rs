@@ -6,6 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::{binaries, previous};
+use sha2::{Digest, Sha256};
 
 use super::fixtures::{self, TRANSCRIPT, Transcript, output};
 use super::installation::{Installation, WASM};
@@ -13,9 +14,20 @@ use super::installation::{Installation, WASM};
 const FOLDER: &str = "init";
 const CONFIG: &str = "ombre-envoy.yaml";
 const POLICY: &str = "policy.yaml";
+const FLAGS: &str = "ombre-init.yaml";
+const CHECKSUMS: &str = "ombre-init.sum";
+/// Stands for the checksum of [`CONFIG`], which depends on the directory.
+const CONFIG_SUM: &str = "CONFIG_SUM";
 /// The service that `init` makes of the weighted route.
 const SERVICE: &str = "demo";
-const STEPS: [&str; 2] = ["USERS /shop/a", "ASK GET /mail/a | status"];
+const OPTIONS: [&str; 2] = ["--canary", "healthy=127.0.0.1:9002"];
+const STEPS: [&str; 5] = [
+    "USERS /shop/a",
+    "ASK GET /mail/a | status",
+    "ombre release healthy --build b1 --actor ci",
+    "PAGES /mail/a ~ v2",
+    "USERS /mail/a",
+];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn adopted_configurations_move_no_user() -> Result<()> {
@@ -57,8 +69,14 @@ async fn init_in_a_released_directory_moves_no_user() -> Result<()> {
                 fixtures::root().join("plain.yaml"),
                 dir.path().join("plain.yaml"),
             )?;
+            if folder.join(FLAGS).exists() {
+                fs::copy(folder.join(FLAGS), dir.path().join(FLAGS))?;
+                let sums = fs::read_to_string(folder.join(CHECKSUMS))?;
+                let sums = sums.replace(CONFIG_SUM, &config_sum(dir.path())?);
+                fs::write(dir.path().join(CHECKSUMS), sums)?;
+            }
             fs::File::open(dir.path().join(older))?.set_modified(std::time::UNIX_EPOCH)?;
-            init(dir.path(), dir.path())?;
+            init(dir.path(), dir.path(), &[])?;
             ensure!(fs::read_to_string(dir.path().join(CONFIG))?.contains("ROUTE_VERSION"));
             replay(dir.path(), &binaries::wasm()?)
                 .await
@@ -88,7 +106,12 @@ pub(super) async fn record(release: &Path) -> Result<()> {
         dir.path().join("plain.yaml"),
     )?;
     fs::create_dir(&folder)?;
-    init(dir.path(), &folder)?;
+    init(dir.path(), &folder, &[])?;
+    init(dir.path(), &folder, &OPTIONS)?;
+    fs::copy(dir.path().join(FLAGS), folder.join(FLAGS))?;
+    let sums = fs::read_to_string(dir.path().join(CHECKSUMS))?;
+    let sums = sums.replace(&config_sum(dir.path())?, CONFIG_SUM);
+    fs::write(folder.join(CHECKSUMS), sums)?;
     let mut installation = start(&folder, &binaries::wasm()?).await?;
     let mut transcript = Transcript::new();
     for step in STEPS {
@@ -108,10 +131,11 @@ async fn start(folder: &Path, filter: &Path) -> Result<Installation> {
 }
 
 /// Runs `ombre init` in `dir`, and writes the result to `folder` without the paths of this machine.
-fn init(dir: &Path, folder: &Path) -> Result<()> {
+fn init(dir: &Path, folder: &Path, options: &[&str]) -> Result<()> {
     let mut init = Command::new(binaries::ombre()?);
     output(
         init.args(["init", "--envoy-config", "plain.yaml"])
+            .args(options)
             .current_dir(dir),
     )?;
     let absolute = format!("{}/", dir.canonicalize()?.display());
@@ -121,4 +145,9 @@ fn init(dir: &Path, folder: &Path) -> Result<()> {
         fs::write(folder.join(name), text.replace(&absolute, ""))?;
     }
     Ok(())
+}
+
+fn config_sum(dir: &Path) -> Result<String> {
+    let sum = Sha256::digest(fs::read(dir.join(CONFIG))?);
+    Ok(sum.iter().map(|byte| format!("{byte:02x}")).collect())
 }

@@ -1,5 +1,6 @@
 //! Checks this build against the fixtures of every release.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -14,14 +15,35 @@ use super::installation::Installation;
 /// The most missing facts that a report lists for one step.
 const SHOWN: usize = 20;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn routes_commands_and_metrics_answer_as_released() -> Result<()> {
-    check_archives("scenario").await
+/// Each release has tests of its own, so that they run in parallel.
+macro_rules! replays {
+    ($($module:ident: $release:literal,)*) => {
+        $(mod $module {
+            #[tokio::test(flavor = "multi_thread")]
+            async fn routes_commands_and_metrics_answer_as_released() -> anyhow::Result<()> {
+                super::check_archives($release, "scenario").await
+            }
+
+            #[tokio::test(flavor = "multi_thread")]
+            async fn stored_state_opens_whole_and_moves_no_user() -> anyhow::Result<()> {
+                super::check_archives($release, "state").await
+            }
+        })*
+
+        #[test]
+        fn every_release_is_replayed() -> Result<()> {
+            assert_eq!(Vec::from_iter(releases()?.iter().map(|it| name(it))), [$($release),*]);
+            Ok(())
+        }
+    };
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn stored_state_opens_whole_and_moves_no_user() -> Result<()> {
-    check_archives("state").await
+replays! {
+    of_2144a06: "2144a06",
+    of_2df4c3a: "2df4c3a",
+    of_43b4065: "43b4065",
+    of_5e5d1f5: "5e5d1f5",
+    of_acedba2: "acedba2",
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -73,8 +95,15 @@ fn released_policies_are_valid() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn released_envoy_configurations_route() -> Result<()> {
+    let mut tried = BTreeSet::new();
     for release in releases()? {
         for config in list(&release.join("envoy"), "")? {
+            // Many are the same in several releases, apart from their comments.
+            let text = fs::read_to_string(&config)?;
+            let lines = text.lines().filter(|it| !it.trim_start().starts_with('#'));
+            if !tried.insert(String::from_iter(lines)) {
+                continue;
+            }
             let routes = async {
                 let dir = fixtures::unpack(&release.join("scenario.tar.gz"))?;
                 let mut installation = Installation::start(dir, &config).await?;
@@ -94,14 +123,13 @@ async fn released_envoy_configurations_route() -> Result<()> {
     Ok(())
 }
 
-async fn check_archives(prefix: &str) -> Result<()> {
+async fn check_archives(release: &str, prefix: &str) -> Result<()> {
     let mut report = String::new();
-    for release in releases()? {
-        for archive in list(&release, prefix)? {
-            let place = format!("{}/{}", name(&release), name(&archive));
-            for broken in replay(&release, &archive).await.context(place.clone())? {
-                report += &format!("\n{place}: {broken}");
-            }
+    let release = fixtures::root().join(release);
+    for archive in list(&release, prefix)? {
+        let place = format!("{}/{}", name(&release), name(&archive));
+        for broken in replay(&release, &archive).await.context(place.clone())? {
+            report += &format!("\n{place}: {broken}");
         }
     }
     ensure!(report.is_empty(), "this build breaks a release:{report}");

@@ -64,6 +64,11 @@ async fn transcript(installation: &mut Installation, file: &str) -> Result<Trans
     let mut transcript = Transcript::new();
     for step in fixtures::lines(&fs::read_to_string(fixtures::root().join(file))?) {
         let mut outcome = installation.step(step).await?;
+        // The state of an earlier release lacks the newer services, and Envoy's default route takes their users.
+        if let Some(path) = step.strip_prefix("USERS ") {
+            let answer = installation.ask(&format!("GET {path}")).await?;
+            outcome.failed |= answer.get("version").is_none_or(|it| it.is_null());
+        }
         if outcome.failed == step.starts_with('!') {
             outcome.facts.retain(|fact| !fact.ends_with(EMPTY));
             if step != "OPENAPI" && !step.starts_with("GET /v1/history |") {

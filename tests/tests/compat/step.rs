@@ -15,6 +15,9 @@ use super::facts::{self, Facts};
 use super::fixtures::output;
 use super::installation::Installation;
 
+/// The cookies of the users who have an open page, one on each line.
+const PINS: &str = "pins.txt";
+
 #[derive(Default)]
 pub(super) struct Outcome {
     pub(super) failed: bool,
@@ -93,6 +96,7 @@ impl Installation {
                     .map(|from| self.users(path, from..from + 50));
                 facts.extend(try_join_all(parts).await?.into_iter().flatten());
             }
+            ("PAGES", path) => *text = self.open_pages(path).await?,
             ("ASK", request) => *text = self.ask(request).await?.to_string(),
             ("OUTAGE", service) => self.outage(service).await?,
             ("PROMOTE", service) => self.promote(service).await?,
@@ -142,14 +146,37 @@ impl Installation {
     async fn users(&self, path: &str, numbers: Range<u32>) -> Result<Facts> {
         let mut connection = Connection::open(self.envoy.address()).await?;
         let mut facts = Facts::new();
+        let pins = fs::read_to_string(self.dir.path().join(PINS)).unwrap_or_default();
+        let mut pins = pins.lines().skip(numbers.start as usize);
         for user in numbers.map(|number| format!("user-{number}")) {
-            let request = Ask::get(path).header("x-user-id", &user);
+            let mut request = Ask::get(path).header("x-user-id", &user);
+            if let Some(pin) = pins.next() {
+                request = request.header("cookie", pin);
+            }
             if let Ok(echo) = connection.ask(&request).await?.echo() {
                 let groups = echo.header("x-ombre-group").unwrap_or("no group");
                 facts.insert(format!("{user} gets {} in {groups}", echo.version));
             }
         }
         Ok(facts)
+    }
+
+    /// Lets the first 200 users load a page, and keeps their pins. Returns the versions that served them.
+    async fn open_pages(&self, path: &str) -> Result<String> {
+        let mut connection = Connection::open(self.envoy.address()).await?;
+        let mut pins = String::new();
+        let mut versions = String::new();
+        for number in 0..200 {
+            let request = Ask::get(path)
+                .header("x-user-id", format!("user-{number}"))
+                .header("sec-fetch-mode", "navigate");
+            let answer = connection.ask(&request).await?;
+            let (pin, _) = split(answer.header("set-cookie").context("no pin")?, ";");
+            pins += &format!("{pin}\n");
+            versions += &answer.echo()?.version;
+        }
+        fs::write(self.dir.path().join(PINS), pins)?;
+        Ok(versions)
     }
 
     /// Sends `METHOD PATH [HEADER:VALUE]` through Envoy.
@@ -169,12 +196,14 @@ impl Installation {
     /// Promotes the candidate of a service with slots, step by step, until its slot is stable.
     async fn promote(&self, service: &str) -> Result<()> {
         let mut refusal = String::new();
-        // Without traffic, a build at 100% is watched for 20 s, in case its requests hang.
         eventually(2 * SOON, "the build is promoted", async || {
             let command = format!("promote {service} --actor ann --reason ready");
             // More refusals would push the other entries off the first page of the audit log.
             if !refusal.contains("already at 100%") {
                 refusal = String::from_utf8(self.ombre(&command)?.output()?.stderr)?;
+            } else {
+                // Without traffic, a build at 100% is watched for 20 s, in case its requests hang.
+                self.users(&format!("/{service}/a"), 0..3).await?;
             }
             let slots = self.get(&format!("/v1/services/{service}/builds")).await?;
             let slots = slots.text().await?;
