@@ -2,7 +2,7 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help run test test-unit test-all test-envoys test-kubernetes soak check bench bench-quick build install release console wasm module envoy clean
+.PHONY: help run test test-ci test-unit test-all test-envoys test-kubernetes soak check bench bench-quick build install release console wasm module envoy clean
 
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -17,8 +17,11 @@ run: ## build everything and start the demo: two versions, the controller and En
 	@echo '[2/2] starting'
 	@export OMBRE_BIN=$(CURDIR)/target/demo/ombre OMBRE_WASM=$(CURDIR)/target/ombre.wasm ENVOY_PATH="$$(envoy/find-envoy 2>/dev/null)"; exec target/demo/ombre-demo
 
-test: ## run the tests that the CI runs: unit, property, HTTP, real Envoy, the console
-	@.ci/test
+test: ## run the quick tests: unit, property, releases on a real Envoy, compatibility, a look at the console
+	@.ci/test quick
+
+test-ci: test ## run the tests that the CI runs: also simulations, the module, Kubernetes and real applications
+	@.ci/test rest
 
 test-unit: ## run the tests beside the code, which need only cargo
 	@PROPTEST_RNG_SEED=20261217 PROPTEST_CASES=64 cargo test --quiet --locked --workspace --lib -- --test-threads=4 --skip=long:: --skip=postgres

@@ -17,8 +17,10 @@ export default defineConfig({
       args: ["--disable-gpu", "--disable-quic", "--no-proxy-server", "--host-resolver-rules=MAP *.test 127.0.0.1"],
     },
   },
-  // As the profiles in .config/nextest.toml.
+  // The tiers of .ci/test.
   projects: [
+    { name: "quick", testIgnore: "long/**", grep: /@quick/, timeout: 180_000 },
+    { name: "rest", testIgnore: "long/**", grepInvert: /@quick/, timeout: 180_000, workers: 1 },
     { name: "default", testIgnore: "long/**", timeout: 180_000, workers: 1 },
     { name: "all", timeout: 900_000 },
   ],

@@ -13,7 +13,7 @@ import {
   status,
 } from "./person";
 
-test("the fleet is live, and five keys roll a release back", async ({ demo, page }) => {
+test("the fleet is live, and five keys roll a release back", { tag: "@quick" }, async ({ demo, page }) => {
   await demo.start();
   await signIn(page, demo.address(), "alice");
   const releases = region(page, "Releases");
