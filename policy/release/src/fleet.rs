@@ -229,7 +229,9 @@ impl Fleet {
                 ..common
             };
             let mut proposal = self.propose(name, member, event, &circumstances);
-            member.amend(&mut proposal, now);
+            // A member waits for its group, so it stalls with any other.
+            let is_stalled = member.is_stalled() || self.peers(name).any(|(_, it)| it.is_stalled());
+            member.amend(&mut proposal, is_stalled, now);
             proposal.changes().then_some(proposal)
         });
         Ticked {

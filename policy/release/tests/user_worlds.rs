@@ -12,7 +12,7 @@ mod errors;
 mod harmless;
 mod scenario;
 mod scoreboard;
-pub(crate) mod site;
+mod site;
 
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;

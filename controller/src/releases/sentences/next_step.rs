@@ -222,7 +222,11 @@ fn action(
         }
         Phase::Ramping { share, since, .. } => {
             let scheduled = now.after(member.time_to_step().unwrap_or_default());
-            let earliest = earliest(now, since.after(rules.hold).max(scheduled));
+            let earliest = match member.stable_fault() {
+                // A fix need not wait for its schedule.
+                Some(_) => String::new(),
+                None => earliest(now, since.after(rules.hold).max(scheduled)),
+            };
             let step = step_from(member, *share);
             let judgement = member.judgement.as_ref();
             let lacking = judgement.and_then(|it| {

@@ -189,11 +189,11 @@ impl Member {
     }
 
     /// Adds to a tick's proposal the alerts that the state machine cannot know of.
-    pub(super) fn amend(&self, proposal: &mut Proposal, now: Moment) {
+    pub(super) fn amend(&self, proposal: &mut Proposal, is_stalled: bool, now: Moment) {
         if self.stage.has_fault_followed() && proposal.after.acquit(now) {
             proposal.actions.push(Action::Alert(Alert::FaultFollowed));
         }
-        let is_stalled = self.is_stalled() && proposal.after.has_users();
+        let is_stalled = is_stalled && proposal.after.has_users();
         if !std::mem::replace(&mut proposal.after.record.stalled, is_stalled) && is_stalled {
             proposal.actions.push(Action::Alert(Alert::Undecided));
         }

@@ -37,9 +37,10 @@ impl Member {
         (own.errors.saturating_add(own.client_errors), own.requests).into()
     }
 
-    /// A stable version without users keeps its last fault.
+    /// A stable version without users keeps its last fault until the watch is over.
     pub(super) fn examine_stable(&mut self, now: Moment) {
-        if self.terms.within.is_none() || !self.release.has_users() {
+        let is_over = self.release.promoted && self.watch_left(now, false).is_none();
+        if self.terms.within.is_none() || !self.release.has_users() || is_over {
             self.stable_fault = None;
         } else if self.release.phase.share() < Share::FULL {
             self.stable_fault = checks::stable_fault(&self.stage.table, self.situation(now));

@@ -1,7 +1,9 @@
 //! Users move towards the better build. `bench/run scoreboard` runs these worlds with many more seeds.
 
 use ombre_plan::outcomes::Content;
+use ombre_release::fleet::{Circumstances, Fleet, ReleaseSamples, Samples};
 use ombre_release::machine::{Alert, Retry};
+use ombre_release::samples::{Counts, Sample};
 use ombre_release::triggers::Trigger;
 
 use super::scenario::Fault::{Crowded, Dead, Endpoint, Form, Healthy, Refusals};
@@ -10,7 +12,6 @@ use super::*;
 
 const ERROR: Reply = reply(ServerError);
 
-#[track_caller]
 fn scores(kind: Kind, expected: End) -> impl Iterator<Item = Score> {
     seeds(0..3).map(move |seed| {
         let (scenario, score) = kind.play(seed, Site::new(seed, |_, _| {}));
@@ -106,6 +107,62 @@ fn hold_approval_and_pause_bind_a_fix() {
         });
     };
     assert_eq!(share_after(approval), 50.0);
+}
+
+/// A group after so many seconds. Each member has the errors of its candidate and its stable build in 100 requests.
+fn group_after(seconds: u64, errors: [[u64; 2]; 2]) -> Fleet {
+    let start = Circumstances::default();
+    let (_, mut spec, terms) = site::deploy(None, start.now);
+    spec.rules.group = Some("store".to_owned());
+    let names = ["api", "ui"].map(str::to_owned);
+    let mut fleet = Fleet::default();
+    let begun = fleet.reconcile(
+        &names.clone().map(|name| (name, spec.clone())).into(),
+        &start,
+    );
+    begun.proposals.iter().for_each(|it| fleet.accept(it));
+    fleet.know_terms(|_| terms);
+    let mut samples = Samples::default();
+    for (name, errors) in names.into_iter().zip(errors) {
+        let [candidate, stable] = errors.map(|errors| {
+            Sample::fresh(Counts {
+                requests: 100,
+                errors,
+                ..Counts::default()
+            })
+        });
+        samples.releases.insert(
+            name,
+            ReleaseSamples {
+                candidate,
+                stable,
+                critical: Default::default(),
+            },
+        );
+    }
+    for second in 1..=seconds {
+        let ticked = fleet.tick(&samples, start.now.after(Millis::from_secs(second)));
+        ticked.proposals.iter().for_each(|it| fleet.accept(it));
+    }
+    fleet
+}
+
+#[test]
+fn group_hurries_and_stalls_together() {
+    for (name, seconds, errors, percent, is_stalled) in [
+        ("two fixes", 30, [[0, 100], [0, 100]], 100.0, false),
+        ("one fix", 30, [[0, 100], [0, 0]], 10.0, false),
+        ("one shared outage", 300, [[100, 100], [0, 0]], 10.0, true),
+    ] {
+        let fleet = group_after(seconds, errors);
+        let found = fleet.members().map(|(_, it)| {
+            (
+                it.release.phase.share().as_percent(),
+                it.release.record.stalled,
+            )
+        });
+        assert_eq!(Vec::from_iter(found), [(percent, is_stalled); 2], "{name}");
+    }
 }
 
 #[test]
