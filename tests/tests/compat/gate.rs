@@ -152,6 +152,8 @@ async fn replay(release: &Path, archive: &Path) -> Result<Vec<String>> {
                 .step(r#"GET /v1/services/shop ~ "breakdown":{"#)
                 .await?;
         }
+        // Old state raises new alerts, which push recorded entries off the first page.
+        let step = step.replace("GET /v1/history |", "GET /v1/history?limit=1000 |");
         let found = installation.step(&step).await?.facts;
         missing.retain(|fact| !facts::holds(fact, &found));
         missing.retain(|fact| !fixtures::lines(&superseded).any(|part| fact.contains(part)));
