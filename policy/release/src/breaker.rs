@@ -67,6 +67,8 @@ enum BreakerPhase {
     Closed,
     Open {
         until: Moment,
+        /// The requests since the last tick with many failures.
+        served: u64,
     },
     HalfOpen {
         until: Moment,
@@ -88,7 +90,7 @@ impl Breaker {
     /// any request succeeded, and opens again if there was none.
     pub fn tick(&mut self, now: Moment, jitter: Jitter) {
         match self.phase {
-            BreakerPhase::Open { until } if now >= until => self.half_open(now),
+            BreakerPhase::Open { until, .. } if now >= until => self.half_open(now),
             BreakerPhase::HalfOpen { until, succeeded } if now >= until => {
                 if succeeded > 0 {
                     self.close();
@@ -104,10 +106,13 @@ impl Breaker {
     /// high, and closes when enough requests have succeeded. An open one need not wait for its time when its cluster gets
     /// requests anyway and answers them.
     pub fn probe(&mut self, tick: &Sum, now: Moment, jitter: Jitter) {
-        let answers =
-            tick.requests >= MIN_REQUESTS && tick.errors.saturating_mul(FEW) <= tick.requests;
-        if answers && matches!(self.phase, BreakerPhase::Open { .. }) {
-            return self.half_open(now);
+        if let BreakerPhase::Open { served, .. } = &mut self.phase {
+            *served = served.saturating_add(tick.requests);
+            if tick.errors.saturating_mul(FEW) > tick.requests {
+                *served = 0;
+            } else if *served >= MIN_REQUESTS {
+                return self.half_open(now);
+            }
         }
         let BreakerPhase::HalfOpen { succeeded, .. } = &mut self.phase else {
             return;
@@ -155,6 +160,7 @@ impl Breaker {
         let backoff = backoff.get() as f64 * (1.0 - jitter.get() / 2.0);
         self.phase = BreakerPhase::Open {
             until: now.after(Millis::new(backoff as u64).max(FIRST_OPEN)),
+            served: 0,
         };
     }
 

@@ -102,7 +102,13 @@ fn requests_of_a_half_open_breaker_are_probes() {
 fn failed_probe_doubles_the_time_open() {
     let mut breaker = half_open();
     breaker.probe(&window(1, 1), at(7), CALM());
-    assert_eq!(breaker.phase, BreakerPhase::Open { until: at(17) });
+    assert_eq!(
+        breaker.phase,
+        BreakerPhase::Open {
+            until: at(17),
+            served: 0
+        }
+    );
 }
 
 #[test]

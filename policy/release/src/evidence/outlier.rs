@@ -60,6 +60,8 @@ pub(super) struct Examination<'a> {
     /// The other units that have some symptom repeatedly.
     pub(super) peers: &'a [&'a Record],
     pub(super) was_outlier: bool,
+    /// Whether it fared no better when a test sent it to the stable version.
+    pub(super) is_excused: bool,
     pub(super) now: Moment,
     pub(super) settings: &'a Settings,
 }
@@ -75,7 +77,7 @@ impl Examination<'_> {
         let stood_out = self.unit.elsewhere.as_ref().is_some_and(|it| it.stood_out);
         let (evidence, hits) = match precedent {
             // It is known already, and may be the only user here.
-            Precedent::Alike if stood_out => (f64::INFINITY, *record.long()),
+            Precedent::Alike if stood_out || self.is_excused => (f64::INFINITY, *record.long()),
             _ => self.evidence(symptom, tolerated)?,
         };
         let count = hits.with(symptom);
@@ -179,6 +181,9 @@ impl Examination<'_> {
     }
 
     fn precedent(&self, symptom: Symptom) -> Precedent {
+        if self.is_excused {
+            return Precedent::Alike;
+        }
         let Some(there) = &self.unit.elsewhere else {
             return Precedent::Unknown;
         };

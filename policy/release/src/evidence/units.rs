@@ -144,17 +144,14 @@ impl Units {
                 record: &unit.record.aged(tick.now, evidence),
                 peers: &peers.map(|(_, record)| record).collect::<Vec<_>>(),
                 was_outlier: slots.any(|slot| slot.unit == id && slot.finding.is_some()),
+                is_excused: self.excused.contains(&id),
                 now: tick.now,
                 settings: tick.settings,
             };
             let findings = Symptom::ALL.into_iter();
             let findings = findings.filter_map(|symptom| examination.finding(symptom));
             let gravest = findings.min_by_key(|it| (!it.is_certain, it.precedent, it.symptom));
-            let mut gravest = gravest.or_else(|| pace::finding(&examination))?;
-            if self.excused.contains(&id) {
-                gravest.precedent = Precedent::Alike;
-            }
-            Some(gravest)
+            gravest.or_else(|| pace::finding(&examination))
         };
         ids.iter().map(|id| (*id, gravest(*id))).collect()
     }

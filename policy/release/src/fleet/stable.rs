@@ -50,19 +50,25 @@ impl Member {
     /// The fault of the stable version, once no test is left that could blame the candidate for it.
     pub(super) fn fault_to_leave(&self) -> Option<&StableFault> {
         let fault = self.stable_fault()?;
-        let has_stepped_back = self.release.tests.iter().any(|test| {
-            test.lowered_to.is_some()
-                && test
-                    .result
-                    .is_some_and(|it| it.verdict == TestVerdict::Unchanged)
-        });
         let is_clear = match fault.extent {
             Extent::Unsettled => false,
             _ if fault.grown_from.is_none() || self.terms.is_return => true,
             Extent::Outage => !self.spec.rules.sync_log,
-            Extent::Partial => has_stepped_back,
+            // Once users have begun to leave, a step back would only return them to the fault.
+            Extent::Partial => self.release.record.stable_alerted || self.has_stepped_back(),
         };
         is_clear.then_some(fault)
+    }
+
+    /// Whether taking the present step back has made no difference.
+    pub(super) fn has_stepped_back(&self) -> bool {
+        self.release.tests.iter().any(|test| {
+            test.lowered_to.is_some()
+                && test.share == self.release.phase.share()
+                && test
+                    .result
+                    .is_some_and(|it| it.verdict == TestVerdict::Unchanged)
+        })
     }
 
     /// Asks for a step back if the stable version has got worse. Unlike other findings, this one counts the stable

@@ -15,6 +15,7 @@ const SILENCE: Millis = Millis::from_secs(60);
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct TestWatch {
     diverted: Count,
+    last_request: Moment,
     /// A user's hits per second before the test. Reports may leave out the user's good requests, but not the others.
     rate: Option<f64>,
     pub(super) result: Option<TestResult>,
@@ -57,6 +58,10 @@ impl Member {
                 .fold(watch.diverted, |sum, row| sum + measure.count_row(row));
             (watch.diverted, true, true)
         };
+        if !rows.is_empty() || test.lowered_to.is_some() && during.trials > 0 {
+            watch.last_request = now;
+        }
+        let silence = now.since(watch.last_request).min(lasted);
         let most = watch
             .rate
             .map(|rate| rate * lasted.as_secs_f64() / during.trials.max(1) as f64);
@@ -70,7 +75,7 @@ impl Member {
         let verdict = match trial.verdict(&self.spec.settings.guards) {
             Some(Verdict::Own) if may_help => Some(TestVerdict::Helped),
             Some(Verdict::Shared) if may_fail => Some(TestVerdict::Unchanged),
-            _ => (during.trials == 0 && lasted >= SILENCE).then_some(TestVerdict::Inconclusive),
+            _ => (silence >= SILENCE).then_some(TestVerdict::Inconclusive),
         };
         watch.result = verdict.map(|verdict| TestResult { verdict, during });
     }

@@ -12,6 +12,7 @@ use crate::judge::{Assessment, Confidence, missing};
 use crate::machine::{Course, Hold, Phase, Routing};
 use crate::table::Answer;
 use crate::tick::Side;
+use crate::triggers::relative::is_lower;
 
 /// A doubtful build stays where it can be compared.
 const COMPARABLE: Share = Share::whole_percent(50);
@@ -151,13 +152,18 @@ impl Member {
         }
     }
 
-    /// Whether the stable version has got worse, or breaches a limit as much as the candidate does.
+    /// Whether the stable version has got worse, or may have the candidate's fault too.
     pub(super) fn is_blame_open(&self) -> bool {
-        let times = self.spec.settings.guards.relative.times;
+        let settings = &self.spec.settings;
+        // With all users, the reference is the past. Only the step back has seen the present.
+        let is_idle_alike = self.release.phase.share() == Share::FULL && self.has_stepped_back();
         let is_shared = |it: &Finding| {
-            it.level == Level::Suspect
-                && !it.is_acceptable()
-                && times * it.reference.ratio() > it.candidate.ratio()
+            let stable = it.reference.ratio();
+            let is_alike = settings.guards.relative.times * stable > it.candidate.ratio()
+                || stable > settings.limits.errors
+                    && !is_lower(it.reference.pair(), it.candidate.pair());
+            is_idle_alike && !it.is_harmless()
+                || it.level == Level::Suspect && !it.is_acceptable() && is_alike
         };
         self.worse_stable().is_some() || self.open_findings().any(is_shared)
     }

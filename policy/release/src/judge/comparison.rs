@@ -3,6 +3,7 @@
 use super::Judge;
 use crate::duration::{Millis, Moment};
 use crate::evidence::Sides;
+use crate::finding::Count;
 use crate::samples::{Sum, Window};
 use crate::triggers::relative;
 use crate::triggers::relative::{ComparedRatios, Comparison, VersionSums};
@@ -60,7 +61,9 @@ impl Judge {
             comparison = compare(VersionSums { same, long }).max(Comparison::Thin);
         }
         let is_reason = matches!(comparison, Comparison::Worse | Comparison::Thin);
-        if is_reason && self.stable_fails_now(at) {
+        if is_reason
+            && (self.stable_fails_now(at) || !compared.errors && self.stable_is_as_slow(at))
+        {
             return Comparison::NotWorse;
         }
         comparison
@@ -74,6 +77,15 @@ impl Judge {
             .stable
             .grown(at, evidence.interval, evidence.window, NEWEST);
         newest.requests >= NEWEST && newest.errors.saturating_mul(2) >= newest.requests
+    }
+
+    /// Whether the stable version is now mostly slow too. A warm-up drops only the candidate's latencies, so a longer span
+    /// may hold the time before a shared slowdown for the stable version alone.
+    fn stable_is_as_slow(&self, at: Moment) -> bool {
+        let [own, stable] = [&self.candidate, &self.stable]
+            .map(|window| Count::from(window.sum(at, self.settings.evidence.short).slow_counts()));
+        stable.hits >= NEWEST
+            && stable.ratio() > (own.ratio() / self.settings.guards.relative.times).max(0.5)
     }
 
     /// Whether the stable version surely exceeds a limit in the window.

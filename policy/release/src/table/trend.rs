@@ -66,7 +66,13 @@ impl Trend {
         }
     }
 
-    /// The present, which lasts at least `span`, in three parts. The newest comes first.
+    /// The newest ticks, which last at least `span`.
+    pub(crate) fn present(&self, now: Moment, span: Millis) -> Sides<Harm> {
+        let [newest, middle, oldest] = self.thirds(now, span);
+        Sides::of(|side| newest[side] + middle[side] + oldest[side])
+    }
+
+    /// The present in three parts. The newest comes first.
     pub(crate) fn thirds(&self, now: Moment, span: Millis) -> [Sides<Harm>; 3] {
         let mut requests = Sides::<u64>::default();
         let present = self.ticks.iter().take_while(|(at, tick)| {

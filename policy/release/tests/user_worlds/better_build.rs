@@ -68,6 +68,37 @@ fn equal_builds_are_promoted_despite_bots_and_shared_faults() {
 }
 
 #[test]
+fn passing_faults_are_not_held_against_the_build() {
+    let worlds = [
+        ("shared errors at 100 %", 1306),
+        ("a failing bot during a shared outage", 1074),
+        ("a shared slowdown during the warm-up", 1394),
+        ("a bot that leaves during its test", 1164),
+    ];
+    let stopped = worlds.iter().filter(|(_, seed)| {
+        let (_, score) = Kind::Noisy.play(*seed, Site::new(*seed, |_, _| {}));
+        score.end != End::Promoted
+    });
+    let stopped = Vec::from_iter(stopped);
+    assert!(stopped.is_empty(), "{stopped:?}");
+}
+
+#[test]
+fn step_back_for_a_shared_fault_does_not_excuse_a_later_one() {
+    let mut run = Run::new(1);
+    run.expect(RolledBack, 600, |run| {
+        match (run.site.second, run.site.share()) {
+            (50..95, _) => {
+                run.browse(6.0, [ERROR; 2]);
+                run.browse(14.0, [OK; 2]);
+            }
+            (_, 50.0..) => stable_fails(run, 0.5),
+            _ => run.browse(20.0, [OK; 2]),
+        }
+    });
+}
+
+#[test]
 fn every_job_ends_within_three_deadlines() {
     for seed in seeds(0..20) {
         let (scenario, score) = Kind::Any(20.0).play(seed, Site::new(seed, |_, _| {}));
@@ -199,6 +230,14 @@ fn shared_outage_stalls_the_job_and_moves_nobody() {
     assert!(run.site.member().release.record.stalled);
     assert_eq!(run.site.share(), 10.0);
     run.expect(Promoted, 900, |run| run.browse(20.0, [OK; 2]));
+}
+
+#[test]
+fn quiet_release_goes_on_soon_after_a_long_shared_outage() {
+    let mut run = Run::new(1);
+    run.expect(Running, 200, |run| run.browse(8.0, [OK; 2]));
+    run.expect(Running, 560, |run| run.browse(8.0, [ERROR; 2]));
+    run.expect(Promoted, 800, |run| run.browse(8.0, [OK; 2]));
 }
 
 #[test]

@@ -14,7 +14,6 @@ pub(crate) const HORIZON: u64 = 900;
 const FORMS: [&str; 2] = ["POST /pages/save", "POST /orders"];
 const PAGES: [&str; 4] = ["GET /", "GET /items/17", "GET /cart", "GET /search"];
 const ERROR: Reply = reply(Ending::ServerError);
-const SLOW: Reply = Reply { millis: 2000, ..OK };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
@@ -166,12 +165,16 @@ impl Scenario {
         request: Request,
         exposure: &Exposure,
     ) -> Option<Reply> {
+        let slow = Reply {
+            millis: 2000,
+            ..request.usual_reply()
+        };
         self.builds.iter().enumerate().find_map(|(owner, build)| {
             let at_form = f64::from(request.line == FORMS[side]);
             let (fraction, answer) = match build.fault {
                 _ if !build.during.contains(&request.second) => return None,
                 Fault::Shared => match build.severity {
-                    ..0.2 => (1.0, SLOW),
+                    ..0.2 => (1.0, slow),
                     ..0.4 => (0.4, reply(Ending::TooMany)),
                     ..0.6 => (0.2, ERROR),
                     ..0.8 => (0.5, ERROR),
@@ -184,7 +187,7 @@ impl Scenario {
                 Fault::Endpoint => (at_form, ERROR),
                 Fault::Refusals => (at_form, reply(Ending::Forbidden)),
                 Fault::Form => (at_form, OK),
-                Fault::Slow => (1.0, SLOW),
+                Fault::Slow => (1.0, slow),
                 Fault::UnderLoad => (1.0 - 0.4 / exposure.shares[side], ERROR),
                 Fault::Crowded => (exposure.shares[1 - side], ERROR),
                 Fault::Poisoned => (exposure.written[1 - side], ERROR),
