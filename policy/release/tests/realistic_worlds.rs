@@ -41,6 +41,12 @@ enum End {
 
 const CROWD: Clients = Clients::crowd(100.0, [WELL; 2]);
 
+/// The cases that a deadline decides otherwise: it needs successful requests, and no latencies.
+const WITH_DEADLINE: [(&str, End); 2] = [
+    ("streams that clients end", FailedBack),
+    ("only the candidate has no latencies", Promoted),
+];
+
 /// A unit that has the candidate at every share, and gets the same answers from both versions.
 const fn bot(number: u32, rate: f64, answers: Answers) -> Clients {
     Clients::unit(number, 1.0, rate, [answers; 2])
@@ -69,7 +75,21 @@ fn end(world: &mut World, seconds: u64) -> End {
     }
 }
 
-/// Checks what becomes of each world in ten minutes. A ramp may take an hour.
+/// Whether a job with a deadline ends, with a verdict that agrees with what happens without one. A deadline decides where
+/// another policy waits.
+fn ends_with_deadline(world: &mut World, without: End) -> bool {
+    let has_ended =
+        |it: &World| it.is_finished() || it.share() == 0.0 || it.member().release.record.stalled;
+    world.until(900, has_ended).is_some()
+        && match without {
+            Promoted => world.is_finished(),
+            FailedBack => world.share() == 0.0,
+            Held(Concern::Users) => true,
+            _ => !world.is_finished(),
+        }
+}
+
+/// Checks what becomes of each world in ten minutes, also with the README's policy. A ramp may take an hour.
 fn check<'a>(
     cases: impl IntoIterator<Item = (&'a str, u8, Vec<Clients>, End)>,
     set_up: impl Fn(World) -> World,
@@ -83,6 +103,16 @@ fn check<'a>(
                 let (second, share, alerts) = (world.second, world.share(), &world.alerts);
                 wrong.push(format!(
                     "{name}, seed {seed}: {found:?} at {share} % after {second} s, {alerts:?}, {:?}", world.member().judgement
+                ));
+            }
+            let mut world = set_up(World::new(seed, weight, &clients)).with_deadline();
+            let exception = WITH_DEADLINE.iter().find(|(case, _)| *case == name);
+            if !ends_with_deadline(&mut world, exception.map_or(expected, |(_, end)| *end)) {
+                let findings = world.member().judgement.as_ref().map(|it| &it.findings);
+                wrong.push(format!(
+                    "{name}, seed {seed}, with a deadline: {} % after {} s, {findings:?}",
+                    world.share(),
+                    world.second
                 ));
             }
         }

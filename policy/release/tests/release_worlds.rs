@@ -24,8 +24,10 @@ use ombre_release::machine::{
     ShadowStep, StepApproval,
 };
 use ombre_release::samples::{Bin, Counts, Ending, Sample, Statuses};
-use ombre_release::settings::Settings;
+use ombre_release::settings::{Settings, Terms};
 use proptest::prelude::*;
+
+use crate::user_worlds::site;
 
 /// How a version answers.
 #[derive(Clone, Copy, Debug)]
@@ -64,6 +66,7 @@ const DEAD: Version = Version {
 struct World {
     fleet: Fleet,
     spec: ReleaseSpec,
+    terms: Terms,
     services: usize,
     /// Requests per second of each service.
     rate: f64,
@@ -129,6 +132,7 @@ impl World {
                 settings,
                 rules,
             },
+            terms: Terms::default(),
             services: 1,
             rate: 100.0,
             candidate: WELL,
@@ -150,6 +154,16 @@ impl World {
             hosts: None,
             ending: None,
         }
+    }
+
+    /// A release with the README's policy.
+    fn with_deadline() -> Self {
+        let mut world = Self::new(10, Ramp::Automatic);
+        let (_, spec, terms) = site::deploy(None, world.circumstances().now);
+        world.spec.settings = spec.settings;
+        world.spec.rules = spec.rules;
+        world.terms = terms;
+        world
     }
 
     fn circumstances(&self) -> Circumstances {
@@ -182,6 +196,7 @@ impl World {
         let reconciled = self
             .fleet
             .reconcile(&specs.collect(), &self.circumstances());
+        self.fleet.know_terms(|_| self.terms);
         self.accept(&reconciled.proposals);
     }
 
@@ -1357,7 +1372,8 @@ fn longest_harm(mut world: World, changes: &[(Change, u64)]) -> ([usize; 2], Str
     for (change, seconds) in changes {
         let before = world.share();
         world.change(*change);
-        if world.share() != before {
+        // A build that has failed for good is no longer an alternative.
+        if world.share() != before || before == 0.0 && world.release().failed.is_some() {
             given = world.share() / 100.0;
         }
         // These say what the candidate shall have, also when it has that already.
@@ -1434,5 +1450,12 @@ proptest! {
         world.rate = rate;
         let (longest, story) = longest_harm(world, &changes);
         prop_assert!(longest[0] <= 10 && longest[1] <= 20, "{longest:?} s worse than without a loop:{story}");
+    }
+
+    /// A step back gives users to a failing stable version for 20 s, and the mean over five seconds lags behind that.
+    #[test]
+    fn deadline_never_leaves_clients_worse_off_for_long(rate in 10.0..1000.0f64, changes in changes()) {
+        let (longest, story) = longest_harm(World { rate, ..World::with_deadline() }, &changes);
+        prop_assert!(longest[1] <= 30, "{longest:?} s worse than without a loop:{story}");
     }
 }

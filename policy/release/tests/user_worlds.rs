@@ -12,7 +12,7 @@ mod errors;
 mod harmless;
 mod scenario;
 mod scoreboard;
-mod site;
+pub(crate) mod site;
 
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;

@@ -15,9 +15,10 @@ use ombre_release::machine::{
     Action, Alert, Command, CommandRequest, Event, Expected, Jitter, MovePolicy, Outside, Ramp,
 };
 use ombre_release::samples::{Ending, Outcomes, Row, Sample};
-use ombre_release::settings::Settings;
+use ombre_release::settings::{Settings, Terms};
 
 use super::traffic::{Clients, Traffic};
+use crate::user_worlds::site;
 
 const CLUSTERS: [&str; 2] = ["v2", "v1"];
 
@@ -25,6 +26,7 @@ const CLUSTERS: [&str; 2] = ["v2", "v1"];
 pub(super) struct World {
     pub(super) fleet: Fleet,
     pub(super) spec: ReleaseSpec,
+    pub(super) terms: Terms,
     pub(super) services: Vec<Traffic>,
     pub(super) critical: Option<&'static str>,
     /// Whether filters report. Otherwise there are only totals.
@@ -69,6 +71,7 @@ impl World {
                 settings,
                 rules,
             },
+            terms: Terms::default(),
             services: vec![Traffic::new(seed, clients)],
             critical: None,
             has_outcomes: true,
@@ -80,6 +83,26 @@ impl World {
             lowest: f64::from(weight),
             failed: (0, 0),
         }
+    }
+
+    /// The same world and limits with the README's policy, and current filters.
+    pub(super) fn with_deadline(mut self) -> Self {
+        let (_, spec, terms) = site::deploy(None, self.circumstances().now);
+        self.lowest = spec.rules.weight.as_percent();
+        self.spec.settings = Settings {
+            limits: self.spec.settings.limits,
+            ..spec.settings
+        };
+        self.spec.rules = spec.rules;
+        self.terms = terms;
+        self.diverts = true;
+        self
+    }
+
+    /// Whether the build is promoted, and its watch is over.
+    pub(super) fn is_finished(&self) -> bool {
+        let member = self.member();
+        member.release.promoted && member.watch_left(self.circumstances().now, false).is_none()
     }
 
     pub(super) fn manual(mut self) -> Self {
@@ -156,6 +179,7 @@ impl World {
         let begun = self
             .fleet
             .reconcile(&specs.collect(), &self.circumstances());
+        self.fleet.know_terms(|_| self.terms);
         self.accept(begun.proposals);
     }
 
