@@ -27,8 +27,8 @@ pub(crate) struct Options {
     /// The policy's `rollout.within`, unless a row has its own. `none` omits the key, and those rows.
     #[arg(long, value_name = "DURATION", default_value = "5m")]
     within: String,
-    /// How long to wait for each verdict.
-    #[arg(long, value_name = "DURATION", default_value = "9m")]
+    /// How long to wait for each release.
+    #[arg(long, value_name = "DURATION", default_value = "12m")]
     timeout: String,
     /// The number of releases that run at once. More overload two cores, which slows good builds down.
     #[arg(long, default_value = "9")]
@@ -95,7 +95,7 @@ async fn start(row: &Row, options: &Options) -> Result<Site> {
         stable: row.change.stable,
         traffic: row.traffic,
         within: row.within.or(options.within()),
-        has_home: row.has_home,
+        has_home: true,
     })
     .await
 }
@@ -103,20 +103,14 @@ async fn start(row: &Row, options: &Options) -> Result<Site> {
 async fn ship(row: &Row, options: &Options) -> Result<Shipment> {
     let permit = STARTING.acquire().await?;
     let mut site = start(row, options).await?;
-    if row.has_home {
-        drop(permit);
-        return site
-            .ship(&[
-                "--build",
-                row.change.candidate,
-                "--timeout",
-                &options.timeout,
-            ])
-            .await;
-    }
-    site.deploy(row.change.candidate).await?;
     drop(permit);
-    site.release(row.change.candidate, &options.timeout).await
+    site.ship(&[
+        "--build",
+        row.change.candidate,
+        "--timeout",
+        &options.timeout,
+    ])
+    .await
 }
 
 impl Options {
@@ -126,7 +120,7 @@ impl Options {
 
     fn rows(&self) -> Result<Vec<Row>> {
         let mut rows = rows::all();
-        rows.retain(|row| row.within.is_none() && !row.has_home || self.within().is_some());
+        rows.retain(|row| row.within.is_none() || self.within().is_some());
         let known = Vec::from_iter(rows.iter().map(|row| row.name.as_str())).join("\n");
         for name in &self.names {
             ensure!(

@@ -12,8 +12,6 @@ pub(super) struct Row {
     pub(super) traffic: Traffic,
     /// Replaces the deadline of the command line.
     pub(super) within: Option<&'static str>,
-    /// Whether it times the whole line with a deploy command, until the build is home. Other rows end at the verdict.
-    pub(super) has_home: bool,
     pub(super) runs: usize,
 }
 
@@ -27,13 +25,14 @@ pub(super) struct Change {
     pub(super) defect: Option<&'static str>,
 }
 
-const CHANGES: [(&str, Change); 13] = [
+const CHANGES: [(&str, Change); 14] = [
     (
         "django/upgrade",
         good(Django, "5.2-trusted").after("4.2-trusted"),
     ),
     ("django/login", broken(Django, "4.2", "status").after("3.2")),
     ("fastapi/streams", good(FastApi, "next")),
+    ("fastapi/fix", good(FastApi, "next").after("crash")),
     ("fastapi/crash", broken(FastApi, "crash", "status")),
     ("fastapi/slow", broken(FastApi, "slow", "latency")),
     ("fastapi/empty", broken(FastApi, "empty", "shape")),
@@ -55,10 +54,6 @@ const BUSY_BROWSERS: Traffic = Traffic {
 /// All rows. Those that last until the deadline come first, so that the others run beside them.
 pub(super) fn all() -> Vec<Row> {
     let mut rows = vec![
-        Row {
-            has_home: true,
-            ..synthetic("plain/home", good(Plain, "next"), 20.0, 3)
-        },
         synthetic("plain/good", good(Plain, "next"), 20.0, 3),
         synthetic("plain/dead", broken(Plain, "dead", "status"), 1.0 / 3.0, 5),
     ];
@@ -74,7 +69,6 @@ pub(super) fn all() -> Vec<Row> {
                 change,
                 traffic,
                 within: None,
-                has_home: false,
                 runs: 1,
             });
         }
@@ -99,7 +93,6 @@ fn synthetic(name: &str, change: Change, rate: f64, runs: usize) -> Row {
         change,
         traffic: Traffic { rate, rare: 0.0 },
         within: None,
-        has_home: false,
         runs,
     }
 }

@@ -1,9 +1,9 @@
-//! The files of a site: an Envoy configuration that `ombre init` has adopted, and the README's policy.
+//! The files of a site: a plain Envoy configuration, and what `ombre init --canary` writes for it.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use serde_json::{Value, json};
 
@@ -14,16 +14,18 @@ use crate::ports::Port;
 use crate::test_ca::TestCa;
 
 pub(super) const SERVICE: &str = "checkout";
+/// The controller watches the policy's folder, so the logs stay out of it.
+pub(super) const POLICY: &str = "policy/policy.yaml";
 const TYPES: &str = "type.googleapis.com/envoy.extensions";
 
-/// An Envoy without ombre, in front of the first of two slots.
+/// An Envoy without ombre, in front of the application.
 pub(super) fn plain_envoy(
     application: Application,
     listeners: &Listeners,
-    [v1, v2]: [&Port; 2],
+    home: &Port,
     dir: &Path,
 ) -> Result<Value> {
-    let route = json!({ "match": { "prefix": "/" }, "route": { "cluster": "checkout_v1" } });
+    let route = json!({ "match": { "prefix": "/" }, "route": { "cluster": SERVICE } });
     let router = json!({ "@type": format!("{TYPES}.filters.http.router.v3.Router") });
     let manager = json!({
         "@type": format!("{TYPES}.filters.network.http_connection_manager.v3.HttpConnectionManager"),
@@ -42,57 +44,25 @@ pub(super) fn plain_envoy(
         "admin": { "address": address(&listeners.admin) },
         "static_resources": {
             "listeners": [{ "name": "traffic", "address": address(&listeners.traffic), "filter_chains": [chain] }],
-            "clusters": [cluster(application, "checkout_v1", v1), cluster(application, "checkout_v2", v2)],
+            "clusters": [cluster(application, SERVICE, home)],
         },
     }))
 }
 
-/// Runs `ombre init`, and returns the configuration that it writes, with the filter under test.
-pub(super) fn adopt(plain: &Value, dir: &Path) -> Result<String> {
-    init::adopt(
-        &format!("{plain:#}"),
-        dir,
-        &["--policy", "policy/policy.yaml"],
-    )
+/// Runs `ombre init --canary`, and returns the configuration that it writes, with the filter under test.
+pub(super) fn adopt(plain: &Value, canary: &Port, dir: &Path) -> Result<String> {
+    fs::create_dir(dir.join("policy"))?;
+    let canary = format!("{SERVICE}={}", canary.address());
+    let adopted = init::adopt(&format!("{plain:#}"), dir, &["--canary", &canary])?;
+    fs::rename(dir.join("policy.yaml"), dir.join(POLICY))?;
+    Ok(adopted)
 }
 
-/// Replaces the policy by a rename, so that the controller never reads half of it. Returns its path.
-pub(super) fn write_policy(
-    application: Application,
-    within: Option<&str>,
-    has_home: bool,
-    dir: &Path,
-) -> Result<PathBuf> {
-    // Earlier releases have neither a deadline nor pins.
-    let within = within.map_or_else(String::new, |within| {
-        format!(", within: {within}, pin_pages: true")
-    });
-    let unit = match application {
-        Application::SocketIoByAddress => r#"{ header: ":address" }"#,
-        _ => "mint",
-    };
-    let home = if has_home { ", home: v1" } else { "" };
-    let policy = format!(
-        "apiVersion: ombre/v1
-services:
-  - name: {SERVICE}
-    bind: [checkout_v1]
-    versions:
-      - {{ name: v1, cluster: checkout_v1 }}
-      - {{ name: v2, cluster: checkout_v2 }}
-    default: v1
-    unit: [{{ header: x-user-id }}, {unit}]
-    rollout: {{ slots: [v1, v2]{home}, weight: 10{within} }}
-    degrade: {{ rescue: {{}} }}
-    local_breaker: true
-"
-    );
-    // The controller watches the policy's folder, so the logs stay out of it.
-    let path = dir.join("policy/policy.yaml");
-    fs::create_dir_all(dir.join("policy"))?;
-    fs::write(dir.join("next"), policy)?;
-    fs::rename(dir.join("next"), &path)?;
-    Ok(path)
+pub(super) fn edit_policy(piece: &str, other: &str, dir: &Path) -> Result<()> {
+    let policy = dir.join(POLICY);
+    let text = fs::read_to_string(&policy)?;
+    ensure!(text.contains(piece), "the policy has no `{piece}`");
+    crate::stack::replace(&policy, text.replace(piece, other).as_bytes())
 }
 
 fn address(port: &Port) -> Value {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::process::Output;
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 
 use super::application::{Application, Traffic};
-use super::config::{self, SERVICE};
+use super::config::{self, POLICY, SERVICE};
 use super::losses::Losses;
 use crate::controller::{self, Controller};
 use crate::envoy::{Envoy, Listeners};
@@ -43,7 +44,7 @@ pub struct SiteSettings<'a> {
     pub traffic: Traffic,
     /// The policy's `rollout.within`.
     pub within: Option<&'a str>,
-    /// Whether v1 is the policy's `rollout.home`.
+    /// Whether the policy keeps `rollout.home`.
     pub has_home: bool,
 }
 
@@ -51,8 +52,6 @@ pub struct SiteSettings<'a> {
 #[derive(Debug)]
 pub struct Site {
     application: Application,
-    has_home: bool,
-
     client: Option<Process>,
     envoy: Envoy,
     controller: Controller,
@@ -92,6 +91,23 @@ pub struct Shipment {
     pub losses: Losses,
 }
 
+impl SiteSettings<'_> {
+    /// Changes the policy that `init` has written.
+    fn edit_policy(&self, dir: &Path) -> Result<()> {
+        match self.within {
+            Some(within) => config::edit_policy("within: 5m", &format!("within: {within}"), dir)?,
+            None => config::edit_policy(", within: 5m, pin_pages: true", "", dir)?,
+        }
+        if !self.has_home {
+            config::edit_policy(", home: home", "", dir)?;
+        }
+        if self.application == Application::SocketIoByAddress {
+            config::edit_policy("mint]", r#"{ header: ":address" }]"#, dir)?;
+        }
+        Ok(())
+    }
+}
+
 impl Site {
     /// Starts a site, and waits until the stable build serves its clients.
     ///
@@ -100,19 +116,14 @@ impl Site {
     pub async fn start(settings: SiteSettings<'_>) -> Result<Self> {
         let dir = tempfile::tempdir()?;
         let listeners = Listeners::free()?;
-        let v1 = Port::free()?;
-        let v2 = Port::free()?;
-        let plain = config::plain_envoy(settings.application, &listeners, [&v1, &v2], dir.path())?;
-        let policy = config::write_policy(
-            settings.application,
-            settings.within,
-            settings.has_home,
-            dir.path(),
-        )?;
-        let adopted = config::adopt(&plain, dir.path())?;
+        let home = Port::free()?;
+        let canary = Port::free()?;
+        let plain = config::plain_envoy(settings.application, &listeners, &home, dir.path())?;
+        let adopted = config::adopt(&plain, &canary, dir.path())?;
+        settings.edit_policy(dir.path())?;
         let mut controller = Controller::start(controller::Settings {
             program: None,
-            policy,
+            policy: dir.path().join(POLICY),
             dir: dir.path().to_owned(),
             envoy_admin: String::new(),
             arguments: Vec::new(),
@@ -122,16 +133,14 @@ impl Site {
         controller.healthy().await?;
         let mut site = Self {
             application: settings.application,
-            has_home: settings.has_home,
-
             client: None,
             envoy: Envoy::with_config(adopted, listeners, dir.path())?,
             controller,
             servers: BTreeMap::new(),
-            ports: BTreeMap::from([("v1", v1), ("v2", v2)]),
+            ports: BTreeMap::from([("home", home), ("canary", canary)]),
             dir,
         };
-        site.start_server("v1", settings.stable).await?;
+        site.start_server("home", settings.stable).await?;
         site.envoy.ready_within(START).await?;
         site.start_client(settings.traffic).await?;
         Ok(site)
@@ -142,13 +151,13 @@ impl Site {
     /// # Errors
     /// When the controller refuses the policy.
     pub async fn set_deadline(&self, within: &str) -> Result<()> {
-        let policy = config::write_policy(
-            self.application,
-            Some(within),
-            self.has_home,
-            self.dir.path(),
-        )?;
-        self.loaded(&policy).await
+        let text = fs::read_to_string(self.dir.path().join(POLICY))?;
+        let key = text.split(", ").find(|it| it.starts_with("within: "));
+        self.edit_policy(
+            key.context("the policy has no deadline")?,
+            &format!("within: {within}"),
+        )
+        .await
     }
 
     /// Replaces a piece of the policy, and waits until the controller has loaded it.
@@ -156,14 +165,8 @@ impl Site {
     /// # Errors
     /// When the policy lacks the piece, or the controller refuses the result.
     pub async fn edit_policy(&self, piece: &str, other: &str) -> Result<()> {
-        let policy = self.dir.path().join("policy/policy.yaml");
-        let text = std::fs::read_to_string(&policy)?;
-        ensure!(text.contains(piece), "the policy has no `{piece}`");
-        crate::stack::replace(&policy, text.replace(piece, other).as_bytes())?;
-        self.loaded(&policy).await
-    }
-
-    async fn loaded(&self, policy: &std::path::Path) -> Result<()> {
+        config::edit_policy(piece, other, self.dir.path())?;
+        let policy = self.dir.path().join(POLICY);
         eventually(SOON, "the policy is active", async || {
             let output = self.ombre(&["plan", &policy.to_string_lossy()]).await?;
             ensure!(output.status.success(), "{output:?}");
@@ -218,14 +221,14 @@ impl Site {
         // Sessions and tabs have to be open.
         tokio::time::sleep(AFTERMATH).await;
         let earlier = self.client_log()?.lines().count();
-        self.start_server("v1", build).await?;
+        self.start_server("home", build).await?;
         tokio::time::sleep(AFTERMATH).await;
         Ok(Losses::count(self.client_log()?.lines().skip(earlier)))
     }
 
     /// The address of the first slot, for clients that bypass Envoy.
     pub fn home(&self) -> Option<SocketAddr> {
-        self.ports.get("v1").map(Port::address)
+        self.ports.get("home").map(Port::address)
     }
 
     async fn run_release(&mut self, options: &[&str]) -> Result<Shipment> {

@@ -103,16 +103,16 @@ async fn open_tabs_outlive_every_step_and_the_watch() -> Result<()> {
     logs(
         &site,
         &[
-            "single: route=checkout;version=v1;reason=default;pinned",
-            "first: route=checkout;version=v2",
-            "visitor: route=checkout;version=v2",
+            "single: route=checkout;version=home;reason=default;pinned",
+            "first: route=checkout;version=canary",
+            "visitor: route=checkout;version=canary",
         ],
     )
     .await?;
     let log = site.client_log()?;
-    let wrong = log
-        .lines()
-        .find(|it| it.starts_with("lost") || it.starts_with("single: route=checkout;version=v2"));
+    let wrong = log.lines().find(|it| {
+        it.starts_with("lost") || it.starts_with("single: route=checkout;version=canary")
+    });
     ensure!(wrong.is_none(), "{wrong:?}");
 
     site.ombre(&["rollback", "checkout", "--reason", "test"])
@@ -120,8 +120,8 @@ async fn open_tabs_outlive_every_step_and_the_watch() -> Result<()> {
     logs(
         &site,
         &[
-            "first: route=checkout;version=v1",
-            "visitor: route=checkout;version=v1",
+            "first: route=checkout;version=home",
+            "visitor: route=checkout;version=home",
         ],
     )
     .await
@@ -238,7 +238,7 @@ mod long {
         // Such a tab has loaded its old chunk while its user was on the new build.
         ensure!(
             site.client_log()?
-                .contains("single: route=checkout;version=v2;reason=rollout")
+                .contains("single: route=checkout;version=canary;reason=rollout")
         );
         Ok(())
     }
