@@ -135,6 +135,12 @@ fn discovery(cluster: &Part<'_>, hosts: &[(String, u16)]) -> Vec<Edit> {
     if !was_dns || hosts.len() > 1 && kind(cluster).ends_with("logical_dns") {
         edits.extend(without(cluster, &["cluster_type"]));
         edits.push(Edit::set(cluster, &["type"], "STRICT_DNS"));
+    } else if hosts.len() > 1 {
+        // With this option, a `DnsCluster` is a logical one, which takes a single host.
+        edits.extend(without(
+            cluster,
+            &["cluster_type.typed_config.all_addresses_in_single_endpoint"],
+        ));
     }
     if !was_dns || hosts.iter().any(|(host, _)| host.contains(':')) {
         edits.push(Edit::set(cluster, &["dns_lookup_family"], "V4_PREFERRED"));

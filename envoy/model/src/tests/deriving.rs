@@ -37,6 +37,7 @@ fn derive(fields: &str, endpoint: &str, flags: &str) -> (Value, String) {
 fn canary_has_the_settings_of_its_cluster() {
     let checks = "health_checks: [{ interval: 2s, http_health_check: {} }]";
     let own_port = "health_check_config: { port_value: 81 }";
+    let dns = "cluster_type: { name: envoy.cluster.dns, typed_config: { allAddressesInSingleEndpoint: true, dns_jitter: 1s } }";
     let metadata = format!("{ENDPOINT}/metadata");
     let address = format!("{ENDPOINT}/endpoint/address/socket_address/address");
     for (fields, endpoint, host, pointer, expected, note) in [
@@ -46,6 +47,8 @@ fn canary_has_the_settings_of_its_cluster() {
         ("alt_stat_name: shop", "", "next:80", "/alt_stat_name", Value::Null, ""),
         ("type: STATIC", "", "next:80", "/type", json!("STRICT_DNS"), ""),
         ("type: logical_dns", "", "next:80", "/type", json!("logical_dns"), ""),
+        (dns, "", "a:80", "/cluster_type/typed_config/allAddressesInSingleEndpoint", json!(true), ""),
+        (dns, "", "a:80', 'shop=b:80", "/cluster_type/typed_config", json!({ "dns_jitter": "1s" }), ""),
         ("type: EDS, eds_cluster_config: {}", "", "127.0.0.1:90", "/type", json!("STATIC"), "without the EDS"),
         ("transport_socket: { sni: a }", "", "b:80", "/transport_socket/sni", json!("a"), "keeps `sni: a`"),
         (checks, "", "next:80", "/health_checks/0/http_health_check/host", json!("shop"), ""),
