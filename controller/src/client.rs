@@ -25,7 +25,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::http_clients::Clients;
 use crate::http_clients::address::origin;
-use credentials::Credential;
+use credentials::{Credential, Renewal};
 
 /// How long a controller has to answer.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
@@ -88,6 +88,18 @@ impl ControllerClient {
     pub(crate) fn fallback(&self) -> Option<&Url> {
         let position = *self.preferred.lock();
         self.controllers.get(position).filter(|_| position > 0)
+    }
+
+    /// Its token, if that is never renewed.
+    pub(crate) fn fixed_token(&self) -> Option<String> {
+        match &*self.credential.blocking_lock() {
+            Credential::Token {
+                secret,
+                renewal: Renewal::Never,
+                ..
+            } => Some(secret.clone()),
+            _ => None,
+        }
     }
 
     /// `GET /v1/status`.

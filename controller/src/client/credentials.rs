@@ -15,6 +15,8 @@ use crate::http_clients::address::is_loopback;
 
 /// The state directory of `ombre serve` without options.
 const STATE_DIR: &str = "ombre-state";
+/// Passes a token on to another `ombre` process with the same arguments, which could not read a pipe again.
+pub(crate) const INHERITED_TOKEN: &str = "OMBRE_INHERITED_TOKEN";
 
 /// What proves who asks.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -70,6 +72,13 @@ impl Credential {
         let env = |name| env(name).filter(|value| !value.is_empty());
         if let Some(path) = &args.admin_socket {
             return Ok(Self::AdminSocket(path.clone()));
+        }
+        if let Some(secret) = env(INHERITED_TOKEN).and_then(|it| it.into_string().ok()) {
+            return Ok(Self::Token {
+                secret,
+                source: "the parent process".to_owned(),
+                renewal: Renewal::Never,
+            });
         }
         if let Some(path) = &args.token_file {
             return Self::of_file(path);

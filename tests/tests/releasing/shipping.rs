@@ -4,6 +4,7 @@ mod combinations;
 mod guards;
 mod home;
 mod lost_state;
+mod signals;
 mod stores;
 mod verdicts;
 

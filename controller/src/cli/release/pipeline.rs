@@ -11,7 +11,7 @@ use ombre_release::machine::PhaseName;
 
 use super::args::ReleaseArgs;
 use super::deployment::{self, LEASE_VARIABLE};
-use super::sender::Sender;
+use super::sender::{Sender, TimedOut};
 use crate::cli::build_outcome;
 use crate::cli::controller_client::ControllerClient;
 use crate::cli::exit::Ended;
@@ -53,10 +53,10 @@ impl<'a> Pipeline<'a> {
         let step = &self.args.step;
         if let Ok(run) = env::var(LEASE_VARIABLE) {
             self.sender.request.run = Some(run.clone());
-            process::exit(deployment::supervise(&self.sender, &run, &self.polling)?);
+            process::exit(deployment::supervise(&self.sender, &run, self.output)?);
         }
         if !step.deploy.is_empty() {
-            self.sender.request.run = Some(deployment::prepare()?);
+            self.sender.request.run = Some(deployment::prepare(&self.args.service, self.output)?);
             return if step.undo {
                 self.deploy_previous()
             } else {
@@ -216,10 +216,13 @@ impl<'a> Pipeline<'a> {
         let task = format!("deploying build {} to {slot}", self.build());
         self.output
             .remark(format_args!("{}: {task}", self.args.service));
-        let deployed = deployment::run(&self.sender, slot, self.output);
+        let deployed = deployment::run(&self.sender, slot, &self.polling);
         deployed.and_then(|()| self.send(command, None)).map_err(|error| {
             let now = self.sender.abandon().or_else(|_| self.sender.client.builds(&self.args.service));
             let stable = &now.as_ref().unwrap_or(&status).view.slots.stable;
+            if error.is::<TimedOut>() {
+                return error.context(format!("{stable} serves all users, because {task} did not finish"));
+            }
             anyhow!("{task} failed: {error:#}; {stable} serves all users: fix the cause, and run this command again")
         })
     }

@@ -15,7 +15,7 @@ use crate::cli::polling::{Polling, Progress, is_transient};
 const GRACE: Duration = Duration::from_secs(5);
 const GRACE_WHILE_WAITING: Duration = Duration::from_secs(30);
 
-/// The slot did not become free in time.
+/// The slot did not become free in time, or its deployment did not finish.
 #[derive(Debug, thiserror::Error)]
 #[error("timed out")]
 pub(super) struct TimedOut;

@@ -15,7 +15,7 @@ while [ -e block-$OMBRE_SLOT ]; do sleep 0.05; done
 [ ! -e fail-$OMBRE_SLOT ] || exit 7
 "#;
 
-async fn with_home(test: impl AsyncFnOnce(&mut Stack) -> Result<()>) -> Result<()> {
+pub(super) async fn with_home(test: impl AsyncFnOnce(&mut Stack) -> Result<()>) -> Result<()> {
     quick("home: v1, watch: 1s")
         .run(async |stack| {
             fs::write(stack.dir().join("deploy"), DEPLOY)?;
@@ -24,12 +24,12 @@ async fn with_home(test: impl AsyncFnOnce(&mut Stack) -> Result<()>) -> Result<(
         .await
 }
 
-fn line(options: &str) -> String {
+pub(super) fn line(options: &str) -> String {
     format!("release shop {options} -- sh deploy")
 }
 
 /// Waits until the log has exactly these deployments, and empties it.
-async fn deployed(stack: &Stack, expected: &str) -> Result<()> {
+pub(super) async fn deployed(stack: &Stack, expected: &str) -> Result<()> {
     let path = stack.dir().join("log");
     eventually(LONG, expected, async || {
         let log = fs::read_to_string(&path)?;
