@@ -14,7 +14,7 @@ use crate::releases::sentences::builds as sentences;
 
 /// The most Envoys that an error names.
 const MOST_NAMED: usize = 5;
-/// How long a slot that has lost its users waits for Envoys that have disconnected.
+/// How long deployments wait for an Envoy, from its disconnection.
 const RECONNECT: Millis = Millis::from_secs(120);
 /// A slot gets no users while its store is further behind the sync log.
 const SYNC_LAG: Millis = Millis::from_secs(5);
@@ -111,15 +111,17 @@ impl Engine {
                 .or(Some(Revision::new(u64::MAX))),
             None => slots.swapped,
         };
-        let envoys = self.envoys.list();
+        let mut envoys = self.envoys.list();
         if let Some(names) = behind(&envoys, vacated, &[Presence::Serving, Presence::Silent]) {
             return Err(BuildError::Behind(names));
         }
-        let until = slots.changed_at().after(RECONNECT);
-        match behind(&envoys, vacated, &[Presence::Left]) {
-            Some(names) if self.now() < until && slots.lease().is_none() => {
-                Err(BuildError::Absent(names, until))
-            }
+        let away = |envoy: &Envoy| Millis::from_secs(envoy.last_seen.elapsed().as_secs());
+        envoys.retain(|envoy| envoy.presence == Presence::Left && away(envoy) < RECONNECT);
+        match behind(&envoys, vacated, &[Presence::Left]).zip(envoys.iter().map(away).min()) {
+            Some((names, away)) if slots.lease().is_none() => Err(BuildError::Absent(
+                names,
+                self.now().before(away).after(RECONNECT),
+            )),
             _ => Ok(()),
         }
     }
