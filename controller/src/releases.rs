@@ -66,7 +66,7 @@ pub(crate) use preview::trial_request;
 pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
 use sampler::Sampler;
-pub(crate) use sentences::builds::{slots_need, slots_view};
+pub(crate) use sentences::builds::{slots_need, slots_view, undo_line};
 pub use sentences::{
     DetailView, GuardrailView, HoldView, TriggerView, add_sentences, details,
     given as command_sentence, state_after,

@@ -76,6 +76,9 @@ pub struct BuildsStatus {
     /// Whether the spare slot still has that build.
     #[serde(default)]
     pub can_undo: bool,
+    /// Whether a pipeline has tried to release another build since. `ombre rollback` then undoes nothing.
+    #[serde(default)]
+    pub later_attempt: bool,
     /// Whether the last undo or return may still be reverted.
     #[serde(default)]
     pub on_trial: bool,
@@ -94,6 +97,7 @@ impl From<BuildsView> for BuildsStatus {
             home: None,
             previous: None,
             can_undo: false,
+            later_attempt: false,
             on_trial: false,
             warnings: Vec::new(),
             peers: Vec::new(),

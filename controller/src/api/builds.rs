@@ -42,6 +42,7 @@ pub(super) async fn get(
     params(("service" = String, Path, description = "the service"),
         ("expect" = Option<Vec<String>>, Query, description = "with `release`: an intended change, like `GET /legacy/** 404`; repeatable"),
         ("wait" = Option<bool>, Query, description = "with `reserve`: answer 423 while users may still need the slot; implied by `rollout.home` and `rollout.watch`"),
+        ("undo" = Option<bool>, Query, description = "with `lease=take`: the deployment is for an undo"),
         ("lease" = Option<String>, Query, description = "with `reserve`: `take` makes the reservation exclusive to its `run` for 20 seconds, `renew` extends that, and `end` frees the slot")),
     request_body = BuildCommandRequest,
     responses((status = 200, description = "reserves the idle slot, releases a build, or returns to the previous one", body = BuildsStatus), (status = 423, description = "the idle slot is kept until the time in the message"), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
@@ -52,14 +53,20 @@ pub(super) async fn post(
     RawQuery(query): RawQuery,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<BuildsStatus>, ApiError> {
-    let signed = signed(
-        &name,
-        &principal,
-        body::json(body, "a slot command")?,
-        &query.unwrap_or_default(),
-    )?;
+    let sent = body::json(body, "a slot command")?;
+    let query = query.unwrap_or_default();
+    let declared = check_ids(&sent).and_then(|()| expected(&query));
+    let mut signed = signed(&name, &principal, sent, &query)?;
     begun(&app).await?;
     check_known(&app, &principal, &name)?;
+    match declared {
+        Ok(expected) => signed.expected = expected,
+        Err(error) => {
+            signed.intent = Intent::Malformed;
+            drop(app.releases.build(signed).await);
+            return Err(error);
+        }
+    }
     let action: &str = (&signed.request.command).into();
     let peers = if signed.moves_group() {
         Vec::from_iter(
@@ -126,6 +133,7 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsStat
     status.home = slots.home_state(release);
     status.previous = slots.previous().map(str::to_owned);
     status.can_undo = slots.can_undo();
+    status.later_attempt = slots.has_later_attempt();
     status.on_trial = slots.is_on_trial(now) && watch.is_some_and(|it| !it.is_proven());
     status
         .warnings
@@ -162,12 +170,11 @@ fn signed(
         actor,
         reason,
     } = sent;
-    for (field, id) in [("build", &build), ("run", &run)] {
-        id.iter().try_for_each(|id| check_id(field, id))?;
-    }
+    let has = |flag: &str| query.split('&').any(|pair| pair == flag);
     let lease = form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == "lease");
     let leased = match lease.as_ref().map(|(_, value)| &**value) {
         None => Intent::Plain,
+        Some("take") if has("undo=true") => Intent::UndoLease,
         Some("take") => Intent::Lease,
         Some("renew") => Intent::Renew,
         Some("end") => Intent::Abandon,
@@ -209,8 +216,8 @@ fn signed(
             force,
         },
         intent,
-        can_wait: query.split('&').any(|pair| pair == "wait=true"),
-        expected: expected(query)?,
+        can_wait: has("wait=true"),
+        expected: Vec::new(),
         scope: principal.services.clone(),
         actor,
         reason,
@@ -231,10 +238,11 @@ fn expected(query: &str) -> Result<Vec<ExpectedChange>, ApiError> {
     changes.map_err(|error| ApiError::bad_request(format!("`expect` is {error}")))
 }
 
-fn check_id(field: &str, id: &str) -> Result<(), ApiError> {
-    if Slots::is_build_id(id) {
+fn check_ids(sent: &BuildCommandRequest) -> Result<(), ApiError> {
+    let mut ids = [("build", &sent.build), ("run", &sent.run)].into_iter();
+    let Some((field, _)) = ids.find(|(_, id)| !id.as_deref().is_none_or(Slots::is_build_id)) else {
         return Ok(());
-    }
+    };
     Err(ApiError::bad_request(format!(
         "`{field}` must be 1 to 200 letters, digits and `-_.+:/@=%`, such as a commit or a tag"
     )))
@@ -264,7 +272,7 @@ impl From<BuildError> for ApiError {
             BuildError::Refused(_)
             | BuildError::SyncLog
             | BuildError::LeaseLost
-            | BuildError::Failing(_)
+            | BuildError::Failing(..)
             | BuildError::Releasing
             | BuildError::NeedsOperator(_)
             | BuildError::UnknownSlot(_)

@@ -154,15 +154,15 @@ pub(super) fn no_release(app: &App, principal: &Principal, name: &str) -> ApiErr
     if let Err(unknown) = check_known(app, principal, name) {
         return unknown;
     }
-    if app.active().is_ok_and(|active| {
-        active
+    if let Ok(active) = app.active()
+        && let Some(slots) = active
             .compiled
             .policy
-            .with_slots()
-            .any(|(service, _)| service == name)
-    }) {
+            .slots_of(name, &active.compiled.slots)
+    {
         return ApiError::not_found(format!(
-            "`{name}` has no candidate: `ombre release {name} --build BUILD -- DEPLOY` releases one, and `ombre release {name} --undo -- DEPLOY` returns to the previous build"
+            "`{name}` has no candidate: `ombre release {name} --build BUILD -- DEPLOY` releases one, and `{}` returns to the previous build",
+            crate::releases::undo_line(name, &slots)
         ));
     }
     ApiError::not_found(format!(

@@ -182,7 +182,8 @@ pub fn rollback(args: &RollbackArgs, output: OutputFormat) -> anyhow::Result<End
 fn has_previous_build(args: &CommandArgs) -> bool {
     let status = ControllerClient::new(&args.at).and_then(|client| client.builds(&args.service));
     let is_plain = args.if_phase.is_none() && args.if_weight.is_none() && args.id.is_none();
-    is_plain && status.is_ok_and(|it| it.view.slots.usage == SlotUsage::Previous)
+    is_plain
+        && status.is_ok_and(|it| it.view.slots.usage == SlotUsage::Previous && !it.later_attempt)
 }
 
 /// Sends the command to each service that is meant, waits once for the Envoys, and prints what it did.

@@ -14,7 +14,7 @@ const HINTS: [(&str, &str); 11] = [
     ),
     (
         "undo",
-        "`ombre release SERVICE --undo` returns to the previous stable build",
+        "`ombre release SERVICE --undo --build BUILD -- DEPLOY` returns to the previous stable build",
     ),
     (
         "get list describe",
@@ -82,7 +82,7 @@ mod tests {
         for (typed, expected) in [
             ("abort shop", "`ombre rollback"),
             ("retry rollout shop", "--retry`"),
-            ("undo shop", "--undo`"),
+            ("undo shop", "--undo --build"),
             ("-o json get rollout shop", "`ombre status"),
             ("dashboard", "`ombre console`"),
             ("version", "`ombre --version`"),

@@ -46,6 +46,21 @@ impl Engine {
         &mut self,
         signed: &SignedRequest,
     ) -> Result<Option<String>, BuildError> {
+        let answer = self.apply_build(signed).await;
+        let (compiled, slots) = self.slots(&signed.service)?;
+        let is_attempt = match &signed.request.command {
+            BuildCommand::Undo => false,
+            BuildCommand::Reserve { build: None } => !matches!(answer, Err(BuildError::Kept(..))),
+            command => command.build() != slots.stable.build.as_deref(),
+        };
+        if is_attempt && let Some(slots) = slots.attempted() {
+            self.publish_builds(compiled, [(signed.service.clone(), (slots, None))].into())
+                .await?;
+        }
+        answer
+    }
+
+    async fn apply_build(&mut self, signed: &SignedRequest) -> Result<Option<String>, BuildError> {
         let SignedRequest {
             service,
             request,
@@ -183,7 +198,7 @@ impl Engine {
             Intent::Renew | Intent::Abandon if before.lease().is_none() => {
                 return Err(BuildError::LeaseLost);
             }
-            Intent::Renew => None,
+            Intent::Renew | Intent::Malformed => None,
             Intent::Abandon => return Ok(Some(before.freed(now))),
             Intent::UndoTo(build) if before.stable.build.as_ref() == Some(build) => None,
             Intent::UndoTo(build) if before.spare.build.as_ref() != Some(build) => {
@@ -203,7 +218,7 @@ impl Engine {
         }
         let is_freed = is_release && after.serial().is_none();
         if !is_freed && !matches!(intent, Intent::Stable { .. }) {
-            match self.check_build(&compiled, service, &slots, request) {
+            match self.check_build(&compiled, &slots, signed) {
                 // Clients of 5e5d1f5 do not expect these waits.
                 Err(BuildError::Kept(..) | BuildError::Absent(..))
                     if !signed.can_wait && !slots.has_watch() => {}
@@ -211,11 +226,13 @@ impl Engine {
             }
         }
         let after = after.expecting(signed.expected.clone());
-        Ok(Some(if *intent == Intent::Lease {
-            after.leased()
-        } else {
-            awaiting_admission(&compiled, service, after)
-        }))
+        Ok(Some(
+            if matches!(intent, Intent::Lease | Intent::UndoLease) {
+                after.leased()
+            } else {
+                awaiting_admission(&compiled, service, after)
+            },
+        ))
     }
 
     async fn publish_builds(

@@ -331,7 +331,7 @@ fn override_with(
         } else if service.rollout.is_none()
             && service.spare().is_some_and(|spare| spare.name == *to)
         {
-            at.warning(format!("`{to}` is the idle slot, and gets no users: `ombre release {} --undo` returns to the previous build", service.name));
+            at.warning(format!("`{to}` is the idle slot, and gets no users: `ombre release {} --undo --build BUILD -- DEPLOY` returns to the previous build", service.name));
         } else if leads_to(&holds.degraded, to, version) {
             let candidate = service.candidate().map_or(to, |candidate| &candidate.name);
             at.warning(format!(

@@ -54,6 +54,9 @@ pub struct Slots {
     /// The build that was stable before the current one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     previous: Option<String>,
+    /// Whether a pipeline has asked to release another build since the slots last swapped.
+    #[serde(default)]
+    has_later_attempt: bool,
     #[serde(default)]
     last: Change,
     /// Whether filters still count the requests of the stable slot.
@@ -170,6 +173,7 @@ impl Slots {
             serial: Serial::default(),
             expected: Vec::new(),
             previous: None,
+            has_later_attempt: false,
             last: Change::default(),
             is_monitored: false,
             home: None,
@@ -402,6 +406,7 @@ impl Slots {
         std::mem::swap(&mut self.stable, &mut self.spare);
         self.usage = usage;
         self.is_monitored = true;
+        self.has_later_attempt = false;
     }
 }
 

@@ -140,9 +140,13 @@ impl<'a> Pipeline<'a> {
             // A build that was undone gets a canary again.
             Some(_) => return self.ship(),
             None if build.is_none() => bail!(
-                "there is nothing to undo: {} is stable, and the controller knows no earlier stable build. To release one, pass `--build` instead of `--undo`",
+                "there is nothing to undo: {} is stable, and the controller knows no earlier stable build. Name it with `--undo --build BUILD -- DEPLOY`",
                 slots.stable
             ),
+            // The build from before the first release has no ID yet.
+            None if status.previous.is_none() && slots.stable.build.is_some() => {
+                self.deploy(BuildAction::Undo)?
+            }
             None => bail!(
                 "the controller does not know build {}: to release it, omit `--undo`",
                 self.build()
@@ -198,7 +202,7 @@ impl<'a> Pipeline<'a> {
             self.output.print(
                 &status,
                 format!(
-                    "{service}: the undo was reverted, because requests to {wanted} failed: deploy it again with `--undo -- DEPLOY`; {text}"
+                    "{service}: the undo was reverted, because requests to {wanted} failed: deploy it again with `--undo --build {} -- DEPLOY`; {text}", wanted.build.as_deref().unwrap_or("BUILD")
                 ),
             )?;
             return Ok(Ended::Otherwise);

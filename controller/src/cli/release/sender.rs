@@ -44,6 +44,7 @@ impl Sender<'_> {
         let mut query = form_urlencoded::Serializer::new(String::new());
         query.extend_pairs(step.expect.iter().map(|change| ("expect", change)));
         query.extend_pairs(step.deploy.first().map(|_| ("lease", "take")));
+        query.extend_pairs(step.undo.then_some(("undo", "true")));
         let query = query.finish();
         // A build that is deployed already cannot wait for its turn: the idle slot will be the other one then.
         let queues = |refused: &Refused| match (command, refused.code) {

@@ -6,7 +6,7 @@ use ombre_release::duration::Millis;
 use ombre_release::fleet::ReleaseSpec;
 use ombre_release::machine::{HostStatus, Release};
 
-use super::request::BuildError;
+use super::request::{BuildError, SignedRequest};
 use crate::envoys::{Envoy, Presence};
 use crate::policies::compiled::Compiled;
 use crate::releases::Engine;
@@ -24,14 +24,16 @@ impl Engine {
     pub(super) fn check_build(
         &self,
         compiled: &Compiled,
-        service: &str,
         slots: &Slots,
-        request: &BuildRequest,
+        signed: &SignedRequest,
     ) -> Result<(), BuildError> {
+        let SignedRequest {
+            service, request, ..
+        } = signed;
         let spec = compiled.policy.planned_release_of(service);
         let spec = spec.ok_or_else(|| BuildError::NoSlots(service.to_owned()))?;
         let build = request.command.build();
-        let is_new = !build.is_some_and(|build| slots.is_promoted(build));
+        let is_new = signed.is_new(slots);
         let is_stable = build.is_some() && build == slots.stable.build.as_deref();
         match request.command {
             BuildCommand::Reserve { .. } if request.force => Ok(()),
@@ -50,7 +52,10 @@ impl Engine {
                     && slots.can_undo()
                     && let Some(count) = watch.failing().or(unserved)
                 {
-                    return Err(BuildError::Failing(sentences::failed(slots, count)));
+                    return Err(BuildError::Failing(
+                        sentences::failed(slots, count),
+                        sentences::undo_line(service, slots),
+                    ));
                 }
                 let is_going_back = !is_new && !is_stable;
                 match slots.kept_until(self.release(service), watch.is_proven()) {

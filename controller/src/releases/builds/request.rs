@@ -1,7 +1,7 @@
 //! What the release loop is asked to do with a service's slots, and why it refuses.
 
 use ombre_plan::outcomes::ExpectedChange;
-use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest};
+use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest, Slots};
 use ombre_release::duration::Moment;
 
 use crate::access::ServicePatterns;
@@ -24,6 +24,17 @@ pub(crate) struct SignedRequest {
 }
 
 impl SignedRequest {
+    /// Whether it is about a build that has never been stable.
+    pub(super) fn is_new(&self, slots: &Slots) -> bool {
+        self.request
+            .command
+            .build()
+            .is_none_or(|build| match self.intent {
+                Intent::UndoLease => !slots.may_return_to(build),
+                _ => !slots.is_promoted(build),
+            })
+    }
+
     /// Whether it is an undo that takes the release group along.
     pub(crate) fn moves_group(&self) -> bool {
         self.request.command == BuildCommand::Undo
@@ -38,6 +49,10 @@ pub(crate) enum Intent {
     Plain,
     /// The reservation is a lease.
     Lease,
+    /// The lease is for an undo.
+    UndoLease,
+    /// The API has refused the command, which only counts as an attempt.
+    Malformed,
     /// The owner of the lease is still deploying.
     Renew,
     /// Its deployment has failed.
@@ -114,8 +129,8 @@ pub(crate) enum BuildError {
     Leased(String, String),
     #[error("this pipeline no longer has the slot: run the command again")]
     LeaseLost,
-    #[error("{0}, so home keeps the previous build: go back with `--undo`, or pass `--force`")]
-    Failing(String),
+    #[error("{0}, so home keeps the previous build: go back with `{1}`, or pass `--force`")]
+    Failing(String, String),
     #[error("a release is running: end it with `ombre rollback`, or pass `--force`")]
     Releasing,
     #[error("the pipeline of {0} has yet to bring it home")]
@@ -127,7 +142,7 @@ pub(crate) enum BuildError {
     #[error("`{0}` is not a slot of this service: see `ombre status`")]
     UnknownSlot(String),
     #[error(
-        "the idle slot does not have a promoted build {0}: add the deploy command, as in `--undo -- ./deploy`"
+        "the idle slot does not have a promoted build {0}: add the deploy command, as in `--undo --build {0} -- ./deploy`"
     )]
     NotPrevious(String),
     #[error("the command was not applied: {0}")]

@@ -110,11 +110,17 @@ pub(in crate::releases) fn failed(slots: &Slots, count: Count) -> String {
 }
 
 pub(in crate::releases) fn failing(service: &str, slots: &Slots, count: Count) -> String {
-    let deploy = if slots.can_undo() { "" } else { " -- DEPLOY" };
     format!(
-        "{}, and a stable build is not rolled back automatically: release a fix, or run `ombre release {service} --undo{deploy}`",
-        failed(slots, count)
+        "{}, and a stable build is not rolled back automatically: release a fix, or run `{}`",
+        failed(slots, count),
+        undo_line(service, slots)
     )
+}
+
+/// The command that returns to the previous build. It names the build, so that a repetition changes nothing.
+pub(crate) fn undo_line(service: &str, slots: &Slots) -> String {
+    let build = slots.previous().unwrap_or("BUILD");
+    format!("ombre release {service} --undo --build {build} -- DEPLOY")
 }
 
 /// The history entry of an alert about slots, which belongs to no release.

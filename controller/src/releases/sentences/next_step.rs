@@ -71,7 +71,7 @@ fn action(
         return "roll back if the test helps, otherwise continue".to_owned();
     }
     if release.is_out() && member.terms.is_return {
-        return "deploy the build to home again, or leave it with `ombre release --undo -- DEPLOY`"
+        return "deploy the build to home again, or leave it with `ombre release SERVICE --undo --build BUILD -- DEPLOY`"
             .to_owned();
     }
     if release.is_out() {

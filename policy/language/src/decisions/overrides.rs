@@ -265,7 +265,7 @@ impl ServiceOverrides {
             } else if service.rollout.is_none()
                 && service.spare().is_some_and(|spare| spare.name == *to)
             {
-                degraded(version).error(format!("`{to}` is the idle slot, which gets no users: run `ombre release {}` with `--undo`, or with `--stable {to}`", service.name));
+                degraded(version).error(format!("`{to}` is the idle slot, which gets no users: run `ombre release {}` with `--undo --build BUILD -- DEPLOY`, or with `--stable {to}`", service.name));
             }
         }
         for (version, freeze) in &self.frozen {

@@ -78,6 +78,7 @@ impl Slots {
         }
         let mut next = self.with_stable(&note.slot, note.build.as_deref(), now)?;
         next.stable.build.clone_from(&note.build);
+        next.previous = None;
         // Not newer than the note, so that the lost store is accepted if it is found again.
         next.swapped = Some(note.swapped);
         next.last.number = note.changes;
@@ -96,13 +97,15 @@ impl Slots {
     pub fn with_stable(&self, slot: &str, build: Option<&str>, now: Moment) -> Option<Self> {
         let mut next = self.next(ChangeKind::Other, now);
         next.clear_spare();
-        next.previous = None;
         if slot == self.spare.name {
             next.spare.clone_from(&self.stable);
             next.spare.build = None;
             next.stable.clone_from(&self.spare);
         }
         next.stable.build = build.map(str::to_owned).or(next.stable.build);
+        if next.stable.build != self.stable.build {
+            next.previous.clone_from(&self.stable.build);
+        }
         next.end(&next.stable.clone(), BuildState::Promoted, now);
         (slot == next.stable.name).then_some(next)
     }

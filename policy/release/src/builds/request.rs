@@ -56,7 +56,7 @@ pub enum BuildRefusal {
     )]
     NotDeployed(String),
     #[error(
-        "{0} does not run the previous stable build: to deploy that again, add the deploy command, as in `--undo -- ./deploy`"
+        "{0} does not run the previous stable build: to deploy that again, add the deploy command, as in `--undo --build BUILD -- ./deploy`"
     )]
     NoPrevious(String),
 }

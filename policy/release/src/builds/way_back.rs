@@ -45,6 +45,28 @@ impl Slots {
             .any(|it| it.id == build && it.state == BuildState::Promoted)
     }
 
+    /// Whether an undo may return to a build. If the previous build has no ID, the operator supplies it.
+    #[must_use]
+    pub fn may_return_to(&self, build: &str) -> bool {
+        let is_unnamed = self.previous().is_none() && self.stable.build.is_some();
+        self.is_promoted(build) || is_unnamed && self.builds(None).all(|it| it.id != build)
+    }
+
+    /// Whether `ombre rollback` may be meant for a later release that never began, and so must not undo this one.
+    #[must_use]
+    pub const fn has_later_attempt(&self) -> bool {
+        self.has_later_attempt
+    }
+
+    /// The slots after an attempt to release another build has left them as they are.
+    #[must_use]
+    pub fn attempted(&self) -> Option<Self> {
+        (self.usage == Usage::Previous && !self.has_later_attempt).then(|| Self {
+            has_later_attempt: true,
+            ..self.clone()
+        })
+    }
+
     /// Whether the policy sets a watch, or a home.
     #[must_use]
     pub const fn has_watch(&self) -> bool {
@@ -103,7 +125,10 @@ impl Slots {
         let mut next = self.next(ChangeKind::Other, now);
         next.spare.build = Some(build.to_owned());
         next.usage = Usage::Previous;
-        (is_reserved && self.is_promoted(build)).then_some(next)
+        if !self.is_promoted(build) {
+            next.end(&next.spare.clone(), BuildState::Promoted, now);
+        }
+        (is_reserved && self.may_return_to(build)).then_some(next)
     }
 
     /// The slots as they were before a switch that has failed.

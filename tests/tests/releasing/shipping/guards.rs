@@ -100,7 +100,12 @@ async fn stable_build_that_fails_raises_an_alert() -> Result<()> {
             let mut queued = start(stack, "release shop --idle --wait")?;
             stack.v2.set_faults(failing());
             for command in ["status", "history"] {
-                prints(stack, &[command, "shop"], "run `ombre release shop --undo`").await?;
+                prints(
+                    stack,
+                    &[command, "shop"],
+                    "run `ombre release shop --undo --build BUILD -- DEPLOY`",
+                )
+                .await?;
             }
             let (_, metrics) = stack.controller.text("/metrics").await?;
             ensure!(metrics.contains("ombre_stable_builds_failing 1"));
@@ -119,6 +124,42 @@ async fn stable_build_that_fails_raises_an_alert() -> Result<()> {
                 "release shop --idle --timeout 3s",
                 0,
                 "keeps its build until",
+            )
+            .await
+        })
+        .await
+}
+
+#[tokio::test]
+async fn rollback_after_a_refused_release_undoes_nothing() -> Result<()> {
+    quick("watch: 1s")
+        .run(async |stack| {
+            let _load = traffic(stack)?;
+            for (build, slot, refused) in
+                [("1", "v2", "--build undeployed"), ("2", "v1", "--build=")]
+            {
+                run(
+                    stack,
+                    &format!("release shop --build {build} --slot {slot} --wait"),
+                    0,
+                    "is promoted",
+                )
+                .await?;
+                run(stack, &format!("release shop {refused}"), 1, "").await?;
+                run(
+                    stack,
+                    "rollback shop --reason failed",
+                    1,
+                    "has no candidate",
+                )
+                .await?;
+                serves(stack, slot).await?;
+            }
+            run(
+                stack,
+                "rollback shop --reason failed",
+                1,
+                "--undo --build 1 -- DEPLOY",
             )
             .await
         })

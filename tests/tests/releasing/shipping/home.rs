@@ -291,3 +291,36 @@ async fn failing_build_is_not_deployed_to_home() -> Result<()> {
     })
     .await
 }
+
+#[tokio::test]
+async fn first_release_is_undone_by_naming_the_build_before_it() -> Result<()> {
+    with_home(async |stack| {
+        let load = traffic(stack)?;
+        run(stack, &line("--build a"), 0, "stable on v1").await?;
+        run(stack, &line("--undo"), 1, "Name it with `--undo --build").await?;
+        run(
+            stack,
+            &line("--undo --build first"),
+            0,
+            "build first is promoted, and stable on v1",
+        )
+        .await?;
+        deployed(stack, "v2=a v1=a v2=first v1=first").await?;
+        run(
+            stack,
+            "release shop --stable v2",
+            0,
+            "build first on v2 is stable",
+        )
+        .await?;
+        run(
+            stack,
+            "rollback shop --reason why",
+            1,
+            "--undo --build a --",
+        )
+        .await?;
+        load.stop().await?.check()
+    })
+    .await
+}
