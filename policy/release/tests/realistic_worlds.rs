@@ -607,6 +607,16 @@ fn like_is_compared_with_like() {
 }
 
 #[test]
+fn outage_of_requests_that_choose_their_version_is_rolled_back_at_once() {
+    let mut world = World::new(1, 10, &[CROWD]).with_deadline();
+    world
+        .run(10)
+        .clients()
+        .push(Clients::pinned(0, 100.0, failing(1.0)));
+    assert_eq!(world.run(5).share(), 0.0);
+}
+
+#[test]
 fn verification_is_judged_by_testers() {
     for (answers, passes) in [(WELL, true), (failing(0.3), false)] {
         let mut world = World::new(1, 50, &crowd(failing(1.0), WELL));

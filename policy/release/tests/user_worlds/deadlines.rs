@@ -140,3 +140,13 @@ fn return_to_a_home_in_doubt_ends_after_three_minutes() {
     run.until_end(40, traffic);
     assert!(run.site.member().release.is_out());
 }
+
+#[test]
+fn build_that_gets_all_users_by_a_command_is_promoted_only_if_it_serves() {
+    for (answer, is_promoted) in [(OK, true), (reply(Forbidden), false)] {
+        let mut run = Run::new(1);
+        run.command(Command::SetWeight(Share::FULL));
+        run.until_end(30, |run| run.browse(20.0, [answer, OK]));
+        assert_eq!(run.site.verdict() == Promoted, is_promoted);
+    }
+}

@@ -186,4 +186,26 @@ mod long {
         };
         setup("40s").run(test).await
     }
+
+    #[tokio::test]
+    async fn shared_outage_ends_the_job_and_says_who_serves() -> Result<()> {
+        quick("within: 2m, home: v1")
+            .run(async |stack| {
+                stack.v1.set_faults(failing());
+                stack.v2.set_faults(failing());
+                let _load = traffic(stack)?;
+                let mut job = start(stack, "release shop --build a -- true")?;
+                eventually(LONG * 6, "the job ends", async || {
+                    job.try_wait()?.context("it runs")
+                })
+                .await?;
+                ends(
+                    job,
+                    3,
+                    "build a on v2 serves 50% of the users, and v1 the rest",
+                )
+                .await
+            })
+            .await
+    }
 }
