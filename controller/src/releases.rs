@@ -120,8 +120,8 @@ pub struct Engine {
     runtimes: BTreeMap<String, Runtime>,
     stable_slots: BTreeMap<String, builds::StableSlot>,
     replicas: BTreeMap<SyncTarget, replication::Replica>,
-    /// By service, when the pipeline that is to deploy was last heard.
-    pipelines: BTreeMap<String, Moment>,
+    /// By service, when its pipelines were last heard.
+    pipelines: BTreeMap<(String, builds::Speaker), Moment>,
     started: Moment,
     clusters: ClusterSamples,
     traffic: ClusterTraffic,

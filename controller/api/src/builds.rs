@@ -82,6 +82,9 @@ pub struct BuildsStatus {
     /// Whether the last undo or return may still be reverted.
     #[serde(default)]
     pub on_trial: bool,
+    /// The builds of the waiting jobs, in order.
+    #[serde(default)]
+    pub queue: Vec<String>,
     /// What an operator should know.
     #[serde(default)]
     pub warnings: Vec<String>,
@@ -99,6 +102,7 @@ impl From<BuildsView> for BuildsStatus {
             can_undo: false,
             later_attempt: false,
             on_trial: false,
+            queue: Vec::new(),
             warnings: Vec::new(),
             peers: Vec::new(),
         }

@@ -43,6 +43,7 @@ pub(super) async fn get(
         ("expect" = Option<Vec<String>>, Query, description = "with `release`: an intended change, like `GET /legacy/** 404`; repeatable"),
         ("wait" = Option<bool>, Query, description = "with `reserve`: answer 423 while users may still need the slot; implied by `rollout.home` and `rollout.watch`"),
         ("undo" = Option<bool>, Query, description = "with `lease=take`: the deployment is for an undo"),
+        ("heartbeat" = Option<bool>, Query, description = "with `release`: another job may take over unless `reserve` with `lease=renew&heartbeat=true` follows every 20 seconds"),
         ("lease" = Option<String>, Query, description = "with `reserve`: `take` makes the reservation exclusive to its `run` for 20 seconds, `renew` extends that, and `end` frees the slot")),
     request_body = BuildCommandRequest,
     responses((status = 200, description = "reserves the idle slot, releases a build, or returns to the previous one", body = BuildsStatus), (status = 423, description = "the idle slot is kept until the time in the message"), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
@@ -134,6 +135,7 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsStat
     status.previous = slots.previous().map(str::to_owned);
     status.can_undo = slots.can_undo();
     status.later_attempt = slots.has_later_attempt();
+    status.queue = slots.jobs.queue.iter().map(|it| it.build.clone()).collect();
     status.on_trial = slots.is_on_trial(now) && watch.is_some_and(|it| !it.is_proven());
     status
         .warnings
@@ -176,6 +178,7 @@ fn signed(
         None => Intent::Plain,
         Some("take") if has("undo=true") => Intent::UndoLease,
         Some("take") => Intent::Lease,
+        Some("renew") if has("heartbeat=true") => Intent::Heartbeat,
         Some("renew") => Intent::Renew,
         Some("end") => Intent::Abandon,
         Some(_) => {
@@ -186,6 +189,9 @@ fn signed(
     };
     let (command, intent) = match (command, build, slot) {
         (BuildAction::Reserve, build, None) => (BuildCommand::Reserve { build }, leased),
+        (BuildAction::Release, Some(build), slot) if has("heartbeat=true") => {
+            (BuildCommand::Release { build, slot }, Intent::Attended)
+        }
         (BuildAction::Release, Some(build), slot) => {
             (BuildCommand::Release { build, slot }, Intent::Plain)
         }
@@ -250,12 +256,18 @@ fn check_ids(sent: &BuildCommandRequest) -> Result<(), ApiError> {
 
 impl From<BuildError> for ApiError {
     fn from(error: BuildError) -> Self {
-        let code = match error {
+        let cause = match &error {
+            BuildError::Queued(_, cause) => cause,
+            error => error,
+        };
+        let code = match cause {
             BuildError::NoSlots(_) => return Self::not_found(error.to_string()),
             BuildError::Foreign(_) => return Self::forbidden(error.to_string()),
             BuildError::Unavailable(_) => return Self::unavailable(error.to_string()),
             BuildError::Refused(BuildRefusal::Running { .. } | BuildRefusal::Reserved { .. })
             | BuildError::Leased(..)
+            | BuildError::Queued(..)
+            | BuildError::Ahead(_)
             | BuildError::PeerPending(_)
             | BuildError::Homecoming(_) => ErrorCode::SlotBusy,
             BuildError::NoEnvoy
@@ -272,6 +284,7 @@ impl From<BuildError> for ApiError {
             BuildError::Refused(_)
             | BuildError::SyncLog
             | BuildError::LeaseLost
+            | BuildError::QueueFull
             | BuildError::Failing(..)
             | BuildError::Releasing
             | BuildError::NeedsOperator(_)

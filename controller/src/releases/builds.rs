@@ -2,6 +2,7 @@
 //! moves between a check and the change.
 
 mod checks;
+mod jobs;
 mod promotion;
 mod request;
 mod stable;
@@ -11,7 +12,7 @@ use std::sync::Arc;
 
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::policy::TestedBuild;
-use ombre_release::builds::{BuildCommand, BuildRefusal, Slots, Usage};
+use ombre_release::builds::{Attendance, BuildCommand, BuildRefusal, Slots, Usage};
 use ombre_release::duration::{Millis, Moment};
 use tracing::info;
 
@@ -21,12 +22,11 @@ use crate::experiments::commands::announce;
 use crate::policies::compiled::Compiled;
 use crate::store::NewEntry;
 pub(crate) use checks::behind;
+pub(super) use jobs::Speaker;
 pub(crate) use request::{BuildError, Intent, SignedRequest};
 pub(super) use stable::StableSlot;
 pub(crate) use stable::moved_with;
 
-/// A pipeline that has been silent for this long has ended.
-const LEASE: Millis = Millis::from_secs(20);
 /// Running Envoys find a controller within this time of its start.
 const CONNECTING: Millis = Millis::from_secs(3);
 
@@ -46,16 +46,13 @@ impl Engine {
         &mut self,
         signed: &SignedRequest,
     ) -> Result<Option<String>, BuildError> {
+        if signed.intent == Intent::Heartbeat {
+            return self.attend(signed).await.map(|()| None);
+        }
         let answer = self.apply_build(signed).await;
-        let (compiled, slots) = self.slots(&signed.service)?;
-        let is_attempt = match &signed.request.command {
-            BuildCommand::Undo => false,
-            BuildCommand::Reserve { build: None } => !matches!(answer, Err(BuildError::Kept(..))),
-            command => command.build() != slots.stable.build.as_deref(),
-        };
-        if is_attempt && let Some(slots) = slots.attempted() {
-            self.publish_builds(compiled, [(signed.service.clone(), (slots, None))].into())
-                .await?;
+        let answer = self.remember(signed, answer).await;
+        if let Err(BuildError::Queued(1, _)) = answer {
+            self.take_over(signed).await;
         }
         answer
     }
@@ -73,7 +70,7 @@ impl Engine {
         self.replicate().await;
         self.finish_builds(Millis::ZERO).await;
         let now = self.now();
-        let (compiled, slots) = self.slots(service)?;
+        let (_, slots) = self.slots(service)?;
         if self.is_starting() || self.publisher.knows_less() {
             return Err(BuildError::Starting);
         }
@@ -85,15 +82,14 @@ impl Engine {
                 .is_some_and(|it| Some(it) == slots.stable.build.as_deref()),
         };
         if is_active {
-            self.pipelines.insert(service.clone(), now);
+            self.hear(service, Speaker::Running);
         }
         // The other members of its group may still be deploying, so this is stored by itself.
         if let Intent::UndoTo(build) = intent
             && (is_active || slots.lease().is_none())
             && let Some(deployed) = slots.with_previous(build, now)
         {
-            self.publish_builds(compiled, [(service.clone(), (deployed, None))].into())
-                .await?;
+            self.store_slots(service, deployed).await?;
         }
         let (compiled, _) = self.slots(service)?;
         let Some(after) = self.change(signed, now)? else {
@@ -162,12 +158,6 @@ impl Engine {
             && self.envoys.list().iter().all(|it| it.is_missing())
     }
 
-    /// Whether the pipeline of the lease, or of the stable build, may still be running.
-    fn has_pipeline(&self, service: &str, slots: &Slots) -> bool {
-        let heard = self.pipelines.get(service).unwrap_or(&self.started);
-        self.now().since(slots.changed_at().max(*heard)) < LEASE
-    }
-
     /// The slots of one service after a command. `None` if it changes nothing.
     fn change(&self, signed: &SignedRequest, now: Moment) -> Result<Option<Slots>, BuildError> {
         let SignedRequest {
@@ -225,7 +215,17 @@ impl Engine {
                 checked => checked?,
             }
         }
-        let after = after.expecting(signed.expected.clone());
+        if signed.queued_build(&slots).is_some()
+            && before.lease().is_none()
+            && let Some(place) = slots.jobs.ahead_of(&request.owner)
+        {
+            return Err(BuildError::Ahead(place.build.clone()));
+        }
+        let mut after = after.expecting(signed.expected.clone());
+        after.jobs.running = match intent {
+            Intent::Attended => Attendance::Present,
+            _ => Attendance::Unknown,
+        };
         Ok(Some(
             if matches!(intent, Intent::Lease | Intent::UndoLease) {
                 after.leased()
@@ -233,6 +233,14 @@ impl Engine {
                 awaiting_admission(&compiled, service, after)
             },
         ))
+    }
+
+    /// Stores the slots of one service without a history entry, if they have changed.
+    async fn store_slots(&mut self, service: &str, slots: Slots) -> Result<(), BuildError> {
+        let (compiled, stored) = self.slots(service)?;
+        let change = (slots != stored).then(|| (service.to_owned(), (slots, None)));
+        self.publish_builds(compiled, change.into_iter().collect())
+            .await
     }
 
     async fn publish_builds(

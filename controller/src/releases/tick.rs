@@ -64,6 +64,7 @@ impl Engine {
         self.watch_stable_slots(&collected).await;
         if !is_early {
             self.handle.series.add(&self.fleet, &samples, now);
+            self.expire_jobs().await;
             self.finish_builds(SHOWN).await;
             // Whatever of the policy could not be followed yet.
             self.reconcile().await;

@@ -10,6 +10,7 @@
 
 mod command;
 mod home;
+mod jobs;
 mod note;
 mod request;
 mod stable_watch;
@@ -26,6 +27,7 @@ use crate::duration::{Millis, Moment};
 use crate::fleet::{Attempt, Member};
 use crate::machine::{Outside, Release, Serial};
 pub use home::HomeState;
+pub use jobs::{Attendance, Jobs, Place};
 pub use note::SlotNote;
 pub use request::{BuildCommand, BuildRefusal, BuildRequest};
 pub use stable_watch::StableWatch;
@@ -46,6 +48,9 @@ pub struct Slots {
     pub usage: Usage,
     /// Envoys with older decisions than these have missed the last swap of the slots.
     pub swapped: Option<Revision>,
+    /// The running and the waiting jobs.
+    #[serde(default)]
+    pub jobs: Jobs,
     /// The builds whose release has ended, newest first.
     ended: Vec<Build>,
     serial: Serial,
@@ -169,6 +174,7 @@ impl Slots {
             spare,
             usage: Usage::Free,
             swapped: None,
+            jobs: Jobs::default(),
             ended: Vec::new(),
             serial: Serial::default(),
             expected: Vec::new(),

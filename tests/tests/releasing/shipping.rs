@@ -3,6 +3,7 @@
 mod combinations;
 mod guards;
 mod home;
+mod jobs;
 mod lost_state;
 mod signals;
 mod stores;

@@ -249,7 +249,9 @@ impl<'a> Pipeline<'a> {
         }
         let client = &self.sender.client;
         let mut first = Some(first);
+        let mut beats = !step.deploy.is_empty();
         self.polling.until(|polling| {
+            beats = beats && self.sender.beat();
             let status = first.take().map_or_else(|| client.builds(service), Ok)?;
             let progress = match (state(&status), Standing::of(client, service)) {
                 (None | Some(BuildState::Failed | BuildState::Undone), _) => {

@@ -43,7 +43,9 @@ impl Sender<'_> {
         };
         let mut query = form_urlencoded::Serializer::new(String::new());
         query.extend_pairs(step.expect.iter().map(|change| ("expect", change)));
-        query.extend_pairs(step.deploy.first().map(|_| ("lease", "take")));
+        if !step.deploy.is_empty() {
+            query.extend_pairs([("lease", "take"), ("heartbeat", "true")]);
+        }
         query.extend_pairs(step.undo.then_some(("undo", "true")));
         let query = query.finish();
         // A build that is deployed already cannot wait for its turn: the idle slot will be the other one then.
@@ -93,6 +95,15 @@ impl Sender<'_> {
             Err(error) if !is_transient(&error) => Err(error),
             _ => Ok(()),
         }
+    }
+
+    /// Says that the job still waits for its verdict. Returns `false` if the controller takes no heartbeats.
+    pub(super) fn beat(&self) -> bool {
+        let answer = self.post(&self.request, "lease=renew&heartbeat=true");
+        let refused = answer
+            .err()
+            .and_then(|error| error.downcast::<Refused>().ok());
+        refused.is_none_or(|it| it.status != StatusCode::CONFLICT)
     }
 
     /// Frees the slot after a failed deployment.

@@ -1,7 +1,7 @@
 //! What the release loop is asked to do with a service's slots, and why it refuses.
 
 use ombre_plan::outcomes::ExpectedChange;
-use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest, Slots};
+use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest, Jobs, Slots};
 use ombre_release::duration::Moment;
 
 use crate::access::ServicePatterns;
@@ -57,6 +57,10 @@ pub(crate) enum Intent {
     Renew,
     /// Its deployment has failed.
     Abandon,
+    /// The job of this release is going to send heartbeats.
+    Attended,
+    /// The job still waits for its verdict.
+    Heartbeat,
     /// The undo goes to this build, and does nothing if that is stable.
     UndoTo(String),
     /// An operator names the stable slot.
@@ -127,6 +131,12 @@ pub(crate) enum BuildError {
     Kept(String, Moment),
     #[error("{0} is being deployed to by {1}: wait, or stop that pipeline")]
     Leased(String, String),
+    #[error("place {0} in the queue: {1}")]
+    Queued(usize, Box<Self>),
+    #[error("the job of build {0} goes first")]
+    Ahead(String),
+    #[error("{most} jobs are waiting already: cancel some, or run this one again later", most = Jobs::MOST_WAITING)]
+    QueueFull,
     #[error("this pipeline no longer has the slot: run the command again")]
     LeaseLost,
     #[error("{0}, so home keeps the previous build: go back with `{1}`, or pass `--force`")]
@@ -147,4 +157,20 @@ pub(crate) enum BuildError {
     NotPrevious(String),
     #[error("the command was not applied: {0}")]
     Unavailable(String),
+}
+
+impl BuildError {
+    /// Whether a job that cannot reserve the slot for this reason keeps asking.
+    pub(super) const fn is_wait(&self) -> bool {
+        matches!(
+            self,
+            Self::Refused(BuildRefusal::Running { .. } | BuildRefusal::Reserved { .. })
+                | Self::Leased(..)
+                | Self::Homecoming(_)
+                | Self::Ahead(_)
+                | Self::Behind(_)
+                | Self::Absent(..)
+                | Self::Kept(..)
+        )
+    }
 }

@@ -2,7 +2,7 @@
 
 use ombre_api::builds::{SlotUsage, SlotsView};
 use ombre_api::history::{AlertEvent, HistoryEvent, Recorded};
-use ombre_release::builds::{HomeState, Slot, Slots, StableWatch, Usage};
+use ombre_release::builds::{Attendance, HomeState, Slot, Slots, StableWatch, Usage};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::finding::Count;
 use ombre_release::machine::Release;
@@ -26,7 +26,7 @@ pub(in crate::releases) enum Commanded {
 
 /// The slots as the API shows them. `release` is that of the service.
 pub(crate) fn slots_view(service: &str, slots: &Slots, release: Option<&Release>) -> SlotsView {
-    let (usage, state) = match &slots.usage {
+    let (usage, mut state) = match &slots.usage {
         Usage::Free => (SlotUsage::Free, "is idle".to_owned()),
         Usage::Previous => (
             SlotUsage::Previous,
@@ -47,6 +47,10 @@ pub(crate) fn slots_view(service: &str, slots: &Slots, release: Option<&Release>
         }
         Usage::Candidate { .. } => (SlotUsage::Candidate, "is the candidate".to_owned()),
     };
+    let waiting = Vec::from_iter(slots.jobs.queue.iter().map(|place| place.build.as_str()));
+    if !waiting.is_empty() {
+        state = format!("{state}; queued: {}", waiting.join(", "));
+    }
     SlotsView {
         service: service.to_owned(),
         text: format!("{} is stable; {} {state}", slots.stable, slots.spare),
@@ -71,7 +75,9 @@ pub(crate) fn slots_need(
         return Some(failing(service, slots, count));
     }
     let is_stranded = match &slots.usage {
-        _ if slots.can_undo() => now.since(slots.changed_at()) >= OVERDUE,
+        _ if slots.can_undo() => {
+            now.since(slots.changed_at()) >= OVERDUE || slots.jobs.running == Attendance::Gone
+        }
         Usage::Reserved(reservation) => now >= reservation.until,
         _ => slots.own(release).is_none_or(Release::is_out),
     };

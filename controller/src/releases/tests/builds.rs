@@ -2,6 +2,7 @@
 
 mod combinations;
 mod interleaving;
+mod jobs;
 mod pipelines;
 
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots, Usage};
@@ -47,6 +48,24 @@ fn release(build: &str) -> BuildCommand {
     }
 }
 
+fn signed(service: &str, owner: &str, command: BuildCommand, intent: Intent) -> SignedRequest {
+    SignedRequest {
+        service: service.to_owned(),
+        request: BuildRequest {
+            command,
+            owner: owner.to_owned(),
+            retry: false,
+            force: false,
+        },
+        intent,
+        can_wait: true,
+        expected: Vec::new(),
+        scope: ServicePatterns::all(),
+        actor: "ci".to_owned(),
+        reason: "merged".to_owned(),
+    }
+}
+
 const RESERVE: BuildCommand = BuildCommand::Reserve { build: None };
 
 impl Fixture {
@@ -68,24 +87,9 @@ impl Fixture {
                 .decisions_revision
                 .get(),
         );
-        let request = BuildRequest {
-            command,
-            owner: "ci".to_owned(),
-            retry,
-            force: false,
-        };
-        self.engine
-            .build(&SignedRequest {
-                service: service.to_owned(),
-                request,
-                intent: Intent::Plain,
-                can_wait: true,
-                expected: Vec::new(),
-                scope: ServicePatterns::all(),
-                actor: "ci".to_owned(),
-                reason: "merged".to_owned(),
-            })
-            .await
+        let mut signed = signed(service, "ci", command, Intent::Plain);
+        signed.request.retry = retry;
+        self.engine.build(&signed).await
     }
 
     async fn ship(&mut self, service: &str, build: &str) {

@@ -58,13 +58,9 @@ impl Slots {
         self.has_later_attempt
     }
 
-    /// The slots after an attempt to release another build has left them as they are.
-    #[must_use]
-    pub fn attempted(&self) -> Option<Self> {
-        (self.usage == Usage::Previous && !self.has_later_attempt).then(|| Self {
-            has_later_attempt: true,
-            ..self.clone()
-        })
+    /// Notes an attempt to release another build.
+    pub fn note_attempt(&mut self) {
+        self.has_later_attempt |= self.usage == Usage::Previous;
     }
 
     /// Whether the policy sets a watch, or a home.

@@ -94,21 +94,8 @@ impl World {
         intent: Intent,
         retry: bool,
     ) -> Result<Option<String>, BuildError> {
-        let signed = SignedRequest {
-            service: "api".to_owned(),
-            request: BuildRequest {
-                command,
-                owner: run.to_string(),
-                retry,
-                force: false,
-            },
-            intent,
-            can_wait: true,
-            expected: Vec::new(),
-            scope: ServicePatterns::all(),
-            actor: "ci".to_owned(),
-            reason: "merged".to_owned(),
-        };
+        let mut signed = signed("api", &run.to_string(), command, intent);
+        signed.request.retry = retry;
         let answer = self.fixture.engine.build(&signed).await;
         self.poll();
         answer
@@ -144,6 +131,7 @@ impl World {
         let deploying = self.pipelines.iter().filter(|it| it.deploys_to.is_some());
         assert!(deploying.count() <= 1, "{:?}", self.pipelines);
         self.poll();
+        self.fixture.engine.expire_jobs().await;
         self.fixture.engine.finish_builds(Millis::ZERO).await;
         self.poll();
         let slots = self.fixture.slots("api");

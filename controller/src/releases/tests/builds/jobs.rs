@@ -1,0 +1,144 @@
+//! The queue of jobs, and when one takes over from another.
+
+use ombre_release::builds::Jobs;
+
+use super::*;
+
+const HOME: &str = "slots: [blue, green], home: blue";
+
+impl Fixture {
+    /// Sends a command of the job that is named for its build, and returns the slot or the refusal.
+    async fn job(&mut self, service: &str, build: &str, intent: Intent) -> String {
+        let active = self.engine.publisher.status().active.unwrap();
+        polled(&self.engine, "one", active.decisions_revision.get());
+        let command = match intent {
+            Intent::Plain | Intent::Attended => release(build),
+            _ => BuildCommand::Reserve {
+                build: Some(build.to_owned()),
+            },
+        };
+        match self
+            .engine
+            .build(&signed(service, build, command, intent))
+            .await
+        {
+            Ok(slot) => slot.unwrap_or_default(),
+            Err(error) => error.to_string(),
+        }
+    }
+
+    async fn wait(&mut self, seconds: u64) {
+        self.pass(Millis::from_secs(seconds));
+        self.engine.expire_jobs().await;
+    }
+}
+
+#[tokio::test]
+async fn place_is_kept_until_its_job_falls_silent() {
+    let mut fixture = Fixture::with(&policy(HOME)).await;
+    for (seconds, build, intent, expected) in [
+        (0, "a", Intent::Lease, "green"),
+        (0, "b", Intent::Lease, "place 1"),
+        (0, "c", Intent::Lease, "place 2"),
+        (0, "a", Intent::Abandon, ""),
+        (
+            15,
+            "c",
+            Intent::Lease,
+            "place 2 in the queue: the job of build b goes first",
+        ),
+        (
+            10,
+            "b",
+            Intent::Lease,
+            "place 2 in the queue: the job of build c goes first",
+        ),
+        (0, "c", Intent::Lease, "green"),
+    ] {
+        fixture.wait(seconds).await;
+        let answer = fixture.job("api", build, intent).await;
+        assert!(answer.starts_with(expected), "{build}: {answer}");
+    }
+    for build in 1..Jobs::MOST_WAITING {
+        fixture.job("api", &build.to_string(), Intent::Lease).await;
+    }
+    assert!(
+        fixture
+            .job("api", "last", Intent::Lease)
+            .await
+            .starts_with("32 jobs are waiting")
+    );
+}
+
+#[tokio::test]
+async fn only_an_abandoned_candidate_is_taken_over() {
+    let group = format!("{HOME}, group: shop");
+    let manual = format!("{HOME}, ramp: manual");
+    for (name, rollout, intent, beating, command, is_taken) in [
+        ("its job has gone", HOME, Intent::Attended, None, None, true),
+        (
+            "its job was rerun",
+            HOME,
+            Intent::Attended,
+            Some("api"),
+            None,
+            false,
+        ),
+        ("an older client", HOME, Intent::Plain, None, None, false),
+        (
+            "paused",
+            HOME,
+            Intent::Attended,
+            None,
+            Some(Command::Pause),
+            false,
+        ),
+        (
+            "a manual ramp",
+            &manual,
+            Intent::Attended,
+            None,
+            None,
+            false,
+        ),
+        (
+            "it needs no job without a home",
+            SLOTS,
+            Intent::Attended,
+            None,
+            None,
+            false,
+        ),
+        (
+            "a live job in its group",
+            &group,
+            Intent::Attended,
+            Some("ui"),
+            None,
+            false,
+        ),
+        (
+            "the whole group has gone",
+            &group,
+            Intent::Attended,
+            None,
+            None,
+            true,
+        ),
+    ] {
+        let mut fixture = Fixture::with(&policy(rollout)).await;
+        for service in ["api", "ui"] {
+            fixture.job(service, "a", Intent::Lease).await;
+            fixture.job(service, "a", intent.clone()).await;
+        }
+        if let Some(command) = command {
+            fixture.command_to("api", command).await.unwrap();
+        }
+        fixture.wait(21).await;
+        if let Some(service) = beating {
+            fixture.job(service, "a", Intent::Heartbeat).await;
+        }
+        fixture.job("api", "b", Intent::Lease).await;
+        assert_eq!(fixture.users("api", "green").is_empty(), is_taken, "{name}");
+    }
+}
