@@ -259,8 +259,8 @@ fn intermittent_fault_locks_automatic_moves() {
     }
 }
 
-/// Requests/s, and the minutes until the slowest ramp of a healthy candidate has all of them. The table in
-/// `docs/performance.md` has the medians; these limits allow for other seeds.
+/// Requests/s, and the minutes until the slowest ramp of a healthy candidate has all of them. These limits allow for other
+/// seeds.
 const RAMPS: [(f64, u64); 6] = [
     (0.2, 300),
     (1.0, 300),

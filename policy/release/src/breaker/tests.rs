@@ -37,6 +37,21 @@ fn half_open() -> Breaker {
 }
 
 #[test]
+fn open_breaker_adds_up_the_successes_of_quiet_ticks() {
+    for (errors, expected) in [
+        ([0, 0, 0, 0, 0], Circuit::HalfOpen),
+        ([0, 0, 2, 0, 0], Circuit::Open),
+    ] {
+        let mut breaker = Breaker::default();
+        breaker.observe(&window(100, 60), at(0), CALM());
+        for errors in errors {
+            breaker.probe(&window(4, errors), at(1), CALM());
+        }
+        assert_eq!(breaker.circuit(), expected, "{errors:?}");
+    }
+}
+
+#[test]
 fn rates_are_parts_per_million() {
     let cases = [
         (0, 0, 0),

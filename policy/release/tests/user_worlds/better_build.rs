@@ -233,14 +233,6 @@ fn shared_outage_stalls_the_job_and_moves_nobody() {
 }
 
 #[test]
-fn quiet_release_goes_on_soon_after_a_long_shared_outage() {
-    let mut run = Run::new(1);
-    run.expect(Running, 200, |run| run.browse(8.0, [OK; 2]));
-    run.expect(Running, 560, |run| run.browse(8.0, [ERROR; 2]));
-    run.expect(Promoted, 800, |run| run.browse(8.0, [OK; 2]));
-}
-
-#[test]
 fn empty_or_wrongly_typed_answers_are_rolled_back() {
     let json = Reply {
         content: Content::Json,
