@@ -90,6 +90,13 @@ impl Excess<'_> {
                         .ratio()
                         > 0.5
             }
+            // A stable version that used to redirect may have stopped serving the endpoint.
+            Answer::Redirect
+                if self.episode.requests.stable.trials == 0
+                    && !self.is_unheard_of(self.part.entry) =>
+            {
+                false
+            }
             answer if answer.is_status() => {
                 totals.successes(Side::Stable).hits > 0
                     && !endpoint.is_some_and(Endpoint::is_hashed_file)

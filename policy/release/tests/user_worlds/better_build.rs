@@ -99,6 +99,15 @@ fn step_back_for_a_shared_fault_does_not_excuse_a_later_one() {
 }
 
 #[test]
+fn redirects_are_no_difference_while_stable_gives_no_answer_to_compare() {
+    // In one world, nobody sends the stable build a form any more. In the other, it begins to refuse one.
+    for seed in [117, 802] {
+        let (scenario, score) = Kind::Any(30.0).play(seed, Site::new(seed, |_, _| {}));
+        assert_eq!(score.end, End::Promoted, "{scenario:?}");
+    }
+}
+
+#[test]
 fn every_job_ends_within_three_deadlines() {
     for seed in seeds(0..20) {
         let (scenario, score) = Kind::Any(20.0).play(seed, Site::new(seed, |_, _| {}));
