@@ -60,10 +60,18 @@ pub fn link(input: &Path, output: &Path) -> Result<()> {
         ensure!(there, "`{}` does not export `{due}`", input.display());
     }
     passes::gc::run(&mut module);
-    // Envoy's backtraces show these names. Without their hashes they are readable, and a third shorter.
+    // Envoy's backtraces show these names. Without hashes and the modules of types they are readable, and half as long.
     for name in module.funcs.iter_mut().filter_map(|it| it.name.as_mut()) {
-        *name = format!("{:#}", rustc_demangle::demangle(name))
+        *name = without_modules(&format!("{:#}", rustc_demangle::demangle(name)))
             .replace("core::ptr::drop_in_place", "drop");
     }
     module.emit_wasm_file(output)
+}
+
+/// `<Root as Context>::on_done` for `<ombre_filter::root::Root as proxy_wasm::traits::Context>::on_done`.
+fn without_modules(name: &str) -> String {
+    let paths = name.split_inclusive(['<', '>', ' ', ',', '&', '(', '[']);
+    paths
+        .filter_map(|path| path.get(path.find(char::is_uppercase).unwrap_or(0)..))
+        .collect()
 }
