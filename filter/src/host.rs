@@ -86,6 +86,30 @@ pub trait Uploads: Clock {
         body: &[u8],
         timeout: Duration,
     ) -> Option<u32>;
+    /// The same, with the reason for a failure.
+    ///
+    /// # Errors
+    /// When the call was not sent.
+    fn call(
+        &self,
+        cluster: &str,
+        headers: &[(&str, &str)],
+        body: &[u8],
+        timeout: Duration,
+    ) -> Result<u32, CallError> {
+        self.upload(cluster, headers, body, timeout)
+            .ok_or(CallError::Failed)
+    }
+}
+
+/// Why a call was not sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CallError {
+    /// This Envoy has no such cluster.
+    NoCluster,
+    /// It failed at once, as it does for a cluster without hosts.
+    Failed,
 }
 
 /// What Envoy knows of the current request once it is answered.

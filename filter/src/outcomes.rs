@@ -5,6 +5,7 @@
 mod destination;
 mod ending;
 mod in_flight;
+mod prober;
 mod recorder;
 mod reporter;
 mod response;
@@ -17,6 +18,7 @@ mod uploader;
 use std::time::Duration;
 
 pub use destination::ClusterNaming;
+pub use prober::Prober;
 pub use recorder::Recorder;
 pub use reporter::Reporter;
 pub use shared::SharedOutcomes;

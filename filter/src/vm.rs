@@ -128,6 +128,7 @@ impl Vm {
         if let Some(heartbeat) = &mut self.heartbeat {
             heartbeat.beat(&WasmHost);
         }
+        self.outcomes.probe(&WasmHost, worker.probes());
         let period = self.report_period();
         self.outcomes.on_tick(&WasmHost, period);
         true

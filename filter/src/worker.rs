@@ -7,6 +7,7 @@ use std::time::Duration;
 use ombre_plan::active::ApplyError;
 use ombre_plan::document::{DocumentError, Kind, Revision, open};
 use ombre_plan::outcomes::CountedRequest;
+use ombre_plan::probe::Probe;
 use ombre_plan::switches::Switches;
 
 use crate::documents::{ActiveDocuments, Inbox, LatestRevisions};
@@ -196,6 +197,11 @@ impl<H: EnvoyHost> Worker<H> {
     /// The time between two reports of outcomes; `None` when the policy counts no service.
     pub fn report_period(&self) -> Option<Duration> {
         self.documents.active().snapshot().report_period()
+    }
+
+    /// The slots to probe.
+    pub fn probes(&self) -> &[Probe] {
+        self.documents.active().snapshot().probes()
     }
 
     /// The poller has written a document.

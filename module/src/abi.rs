@@ -16,8 +16,8 @@ use std::time::Duration;
 use std::{ptr, slice};
 
 use ombre_filter::host::{
-    Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpResponse,
-    HttpStream, Timer, Uploads,
+    CallError, Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls,
+    HttpResponse, HttpStream, Timer, Uploads,
 };
 use ombre_plan::claims;
 use ombre_plan::headers::HeaderMap;
@@ -25,6 +25,7 @@ use ombre_plan::headers::HeaderMap;
 use crate::host::{BootstrapHost, RequestHost, unix_us};
 
 const SUCCESS: u32 = 0;
+const CLUSTER_NOT_FOUND: u32 = 2;
 const REQUEST_HEADERS: u32 = 0;
 const RESPONSE_HEADERS: u32 = 2;
 const RESPONSE_TRAILERS: u32 = 3;
@@ -365,11 +366,25 @@ impl Uploads for Host<MainThread> {
         body: &[u8],
         wait: Duration,
     ) -> Option<u32> {
+        self.call(to, headers, body, wait).ok()
+    }
+
+    fn call(
+        &self,
+        to: &str,
+        headers: &[(&str, &str)],
+        body: &[u8],
+        wait: Duration,
+    ) -> Result<u32, CallError> {
         let (to, all, body, mut id) = (lend(to), lend_headers(headers), lend(body), 0);
         let (call, ms) = (bootstrap_extension_http_callout, wait.as_millis() as u64);
         let result = unsafe { call(self.envoy, &mut id, to, all.as_ptr(), all.len(), body, ms) };
-        // Envoy counts its calls, and four are open at most: the lower half of the number tells them apart.
-        (result == SUCCESS).then_some(id as u32)
+        // Envoy counts its calls, and few are open at once: the lower half of the number tells them apart.
+        match result {
+            SUCCESS => Ok(id as u32),
+            CLUSTER_NOT_FOUND => Err(CallError::NoCluster),
+            _ => Err(CallError::Failed),
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ombre_filter::config::{PollerConfig, Token};
 use ombre_filter::documents::{Inbox, LatestRevisions};
 use ombre_filter::metrics::FilterMetrics;
-use ombre_filter::outcomes::{Reporter, TICK, Uplink, Uploader};
+use ombre_filter::outcomes::{Prober, Reporter, TICK, Uplink, Uploader};
 use ombre_filter::poller::{Poller, Workers, WorkersReport};
 use ombre_filter::startup::LONGEST_WAIT;
 use ombre_plan::document::{Kind, Revision};
@@ -30,6 +30,7 @@ pub(crate) struct Bootstrap<H> {
 
 struct Running<H> {
     role: Role<H>,
+    prober: Prober,
     reporter: Reporter,
     uploader: Uploader,
     uplink: Uplink,
@@ -97,6 +98,7 @@ impl<H: BootstrapHost> Bootstrap<H> {
         let mut running = Running {
             uploader: Uploader::new(role.host()),
             role,
+            prober: Prober::default(),
             reporter,
             uplink,
             startup: Startup::Loading,
@@ -125,9 +127,10 @@ impl<H: BootstrapHost> Bootstrap<H> {
     }
 
     /// As [`Poller::on_response`].
-    pub(crate) fn on_response(&self, token: u32, status: &[u8], body: impl FnOnce() -> Vec<u8>) {
+    pub(crate) fn on_response(&self, token: u32, status: &[u8], body: impl Fn() -> Vec<u8>) {
         self.with_running(|running| {
             let host = running.role.host();
+            running.prober.on_response(token, status, &body);
             running.uploader.on_response(host, token, status);
             running.reporter.on_response(host, token, status);
             if let Role::Poller(poller) = &mut running.role {
@@ -175,6 +178,8 @@ impl<H: BootstrapHost> Running<H> {
         let (period, host) = (self.report_period(), self.role.host());
         outcomes::collect(self.reporter.open(), host.now_us(), period.is_some());
         if let Some(period) = period {
+            self.prober
+                .on_tick(host, &process::probes(), self.reporter.open());
             self.reporter.on_tick(host, &self.uplink, period);
         }
         if self.uploader.is_due(host.now_ms(), period.is_some()) {

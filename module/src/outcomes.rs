@@ -52,6 +52,7 @@ pub(crate) fn collect(sum: &mut Batch, now_us: u64, is_ticking: bool) {
         // The lock ends before the merge, so that no request waits for that.
         let counted = lock(recorder).take(now_us);
         sum.merge(&counted);
+        lock(recorder).note_open(sum, now_us);
     }
 }
 

@@ -11,6 +11,7 @@ use std::{io, thread};
 use ombre_filter::config;
 use ombre_plan::active::PlanSnapshot;
 use ombre_plan::document::Revision;
+use ombre_plan::probe::Probe;
 use ombre_plan::switches::Switches;
 
 use crate::panics;
@@ -79,6 +80,15 @@ pub(crate) fn report_period() -> Option<Duration> {
     plans
         .filter_map(|plan| plan.read(PlanSnapshot::report_period))
         .min()
+}
+
+/// The slots that any plan wants probed.
+pub(crate) fn probes() -> Vec<Probe> {
+    let plans = plans();
+    let plans = plans.by_source.values().filter_map(Weak::upgrade);
+    plans
+        .flat_map(|plan| plan.read(|it| it.probes().to_vec()))
+        .collect()
 }
 
 /// Runs until the process ends: the module is linked so that it is never unloaded (`module/build`).

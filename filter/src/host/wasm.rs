@@ -9,11 +9,11 @@ use std::cell::RefCell;
 use std::time::{Duration, UNIX_EPOCH};
 
 use proxy_wasm::hostcalls;
-use proxy_wasm::types::{BufferType, MapType, MetricType};
+use proxy_wasm::types::{BufferType, MapType, MetricType, Status};
 
 use super::{
-    Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls, HttpResponse,
-    HttpStream, Queues, SharedMemory, Timer, Uploads,
+    CallError, Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls,
+    HttpResponse, HttpStream, Queues, SharedMemory, Timer, Uploads,
 };
 
 /// Envoy prefixes this property: `%FILTER_STATE(wasm.ombre_trace:PLAIN)%` reads it (`envoy/envoy.yaml`).
@@ -153,7 +153,22 @@ impl Uploads for WasmHost {
         body: &[u8],
         timeout: Duration,
     ) -> Option<u32> {
-        hostcalls::dispatch_http_call(cluster, headers.to_vec(), Some(body), vec![], timeout).ok()
+        self.call(cluster, headers, body, timeout).ok()
+    }
+
+    fn call(
+        &self,
+        cluster: &str,
+        headers: &[(&str, &str)],
+        body: &[u8],
+        timeout: Duration,
+    ) -> Result<u32, CallError> {
+        match hostcalls::dispatch_http_call(cluster, headers.to_vec(), Some(body), vec![], timeout)
+        {
+            Ok(token) => Ok(token),
+            Err(Status::BadArgument) => Err(CallError::NoCluster),
+            Err(_) => Err(CallError::Failed),
+        }
     }
 }
 

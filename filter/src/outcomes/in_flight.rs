@@ -123,6 +123,13 @@ impl InFlight {
         }
     }
 
+    /// A stream may never end, so nothing waits for it.
+    pub(super) fn note_open(&self, report: &mut Batch) {
+        if !self.response.as_ref().is_some_and(Response::is_stream) {
+            self.request.note_open(report);
+        }
+    }
+
     /// The new stream does not know that the candidate failed before the redirect.
     fn end_redirected(mut self, host: &impl Exchange, sinks: &mut Sinks<'_>) {
         if self.request.rescue_cluster().is_some() && host.number(ExchangeNumber::Attempts) > 1 {

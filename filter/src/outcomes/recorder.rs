@@ -13,6 +13,8 @@ use crate::host::{Clock, Exchange, ExchangeText, HttpResponse};
 use crate::request_table::RequestTable;
 
 const SWEEP_US: u64 = 1_000_000;
+/// Every report has a look at the open requests.
+const LOOK_US: u64 = 250_000;
 
 /// The requests in flight, and those that have ended since the last [`Recorder::take`].
 #[derive(Debug, Default)]
@@ -28,6 +30,7 @@ pub struct Recorder {
     /// The `x-ombre-decision` of the current response, if that is a rescue.
     rescued: Option<String>,
     swept_us: u64,
+    looked_us: u64,
     buffer: Vec<u8>,
 }
 
@@ -147,6 +150,16 @@ impl Recorder {
             }
         }
         std::mem::take(&mut self.ended)
+    }
+
+    /// Signals which versions have open requests, for which a deployment waits.
+    pub fn note_open(&mut self, report: &mut Batch, now_us: u64) {
+        if now_us.abs_diff(self.looked_us) >= LOOK_US {
+            self.looked_us = now_us;
+            for open in self.in_flight.values_mut() {
+                open.note_open(report);
+            }
+        }
     }
 
     const fn parts(&mut self) -> (&mut RequestTable<InFlight>, &mut Vec<u8>, Sinks<'_>) {

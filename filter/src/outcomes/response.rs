@@ -126,6 +126,11 @@ impl Response {
         }
     }
 
+    /// A gRPC call without a message yet may be unary.
+    pub(super) fn is_stream(&self) -> bool {
+        self.head.body != Body::Whole && (self.head.has_data || !self.is_call())
+    }
+
     pub(super) const fn code(&self) -> u16 {
         self.head.code
     }

@@ -5,8 +5,9 @@
 use std::time::Duration;
 
 use ombre_plan::outcomes::{Batch, NamedUnits, Report};
+use ombre_plan::probe::Probe;
 
-use super::{Recorder, Reporter, Uplink, Uploader};
+use super::{Prober, Recorder, Reporter, Uplink, Uploader};
 use crate::host::{Entropy, SharedMemory, Uploads};
 use crate::lease::Lease;
 
@@ -23,6 +24,8 @@ const UPLINK: &str = "ombre/uplink/1";
 pub struct SharedOutcomes {
     /// Follows the requests of this VM.
     pub recorder: Recorder,
+    /// Runs while this VM reports.
+    pub prober: Prober,
     reporter: Reporter,
     uploader: Uploader,
     lease: Lease,
@@ -35,6 +38,7 @@ impl SharedOutcomes {
     pub fn new(host: &impl Entropy) -> Self {
         Self {
             recorder: Recorder::default(),
+            prober: Prober::default(),
             reporter: Reporter::new(host),
             uploader: Uploader::new(host),
             lease: Lease::new(host, LEASE),
@@ -70,7 +74,8 @@ impl SharedOutcomes {
     pub fn on_tick(&mut self, host: &(impl SharedMemory + Uploads), period: Option<Duration>) {
         let now_us = host.now_us();
         self.recorder.heartbeat(period.and(Some(now_us)));
-        let counted = self.recorder.take(now_us);
+        let mut counted = self.recorder.take(now_us);
+        self.recorder.note_open(&mut counted, now_us);
         let observer = &mut self.recorder.observer;
         if self.uploader.is_due(now_us / 1000, !observer.is_empty())
             && let Some(uplink) = read_uplink(host)
@@ -96,6 +101,12 @@ impl SharedOutcomes {
         if let Some(uplink) = &self.uplink {
             self.reporter.on_tick(host, uplink, period);
         }
+    }
+
+    /// Runs the plan's probes, if this VM reports.
+    pub fn probe(&mut self, host: &impl Uploads, probes: &[Probe]) {
+        let own = if self.uplink.is_some() { probes } else { &[] };
+        self.prober.on_tick(host, own, self.reporter.open());
     }
 
     /// As [`Reporter::on_response`].

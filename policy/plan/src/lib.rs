@@ -21,6 +21,7 @@ mod path;
 pub mod pattern;
 mod pins;
 pub mod plan;
+pub mod probe;
 pub mod protection;
 pub mod query;
 mod request;

@@ -15,6 +15,7 @@ use crate::headers::{HeaderMap, Single};
 use crate::measuring::MeasuringPlan;
 use crate::outcomes::CountingPlan;
 use crate::pins::PinPlan;
+use crate::probe::Probe;
 use crate::request::{Field, RequestView};
 use crate::roles::RolePlan;
 use crate::token::TokenPlan;
@@ -56,6 +57,8 @@ pub struct Plan {
     pins: Vec<Option<PinPlan>>,
     #[serde(skip)]
     roles: Vec<Option<RolePlan>>,
+    #[serde(skip)]
+    pub(crate) probes: Vec<Probe>,
     #[serde(skip)]
     slot_note: String,
 }

@@ -7,6 +7,7 @@ use crate::decisions::DecisionTable;
 use crate::document::Revision;
 use crate::headers::{HeaderMap, Single};
 use crate::plan::{Plan, ServicePlan};
+use crate::probe::Probe;
 use crate::switches::Switches;
 use crate::token::{DEBUG_HEADER, STAGE_HEADER, SentToken};
 use crate::vocabulary::is_unsafe_method;
@@ -58,6 +59,11 @@ impl PlanSnapshot {
         let plan = self.plan.as_ref()?;
         let measuring = (!plan.measuring.is_empty()).then_some(Duration::from_secs(1));
         plan.counting.period().or(measuring)
+    }
+
+    /// The slots to probe.
+    pub fn probes(&self) -> &[Probe] {
+        self.plan.as_ref().map_or(&[], |plan| &plan.probes)
     }
 
     /// Whether a request has the token for a trace of its decision.

@@ -9,7 +9,7 @@ use xxhash_rust::xxh64::xxh64;
 use super::summary::RequestSummary;
 use super::{
     Batch, Ending, ErrorRule, Exemplar, ExpectedChange, Fingerprint, Latency, Outcome,
-    OutcomeDetails, Sampler, Shape, sample_of,
+    OutcomeDetails, Sampler, Shape, Signal, sample_of,
 };
 use crate::headers::HeaderMap;
 use crate::measuring::Participation;
@@ -371,6 +371,13 @@ impl CountedRequest {
         };
         let name = elsewhere_of(&version.name);
         batch.add((&service.name, &name, version.build), &outcome);
+    }
+
+    /// Notes that its version is still working on it.
+    pub fn note_open(&self, batch: &mut Batch) {
+        if let Some((service, version)) = self.service.as_ref().zip(self.version()) {
+            batch.signal(&service.name, Signal::busy(&version.name));
+        }
     }
 
     /// The version for which it counts.

@@ -13,6 +13,7 @@ use crate::outcomes::{CountedService, CountingOptions, ExpectedChange};
 use crate::path::folded;
 use crate::pattern::Pattern;
 use crate::pins::PinPlan;
+use crate::probe::{Probe, ProbeRequest};
 use crate::roles::RolePlan;
 use crate::token::TokenPlan;
 use crate::vocabulary::Methods;
@@ -120,6 +121,16 @@ impl PlanBuilder {
             all.resize(self.plan.services.len(), None);
             all.push(Some(Arc::new(changes.to_vec())));
         }
+    }
+
+    /// Lets filters probe the cluster of a slot.
+    pub fn probe(&mut self, service: &str, cluster: &str, id: u32, request: ProbeRequest) {
+        self.plan.probes.push(Probe {
+            service: service.to_owned(),
+            cluster: cluster.to_owned(),
+            id,
+            request,
+        });
     }
 
     /// Pins the pages of the service that is added next. `builds` identify those of its versions.

@@ -90,6 +90,7 @@ impl Plan {
             ),
             (!self.pins.is_empty(), encoded(&self.pins)),
             (!self.roles.is_empty(), encoded(&self.roles)),
+            (!self.probes.is_empty(), encoded(&self.probes)),
             // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
@@ -147,7 +148,10 @@ impl Plan {
                 (plan.pins, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                (plan.roles, _) = postcard::take_from_bytes(rest)?;
+                (plan.roles, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.probes, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

@@ -1,0 +1,45 @@
+//! What a report says about a slot beside its requests. A signal travels as an empty tally under a name that no version
+//! has, so earlier controllers skip it. Filters repeat it for as long as it holds.
+
+use super::{Batch, build_tag};
+
+/// A fact about one slot of a service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Signal {
+    /// The last call of the probe with this ID has succeeded.
+    Ready(u32),
+    /// It has failed, or no call has ended yet.
+    Unready(u32),
+    /// The version with this tag has an open request that is no stream.
+    Busy(u32),
+}
+
+impl Signal {
+    /// [`Self::Busy`] for the version with this name.
+    pub fn busy(version: &str) -> Self {
+        Self::Busy(build_tag(Some(version)))
+    }
+}
+
+impl Batch {
+    /// Adds a signal.
+    pub fn signal(&mut self, service: &str, signal: Signal) {
+        self.tally(match signal {
+            Signal::Ready(id) => (service, " ready", id),
+            Signal::Unready(id) => (service, " unready", id),
+            Signal::Busy(tag) => (service, " busy", tag),
+        });
+    }
+
+    /// The signals of a service.
+    pub fn signals(&self, service: &str) -> impl Iterator<Item = Signal> {
+        self.service(service)
+            .filter_map(|(name, id, _)| match name {
+                " ready" => Some(Signal::Ready(id)),
+                " unready" => Some(Signal::Unready(id)),
+                " busy" => Some(Signal::Busy(id)),
+                _ => None,
+            })
+    }
+}
