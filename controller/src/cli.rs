@@ -63,7 +63,10 @@ const EMERGENCY: &str = "In an emergency:
   ombre status                                      show what needs attention, and how to fix it
   ombre rollback SERVICE --reason WHY               send all traffic to the stable version
   ombre rollback '*' --reason WHY                   do the same for every service
-  ombre release SERVICE --undo                      return to the previous stable build
+  ombre release SERVICE --build FIX --urgent -- DEPLOY
+                                                    ship a hotfix
+  ombre release SERVICE --undo --build BUILD -- DEPLOY
+                                                    return to the previous stable build
   ombre override send SERVICE v2 --to v1 --reason WHY
                                                     send any version's requests to another version
   ombre route off ROUTE --for 1h --reason WHY       disable a route (404)

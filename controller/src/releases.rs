@@ -56,7 +56,7 @@ pub use crate::notify::{BusEvent, EventBus, webhooks};
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EnvoyName, Role, Store, StoreError};
-pub(crate) use builds::{BuildError, Intent, SignedRequest, behind, moved_with};
+pub(crate) use builds::{BuildError, Intent, JobOptions, SignedRequest, Wait, behind, moved_with};
 pub use commands::CommandError;
 pub(crate) use commands::ForeignPeer;
 use gates::{GateAnswered, GateClient, Gates};

@@ -1,6 +1,6 @@
 //! The slots of a service, and the commands for them.
 
-use ombre_release::builds::{Build, HomeState};
+use ombre_release::builds::{Build, HomeState, Readiness};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -85,6 +85,10 @@ pub struct BuildsStatus {
     /// The builds of the waiting jobs, in order.
     #[serde(default)]
     pub queue: Vec<String>,
+    /// Whether the Envoys reach the leased slot: `ready`, `unready`, or `unknown` if none probes it.
+    #[serde(default)]
+    #[schema(value_type = String)]
+    pub readiness: Readiness,
     /// What an operator should know.
     #[serde(default)]
     pub warnings: Vec<String>,
@@ -103,6 +107,7 @@ impl From<BuildsView> for BuildsStatus {
             later_attempt: false,
             on_trial: false,
             queue: Vec::new(),
+            readiness: Readiness::Unknown,
             warnings: Vec::new(),
             peers: Vec::new(),
         }

@@ -1,5 +1,7 @@
 //! `/v1/services/{service}/builds`: which build is in which slot, and the commands of `ombre release`.
 
+mod request;
+
 use std::sync::Arc;
 
 use axum::body::Bytes;
@@ -7,13 +9,10 @@ use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use ombre_api::builds::{BuildAction, BuildCommandRequest, BuildsStatus, BuildsView, SlotsView};
+use ombre_api::builds::{BuildCommandRequest, BuildsStatus, BuildsView, SlotsView};
 use ombre_api::error::ErrorCode;
-use ombre_plan::outcomes::ExpectedChange;
-use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest, Slots};
 
 use super::audit::record_unstored;
-use super::commands::signature;
 use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable};
 use super::services::{begun, check_known};
 use super::{App, body};
@@ -21,9 +20,9 @@ use crate::access::Principal;
 use crate::envoys::{AppliedDecisions, Presence};
 use crate::policies::compiled::Compiled;
 use crate::releases::{
-    BuildError, Intent, ReleaseSnapshot, Running, SignedRequest, behind, moved_with, slots_need,
-    slots_view,
+    BuildError, Intent, ReleaseSnapshot, Running, Wait, behind, moved_with, slots_need, slots_view,
 };
+use request::{check_ids, expected, signed};
 
 /// `GET /v1/services/{service}/builds`.
 #[utoipa::path(get, path = "/v1/services/{service}/builds", operation_id = "builds", tag = "releases",
@@ -44,9 +43,14 @@ pub(super) async fn get(
         ("wait" = Option<bool>, Query, description = "with `reserve`: answer 423 while users may still need the slot; implied by `rollout.home` and `rollout.watch`"),
         ("undo" = Option<bool>, Query, description = "with `lease=take`: the deployment is for an undo"),
         ("heartbeat" = Option<bool>, Query, description = "with `release`: another job may take over unless `reserve` with `lease=renew&heartbeat=true` follows every 20 seconds"),
-        ("lease" = Option<String>, Query, description = "with `reserve`: `take` makes the reservation exclusive to its `run` for 20 seconds, `renew` extends that, and `end` frees the slot")),
+        ("urgent" = Option<bool>, Query, description = "the build is a hotfix: it overtakes other jobs, and skips the schedule"),
+        ("drain" = Option<String>, Query, description = "with `reserve`: answer 423 while the slot has open requests, for at most this duration"),
+        ("ready" = Option<String>, Query, description = "with `lease=renew`: filters probe the slot at this URL, or for any answer if it is empty"),
+        ("verify_build" = Option<bool>, Query, description = "with `ready`: the response must contain the build's ID"),
+        ("stop" = Option<bool>, Query, description = "refuse the command if the service's idle slot must not be stopped"),
+        ("lease" = Option<String>, Query, description = "with `reserve`: `take` makes the reservation exclusive to its `run` for 20 seconds, `stop` does so only for an unused canary, `renew` extends that, and `end` frees the slot")),
     request_body = BuildCommandRequest,
-    responses((status = 200, description = "reserves the idle slot, releases a build, or returns to the previous one", body = BuildsStatus), (status = 423, description = "the idle slot is kept until the time in the message"), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
+    responses((status = 200, description = "reserves the idle slot, releases a build, or returns to the previous one", body = BuildsStatus), (status = 410, description = "a later build has overtaken this job"), (status = 423, description = "the idle slot is kept until the time in the message"), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
 pub(super) async fn post(
     State(app): State<App>,
     Path(name): Path<String>,
@@ -135,7 +139,10 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsStat
     status.previous = slots.previous().map(str::to_owned);
     status.can_undo = slots.can_undo();
     status.later_attempt = slots.has_later_attempt();
-    status.queue = slots.jobs.queue.iter().map(|it| it.build.clone()).collect();
+    status.queue = slots.jobs.waiting().map(|it| it.build.clone()).collect();
+    if let Some(probing) = &slots.probing {
+        status.readiness = app.releases.signals(name).readiness(probing, &slots.spare);
+    }
     status.on_trial = slots.is_on_trial(now) && watch.is_some_and(|it| !it.is_proven());
     status
         .warnings
@@ -156,146 +163,18 @@ fn failed_peers(snapshot: &ReleaseSnapshot, principal: &Principal, name: &str) -
     failed.map(|view| view.service.clone()).collect()
 }
 
-fn signed(
-    service: &str,
-    principal: &Principal,
-    sent: BuildCommandRequest,
-    query: &str,
-) -> Result<SignedRequest, ApiError> {
-    let BuildCommandRequest {
-        command,
-        build,
-        slot,
-        run,
-        retry,
-        force,
-        actor,
-        reason,
-    } = sent;
-    let has = |flag: &str| query.split('&').any(|pair| pair == flag);
-    let lease = form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == "lease");
-    let leased = match lease.as_ref().map(|(_, value)| &**value) {
-        None => Intent::Plain,
-        Some("take") if has("undo=true") => Intent::UndoLease,
-        Some("take") => Intent::Lease,
-        Some("renew") if has("heartbeat=true") => Intent::Heartbeat,
-        Some("renew") => Intent::Renew,
-        Some("end") => Intent::Abandon,
-        Some(_) => {
-            return Err(ApiError::bad_request(
-                "`lease` must be `take`, `renew` or `end`",
-            ));
-        }
-    };
-    let (command, intent) = match (command, build, slot) {
-        (BuildAction::Reserve, build, None) => (BuildCommand::Reserve { build }, leased),
-        (BuildAction::Release, Some(build), slot) if has("heartbeat=true") => {
-            (BuildCommand::Release { build, slot }, Intent::Attended)
-        }
-        (BuildAction::Release, Some(build), slot) => {
-            (BuildCommand::Release { build, slot }, Intent::Plain)
-        }
-        (BuildAction::Undo, build, Some(slot)) => {
-            (BuildCommand::Undo, Intent::Stable { slot, build })
-        }
-        (BuildAction::Undo, build, None) => (
-            BuildCommand::Undo,
-            build.map_or(Intent::Plain, Intent::UndoTo),
-        ),
-        _ => {
-            return Err(ApiError::bad_request(
-                "`release` needs `build`, and `reserve` takes no `slot`",
-            ));
-        }
-    };
-    let actor = signature(principal, actor.as_deref(), &reason)?;
-    let owner = run.map_or_else(
-        || actor.clone(),
-        |run| format!("{} in run {run}", principal.name),
-    );
-    Ok(SignedRequest {
-        service: service.to_owned(),
-        request: BuildRequest {
-            command,
-            owner,
-            retry,
-            force,
-        },
-        intent,
-        can_wait: has("wait=true"),
-        expected: Vec::new(),
-        scope: principal.services.clone(),
-        actor,
-        reason,
-    })
-}
-
-fn expected(query: &str) -> Result<Vec<ExpectedChange>, ApiError> {
-    let pairs = form_urlencoded::parse(query.as_bytes()).filter(|(key, _)| key == "expect");
-    if pairs.clone().count() > ExpectedChange::MOST {
-        return Err(ApiError::bad_request(format!(
-            "`expect` may be given at most {} times",
-            ExpectedChange::MOST
-        )));
-    }
-    let changes: Result<_, _> = pairs
-        .map(|(_, text)| text.parse::<ExpectedChange>())
-        .collect();
-    changes.map_err(|error| ApiError::bad_request(format!("`expect` is {error}")))
-}
-
-fn check_ids(sent: &BuildCommandRequest) -> Result<(), ApiError> {
-    let mut ids = [("build", &sent.build), ("run", &sent.run)].into_iter();
-    let Some((field, _)) = ids.find(|(_, id)| !id.as_deref().is_none_or(Slots::is_build_id)) else {
-        return Ok(());
-    };
-    Err(ApiError::bad_request(format!(
-        "`{field}` must be 1 to 200 letters, digits and `-_.+:/@=%`, such as a commit or a tag"
-    )))
-}
-
 impl From<BuildError> for ApiError {
     fn from(error: BuildError) -> Self {
-        let cause = match &error {
-            BuildError::Queued(_, cause) => cause,
-            error => error,
+        let (status, code) = match (&error, error.wait()) {
+            (BuildError::NoSlots(_), _) => return Self::not_found(error.to_string()),
+            (BuildError::Foreign(_), _) => return Self::forbidden(error.to_string()),
+            (BuildError::Unavailable(_), _) => return Self::unavailable(error.to_string()),
+            (BuildError::Overtaken(..), _) => (StatusCode::GONE, ErrorCode::Conflict),
+            (_, Some(Wait::Busy)) => (StatusCode::CONFLICT, ErrorCode::SlotBusy),
+            (_, Some(Wait::NotReady)) => (StatusCode::CONFLICT, ErrorCode::SlotNotReady),
+            (_, Some(Wait::Timed)) => (StatusCode::LOCKED, ErrorCode::SlotNotReady),
+            (_, None) => (StatusCode::CONFLICT, ErrorCode::Conflict),
         };
-        let code = match cause {
-            BuildError::NoSlots(_) => return Self::not_found(error.to_string()),
-            BuildError::Foreign(_) => return Self::forbidden(error.to_string()),
-            BuildError::Unavailable(_) => return Self::unavailable(error.to_string()),
-            BuildError::Refused(BuildRefusal::Running { .. } | BuildRefusal::Reserved { .. })
-            | BuildError::Leased(..)
-            | BuildError::Queued(..)
-            | BuildError::Ahead(_)
-            | BuildError::PeerPending(_)
-            | BuildError::Homecoming(_) => ErrorCode::SlotBusy,
-            BuildError::NoEnvoy
-            | BuildError::NoCluster(_)
-            | BuildError::NoHost(_)
-            | BuildError::Behind(_)
-            | BuildError::Unsynced(_)
-            | BuildError::Starting => ErrorCode::SlotNotReady,
-            // These end at a known time, so every command waits for them.
-            BuildError::Kept(..) | BuildError::Absent(..) => {
-                return Self::new(StatusCode::LOCKED, error.to_string())
-                    .with_code(ErrorCode::SlotNotReady);
-            }
-            BuildError::Refused(_)
-            | BuildError::SyncLog
-            | BuildError::LeaseLost
-            | BuildError::QueueFull
-            | BuildError::Failing(..)
-            | BuildError::Releasing
-            | BuildError::NeedsOperator(_)
-            | BuildError::UnknownSlot(_)
-            | BuildError::NotPrevious(_)
-            | BuildError::PeerOut(_)
-            | BuildError::Overridden(_)
-            | BuildError::LeavesOverride(_)
-            | BuildError::PeerAhead(_)
-            | BuildError::PeerStays(..) => ErrorCode::Conflict,
-        };
-        Self::new(StatusCode::CONFLICT, error.to_string()).with_code(code)
+        Self::new(status, error.to_string()).with_code(code)
     }
 }

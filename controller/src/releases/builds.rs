@@ -3,6 +3,7 @@
 
 mod checks;
 mod jobs;
+mod probes;
 mod promotion;
 mod request;
 mod stable;
@@ -12,9 +13,9 @@ use std::sync::Arc;
 
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::policy::TestedBuild;
-use ombre_release::builds::{Attendance, BuildCommand, BuildRefusal, Slots, Usage};
+use ombre_release::builds::{Attendance, BuildCommand, BuildRefusal, Probing, Slots, Usage};
 use ombre_release::duration::{Millis, Moment};
-use tracing::info;
+use tracing::{debug, info};
 
 use super::sentences::builds::{self as sentences, Commanded};
 use super::{CommandError, Engine, ForeignPeer, Handle, Message};
@@ -23,7 +24,7 @@ use crate::policies::compiled::Compiled;
 use crate::store::NewEntry;
 pub(crate) use checks::behind;
 pub(super) use jobs::Speaker;
-pub(crate) use request::{BuildError, Intent, SignedRequest};
+pub(crate) use request::{BuildError, Intent, JobOptions, SignedRequest, Wait};
 pub(super) use stable::StableSlot;
 pub(crate) use stable::moved_with;
 
@@ -70,7 +71,7 @@ impl Engine {
         self.replicate().await;
         self.finish_builds(Millis::ZERO).await;
         let now = self.now();
-        let (_, slots) = self.slots(service)?;
+        let (_, mut slots) = self.slots(service)?;
         if self.is_starting() || self.publisher.knows_less() {
             return Err(BuildError::Starting);
         }
@@ -83,6 +84,15 @@ impl Engine {
         };
         if is_active {
             self.hear(service, Speaker::Running);
+        }
+        signed.check_order(&slots)?;
+        if let Intent::Probe(call) = intent
+            && is_active
+            && slots.lease().is_some()
+            && slots.probing.as_ref().is_none_or(|it| it.includes_stable)
+        {
+            slots.probing = Some(Probing::of_spare(call.clone(), now));
+            return self.store_slots(service, slots).await.map(|()| None);
         }
         // The other members of its group may still be deploying, so this is stored by itself.
         if let Intent::UndoTo(build) = intent
@@ -125,6 +135,7 @@ impl Engine {
             let name = match (&after.usage, intent) {
                 (_, Intent::Stable { .. }) => Commanded::Stable,
                 _ if request.command == BuildCommand::Undo => Commanded::Undo,
+                (_, Intent::StopLease) => Commanded::Stop,
                 (Usage::Reserved(_), _) => Commanded::Reserve,
                 (Usage::Candidate { .. }, _) => Commanded::Release,
                 _ => Commanded::Free,
@@ -133,6 +144,10 @@ impl Engine {
             (service, (after, Some(entry)))
         });
         self.publish_builds(compiled, changes.collect()).await?;
+        if slots.probing.is_some() {
+            // Envoy's statistics count failed probes like failed requests.
+            self.cluster_accepted(&slots.spare.cluster).await;
+        }
         self.finish_builds(Millis::ZERO).await;
         info!(%service, command = ?request.command, %actor, %reason, "command applied");
         Ok(reserved)
@@ -167,6 +182,7 @@ impl Engine {
             ..
         } = signed;
         let (compiled, slots) = self.slots(service)?;
+        checks::check_stoppable(&compiled, signed)?;
         let rival = slots.lease().filter(|lease| lease.owner != request.owner);
         // What another pipeline has left in the slot is no deployment of this one.
         let before = rival.map_or_else(|| slots.clone(), |_| slots.freed(now));
@@ -185,10 +201,11 @@ impl Engine {
                     service, &slots,
                 )));
             }
-            Intent::Renew | Intent::Abandon if before.lease().is_none() => {
+            Intent::Renew | Intent::Probe(_) | Intent::Abandon if before.lease().is_none() => {
                 return Err(BuildError::LeaseLost);
             }
-            Intent::Renew | Intent::Malformed => None,
+            Intent::Renew | Intent::Probe(_) | Intent::Malformed => None,
+            Intent::StopLease if self.is_canary_in_use(signed, &slots) => None,
             Intent::Abandon => return Ok(Some(before.freed(now))),
             Intent::UndoTo(build) if before.stable.build.as_ref() == Some(build) => None,
             Intent::UndoTo(build) if before.spare.build.as_ref() != Some(build) => {
@@ -215,19 +232,20 @@ impl Engine {
                 checked => checked?,
             }
         }
-        if signed.queued_build(&slots).is_some()
-            && before.lease().is_none()
-            && let Some(place) = slots.jobs.ahead_of(&request.owner)
-        {
-            return Err(BuildError::Ahead(place.build.clone()));
-        }
         let mut after = after.expecting(signed.expected.clone());
+        if before.lease().is_none() {
+            signed.take_turn(&mut after)?;
+        }
+        after.jobs.is_urgent = signed.options.is_urgent;
         after.jobs.running = match intent {
             Intent::Attended => Attendance::Present,
             _ => Attendance::Unknown,
         };
         Ok(Some(
-            if matches!(intent, Intent::Lease | Intent::UndoLease) {
+            if matches!(
+                intent,
+                Intent::Lease | Intent::UndoLease | Intent::StopLease
+            ) {
                 after.leased()
             } else {
                 awaiting_admission(&compiled, service, after)
@@ -241,6 +259,13 @@ impl Engine {
         let change = (slots != stored).then(|| (service.to_owned(), (slots, None)));
         self.publish_builds(compiled, change.into_iter().collect())
             .await
+    }
+
+    /// Publishes changes that the next tick finds again if they cannot be stored.
+    async fn update_builds(&mut self, seen: Arc<Compiled>, changes: Changes) {
+        if let Err(error) = self.publish_builds(seen, changes).await {
+            debug!(%error, "cannot update the slots yet; retrying");
+        }
     }
 
     async fn publish_builds(

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ombre_language::policy::SyncTarget;
-use ombre_release::builds::StableWatch;
+use ombre_release::builds::{Signals, StableWatch};
 use ombre_release::duration::Moment;
 use ombre_release::machine::CommandRequest;
 use ombre_release::samples::Sum;
@@ -39,6 +39,7 @@ pub struct Handle {
     /// The stores that do not keep up with their sync logs.
     pub(crate) late_stores: Arc<RwLock<Vec<SyncTarget>>>,
     pub(super) stable_watches: Arc<RwLock<BTreeMap<String, StableWatch>>>,
+    pub(super) signals: Arc<RwLock<BTreeMap<String, Signals>>>,
     /// The services whose promoted build is still in its watch. It is never older than the snapshot.
     pub(crate) watched: Arc<RwLock<BTreeSet<String>>>,
     clock: Clock,
@@ -54,6 +55,7 @@ impl Handle {
             series: Arc::default(),
             harmful_groups: Arc::default(),
             stable_watches: Arc::default(),
+            signals: Arc::default(),
             late_stores: Arc::default(),
             watched: Arc::default(),
             clock,

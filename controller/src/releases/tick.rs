@@ -61,10 +61,12 @@ impl Engine {
             }
         }
         self.carry_out(ticked.proposals).await;
+        self.hear_signals(reported);
         self.watch_stable_slots(&collected).await;
         if !is_early {
             self.handle.series.add(&self.fleet, &samples, now);
             self.expire_jobs().await;
+            self.evacuate_dead_canaries().await;
             self.finish_builds(SHOWN).await;
             // Whatever of the policy could not be followed yet.
             self.reconcile().await;

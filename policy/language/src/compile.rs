@@ -63,6 +63,7 @@ pub fn compile_part(
             }
         }
         counting::add(&mut plan, item);
+        counting::add_probes(&mut plan, item, slots);
         roles::add(&mut plan, item, slots);
         if item
             .rollout

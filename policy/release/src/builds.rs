@@ -12,15 +12,14 @@ mod command;
 mod home;
 mod jobs;
 mod note;
+mod probing;
 mod request;
+mod slot;
 mod stable_watch;
 mod way_back;
 
-use std::fmt;
-
 use ombre_plan::document::Revision;
 use ombre_plan::outcomes::ExpectedChange;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::duration::{Millis, Moment};
@@ -29,7 +28,9 @@ use crate::machine::{Outside, Release, Serial};
 pub use home::HomeState;
 pub use jobs::{Attendance, Jobs, Place};
 pub use note::SlotNote;
+pub use probing::{Probing, Readiness, Signals};
 pub use request::{BuildCommand, BuildRefusal, BuildRequest};
+pub use slot::{Build, BuildState, Reservation, Slot, Usage};
 pub use stable_watch::StableWatch;
 
 /// How long a pipeline has to deploy its build.
@@ -51,6 +52,9 @@ pub struct Slots {
     /// The running and the waiting jobs.
     #[serde(default)]
     pub jobs: Jobs,
+    /// What filters probe, until the slots change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probing: Option<Probing>,
     /// The builds whose release has ended, newest first.
     ended: Vec<Build>,
     serial: Serial,
@@ -67,6 +71,12 @@ pub struct Slots {
     /// Whether filters still count the requests of the stable slot.
     #[serde(default)]
     is_monitored: bool,
+    /// Whether they did when the spare slot lost its users, and so know its open requests.
+    #[serde(default)]
+    was_counted: bool,
+    /// Whether the spare slot has had no unpromoted build since it was stable.
+    #[serde(default)]
+    is_spare_trusted: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     home: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -99,72 +109,6 @@ enum ChangeKind {
     Recovered,
 }
 
-/// A version that builds are deployed to.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Slot {
-    /// The name of the version.
-    pub name: String,
-    /// Its Envoy cluster.
-    pub cluster: String,
-    /// The build that was released to it, if that is known to be there.
-    pub build: Option<String>,
-}
-
-/// What the spare slot is used for.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Usage {
-    /// Nothing.
-    Free,
-    /// It has the previous stable build, untouched.
-    Previous,
-    /// A pipeline deploys to it.
-    Reserved(Reservation),
-    /// Its build is being released, or has failed.
-    Candidate {
-        /// When the release was requested.
-        since: Moment,
-    },
-}
-
-/// A pipeline's exclusive right to the spare slot.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reservation {
-    /// The pipeline.
-    pub owner: String,
-    /// The build that it deploys, if it has named one.
-    pub build: Option<String>,
-    /// When another pipeline may take the slot.
-    pub until: Moment,
-}
-
-/// The newest release of a build.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Build {
-    /// The build's ID.
-    pub id: String,
-    /// The slot that it was released to.
-    pub slot: String,
-    /// Where it stands.
-    pub state: BuildState,
-    /// Since when.
-    pub since: Moment,
-}
-
-/// Where a build stands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum BuildState {
-    /// It is the candidate.
-    Running,
-    /// It became the stable build.
-    Promoted,
-    /// It was failed back, or its slot left the policy.
-    Failed,
-    /// It was promoted, and an operator returned to the build before it.
-    Undone,
-}
-
 impl Slots {
     /// Slots to which no build has been released.
     #[must_use]
@@ -175,6 +119,7 @@ impl Slots {
             usage: Usage::Free,
             swapped: None,
             jobs: Jobs::default(),
+            probing: None,
             ended: Vec::new(),
             serial: Serial::default(),
             expected: Vec::new(),
@@ -182,6 +127,8 @@ impl Slots {
             has_later_attempt: false,
             last: Change::default(),
             is_monitored: false,
+            was_counted: false,
+            is_spare_trusted: false,
             home: None,
             watch: None,
         }
@@ -394,6 +341,7 @@ impl Slots {
         let number = self.last.number.saturating_add(1);
         Self {
             last: Change { number, at, kind },
+            probing: None,
             ..self.clone()
         }
     }
@@ -402,6 +350,7 @@ impl Slots {
     fn clear_spare(&mut self) {
         self.withdraw(None);
         self.usage = Usage::Free;
+        self.is_spare_trusted = false;
         self.spare.build = None;
     }
 
@@ -410,29 +359,11 @@ impl Slots {
             self.previous.clone_from(&self.stable.build);
         }
         std::mem::swap(&mut self.stable, &mut self.spare);
+        self.was_counted = self.is_monitored || self.serial().is_some();
+        self.is_spare_trusted = true;
         self.usage = usage;
         self.is_monitored = true;
         self.has_later_attempt = false;
-    }
-}
-
-/// `build 7 on green`, or `green` if its build is not known.
-impl fmt::Display for Slot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.build {
-            Some(build) => write!(f, "build {build} on {}", self.name),
-            None => f.write_str(&self.name),
-        }
-    }
-}
-
-/// `ci`, or `ci for build 7`.
-impl fmt::Display for Reservation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.owner)?;
-        self.build
-            .iter()
-            .try_for_each(|build| write!(f, " for build {build}"))
     }
 }
 

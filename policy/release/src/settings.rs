@@ -65,6 +65,8 @@ pub struct Terms {
     pub watch: Millis,
     /// Whether the candidate is the stable build, whose users return home.
     pub is_return: bool,
+    /// Whether the candidate is a hotfix, which waits for neither the schedule nor a blackout.
+    pub is_urgent: bool,
     /// Whether open pages keep their build.
     pub pins_pages: bool,
     /// Whether an experiment takes users out of the rollout.

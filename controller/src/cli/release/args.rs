@@ -4,6 +4,7 @@ use std::env;
 use std::ffi::OsString;
 
 use ombre_api::builds::{BuildAction, BuildCommandRequest};
+use ombre_plan::probe::{ProbeRequest, ProbeUrlError};
 use ombre_release::duration::Millis;
 
 use crate::cli::actor::ActorArgs;
@@ -79,8 +80,28 @@ pub(super) struct StepArgs {
     /// If home is the idle slot, ramp the build there.
     #[arg(long)]
     pub(super) force: bool,
+    /// Ship a hotfix: overtake other jobs, roll back a running candidate, and skip the schedule, windows and blackouts.
+    /// Approvals, gates and pauses still apply.
+    #[arg(long, conflicts_with_all = ["stable", "idle"])]
+    pub(super) urgent: bool,
+    /// After a deployment, wait until Envoy gets a 2xx from the slot for this URL's host and path. By default, any answer
+    /// but 502 to 504 counts.
+    #[arg(long, value_name = "URL", requires = "deploy", value_parser = probe_url)]
+    pub(super) ready: Option<String>,
+    /// Also wait until the body of that response contains the build's ID.
+    #[arg(long, requires = "ready")]
+    pub(super) verify_build: bool,
+    /// How long a slot may take to become ready [default: 30s, or 5m with `--ready`].
+    #[arg(long, value_name = "DURATION", requires = "deploy", value_parser = duration)]
+    pub(super) ready_timeout: Option<Millis>,
+    /// How long a slot's open requests may take before it is deployed to or stopped [default: 30s with a deploy command].
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(super) drain: Option<Millis>,
+    /// A shell command that stops `$OMBRE_SLOT`. It runs for the canary once that is no longer needed, also after a failure.
+    #[arg(long, value_name = "CMD", requires = "deploy")]
+    pub(super) stop: Option<String>,
     /// The deploy command. It runs without a shell, with `OMBRE_SLOT` and `OMBRE_BUILD`, for the idle slot and then for
-    /// home. It must return once the build is ready. Implies `--wait`.
+    /// home. Implies `--wait`.
     #[arg(last = true, value_name = "COMMAND", conflicts_with_all = ["idle", "slot", "stable"])]
     pub(super) deploy: Vec<OsString>,
 }
@@ -114,6 +135,7 @@ impl ReleaseArgs {
         for change in self.step.expect.iter().chain(changes) {
             words.extend(["--expect", change]);
         }
+        words.extend(self.step.urgent.then_some("--urgent"));
         words.push(if self.step.deploy.is_empty() {
             "--wait"
         } else {
@@ -157,4 +179,8 @@ impl StepArgs {
     pub(super) const fn waits(&self) -> bool {
         self.wait || !self.deploy.is_empty()
     }
+}
+
+fn probe_url(text: &str) -> Result<String, ProbeUrlError> {
+    text.parse::<ProbeRequest>().map(|_| text.to_owned())
 }

@@ -15,7 +15,7 @@ use rustix::process::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::sender::{Sender, TimedOut};
+use super::sender::{Sender, Task, TimedOut};
 use crate::cli::controller_client::runtime;
 use crate::cli::output::OutputFormat;
 use crate::cli::polling::Polling;
@@ -23,6 +23,8 @@ use crate::client::credentials::INHERITED_TOKEN;
 
 /// Set only for the supervisor: the run that owns the lease. It begins with the pipeline's process ID.
 pub(super) const LEASE_VARIABLE: &str = "OMBRE_LEASE";
+/// Set for the supervisor of the stop command.
+const STOP_VARIABLE: &str = "OMBRE_LEASE_STOPS";
 const HEARTBEAT: Duration = Duration::from_secs(2);
 /// An interrupted command has this long to clean up, before it is killed.
 const GRACE: Duration = Duration::from_secs(30);
@@ -49,7 +51,11 @@ pub(super) fn prepare(service: &str, output: OutputFormat) -> anyhow::Result<Str
     Ok(format!("{}-{:08x}", process::id(), getrandom::u32()?))
 }
 
-/// Deploys the sender's build to a slot.
+pub(super) fn is_interrupted() -> bool {
+    IS_INTERRUPTED.load(Ordering::SeqCst)
+}
+
+/// Runs the command of the sender's task for a slot.
 pub(super) fn run(sender: &Sender<'_>, slot: &str, polling: &Polling) -> anyhow::Result<()> {
     let mut command = Command::new(env::current_exe()?);
     command.args(env::args_os().skip(1)).env("OMBRE_SLOT", slot);
@@ -67,9 +73,10 @@ pub(super) fn run(sender: &Sender<'_>, slot: &str, polling: &Polling) -> anyhow:
             .fixed_token()
             .map(|token| (INHERITED_TOKEN, token)),
     );
+    command.envs((sender.task == Task::Stop).then_some((STOP_VARIABLE, "1")));
     // At the end of a job, GitHub's runner kills every process that has this variable.
     command.env_remove("RUNNER_TRACKING_ID");
-    if !polling.output.is_text() {
+    if !polling.output.is_text() || sender.task == Task::Stop {
         command.stdout(io::stderr());
     }
     let mut supervisor = command.spawn()?;
@@ -83,12 +90,12 @@ pub(super) fn run(sender: &Sender<'_>, slot: &str, polling: &Polling) -> anyhow:
     }
     let status = supervisor.wait()?;
     SUPERVISOR.store(0, Ordering::SeqCst);
-    if status.signal().is_some() || IS_INTERRUPTED.load(Ordering::SeqCst) {
+    if status.signal().is_some() || is_interrupted() {
         // The command must not outlast the lease.
         let _ = kill_process_group(Pid::from_child(&supervisor), Signal::KILL);
     }
     ensure!(!is_late, TimedOut);
-    ensure!(!IS_INTERRUPTED.load(Ordering::SeqCst), "it was interrupted");
+    ensure!(!is_interrupted(), "it was interrupted");
     ensure!(status.success(), "the command ended with {status}");
     sender.renew()
 }
@@ -99,12 +106,14 @@ pub(super) fn supervise(
     run: &str,
     output: OutputFormat,
 ) -> anyhow::Result<i32> {
-    let (program, arguments) = sender
-        .args
-        .step
-        .deploy
-        .split_first()
-        .context("no deploy command")?;
+    let step = &sender.args.step;
+    let words = match &step.stop {
+        Some(script) if env::var_os(STOP_VARIABLE).is_some() => {
+            ["sh", "-c", script].map(Into::into).into()
+        }
+        _ => step.deploy.clone(),
+    };
+    let (program, arguments) = words.split_first().context("no deploy command")?;
     let is_orphan = || !run.starts_with(&format!("{}-", Pid::as_raw(getppid())));
     setsid()?;
     // The command's orphans become children of this process, so that it can wait for them.
@@ -113,6 +122,7 @@ pub(super) fn supervise(
     let child = Command::new(program)
         .args(arguments)
         .env_remove(LEASE_VARIABLE)
+        .env_remove(STOP_VARIABLE)
         .env_remove(INHERITED_TOKEN)
         .spawn();
     let child = child.with_context(|| format!("cannot run `{}`", program.display()))?;
@@ -130,7 +140,7 @@ pub(super) fn supervise(
         // A signal may end the command before the handler here has seen it.
         thread::sleep(PAUSE);
         if let Some(status) = status
-            && (!IS_INTERRUPTED.load(Ordering::SeqCst) || is_group_empty())
+            && (!is_interrupted() || is_group_empty())
         {
             break status;
         }
@@ -147,9 +157,7 @@ pub(super) fn supervise(
             IS_INTERRUPTED.store(true, Ordering::SeqCst);
             kill_current_process_group(Signal::TERM)?;
         }
-        if IS_INTERRUPTED.load(Ordering::SeqCst)
-            && interrupted.get_or_insert_with(Instant::now).elapsed() >= GRACE
-        {
+        if is_interrupted() && interrupted.get_or_insert_with(Instant::now).elapsed() >= GRACE {
             kill_current_process_group(Signal::KILL)?;
         }
     };

@@ -11,7 +11,8 @@ use ombre_release::machine::PhaseName;
 
 use super::args::ReleaseArgs;
 use super::deployment::{self, LEASE_VARIABLE};
-use super::sender::{Sender, TimedOut};
+use super::readiness;
+use super::sender::{Sender, Task, TimedOut, is_overtaken};
 use crate::cli::build_outcome;
 use crate::cli::controller_client::ControllerClient;
 use crate::cli::exit::Ended;
@@ -31,6 +32,7 @@ pub(super) struct Pipeline<'a> {
     sender: Sender<'a>,
     polling: Polling,
     output: OutputFormat,
+    has_deployed: bool,
 }
 
 impl<'a> Pipeline<'a> {
@@ -43,9 +45,11 @@ impl<'a> Pipeline<'a> {
                 client,
                 args,
                 request,
+                task: Task::Deploy,
             },
             polling: Polling::new(args.timeout.unwrap_or(TIMEOUT), output),
             output,
+            has_deployed: false,
         })
     }
 
@@ -57,11 +61,21 @@ impl<'a> Pipeline<'a> {
         }
         if !step.deploy.is_empty() {
             self.sender.request.run = Some(deployment::prepare(&self.args.service, self.output)?);
-            return if step.undo {
+            let ended = if step.undo {
                 self.deploy_previous()
             } else {
                 self.ship()
             };
+            let is_cut_short = self.polling.is_late() || deployment::is_interrupted();
+            if step.stop.is_some()
+                && !is_cut_short
+                && (self.has_deployed || ended.is_ok())
+                && let Err(error) = self.stop_canary()
+            {
+                self.output
+                    .warn(format_args!("the canary was not stopped: {error:#}"));
+            }
+            return ended;
         }
         if step.idle {
             let status = self.reserve()?;
@@ -107,6 +121,21 @@ impl<'a> Pipeline<'a> {
         self.report(&status, ended)
     }
 
+    /// Runs `--stop`, unless the canary has users or the next job has got it.
+    fn stop_canary(&mut self) -> anyhow::Result<()> {
+        self.sender.task = Task::Stop;
+        self.sender.request.force = false;
+        let build = self.sender.request.build.take();
+        let Some(slot) = self.send(BuildAction::Reserve, None)?.view.idle else {
+            return Ok(());
+        };
+        self.sender.request.build = build;
+        self.output
+            .remark(format_args!("{}: stopping {slot}", self.args.service));
+        let stopped = deployment::run(&self.sender, &slot, &self.polling);
+        stopped.and(self.sender.abandon().map(drop))
+    }
+
     /// An undo that deploys the previous build, whose slot may have been overwritten or stopped.
     fn deploy_previous(&mut self) -> anyhow::Result<Ended> {
         let status = self.sender.client.builds(&self.args.service)?;
@@ -127,7 +156,9 @@ impl<'a> Pipeline<'a> {
         let state = status.view.build(self.build()).map(|it| it.state);
         self.sender.request.retry = state != Some(BuildState::Failed);
         ensure!(
-            slots.usage != SlotUsage::Candidate || slots.spare.build == build,
+            slots.usage != SlotUsage::Candidate
+                || slots.spare.build == build
+                || self.args.step.urgent,
             "{} is being released: end that with `ombre rollback {}` first",
             slots.spare,
             slots.service
@@ -179,6 +210,9 @@ impl<'a> Pipeline<'a> {
                 PROOF
             };
         let (status, _) = self.polling.until(|_| {
+            if !step.deploy.is_empty() {
+                self.sender.beat();
+            }
             let status = client.builds(service)?;
             if status.on_trial && Instant::now() < until {
                 return Ok((
@@ -220,10 +254,15 @@ impl<'a> Pipeline<'a> {
         let task = format!("deploying build {} to {slot}", self.build());
         self.output
             .remark(format_args!("{}: {task}", self.args.service));
-        let deployed = deployment::run(&self.sender, slot, &self.polling);
+        self.has_deployed = true;
+        let deployed = deployment::run(&self.sender, slot, &self.polling)
+            .and_then(|()| readiness::wait(&self.sender, slot, &mut self.polling));
         deployed.and_then(|()| self.send(command, None)).map_err(|error| {
             let now = self.sender.abandon().or_else(|_| self.sender.client.builds(&self.args.service));
             let stable = &now.as_ref().unwrap_or(&status).view.slots.stable;
+            if is_overtaken(&error) {
+                return error;
+            }
             if error.is::<TimedOut>() {
                 return error.context(format!("{stable} serves all users, because {task} did not finish"));
             }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use ombre_plan::outcomes::{Batch, NamedUnits, Report};
+use ombre_plan::outcomes::{Batch, NamedUnits, Report, Signal};
 use ombre_release::duration::{Millis, Moment};
 
 use super::OutcomeInbox;
@@ -47,6 +47,17 @@ pub(crate) struct Reported {
     pub(in crate::evidence) nodes: BTreeSet<String>,
     /// Whether every Envoy that serves is among them.
     pub(in crate::evidence) is_complete: bool,
+}
+
+impl Reported {
+    pub(crate) fn signals(&self, service: &str) -> impl Iterator<Item = Signal> {
+        self.batch.signals(service)
+    }
+
+    /// Whether some Envoy reports, and none has just stopped.
+    pub(crate) fn is_current(&self) -> bool {
+        self.silent == 0 && self.fresh.len() > 0
+    }
 }
 
 impl Reporters {

@@ -4,9 +4,9 @@ use ombre_plan::document::Revision;
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots, Usage};
 use ombre_release::duration::Millis;
 use ombre_release::fleet::ReleaseSpec;
-use ombre_release::machine::{HostStatus, Release};
+use ombre_release::machine::{HostStatus, Ramp, Release};
 
-use super::request::{BuildError, SignedRequest};
+use super::request::{BuildError, Intent, SignedRequest};
 use crate::envoys::{Envoy, Presence};
 use crate::policies::compiled::Compiled;
 use crate::releases::Engine;
@@ -33,37 +33,12 @@ impl Engine {
         let spec = compiled.policy.planned_release_of(service);
         let spec = spec.ok_or_else(|| BuildError::NoSlots(service.to_owned()))?;
         let build = request.command.build();
-        let is_new = signed.is_new(slots);
         let is_stable = build.is_some() && build == slots.stable.build.as_deref();
         match request.command {
             BuildCommand::Reserve { .. } if request.force => Ok(()),
             BuildCommand::Reserve { .. } => {
-                if is_new {
-                    self.check_home(service, slots)?;
-                }
-                self.check_vacated(service, slots)?;
-                let watch = self.handle.stable_watch(service).unwrap_or_default();
-                let unserved = if slots.is_on_trial(self.now()) {
-                    watch.unserved()
-                } else {
-                    None
-                };
-                if is_stable
-                    && slots.can_undo()
-                    && let Some(count) = watch.failing().or(unserved)
-                {
-                    return Err(BuildError::Failing(
-                        sentences::failed(slots, count),
-                        sentences::undo_line(service, slots),
-                    ));
-                }
-                let is_going_back = !is_new && !is_stable;
-                match slots.kept_until(self.release(service), watch.is_proven()) {
-                    Some(until) if until > self.now() && !is_going_back => {
-                        Err(BuildError::Kept(slots.spare.name.clone(), until))
-                    }
-                    _ => Ok(()),
-                }
+                self.check_unused(slots, signed, is_stable)?;
+                self.check_drained(slots, signed, &spec)
             }
             BuildCommand::Release { .. } if self.envoys.live().is_empty() => {
                 Err(BuildError::NoEnvoy)
@@ -92,6 +67,113 @@ impl Engine {
             }
             BuildCommand::Undo => self.check_reachable(compiled, service, &spec),
         }
+    }
+
+    /// Checks that the spare slot has no users, and is not their way back.
+    fn check_unused(
+        &self,
+        slots: &Slots,
+        signed: &SignedRequest,
+        is_stable: bool,
+    ) -> Result<(), BuildError> {
+        let service = &signed.service;
+        let is_new = signed.is_new(slots);
+        let is_stop = signed.intent == Intent::StopLease;
+        let is_urgent = signed.options.is_urgent && !is_stop;
+        if is_new {
+            self.check_home(service, slots)?;
+        }
+        match self.check_vacated(service, slots) {
+            Err(BuildError::Absent(..)) if is_urgent => {}
+            checked => checked?,
+        }
+        if is_stop {
+            self.check_peers_deployed(service)?;
+        }
+        let watch = self.handle.stable_watch(service).unwrap_or_default();
+        let unserved = if slots.is_on_trial(self.now()) {
+            watch.unserved()
+        } else {
+            None
+        };
+        if let Some(count) = watch.failing().or(unserved) {
+            if is_stop {
+                return Err(BuildError::NeedsOperator(sentences::failed(slots, count)));
+            } else if is_stable && slots.can_undo() {
+                return Err(BuildError::Failing(
+                    sentences::failed(slots, count),
+                    sentences::undo_line(service, slots),
+                ));
+            }
+        }
+        let is_going_back = !is_new && !is_stable;
+        match slots.kept_until(self.release(service), watch.is_proven()) {
+            Some(until) if until > self.now() && !is_going_back && !is_urgent => {
+                Err(BuildError::Kept(slots.spare.name.clone(), until))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Requests that filters do not count get the whole time.
+    fn check_drained(
+        &self,
+        slots: &Slots,
+        signed: &SignedRequest,
+        spec: &ReleaseSpec,
+    ) -> Result<(), BuildError> {
+        let Some(vacated) = slots.vacated_at() else {
+            return Ok(());
+        };
+        let until = vacated.after(signed.options.drain);
+        let is_drained = spec.rules.ramp != Ramp::Unguarded
+            && !slots.has_uncounted_requests()
+            && self
+                .handle
+                .signals(&signed.service)
+                .is_drained(&slots.spare, vacated);
+        if is_drained || self.now().max(vacated) >= until {
+            Ok(())
+        } else {
+            Err(BuildError::Draining(slots.spare.name.clone(), until))
+        }
+    }
+
+    /// Whether the canary has users, or another job has got it.
+    pub(super) fn is_canary_in_use(&self, signed: &SignedRequest, slots: &Slots) -> bool {
+        slots.is_away()
+            || match &slots.usage {
+                Usage::Reserved(reservation) => reservation.owner != signed.request.owner,
+                Usage::Candidate { .. } => !slots
+                    .own(self.release(&signed.service))
+                    .is_some_and(Release::is_out),
+                Usage::Free | Usage::Previous => false,
+            }
+    }
+
+    /// Stopping a failed build ends its release, which [`Self::check_peers`] needs while its group is being deployed.
+    fn check_peers_deployed(&self, service: &str) -> Result<(), BuildError> {
+        let Some(group) = self
+            .fleet
+            .member(service)
+            .and_then(|it| it.spec.rules.group.as_deref())
+        else {
+            return Ok(());
+        };
+        let (compiled, _) = self.slots(service)?;
+        for (peer, _) in compiled
+            .policy
+            .with_slots()
+            .filter(|(_, own)| *own == Some(group))
+        {
+            let (_, slots) = self.slots(peer)?;
+            if let Some(lease) = slots.lease()
+                && self.has_pipeline(peer, &slots)
+            {
+                return Err(BuildError::Leased(format!("`{peer}`"), lease.to_string()));
+            }
+        }
+        Ok(())
     }
 
     /// Home gets no build before its promotion.
@@ -223,6 +305,23 @@ impl Engine {
     pub(in crate::releases) fn release(&self, service: &str) -> Option<&Release> {
         Some(&self.fleet.member(service)?.release)
     }
+}
+
+/// Refuses `--stop` before the job deploys anything.
+pub(super) fn check_stoppable(
+    compiled: &Compiled,
+    signed: &SignedRequest,
+) -> Result<(), BuildError> {
+    let policy = &compiled.policy;
+    let has_sync_log = || {
+        policy
+            .planned_release_of(&signed.service)
+            .is_some_and(|it| it.rules.sync_log)
+    };
+    if signed.options.stops && (!policy.has_home(&signed.service) || has_sync_log()) {
+        return Err(BuildError::NeverStopped);
+    }
+    Ok(())
 }
 
 /// The names of the Envoys with such a presence whose decisions are older than a revision.

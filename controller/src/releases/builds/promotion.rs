@@ -2,7 +2,7 @@
 
 use ombre_release::builds::Slots;
 use ombre_release::duration::{Millis, Moment};
-use tracing::{debug, warn};
+use tracing::warn;
 
 use super::{Changes, sentences};
 use crate::releases::Engine;
@@ -65,9 +65,7 @@ impl Engine {
                 );
             }
         }
-        if let Err(error) = self.publish_builds(compiled, changes).await {
-            debug!(%error, "cannot update the slots yet; retrying");
-        }
+        self.update_builds(compiled, changes).await;
     }
 
     /// What a promoted build waits for beside its watch.

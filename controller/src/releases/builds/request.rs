@@ -1,8 +1,9 @@
 //! What the release loop is asked to do with a service's slots, and why it refuses.
 
 use ombre_plan::outcomes::ExpectedChange;
+use ombre_plan::probe::ProbeRequest;
 use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest, Jobs, Slots};
-use ombre_release::duration::Moment;
+use ombre_release::duration::{Millis, Moment};
 
 use crate::access::ServicePatterns;
 use crate::releases::ForeignPeer;
@@ -16,11 +17,22 @@ pub(crate) struct SignedRequest {
     pub(crate) intent: Intent,
     /// Whether the client repeats a command that is delayed.
     pub(crate) can_wait: bool,
+    pub(crate) options: JobOptions,
     pub(crate) expected: Vec<ExpectedChange>,
     /// The services that its sender may operate.
     pub(crate) scope: ServicePatterns,
     pub(crate) actor: String,
     pub(crate) reason: String,
+}
+
+/// The flags of `ombre release` that the controller carries out.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct JobOptions {
+    pub(crate) is_urgent: bool,
+    /// How long a reservation waits for open requests, from when the slot lost its users.
+    pub(crate) drain: Millis,
+    /// Whether the job is going to stop the canary.
+    pub(crate) stops: bool,
 }
 
 impl SignedRequest {
@@ -51,10 +63,14 @@ pub(crate) enum Intent {
     Lease,
     /// The lease is for an undo.
     UndoLease,
+    /// The lease is for stopping the canary.
+    StopLease,
     /// The API has refused the command, which only counts as an attempt.
     Malformed,
     /// The owner of the lease is still deploying.
     Renew,
+    /// It waits until the slot answers this call.
+    Probe(ProbeRequest),
     /// Its deployment has failed.
     Abandon,
     /// The job of this release is going to send heartbeats.
@@ -129,6 +145,16 @@ pub(crate) enum BuildError {
     Absent(String, Moment),
     #[error("{0} keeps its build until {until}, in case its users have to return: wait, or pass `--force`", until = short(*.1))]
     Kept(String, Moment),
+    #[error("{0} is draining: waiting for its open requests until {until}", until = short(*.1))]
+    Draining(String, Moment),
+    #[error(
+        "build {0} is not released, because it would overwrite the later build {1}: pass `--retry` to release it anyway"
+    )]
+    Overtaken(String, String),
+    #[error(
+        "`--stop` needs `rollout.home` and no sync log, because the idle slot is still in use otherwise: remove the flag"
+    )]
+    NeverStopped,
     #[error("{0} is being deployed to by {1}: wait, or stop that pipeline")]
     Leased(String, String),
     #[error("place {0} in the queue: {1}")]
@@ -159,18 +185,35 @@ pub(crate) enum BuildError {
     Unavailable(String),
 }
 
+/// Why a refusal may pass by itself.
+#[derive(Clone, Copy)]
+pub(crate) enum Wait {
+    /// Another job or release has the slot.
+    Busy,
+    /// Envoys or stores have yet to catch up.
+    NotReady,
+    /// It ends at a known time, so every command waits for it.
+    Timed,
+}
+
 impl BuildError {
-    /// Whether a job that cannot reserve the slot for this reason keeps asking.
-    pub(super) const fn is_wait(&self) -> bool {
-        matches!(
-            self,
+    /// `None` if asking again is of no use.
+    pub(crate) fn wait(&self) -> Option<Wait> {
+        match self {
+            Self::Queued(_, cause) => cause.wait(),
             Self::Refused(BuildRefusal::Running { .. } | BuildRefusal::Reserved { .. })
-                | Self::Leased(..)
-                | Self::Homecoming(_)
-                | Self::Ahead(_)
-                | Self::Behind(_)
-                | Self::Absent(..)
-                | Self::Kept(..)
-        )
+            | Self::Leased(..)
+            | Self::Ahead(_)
+            | Self::PeerPending(_)
+            | Self::Homecoming(_) => Some(Wait::Busy),
+            Self::NoEnvoy
+            | Self::NoCluster(_)
+            | Self::NoHost(_)
+            | Self::Behind(_)
+            | Self::Unsynced(_)
+            | Self::Starting => Some(Wait::NotReady),
+            Self::Kept(..) | Self::Absent(..) | Self::Draining(..) => Some(Wait::Timed),
+            _ => None,
+        }
     }
 }

@@ -7,7 +7,7 @@ use ombre_release::builds::StableWatch;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::ReleaseSpec;
 use ombre_release::machine::{Ramp, Release};
-use tracing::{debug, warn};
+use tracing::warn;
 
 use crate::evidence::collector::Collected;
 use crate::evidence::samples::ReleaseCounters;
@@ -132,9 +132,7 @@ impl Engine {
             }
         }
         self.share_watches();
-        if let Err(error) = self.publish_builds(compiled, changes).await {
-            debug!(%error, "cannot update the slots yet; retrying");
-        }
+        self.update_builds(compiled, changes).await;
     }
 
     fn share_watches(&self) {

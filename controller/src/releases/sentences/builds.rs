@@ -18,6 +18,8 @@ const OVERDUE: Millis = Millis::from_secs(180);
 #[strum(serialize_all = "snake_case")]
 pub(in crate::releases) enum Commanded {
     Reserve,
+    #[strum(serialize = "reserve")]
+    Stop,
     Free,
     Release,
     Undo,
@@ -47,7 +49,7 @@ pub(crate) fn slots_view(service: &str, slots: &Slots, release: Option<&Release>
         }
         Usage::Candidate { .. } => (SlotUsage::Candidate, "is the candidate".to_owned()),
     };
-    let waiting = Vec::from_iter(slots.jobs.queue.iter().map(|place| place.build.as_str()));
+    let waiting = Vec::from_iter(slots.jobs.waiting().map(|place| place.build.as_str()));
     if !waiting.is_empty() {
         state = format!("{state}; queued: {}", waiting.join(", "));
     }
@@ -149,6 +151,7 @@ pub(in crate::releases) fn commanded(
     let Slots { stable, spare, .. } = after;
     let (did, slot) = match command {
         Commanded::Reserve => (format!("reserved {spare} for a deployment"), spare),
+        Commanded::Stop => (format!("reserved {spare} to stop it"), spare),
         Commanded::Free => (format!("freed {spare} without a release"), spare),
         Commanded::Release => (format!("released {spare}"), spare),
         Commanded::Undo => (format!("reverted from {spare} to {stable}"), spare),

@@ -59,6 +59,7 @@ fn signed(service: &str, owner: &str, command: BuildCommand, intent: Intent) -> 
         },
         intent,
         can_wait: true,
+        options: JobOptions::default(),
         expected: Vec::new(),
         scope: ServicePatterns::all(),
         actor: "ci".to_owned(),

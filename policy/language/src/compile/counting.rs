@@ -7,8 +7,8 @@ use std::time::Duration;
 use ombre_plan::outcomes::{CountedService, CountedVersion, CountingOptions, build_tag};
 use ombre_plan::plan::PlanBuilder;
 
-use crate::policy::Service;
 use crate::policy::degrade::Degrade;
+use crate::policy::{Service, SlotTables};
 
 /// The longest time between two reports, in milliseconds.
 const RAREST: u64 = 500;
@@ -39,6 +39,24 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
             .map(Arc::new),
         ..degrade.counting.clone()
     });
+}
+
+/// Lets filters probe the slots that the controller waits for.
+pub(super) fn add_probes(plan: &mut PlanBuilder, service: &Service, stored: &SlotTables) {
+    if let Some(slots) = stored.builds.get(&service.name)
+        && let Some(probing) = &slots.probing
+    {
+        let stable = probing.includes_stable.then_some(&slots.stable);
+        for slot in stable.into_iter().chain([&slots.spare]) {
+            plan.probe(
+                &service.name,
+                &slot.cluster,
+                probing.id(slot),
+                probing.request.clone(),
+            );
+        }
+        plan.report_every(Duration::from_millis(RAREST));
+    }
 }
 
 /// Lets filters that lack this service report as often as it needs: an Envoy that is silent holds its ramp.

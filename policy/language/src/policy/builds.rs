@@ -130,11 +130,14 @@ impl Service {
         self.is_monitored = slots.is_monitored();
         stable.build_id.clone_from(&slots.stable.build);
         spare.build_id.clone_from(&slots.spare.build);
-        let rollout = if slots.is_return() {
+        let mut rollout = if slots.is_return() {
             rollout.for_return(self.degrade.is_some())
         } else {
             rollout.clone()
         };
+        if slots.jobs.is_urgent {
+            rollout = rollout.for_hotfix();
+        }
         self.rollout = slots.serial().map(|serial| Rollout {
             serial: Some(serial),
             expected: [&rollout.expected, slots.expected()].concat(),

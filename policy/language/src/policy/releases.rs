@@ -82,6 +82,7 @@ impl Service {
         terms.has_hold = rollout.has_hold;
         terms.watch = rollout.watch.unwrap_or_default();
         terms.is_return = rollout.is_return;
+        terms.is_urgent = rollout.is_urgent;
         terms.pins_pages = rollout.pins_pages;
         terms.groups_have_versions = self.tested_versions().next().is_some();
         terms.group_has_candidate = self.tested_versions().any(|it| it == rollout.candidate);

@@ -22,6 +22,7 @@ const STEPS: [u8; 6] = [1, 5, 10, 25, 50, 100];
 const HOLD: Millis = Millis::from_secs(300);
 const WATCH: Millis = Millis::from_secs(120);
 const RETURN: Millis = Millis::from_secs(30);
+const URGENT_HOLD: Millis = Millis::from_secs(3);
 const ACK_TIMEOUT: Millis = Millis::from_secs(30);
 
 /// A validated `rollout` block.
@@ -53,6 +54,7 @@ pub(crate) struct Rollout {
     pub(crate) home: Option<String>,
     pub(crate) watch: Option<Millis>,
     pub(crate) is_return: bool,
+    pub(crate) is_urgent: bool,
     pub(crate) pins_pages: bool,
 }
 
@@ -134,6 +136,7 @@ impl Rollout {
             home: raw.home.clone(),
             watch: raw.watch.or(watch),
             is_return: false,
+            is_urgent: false,
             pins_pages: raw.pin_pages.unwrap_or_default(),
         })
     }
@@ -157,6 +160,24 @@ impl Rollout {
             group: None,
             watch: None,
             ..self.clone()
+        }
+    }
+
+    /// The ramp of a hotfix. Each step waits for a judgement, so only the last two remain, unless somebody has a say in one.
+    /// It leaves its group, whose other candidates must not rise with it.
+    pub(crate) fn for_hotfix(mut self) -> Self {
+        if self.approved_steps.is_empty() && self.gates.is_empty() {
+            self.steps.drain(..self.steps.len().saturating_sub(2));
+        }
+        Self {
+            hold: self.hold.min(URGENT_HOLD),
+            within: self.within.or(Some(HOLD)),
+            promotes_unreached: true,
+            is_urgent: true,
+            shadow: None,
+            calendar: Calendar::default(),
+            group: None,
+            ..self
         }
     }
 

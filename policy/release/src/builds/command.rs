@@ -28,6 +28,10 @@ impl Slots {
         self.check_available(request, release, now)?;
         let mut next = self.next(ChangeKind::Other, now);
         next.withdraw(release);
+        next.is_spare_trusted &= request
+            .command
+            .build()
+            .is_some_and(|it| self.is_promoted(it));
         match &request.command {
             BuildCommand::Reserve { build } => {
                 next.spare.build = None;

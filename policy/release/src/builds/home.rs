@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{BuildCommand, Slots, Usage};
+use super::{BuildCommand, BuildState, ChangeKind, Slots, Usage};
+use crate::duration::Moment;
 use crate::machine::Release;
 
 /// Whether the home slot serves the stable build.
@@ -45,6 +46,25 @@ impl Slots {
     #[must_use]
     pub fn is_return(&self) -> bool {
         self.serial().is_some() && self.has_one_build()
+    }
+
+    /// Whether home could take the users of a canary that dies, because it runs a promoted build.
+    #[must_use]
+    pub fn may_evacuate(&self) -> bool {
+        self.is_away() && (self.is_spare_trusted || self.can_undo())
+    }
+
+    /// The slots after that. A deployment that was cut short leaves home's build unknown.
+    #[must_use]
+    pub fn evacuated(&self, now: Moment) -> Self {
+        let mut next = self.next(ChangeKind::Other, now);
+        if !self.has_one_build() {
+            next.end(&self.spare, BuildState::Promoted, now);
+            next.end(&self.stable, BuildState::Undone, now);
+        }
+        next.swap(Usage::Free);
+        next.clear_spare();
+        next
     }
 
     /// Whether a command brings the stable build home. Without a deployment, naming that build only repeats its result.

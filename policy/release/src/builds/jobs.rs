@@ -2,14 +2,19 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::slot::Reservation;
+
 /// A job is one run of `ombre release` with a deploy command.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Jobs {
     /// The job of the newest release.
     pub running: Attendance,
-    /// The waiting jobs, in order of arrival.
-    pub queue: Vec<Place>,
+    /// Whether that release is a hotfix.
+    #[serde(default)]
+    pub is_urgent: bool,
+    /// In order of arrival.
+    queue: Vec<Place>,
 }
 
 /// Whether a job is there to bring its build home.
@@ -34,30 +39,140 @@ pub struct Place {
     pub owner: String,
     /// The build that it is going to release.
     pub build: String,
+    #[serde(default)]
+    state: PlaceState,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum PlaceState {
+    #[default]
+    Waiting,
+    /// It holds up no other job, and keeps its place if it returns in time.
+    Silent,
+    /// This later build got the slot while the job was silent.
+    Passed(String),
+    /// This hotfix or undo went first. A rerun of the job would overwrite that too.
+    Overtaken(String),
 }
 
 impl Jobs {
-    /// The most jobs that wait for one service.
+    /// The most jobs that wait for one service. As many are remembered that no longer do.
     pub const MOST_WAITING: usize = 32;
+
+    /// The waiting jobs, in order of arrival.
+    pub fn waiting(&self) -> impl Iterator<Item = &Place> {
+        self.queue
+            .iter()
+            .filter(|place| place.state == PlaceState::Waiting)
+    }
+
+    /// Whether this job has a place.
+    #[must_use]
+    pub fn has(&self, owner: &str) -> bool {
+        self.queue.iter().any(|place| place.owner == owner)
+    }
+
+    /// The waiting jobs that came before this one.
+    pub fn ahead_of(&self, owner: &str) -> impl Iterator<Item = &Place> {
+        let earlier = self
+            .queue
+            .iter()
+            .take_while(move |place| place.owner != owner);
+        earlier.filter(|place| place.state == PlaceState::Waiting)
+    }
 
     /// Adds a job unless it waits already, and returns its place, counted from 1. `None` if the queue is full.
     pub fn join(&mut self, owner: &str, build: &str) -> Option<usize> {
-        if let Some(position) = self.queue.iter().position(|place| place.owner == owner) {
-            return Some(position + 1);
-        }
-        if self.queue.len() >= Self::MOST_WAITING {
+        if let Some(place) = self.queue.iter_mut().find(|place| place.owner == owner) {
+            place.state = PlaceState::Waiting;
+        } else if self.waiting().count() < Self::MOST_WAITING {
+            self.push(owner, build, PlaceState::Waiting);
+        } else {
             return None;
+        }
+        Some(self.ahead_of(owner).count() + 1)
+    }
+
+    /// Removes a job that no longer asks for the slot.
+    pub fn leave(&mut self, owner: &str) {
+        self.queue
+            .retain(|place| place.owner != owner || !place.is_open());
+    }
+
+    /// Removes a job that has got the slot. The silent ones before it have missed their turn.
+    pub fn start(&mut self, owner: &str, build: &str) {
+        for place in self
+            .queue
+            .iter_mut()
+            .take_while(|place| place.owner != owner)
+        {
+            if place.is_open() {
+                place.state = PlaceState::Passed(build.to_owned());
+            }
+        }
+        self.queue
+            .retain(|place| place.build != build || place.is_open() && place.owner != owner);
+    }
+
+    /// Lets a build go before all waiting jobs, and before the one that is deploying.
+    pub fn overtake(&mut self, build: &str, deploying: Option<&Reservation>) {
+        let state = PlaceState::Overtaken(build.to_owned());
+        // Another job for the same build overwrites nothing, so it only moves to the end.
+        self.queue.retain(|place| place.build != build);
+        for place in self.queue.iter_mut().filter(|place| place.is_open()) {
+            place.state = state.clone();
+        }
+        if let Some(Reservation {
+            owner,
+            build: Some(build),
+            ..
+        }) = deploying
+        {
+            self.push(owner, build, state);
+        }
+    }
+
+    /// The later build that a request would overwrite. `is_retry` lets a new run release an overtaken build.
+    #[must_use]
+    pub fn overtaker(&self, owner: &str, build: &str, is_retry: bool) -> Option<&str> {
+        let mut places = self.queue.iter().filter(|place| place.build == build);
+        let later = places.find_map(|place| match &place.state {
+            PlaceState::Passed(later) if place.owner == owner => Some(later.as_str()),
+            PlaceState::Overtaken(later) if place.owner == owner || !is_retry => Some(later),
+            _ => None,
+        });
+        later.filter(|later| *later != build)
+    }
+
+    /// Marks the waiting jobs whose owners have fallen silent.
+    pub fn expire(&mut self, is_silent: impl Fn(&str) -> bool) {
+        for place in &mut self.queue {
+            if place.state == PlaceState::Waiting && is_silent(&place.owner) {
+                place.state = PlaceState::Silent;
+            }
+        }
+    }
+
+    fn push(&mut self, owner: &str, build: &str, state: PlaceState) {
+        if self.queue.len() >= 2 * Self::MOST_WAITING {
+            let oldest = self
+                .queue
+                .iter()
+                .position(|it| it.state != PlaceState::Waiting);
+            self.queue.remove(oldest.unwrap_or_default());
         }
         self.queue.push(Place {
             owner: owner.to_owned(),
             build: build.to_owned(),
+            state,
         });
-        Some(self.queue.len())
     }
+}
 
-    /// The first job, unless it is this one.
-    #[must_use]
-    pub fn ahead_of(&self, owner: &str) -> Option<&Place> {
-        self.queue.first().filter(|place| place.owner != owner)
+impl Place {
+    /// Whether its job can still get its turn.
+    const fn is_open(&self) -> bool {
+        matches!(self.state, PlaceState::Waiting | PlaceState::Silent)
     }
 }

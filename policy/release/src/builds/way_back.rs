@@ -21,7 +21,7 @@ impl Slots {
     /// The slots once that time is over.
     #[must_use]
     pub fn settled(&self, now: Moment) -> Option<Self> {
-        (now.since(self.last.at) >= MONITORED).then(|| Self {
+        (now.since(self.last.at) >= MONITORED && !self.may_evacuate()).then(|| Self {
             is_monitored: false,
             ..self.clone()
         })
@@ -111,6 +111,18 @@ impl Slots {
             _ => return None,
         };
         Some(since.after(self.watch.unwrap_or(KEPT).min(KEPT)))
+    }
+
+    /// When the spare slot lost its users. `None` if it never had any, or has been handed to a deployment since.
+    #[must_use]
+    pub fn vacated_at(&self) -> Option<Moment> {
+        (self.spare.build.is_some() || self.usage == Usage::Previous).then_some(self.last.at)
+    }
+
+    /// Whether the spare slot may have open requests that began before filters counted them.
+    #[must_use]
+    pub fn has_uncounted_requests(&self) -> bool {
+        self.last.kind == ChangeKind::Switched && !self.was_counted
     }
 
     /// The slots after a pipeline has deployed an earlier promoted build to its reservation, for an undo.

@@ -197,6 +197,7 @@ impl Member {
         let has_users = self.release.has_users();
         let hold = || self.guardrails.hold(&self.spec.rules.guardrails, now);
         Outside {
+            blackout: outside.blackout && !self.terms.is_urgent,
             guardrail: has_users.then(hold).flatten(),
             ..outside
         }

@@ -61,6 +61,9 @@ impl Member {
     /// adds, as far as that leaves every later step its `hold`.
     #[must_use]
     pub fn time_to_step(&self) -> Option<Millis> {
+        if self.terms.is_urgent {
+            return self.time_left().and(Some(Millis::ZERO));
+        }
         let rules = &self.spec.rules;
         let after = |share: &Share| rules.step_after(*share, self.release.target);
         let next = after(&self.release.phase.share());

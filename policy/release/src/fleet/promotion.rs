@@ -38,6 +38,7 @@ impl Member {
         let left = since.after(watch).since(now);
         let last = self.judge.candidate_lately(now, 2);
         let is_failing = last.errors > 0 && last.errors >= last.requests / 2;
+        let is_blackout = is_blackout && !self.terms.is_urgent;
         (left > Millis::ZERO || is_failing || is_blackout || release.paused.is_some())
             .then_some(left)
     }

@@ -110,6 +110,7 @@ impl Member {
             }
             (Sound, _) if is_due => Verdict::Step,
             (Sound, _) => Verdict::Wait,
+            (Different, _) if self.terms.is_urgent => Verdict::Step,
             (Different, Some(_)) if is_overdue => Verdict::Step,
             _ if is_overdue
                 && !self.is_better_overall()

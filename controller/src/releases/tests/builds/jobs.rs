@@ -7,7 +7,7 @@ use super::*;
 const HOME: &str = "slots: [blue, green], home: blue";
 
 impl Fixture {
-    /// Sends a command of the job that is named for its build, and returns the slot or the refusal.
+    /// Sends a command of the job that is named for its build, and returns the slot or the refusal. A `fix` is urgent.
     async fn job(&mut self, service: &str, build: &str, intent: Intent) -> String {
         let active = self.engine.publisher.status().active.unwrap();
         polled(&self.engine, "one", active.decisions_revision.get());
@@ -17,11 +17,9 @@ impl Fixture {
                 build: Some(build.to_owned()),
             },
         };
-        match self
-            .engine
-            .build(&signed(service, build, command, intent))
-            .await
-        {
+        let mut signed = signed(service, build, command, intent);
+        signed.options.is_urgent = build.starts_with("fix");
+        match self.engine.build(&signed).await {
             Ok(slot) => slot.unwrap_or_default(),
             Err(error) => error.to_string(),
         }
@@ -34,7 +32,7 @@ impl Fixture {
 }
 
 #[tokio::test]
-async fn place_is_kept_until_its_job_falls_silent() {
+async fn silent_job_holds_up_nobody_and_overwrites_nothing() {
     let mut fixture = Fixture::with(&policy(HOME)).await;
     for (seconds, build, intent, expected) in [
         (0, "a", Intent::Lease, "green"),
@@ -47,13 +45,20 @@ async fn place_is_kept_until_its_job_falls_silent() {
             Intent::Lease,
             "place 2 in the queue: the job of build b goes first",
         ),
+        (10, "c", Intent::Lease, "green"),
+        (0, "b", Intent::Lease, "build b is not released"),
+        (0, "d", Intent::Lease, "place 1"),
         (
-            10,
-            "b",
+            0,
+            "fix",
             Intent::Lease,
-            "place 2 in the queue: the job of build c goes first",
+            "place 1 in the queue: green is being deployed to",
         ),
-        (0, "c", Intent::Lease, "green"),
+        (0, "e", Intent::Lease, "place 2"),
+        (0, "d", Intent::Lease, "build d is not released"),
+        (0, "c", Intent::Attended, "build c is not released"),
+        (0, "c", Intent::Abandon, ""),
+        (0, "fix", Intent::Lease, "green"),
     ] {
         fixture.wait(seconds).await;
         let answer = fixture.job("api", build, intent).await;
@@ -141,4 +146,35 @@ async fn only_an_abandoned_candidate_is_taken_over() {
         fixture.job("api", "b", Intent::Lease).await;
         assert_eq!(fixture.users("api", "green").is_empty(), is_taken, "{name}");
     }
+}
+
+#[tokio::test]
+async fn hotfix_raises_no_other_member_of_its_group() {
+    let mut fixture = Fixture::with(&policy(&format!("{HOME}, group: shop"))).await;
+    for (service, build) in [("ui", "a"), ("api", "fix")] {
+        fixture.job(service, build, Intent::Lease).await;
+        fixture.job(service, build, Intent::Attended).await;
+    }
+    fixture.judge("api", GOOD).await;
+    assert_eq!(fixture.green(), [5, 2]);
+    fixture.command_to("api", Command::Pause).await.unwrap();
+    fixture.judge("api", GOOD).await;
+    assert_eq!(fixture.green(), [5, 2]);
+}
+
+#[tokio::test]
+async fn approval_binds_a_hotfix_and_keeps_its_build() {
+    let policy = policy(HOME).replace("[20,", "[{ weight: 20, wait: person },");
+    let mut fixture = Fixture::with(&policy).await;
+    fixture.job("api", "fix", Intent::Lease).await;
+    fixture.job("api", "fix", Intent::Attended).await;
+    fixture.judge("api", GOOD).await;
+    fixture.wait(21).await;
+    assert!(
+        fixture
+            .job("api", "b", Intent::Lease)
+            .await
+            .starts_with("place 1")
+    );
+    assert_eq!(fixture.green(), [2, 0]);
 }

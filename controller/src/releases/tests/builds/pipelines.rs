@@ -11,14 +11,19 @@ const HOME: &str = "blue";
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A pipeline starts with this build.
+    /// A pipeline starts with this build. A `fix` is urgent.
     Start(&'static str),
     /// A pipeline starts that deploys the previous build again.
     StartUndo,
     /// Each pipeline takes its next step.
     Advance,
+    /// Only this pipeline does: the others are slow, or cut off.
+    AdvanceOne(usize),
     FailDeployment,
+    Cancel(usize),
     Kill,
+    /// The pipelines end, and the controller restarts.
+    Reboot,
     /// The judge sees what the candidate's slot runs, so many times.
     Judge(usize),
     /// The candidate's slot has an outage, whatever it runs.
@@ -44,6 +49,10 @@ struct Pipeline {
     build: String,
     is_undo: bool,
     deploys_to: Option<String>,
+    /// Its number among the jobs that the store has heard of.
+    arrival: Option<usize>,
+    /// The error with which it has exited.
+    error: Option<String>,
 }
 
 struct World {
@@ -52,6 +61,9 @@ struct World {
     backups: tempfile::TempDir,
     pipelines: Vec<Pipeline>,
     runs: usize,
+    arrivals: usize,
+    /// The arrival of the job that has last deployed a new build.
+    latest: usize,
     /// By slot, the build that runs there.
     deployed: BTreeMap<String, String>,
     promoted: BTreeSet<String>,
@@ -70,11 +82,14 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         Command::SetWeight(Share::FULL),
     ];
     let step = prop_oneof![
-        8 => select(vec!["a", "b", "c", "d", "broken-1", "broken-2"]).prop_map(Step::Start),
+        8 => select(vec!["a", "b", "c", "d", "broken-1", "broken-2", "fix-1", "fix-2"]).prop_map(Step::Start),
         2 => Just(Step::StartUndo),
         24 => Just(Step::Advance),
         2 => Just(Step::FailDeployment),
-        2 => Just(Step::Kill),
+        6 => (0..4_usize).prop_map(Step::AdvanceOne),
+        2 => (0..4_usize).prop_map(Step::Cancel),
+        1 => Just(Step::Kill),
+        1 => Just(Step::Reboot),
         12 => (1..6_usize).prop_map(Step::Judge),
         1 => Just(Step::Outage),
         3 => select(commands).prop_map(Step::Command),
@@ -96,6 +111,11 @@ impl World {
     ) -> Result<Option<String>, BuildError> {
         let mut signed = signed("api", &run.to_string(), command, intent);
         signed.request.retry = retry;
+        signed.options.is_urgent = signed
+            .request
+            .command
+            .build()
+            .is_some_and(|it| it.starts_with("fix"));
         let answer = self.fixture.engine.build(&signed).await;
         self.poll();
         answer
@@ -164,6 +184,8 @@ impl World {
                 build: build.to_owned(),
                 is_undo,
                 deploys_to: None,
+                arrival: None,
+                error: None,
             },
         );
         self.pipelines.truncate(4);
@@ -176,21 +198,54 @@ impl World {
             is_undo,
             ..
         } = pipeline.clone();
+        if pipeline.error.is_some() {
+            return;
+        }
         if let Some(slot) = pipeline.deploys_to.take() {
             self.deployed.insert(slot, build.clone());
             pipeline.is_undo = false;
             let (command, intent) = if is_undo {
                 (BuildCommand::Undo, Intent::UndoTo(build))
             } else {
-                (release(&build), Intent::Plain)
+                (release(&build), Intent::Attended)
             };
-            drop(self.send(run, command, intent, false).await);
+            if let Err(error) = self.send(run, command, intent, false).await {
+                pipeline.error = Some(error.to_string());
+                drop(self.send(run, RESERVE, Intent::Abandon, false).await);
+            }
             return;
         }
         let reserve = BuildCommand::Reserve {
             build: Some(build.clone()),
         };
-        if let Ok(Some(slot)) = self.send(run, reserve, Intent::Lease, is_undo).await {
+        drop(
+            self.send(run, reserve.clone(), Intent::Heartbeat, false)
+                .await,
+        );
+        let lease = if is_undo {
+            Intent::UndoLease
+        } else {
+            Intent::Lease
+        };
+        let answer = self.send(run, reserve, lease, is_undo).await;
+        let is_new = self.fixture.slots("api").stable.build.as_ref() != Some(&build);
+        match &answer {
+            Ok(Some(_)) | Err(BuildError::Queued(..)) if is_new => {
+                self.arrivals += 1;
+                let arrival = *pipeline.arrival.get_or_insert(self.arrivals);
+                if answer.is_ok() {
+                    assert!(
+                        arrival >= self.latest,
+                        "{pipeline:?} replaces a later build"
+                    );
+                    self.latest = arrival;
+                }
+            }
+            Err(error) if error.wait().is_none() => pipeline.error = Some(error.to_string()),
+            Ok(None) => pipeline.is_undo = false,
+            _ => {}
+        }
+        if let Ok(Some(slot)) = answer {
             assert!(!self.served.contains(&&*slot), "{slot} has users");
             let is_home = slot == HOME && self.policy.contains("home");
             assert!(
@@ -237,6 +292,9 @@ impl World {
         drop((engine, handle));
         if !matches!(state, State::Current) {
             dir = tempfile::tempdir().unwrap();
+            // The queue is lost with the state.
+            self.pipelines.retain(|it| it.deploys_to.is_some());
+            self.pipelines.iter_mut().for_each(|it| it.arrival = None);
         }
         let backup = self.backups.path().join("backup");
         if matches!(state, State::Old) && backup.exists() {
@@ -275,6 +333,16 @@ impl World {
                         .await
                         .unwrap();
                 }
+            }
+            Step::AdvanceOne(at) if at < self.pipelines.len() => {
+                let mut pipeline = self.pipelines.remove(at);
+                self.advance(&mut pipeline).await;
+                self.pipelines.push(pipeline);
+            }
+            Step::Cancel(at) if at < self.pipelines.len() => drop(self.pipelines.remove(at)),
+            Step::Reboot => {
+                self.pipelines.clear();
+                self = self.restart(State::Current).await;
             }
             Step::Kill => self.pipelines.clear(),
             Step::Judge(times) => {
@@ -317,21 +385,17 @@ impl World {
                         .any(|it| it.id == *id && it.state == BuildState::Failed)
                 });
             }
-            Step::Confirm => {}
+            Step::Confirm | Step::AdvanceOne(_) | Step::Cancel(_) => {}
         }
         self.settle().await;
         self
     }
 
-    /// Reruns the pipeline of the stable build, as a refusal asks, beside that of a new one.
-    async fn finish(mut self) {
-        self = self.take(Step::Confirm).await;
+    /// Runs one job alone, and returns its error.
+    async fn ship(mut self, build: &str) -> (Self, Option<String>) {
+        self.pipelines.clear();
+        self.start(build, false);
         for _ in 0..5 {
-            self.pipelines.clear();
-            self.start("last", false);
-            if let Some(build) = self.fixture.slots("api").stable.build {
-                self.start(&build, false);
-            }
             for step in [
                 Step::Advance,
                 Step::Advance,
@@ -339,6 +403,24 @@ impl World {
                 Step::Judge(6),
             ] {
                 self = self.take(step).await;
+            }
+        }
+        let error = self.pipelines.remove(0).error;
+        (self, error)
+    }
+
+    /// One more job succeeds, or its error names one command after which it does.
+    async fn finish(mut self) {
+        let error;
+        (self, error) = self.take(Step::Confirm).await.ship("last").await;
+        if let Some(error) = error {
+            let (_, command) = error
+                .split_once("`ombre release api --build ")
+                .expect(&error);
+            for build in [command.split_once(" -- DEPLOY`").expect(&error).0, "last"] {
+                let again;
+                (self, again) = self.ship(build).await;
+                assert_eq!(again, None, "after: {error}");
             }
         }
         let slots = self.fixture.slots("api");
@@ -392,6 +474,8 @@ async fn run(steps: Vec<Step>, has_home: bool) {
         backups: tempfile::tempdir().unwrap(),
         pipelines: Vec::new(),
         runs: 0,
+        arrivals: 0,
+        latest: 0,
         deployed: [(HOME.to_owned(), "first".to_owned())].into(),
         promoted: ["first".to_owned()].into(),
         failed: BTreeSet::new(),

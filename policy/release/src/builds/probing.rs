@@ -1,0 +1,162 @@
+//! Whether a slot is ready, and whether it has drained. Filters repeat their signals in every report, so a signal that
+//! has stopped while the reports go on holds for no Envoy.
+
+use std::collections::BTreeMap;
+
+use ombre_plan::outcomes::{Signal, build_tag};
+use ombre_plan::probe::ProbeRequest;
+use serde::{Deserialize, Serialize};
+
+use super::slot::Slot;
+use crate::duration::{Millis, Moment};
+
+/// Every Envoy repeats a signal within this time.
+const REPEATED: Millis = Millis::new(900);
+const REMEMBERED: Millis = Millis::from_secs(10);
+
+/// The probes of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Probing {
+    /// When they began.
+    pub since: Moment,
+    /// Their call.
+    pub request: ProbeRequest,
+    /// Whether they call the stable slot as well as the spare one.
+    pub includes_stable: bool,
+}
+
+/// The result of a probe over all Envoys that have the slot's cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Readiness {
+    /// None of them probes.
+    #[default]
+    Unknown,
+    /// Not all of them have reached it.
+    Unready,
+    /// All have.
+    Ready,
+}
+
+/// The recent signals of a service.
+#[derive(Debug, Clone, Default)]
+pub struct Signals {
+    heard: BTreeMap<Signal, Moment>,
+    /// The last tick at which reports were missing.
+    incomplete: Option<Moment>,
+    ticked: Moment,
+}
+
+impl Probing {
+    /// The probe after a deployment.
+    #[must_use]
+    pub const fn of_spare(request: ProbeRequest, since: Moment) -> Self {
+        Self {
+            since,
+            request,
+            includes_stable: false,
+        }
+    }
+
+    /// The probes that tell whether the stable slot has died while the spare one lives.
+    #[must_use]
+    pub fn of_both(since: Moment) -> Self {
+        Self {
+            since,
+            request: ProbeRequest::default(),
+            includes_stable: true,
+        }
+    }
+
+    /// The ID of a slot's probe.
+    #[must_use]
+    pub fn id(&self, slot: &Slot) -> u32 {
+        build_tag(Some(&format!("{} {}", slot.name, self.since.unix_millis())))
+    }
+}
+
+impl Signals {
+    /// Adds a tick. It `is_complete` if every reporting Envoy was heard.
+    pub fn observe(
+        &mut self,
+        signals: impl Iterator<Item = Signal>,
+        is_complete: bool,
+        now: Moment,
+    ) {
+        self.heard.retain(|_, at| now.since(*at) < REMEMBERED);
+        self.heard.extend(signals.map(|signal| (signal, now)));
+        if !is_complete || self.incomplete.is_none() {
+            self.incomplete = Some(now);
+        }
+        self.ticked = now;
+    }
+
+    /// The result of a slot's probe.
+    #[must_use]
+    pub fn readiness(&self, probing: &Probing, slot: &Slot) -> Readiness {
+        let unready = Signal::Unready(probing.id(slot));
+        let has_succeeded = self.heard.contains_key(&Signal::Ready(probing.id(slot)));
+        if has_succeeded && self.has_stopped(unready, probing.since) {
+            Readiness::Ready
+        } else if has_succeeded || self.heard.contains_key(&unready) {
+            Readiness::Unready
+        } else {
+            Readiness::Unknown
+        }
+    }
+
+    /// Whether no Envoy reaches a slot.
+    #[must_use]
+    pub fn is_dead(&self, probing: &Probing, slot: &Slot) -> bool {
+        self.readiness(probing, slot) == Readiness::Unready
+            && self.has_stopped(Signal::Ready(probing.id(slot)), probing.since)
+    }
+
+    /// Whether the requests of a slot have ended, which lost its users at that time.
+    #[must_use]
+    pub fn is_drained(&self, slot: &Slot, vacated: Moment) -> bool {
+        self.has_stopped(Signal::busy(&slot.name), vacated)
+    }
+
+    fn has_stopped(&self, signal: Signal, since: Moment) -> bool {
+        let last = self.heard.get(&signal).copied().max(self.incomplete);
+        last.is_some_and(|last| self.ticked.since(last.max(since)) >= REPEATED)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slot_is_ready_when_no_envoy_says_otherwise() {
+        let slot = Slot {
+            name: "canary".to_owned(),
+            cluster: "shop_canary".to_owned(),
+            build: None,
+        };
+        let at = |second| Moment::default().after(Millis::from_secs(second));
+        let probing = Probing::of_both(at(1));
+        let yes = Signal::Ready(probing.id(&slot));
+        let no = Signal::Unready(probing.id(&slot));
+        let earlier = Signal::Ready(Probing::of_both(at(0)).id(&slot));
+        let mut signals = Signals::default();
+        for (second, heard, is_complete, expected, is_dead) in [
+            (2, vec![earlier], true, Readiness::Unknown, false),
+            (3, vec![no], true, Readiness::Unready, true),
+            (4, vec![yes, no], true, Readiness::Unready, false),
+            (5, vec![yes], false, Readiness::Unready, false),
+            (6, vec![yes], true, Readiness::Ready, false),
+        ] {
+            signals.observe(heard.into_iter(), is_complete, at(second));
+            assert_eq!(
+                signals.readiness(&probing, &slot),
+                expected,
+                "at {second} s"
+            );
+            assert_eq!(signals.is_dead(&probing, &slot), is_dead, "at {second} s");
+        }
+    }
+}
