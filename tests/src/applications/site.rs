@@ -29,7 +29,7 @@ const START: Duration = Duration::from_secs(90);
 /// Losses count for this long after the verdict, because open tabs and streams may still break.
 const AFTERMATH: Duration = Duration::from_secs(4);
 
-/// The site owns its servers, so the deploy command orders the deployment and waits for it.
+/// The site owns its servers, so the deploy command only orders the deployment. It returns before the new server listens.
 const DEPLOY: &str =
     "echo $OMBRE_SLOT $OMBRE_BUILD > order; while [ -e order ]; do sleep 0.1; done";
 
@@ -248,8 +248,9 @@ impl Site {
                 .and_then(|line| line.split_once(' '))
             {
                 let begun = Instant::now();
-                self.start_server(slot, build).await?;
+                self.servers.remove(slot);
                 fs::remove_file(&order)?;
+                self.start_server(slot, build).await?;
                 deploying += begun.elapsed();
             }
             tokio::time::sleep(Duration::from_millis(100)).await;

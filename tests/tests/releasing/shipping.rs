@@ -1,10 +1,12 @@
 //! `ombre release` as pipelines use it, with a real Envoy under load.
 
 mod combinations;
+mod draining;
 mod guards;
 mod home;
 mod jobs;
 mod lost_state;
+mod readiness;
 mod signals;
 mod stores;
 mod verdicts;

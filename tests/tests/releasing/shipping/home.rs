@@ -16,7 +16,14 @@ while [ -e block-$OMBRE_SLOT ]; do sleep 0.05; done
 "#;
 
 pub(super) async fn with_home(test: impl AsyncFnOnce(&mut Stack) -> Result<()>) -> Result<()> {
-    quick("home: v1, watch: 1s")
+    with_deploy(quick("home: v1, watch: 1s"), test).await
+}
+
+pub(super) async fn with_deploy(
+    setup: Setup,
+    test: impl AsyncFnOnce(&mut Stack) -> Result<()>,
+) -> Result<()> {
+    setup
         .run(async |stack| {
             fs::write(stack.dir().join("deploy"), DEPLOY)?;
             test(stack).await
@@ -323,4 +330,29 @@ async fn first_release_is_undone_by_naming_the_build_before_it() -> Result<()> {
         load.stop().await?.check()
     })
     .await
+}
+
+#[tokio::test]
+async fn users_return_home_if_a_reboot_leaves_the_canary_down() -> Result<()> {
+    for (watch, status) in [("1s", "v1 is reserved"), ("5m", "is being watched")] {
+        with_deploy(quick(&format!("home: v1, watch: {watch}")), async |stack| {
+            let _load = traffic(stack)?;
+            fs::write(stack.dir().join("block-v1"), "")?;
+            let mut job = start(stack, &line("--build a"))?;
+            prints(stack, &["status", "shop"], status).await?;
+            job.kill()?;
+            job.wait()?;
+            stack.controller.kill()?;
+            stack.v2.close();
+            stack.envoy.restart()?;
+            stack.controller.restart()?;
+            stack.envoy.ready().await?;
+            stack.controller.healthy().await?;
+            serves(stack, "v1").await?;
+            run(stack, &line("--build a"), 2, "v1 is stable. Use `--retry`").await
+        })
+        .await
+        .context(status)?;
+    }
+    Ok(())
 }

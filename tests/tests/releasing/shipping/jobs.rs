@@ -56,6 +56,28 @@ async fn next_job_takes_over_from_a_cancelled_one() -> Result<()> {
     .await
 }
 
+#[tokio::test]
+async fn hotfix_overtakes_a_release_a_queue_and_a_blackout() -> Result<()> {
+    with_home(async |stack| {
+        let policy = quick_policy("home: v1, watch: 1s");
+        stack
+            .change_policy(&policy.replace("hold: 500ms", "hold: 5m"))
+            .await?;
+        let running = start(stack, &line("--build a"))?;
+        prints(stack, &["status", "shop"], "build a on v2 is the candidate").await?;
+        let queued = start(stack, &line("--build b"))?;
+        prints(stack, &["status", "shop"], "queued: b").await?;
+        run(stack, "blackout --for 1h --reason incident", 0, "").await?;
+        run(stack, &line("--build fix --urgent"), 0, "stable on v1").await?;
+        ends(running, 2, "the urgent build fix takes over").await?;
+        ends(queued, 2, "would overwrite the later build fix").await?;
+        run(stack, &line("--build b"), 2, "pass `--retry`").await?;
+        deployed(stack, "v2=a v2=fix v1=fix").await?;
+        run(stack, "audit", 0, "urgent: ombre release").await
+    })
+    .await
+}
+
 mod long {
     use super::*;
 

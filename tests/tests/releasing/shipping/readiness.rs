@@ -1,0 +1,161 @@
+//! No user meets a slot that is not ready.
+
+use std::fs;
+use std::time::Duration;
+
+use ombre_tests::upstream::Upstream;
+
+use super::home::{deployed, line, with_deploy, with_home};
+use super::*;
+
+const BOOT: Duration = Duration::from_secs(4);
+
+/// Lets a slot's deploy command return a while before its server listens.
+async fn boot_slowly(stack: &mut Stack, slot: &str) -> Result<()> {
+    deployed(stack, &format!("{slot}=a")).await?;
+    let block = stack.dir().join(format!("block-{slot}"));
+    let server = if slot == "v1" {
+        &mut stack.v1
+    } else {
+        &mut stack.v2
+    };
+    server.close();
+    fs::remove_file(block)?;
+    tokio::time::sleep(BOOT).await;
+    *server = Upstream::start(slot, server.address()).await?;
+    Ok(())
+}
+
+async fn slow_boots_lose_nothing(setup: Setup) -> Result<()> {
+    with_deploy(setup, async |stack| {
+        let write = |user: u32| {
+            Shot::new(
+                "user",
+                Ask::new("POST", "/shop/a").header("x-user-id", user.to_string()),
+                None,
+            )
+        };
+        let load = Load::start(
+            stack.envoy.address(),
+            4,
+            PACE,
+            (0..200).map(write).collect(),
+        )?;
+        for block in ["block-v1", "block-v2"] {
+            fs::write(stack.dir().join(block), "")?;
+        }
+        let job = start(stack, &line("--build a"))?;
+        boot_slowly(stack, "v2").await?;
+        boot_slowly(stack, "v1").await?;
+        ends(job, 0, "stable on v1").await?;
+        load.stop().await?.check()
+    })
+    .await
+}
+
+#[tokio::test]
+async fn users_wait_for_a_slow_boot_of_either_slot() -> Result<()> {
+    slow_boots_lose_nothing(quick("home: v1, watch: 1s")).await
+}
+
+#[tokio::test]
+async fn slot_that_is_never_ready_gets_no_users() -> Result<()> {
+    with_home(async |stack| {
+        let load = traffic(stack)?;
+        let job = |options| {
+            line(&format!(
+                "{options} --ready http://shop.test/up --ready-timeout 5s"
+            ))
+        };
+        stack.v2.set_forbidden(Some("/up"));
+        run(
+            stack,
+            &job("--build a"),
+            1,
+            "with a 2xx within 5s; v1 serves all users",
+        )
+        .await?;
+        stack.v2.set_forbidden(None);
+        // Each upstream answers with the name of its slot, so only v2 runs a build of that name.
+        run(
+            stack,
+            &job("--build other --verify-build"),
+            1,
+            "v2 did not answer the `--ready` URL with a 2xx and the build's ID",
+        )
+        .await?;
+        let counts = stack.v2.counts();
+        ensure!(
+            counts.hosts.contains_key("shop.test") && !counts.paths.contains_key("/shop/a"),
+            "{counts:?}"
+        );
+        run(
+            stack,
+            &job("--build v2 --verify-build"),
+            1,
+            "`$OMBRE_SLOT`?); build v2 on v2 serves all users",
+        )
+        .await?;
+        deployed(stack, "v2=a v2=other v2=v2 v1=v2").await?;
+        load.stop().await?.check()
+    })
+    .await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn probes_arrive_over_xds() -> Result<()> {
+        slow_boots_lose_nothing(quick("home: v1, watch: 1s").feed(Feed::Delta)).await
+    }
+
+    #[tokio::test]
+    async fn requests_decide_when_the_default_probe_fails() -> Result<()> {
+        with_home(async |stack| {
+            let _load = traffic(stack)?;
+            stack.v2.close();
+            run(
+                stack,
+                &line("--build a --ready-timeout 3s"),
+                2,
+                "so its first requests decide",
+            )
+            .await
+        })
+        .await
+    }
+
+    #[tokio::test]
+    async fn probe_waits_for_every_envoy_that_has_the_cluster() -> Result<()> {
+        let cluster = "    - name: demo_v2\n";
+        for (edited, code, outcome) in [
+            (
+                "    - name: demo_v2\n    - name: unused\n",
+                1,
+                "with a 2xx within 5s",
+            ),
+            ("    - name: unused\n", 3, "is the candidate on v2"),
+        ] {
+            with_home(async |stack| {
+                let routes = (
+                    "route_config:\n",
+                    "route_config:\n                  validate_clusters: false\n",
+                );
+                let _other = stack
+                    .another_envoy("edge-9", &[(cluster, edited), routes])
+                    .await?;
+                prints(stack, &["envoys"], "edge-9").await?;
+                run(
+                    stack,
+                    &line("--build a --ready /up --ready-timeout 5s --timeout 9s"),
+                    code,
+                    outcome,
+                )
+                .await
+            })
+            .await?;
+        }
+        Ok(())
+    }
+}
