@@ -1,15 +1,14 @@
 # Envoy, the controller, and the two slots of a service. docs/install.md has the commands.
-x-slot: &slot
-  image: nginx:${OMBRE_BUILD:-stable-alpine}
-  # `./deploy` returns when this passes.
-  healthcheck: { test: [CMD, wget, -qO, /dev/null, "http://127.0.0.1"], interval: 1s, start_period: 30s }
-  # A plain `docker compose up` must not replace a slot's build.
-  profiles: [slot]
-  restart: unless-stopped
-
+# `./deploy` and `./stop` record each slot's state in .env, so `docker compose up` keeps it.
 services:
-  home: *slot
-  canary: *slot
+  home: &slot
+    image: nginx:${BUILD_home:-stable-alpine}
+    restart: unless-stopped
+
+  canary:
+    <<: *slot
+    image: nginx:${BUILD_canary:-stable-alpine}
+    scale: ${SCALE_canary:-0}
 
   envoy:
     image: envoyproxy/envoy:v1.40.0

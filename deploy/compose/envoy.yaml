@@ -24,7 +24,6 @@ static_resources:
     - name: checkout
       type: STRICT_DNS
       dns_lookup_family: V4_ONLY
-      dns_refresh_rate: 1s
       load_assignment:
         cluster_name: checkout
         endpoints: [{ lb_endpoints: [{ endpoint: { address: { socket_address: { address: home, port_value: 80 } } } }] }]

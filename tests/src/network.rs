@@ -14,6 +14,14 @@ const INSIDE: &str = "OMBRE_OWN_NETWORK";
 /// # Errors
 /// When a program is missing or fails.
 pub fn is_own() -> Result<bool> {
+    is_own_with(&[])
+}
+
+/// The same with further options of `unshare`.
+///
+/// # Errors
+/// When a program is missing or fails.
+pub fn is_own_with(options: &[&str]) -> Result<bool> {
     if std::env::var_os(INSIDE).is_some() {
         run("ip", &["link", "set", "lo", "up"])?;
         return Ok(true);
@@ -27,7 +35,11 @@ pub fn is_own() -> Result<bool> {
     if !rustix::process::geteuid().is_root() {
         again.arg("--map-root-user");
     }
-    again.arg("--net").arg("--").arg(std::env::current_exe()?);
+    again
+        .arg("--net")
+        .args(options)
+        .arg("--")
+        .arg(std::env::current_exe()?);
     again.args([test, "--exact", "--include-ignored", "--nocapture"]);
     let status = again.env(INSIDE, "1").status();
     let status = status.context("`unshare` is missing: install util-linux")?;

@@ -1,6 +1,7 @@
 //! Adding ombre to an Envoy, and checking the result.
 
 mod adoption;
+mod compose;
 mod delivery;
 mod demo;
 mod doctor;

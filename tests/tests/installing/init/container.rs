@@ -85,13 +85,13 @@ async fn compose_example_releases_a_build() -> Result<()> {
     let dir = &root.path().join("compose");
     fs::create_dir(dir)?;
     chown(dir, Some(USER), None)?;
-    for name in ["compose.yaml", "envoy.yaml", "deploy"] {
+    for name in ["compose.yaml", "envoy.yaml", "deploy", "stop"] {
         fs::copy(
             binaries::workspace().join("deploy/compose").join(name),
             dir.join(name),
         )?;
     }
-    fs::write(dir.join(".env"), format!("OMBRE_UID={USER}"))?;
+    fs::write(dir.join(".env"), format!("OMBRE_UID={USER}\n"))?;
     std::os::unix::fs::symlink("/bin/echo", dir.join("docker"))?;
     let page = fs::read_to_string(binaries::workspace().join("docs/install.md"))?;
     let printed = |part: &str| {
@@ -111,8 +111,7 @@ async fn compose_example_releases_a_build() -> Result<()> {
         0,
         "",
     )?;
-    let validate =
-        "\"${COMPOSE_PATH:?run tests/find-compose}\" --profile slot config --format json";
+    let validate = "\"${COMPOSE_PATH:?run tests/find-compose}\" config --format json";
     let compose: Value = shell(dir, validate, 0, "canary")?.parse()?;
     let [envoy, ombre] = ["envoy", "ombre"].map(|name| &compose["services"][name]);
 
@@ -156,7 +155,7 @@ async fn compose_example_releases_a_build() -> Result<()> {
         dir,
         printed("./deploy")?,
         0,
-        "--no-deps canary\ncompose up --detach --wait --no-deps home",
+        "--no-deps canary\ncompose up --detach --no-deps home",
     )?;
     ensure!(canary.counts().total > 0);
     load.stop().await?.check()
