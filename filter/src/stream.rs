@@ -2,6 +2,7 @@
 //! it ends; Envoy does the rest.
 
 mod compat;
+mod graphql;
 
 use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
@@ -61,6 +62,7 @@ pub struct RequestBuffers {
     /// Whether Envoy's clusters have other names than in the policy.
     pub(crate) has_other_names: bool,
     scratch: Scratch,
+    graphql: graphql::GraphqlBudget,
     counted: Option<CountedRequest>,
     route: Vec<u8>,
     response: ResponseHeaders,
@@ -184,6 +186,11 @@ pub fn decide_protected(
         Verdict::Pass => remove_tokens(host, plan, headers),
         Verdict::Route(ref mut routed) => {
             buffers.counted = routed.counted();
+            if let Some(call) = &mut buffers.counted
+                && routed.informs_upstream()
+            {
+                buffers.graphql.keep_readable(host, headers, call);
+            }
             // Envoy would select the route again by the new path, and skip the checks of the first one.
             match form.routing() == Routing::Match && routed.is_rewritten() {
                 true => remove_tokens(host, plan, headers),

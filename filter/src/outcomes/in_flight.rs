@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ombre_plan::experiments::Observer;
-use ombre_plan::outcomes::{Batch, Content, CountedRequest, Ending, Sampler, Shape};
+use ombre_plan::outcomes::{Batch, Content, CountedRequest, Ending, Remark, Sampler, Shape};
 use ombre_plan::protection::{Ended, Passage, Protector};
 
 use super::destination::ClusterNaming;
@@ -178,7 +178,7 @@ impl InFlight {
     }
 
     /// `ending` is that of the last attempt. The latency runs to the first data of a stream, and to the end of any other response.
-    fn count(&self, sinks: &mut Sinks<'_>, ending: Ending, flags: u64, now_us: u64) {
+    fn count(&mut self, sinks: &mut Sinks<'_>, ending: Ending, flags: u64, now_us: u64) {
         let response = self.response.as_ref();
         let until = response.and_then(Response::answered_us).unwrap_or(now_us);
         let latency = until.saturating_sub(self.started_us);
@@ -190,20 +190,28 @@ impl InFlight {
         let Some(ending) = self.covered(sinks, ending, latency, now_us) else {
             return;
         };
+        let remark = self
+            .request
+            .remark(response.and_then(|it| it.remark(ending)));
         if !self
             .request
             .is_expected(ending, response.map_or(0, Response::code))
         {
             let shape = response
                 .and_then(Response::shape)
-                .filter(|shape| self.is_comparable(*shape));
+                .filter(|shape| self.is_comparable(*shape, remark));
             self.request
                 .count_shaped(sinks.batch, ending, latency, shape);
             self.request
                 .sample(sinks.batch, sinks.sampler, ending, latency, shape);
             let status = response.map_or(0, Response::http_status);
+            // Healthy services give such responses too, so they rank with refusals.
+            let defect = remark.filter(|it| matches!(it, Remark::GraphqlErrors | Remark::NoCors));
+            let ranked = defect.map_or(ending, |_| Ending::ClientError);
             self.request
-                .offer_exemplar(sinks.batch, ending, status, || flag_names(flags));
+                .offer_exemplar(sinks.batch, ranked, status, || {
+                    defect.map_or_else(|| flag_names(flags), |it| it.name().to_owned())
+                });
         }
         sinks
             .observer
@@ -211,9 +219,10 @@ impl InFlight {
     }
 
     /// The builds serve different amounts of hashed files: browsers have cached the old ones, and the stable version
-    /// answers old pages. That would skew the share of every other shape.
-    fn is_comparable(&self, shape: Shape) -> bool {
-        shape.content != Content::Text || shape.size == 0 || !self.request.is_chunk()
+    /// answers old pages. That would skew the share of every other shape, as would probes and the bodies of errors.
+    fn is_comparable(&self, shape: Shape, remark: Option<Remark>) -> bool {
+        !matches!(remark, Some(Remark::Probe | Remark::GraphqlErrors))
+            && (shape.content != Content::Text || shape.size == 0 || !self.request.is_chunk())
     }
 
     /// Tells the protector, and returns how the request counts for its version. `None` if it does not, or was counted

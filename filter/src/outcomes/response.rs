@@ -1,7 +1,7 @@
-//! Follows a response from its head to its end. It reads a body only for the policy's own errors, for a status in its last
+//! Follows a response from its head to its end. It reads a body only for the policy's and GraphQL's errors, for a status in its last
 //! frame, and for the prefix of the first gRPC message, which has its length.
 
-use ombre_plan::outcomes::{Content, CountedRequest, Ending, ErrorRule, Shape};
+use ombre_plan::outcomes::{Content, CountedRequest, Ending, ErrorRule, Remark, Shape};
 
 use super::ending::{Body, Head};
 use super::status_frame::StatusFrame;
@@ -15,6 +15,8 @@ pub(super) struct Response {
     head: Head,
     content: Content,
     is_encoded: bool,
+    is_graphql: bool,
+    lacks_cors: bool,
     bytes: u64,
     /// When a stream had its first data. Reading the clock is a call of the host, which other responses do not need.
     first_data_us: Option<u64>,
@@ -46,10 +48,20 @@ impl Response {
             host.text(ExchangeText::Header("content-encoding"), buffer);
             !buffer.is_empty() && !buffer.eq_ignore_ascii_case(b"identity")
         };
+        let is_graphql = is_success
+            && content == Content::Json
+            && head.body == Body::Whole
+            && request.is_graphql();
+        let lacks_cors = is_success && request.is_cross_origin() && {
+            host.text(ExchangeText::Header("access-control-allow-origin"), buffer);
+            buffer.is_empty()
+        };
         let mut response = Self {
             head,
             content,
             is_encoded,
+            is_graphql,
+            lacks_cors,
             bytes: 0,
             first_data_us: (head.body == Body::Upgrade).then(|| host.now_us()),
             rules: 0,
@@ -57,6 +69,8 @@ impl Response {
             last_frame,
             wanted: if head.body == Body::Grpc {
                 GRPC_PREFIX
+            } else if is_graphql && !is_encoded {
+                ErrorRule::BODY_BYTES
             } else {
                 0
             },
@@ -123,6 +137,27 @@ impl Response {
         Head {
             status,
             ..self.head
+        }
+    }
+
+    /// What its ending does not say.
+    pub(super) fn remark(&self, ending: Ending) -> Option<Remark> {
+        let head = self.head;
+        match ending {
+            Ending::Stalled
+                if head.body == Body::Framed && head.is_complete && !head.has_grpc_status =>
+            {
+                Some(Remark::Unreadable)
+            }
+            Ending::Ok if self.is_graphql && self.is_encoded => Some(Remark::Unreadable),
+            Ending::Ok
+                if self.is_graphql
+                    && let Some(errors) = Remark::of_graphql(&self.start) =>
+            {
+                Some(errors)
+            }
+            Ending::Ok if self.lacks_cors => Some(Remark::NoCors),
+            _ => None,
         }
     }
 

@@ -46,6 +46,15 @@ const PREFIXES: [u128; 3] = [prefixes(0), prefixes(1), prefixes(2)];
 
 /// Whether no person is behind this agent.
 pub(crate) fn is_robot(agent: &[u8]) -> bool {
+    has_word(agent, &[CRAWLERS, PROBES, &[BOT]])
+}
+
+/// Whether this agent is a health check or a monitor.
+pub(crate) fn is_probe(agent: &[u8]) -> bool {
+    has_word(agent, &[PROBES])
+}
+
+fn has_word(agent: &[u8], lists: &[&[&str]]) -> bool {
     let mut rest = agent;
     while let [_, after @ ..] = rest {
         let begins_with = |word: &str| {
@@ -59,10 +68,10 @@ pub(crate) fn is_robot(agent: &[u8]) -> bool {
             // A make of phones.
             rest = rest.get(5..).unwrap_or_default();
         } else if may_match
-            && CRAWLERS
+            && lists
                 .iter()
-                .chain(PROBES)
-                .chain(&[BOT])
+                .copied()
+                .flatten()
                 .any(|word| begins_with(word))
         {
             return true;

@@ -16,7 +16,7 @@ use crate::request::RequestView;
 use crate::switches::Switches;
 use crate::targeting::Admission;
 use crate::version::RequestedVersion;
-use crate::vocabulary::{ColorSource, Detector};
+use crate::vocabulary::{ColorSource, Detector, SentHeaders};
 pub use refusal::{Refusal, RefusalReason};
 pub use write::Edit;
 
@@ -224,6 +224,11 @@ impl<'a> Routed<'a> {
         &self.service.name
     }
 
+    /// Whether the policy lets the filter change more headers than routing needs.
+    pub fn informs_upstream(&self) -> bool {
+        self.service.extension.sent == SentHeaders::All
+    }
+
     /// Whether the upstream is to get another path than the client sent.
     pub fn is_rewritten(&self) -> bool {
         self.route.rewrite_for(self.choice.version).is_some()
@@ -264,6 +269,7 @@ impl<'a> Routed<'a> {
             details: self.plan.counting.details(
                 self.route.service,
                 self.choice.is_minted,
+                unit,
                 self.request.headers,
             ),
         })

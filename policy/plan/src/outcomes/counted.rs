@@ -9,7 +9,7 @@ use xxhash_rust::xxh64::xxh64;
 use super::summary::RequestSummary;
 use super::{
     Batch, Ending, ErrorRule, Exemplar, ExpectedChange, Fingerprint, Latency, Outcome,
-    OutcomeDetails, Sampler, Shape, Signal, sample_of,
+    OutcomeDetails, Remark, Remarks, Sampler, Shape, Signal, sample_of,
 };
 use crate::headers::HeaderMap;
 use crate::measuring::Participation;
@@ -29,6 +29,9 @@ pub(crate) struct CountingPlan {
     /// In the order of `services`, and a later section too.
     #[serde(skip)]
     pub(crate) expected: Vec<Option<Arc<Vec<ExpectedChange>>>>,
+    /// The same.
+    #[serde(skip)]
+    pub(crate) remarks: Vec<Remarks>,
 }
 
 /// How the requests of a service are counted.
@@ -87,6 +90,9 @@ pub(crate) struct RequestDetails {
     options: Option<CountingOptions>,
     minted: bool,
     summary: RequestSummary,
+    remarks: Remarks,
+    remark: Option<Remark>,
+    is_unsampled: bool,
     expected: Option<Arc<Vec<ExpectedChange>>>,
 }
 
@@ -135,6 +141,7 @@ impl CountingPlan {
         &self,
         service: u32,
         minted: bool,
+        unit: Option<Fingerprint>,
         headers: HeaderMap<'_>,
     ) -> RequestDetails {
         let Some(options) = self.options.get(service as usize) else {
@@ -143,7 +150,14 @@ impl CountingPlan {
         RequestDetails {
             options: Some(options.clone()),
             minted,
-            summary: RequestSummary::new(headers),
+            summary: RequestSummary::new(headers, minted || unit.is_none()),
+            remarks: self
+                .remarks
+                .get(service as usize)
+                .copied()
+                .unwrap_or_default(),
+            remark: None,
+            is_unsampled: false,
             expected: self.expected.get(service as usize).cloned().flatten(),
         }
     }
@@ -206,6 +220,32 @@ impl CountedRequest {
     pub fn is_chunk(&self) -> bool {
         let [_, path] = self.details.summary.request_line();
         super::is_chunk(path)
+    }
+
+    /// Whether the errors in its response are read, because it is a GraphQL call.
+    pub const fn is_graphql(&self) -> bool {
+        let details = &self.details;
+        details.summary.is_graphql
+            && details.remarks.has(Remark::GraphqlErrors)
+            && !details.is_unsampled
+    }
+
+    /// Whether its response is checked for `Access-Control-Allow-Origin`.
+    pub const fn is_cross_origin(&self) -> bool {
+        self.details.summary.is_cross_origin && self.details.remarks.has(Remark::NoCors)
+    }
+
+    /// Keeps it out of the sample, because its response is not going to be read.
+    pub const fn leave_unsampled(&mut self) {
+        self.details.is_unsampled = true;
+    }
+
+    /// Takes the remark on its response, and returns the one that it is counted with.
+    pub fn remark(&mut self, of_response: Option<Remark>) -> Option<Remark> {
+        let details = &mut self.details;
+        let remark = of_response.or(details.summary.is_probe.then_some(Remark::Probe));
+        details.remark = remark.filter(|it| details.remarks.has(*it));
+        details.remark
     }
 
     /// Its unit, unless the filter minted it.
@@ -301,6 +341,7 @@ impl CountedRequest {
         if !self.decided
             || self.is_diverted
             || self.details.options.is_none()
+            || self.details.is_unsampled
             || ending == Ending::Misrouted
         {
             return;
@@ -314,7 +355,7 @@ impl CountedRequest {
             self.outcome(ending, Latency::new(micros, service.limit), shape);
         details.minted |= self.unit.is_none();
         outcome.unit.get_or_insert_with(|| sampler.stranger(micros));
-        outcome.route = sampler.label(&self.route, ending);
+        outcome.route = sampler.label_with(&self.route, ending, self.details.remark);
         batch.add_detailed(
             (&service.name, &sample_of(&version.name), version.build),
             &outcome,

@@ -43,10 +43,17 @@ impl<'a> Endpoint<'a> {
         self.0.ends_with("**")
     }
 
-    /// Whether it is a section that contains `other`.
+    /// Whether it is a section that contains `other`, or has parameters in place of its inner words.
     pub fn contains(self, other: Self) -> bool {
         let prefix = self.0.strip_suffix("**");
-        prefix.is_some_and(|prefix| other.0.starts_with(prefix))
+        prefix.is_some_and(|prefix| other.0.starts_with(prefix)) || self.generalizes(other)
+    }
+
+    fn generalizes(self, other: Self) -> bool {
+        let pairs = self.0.rsplit('/').zip(other.0.rsplit('/'));
+        let mut inner = pairs.skip_while(|(own, other)| own == other && matches!(*own, "*" | ""));
+        inner.next().is_some_and(|(own, other)| own == other)
+            && inner.all(|(own, other)| own == other || own == "*" && !other.ends_with(' '))
     }
 
     /// Whether it stands for the files with a content hash.
@@ -61,11 +68,19 @@ impl<'a> Endpoint<'a> {
 
     /// Its name with a hash in place of each word.
     pub fn masked(self) -> String {
+        self.masked_unless(&|_| false)
+    }
+
+    /// The same, but for the words that may be shown.
+    pub fn masked_unless(self, is_shown: &dyn Fn(&str) -> bool) -> String {
         let mut segments = self.0.split('/');
         let mut name = segments.next().unwrap_or_default().to_owned();
         for segment in segments {
             name.push('/');
-            if matches!(segment, "" | "*" | "**") || segment.starts_with([MASK, '(']) {
+            if matches!(segment, "" | "*" | "**")
+                || segment.starts_with([MASK, '('])
+                || is_shown(segment)
+            {
                 name.push_str(segment);
             } else {
                 let _ = write!(name, "{MASK}{:04x}", xxh64(segment.as_bytes(), 0) as u16);

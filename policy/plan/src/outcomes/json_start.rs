@@ -27,7 +27,7 @@ pub(super) fn is_set(value: &[u8]) -> bool {
     }
 }
 
-fn member<'t>(object: &'t [u8], key: &str) -> Option<&'t [u8]> {
+pub(super) fn member<'t>(object: &'t [u8], key: &str) -> Option<&'t [u8]> {
     let mut rest = after(b'{', object)?;
     loop {
         let (name, tail) = string(rest)?;

@@ -4,7 +4,7 @@
 use xxhash_rust::xxh64::xxh64;
 
 use super::endpoint::{Endpoint, write_name};
-use super::{Ending, Fingerprint};
+use super::{Ending, Fingerprint, Remark};
 
 /// The most users of one endpoint in a sample.
 pub const SAMPLED_USERS: usize = 64;
@@ -53,6 +53,7 @@ pub(super) fn is_sample(version: &str) -> bool {
 impl<'a> SampleLabel<'a> {
     /// `None` for the requests whose label did not fit into the sample.
     pub fn parse(label: &'a str) -> Option<Self> {
+        let (label, _) = Remark::split(label);
         let (route, endpoint) = label.trim_start_matches(UNPROVEN).split_once(' ')?;
         Some(Self {
             endpoint: Endpoint::parse(endpoint)?,
@@ -78,6 +79,11 @@ impl Sampler {
 
     /// The text of a request's [`SampleLabel`]. Its ending affects only later labels.
     pub fn label(&mut self, route: &str, ending: Ending) -> &str {
+        self.label_with(route, ending, None)
+    }
+
+    /// The same with a remark.
+    pub fn label_with(&mut self, route: &str, ending: Ending, remark: Option<Remark>) -> &str {
         let hash = xxh64(self.name.as_bytes(), 0);
         let tag = (hash >> 32) as u32;
         self.slots.resize(SLOTS, Slot::default());
@@ -91,6 +97,9 @@ impl Sampler {
             }
         }
         self.label.extend([route, " ", &self.name]);
+        if let Some(remark) = remark {
+            self.label.extend([" ", remark.name()]);
+        }
         &self.label
     }
 

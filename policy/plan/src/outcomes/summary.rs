@@ -1,25 +1,36 @@
 //! What exemplars and samples need of a request. It is copied when the request begins, without a call of the host: Envoy no longer
 //! shows a wasm filter the request when it ends.
 
+use super::endpoint::segments;
+use super::remark::is_health_path;
 use super::{Ending, Exemplar};
 use crate::headers::HeaderMap;
+use crate::robots::is_probe;
 
 #[derive(Debug, Default)]
 pub(super) struct RequestSummary {
     /// The method, the path, the request id and the trace id, each cut to its limit and followed by a zero.
     parts: Vec<u8>,
     pub(super) is_grpc: bool,
+    pub(super) is_graphql: bool,
+    pub(super) is_probe: bool,
+    pub(super) is_cross_origin: bool,
 }
 
 impl RequestSummary {
-    pub(super) fn new(headers: HeaderMap<'_>) -> Self {
+    /// The agent of a client with an identity is not searched, because health checks have none.
+    pub(super) fn new(headers: HeaderMap<'_>, is_anonymous: bool) -> Self {
         let [mut method, mut path, mut request_id, mut trace_id] = [&[][..]; 4];
-        let mut is_grpc = false;
+        let [mut kind, mut accept, mut agent, mut origin, mut host] = [&[][..]; 5];
         for (name, value) in headers.iter() {
             match name {
                 b":method" => method = value,
                 b":path" => path = value,
-                b"content-type" => is_grpc = value.starts_with(b"application/grpc"),
+                b":authority" => host = value,
+                b"content-type" => kind = value,
+                b"accept" => accept = value,
+                b"user-agent" if is_anonymous => agent = value,
+                b"origin" => origin = value,
                 b"x-request-id" => request_id = value,
                 b"traceparent" => trace_id = value.get(3..35).unwrap_or_default(),
                 b"x-b3-traceid" | b"b3" if trace_id.is_empty() => trace_id = value,
@@ -35,7 +46,19 @@ impl RequestSummary {
         ];
         Self {
             parts: parts.join(&0),
-            is_grpc,
+            is_grpc: kind.starts_with(b"application/grpc"),
+            is_graphql: segments(path)
+                .filter(|it| !it.is_empty())
+                .last()
+                .is_some_and(|it| it.ends_with(b"graphql"))
+                || [kind, accept]
+                    .iter()
+                    .any(|it| it.starts_with(b"application/graphql")),
+            is_probe: method == b"OPTIONS" || is_probe(agent) || is_health_path(path),
+            is_cross_origin: !origin.is_empty()
+                && !origin
+                    .strip_suffix(host)
+                    .is_some_and(|it| it.ends_with(b"://")),
         }
     }
 
@@ -94,7 +117,7 @@ mod tests {
             ("x-request-id", &long, "", ""),
         ] {
             let headers = HeaderMap::encode(&[(name, value)]);
-            let summary = RequestSummary::new(HeaderMap::new(&headers));
+            let summary = RequestSummary::new(HeaderMap::new(&headers), false);
             let found = summary.exemplar(Ending::Broken, 200, String::new());
             assert!(found.is_valid(), "{value}");
             assert_eq!((&*found.path, &*found.trace_id), (path, trace_id));

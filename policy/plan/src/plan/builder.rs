@@ -9,7 +9,7 @@ use super::paths::{End, FOLDED, PatternEdge, Tree};
 use super::table::{LabelTable, TextSpan};
 use super::{Plan, RouteOptions, RoutePlan, ServicePlan};
 use crate::measuring::{MeasuredExperiment, Tracking};
-use crate::outcomes::{CountedService, CountingOptions, ExpectedChange};
+use crate::outcomes::{CountedService, CountingOptions, ExpectedChange, Remarks};
 use crate::path::folded;
 use crate::pattern::Pattern;
 use crate::pins::PinPlan;
@@ -121,6 +121,13 @@ impl PlanBuilder {
             all.resize(self.plan.services.len(), None);
             all.push(Some(Arc::new(changes.to_vec())));
         }
+    }
+
+    /// Lets filters make these remarks, for the counted service that is added next.
+    pub fn remark(&mut self, remarks: Remarks) {
+        let all = &mut self.plan.counting.remarks;
+        all.resize(self.plan.services.len(), Remarks::default());
+        all.push(remarks);
     }
 
     /// Lets filters probe the cluster of a slot.

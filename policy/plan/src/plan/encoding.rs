@@ -91,6 +91,10 @@ impl Plan {
             (!self.pins.is_empty(), encoded(&self.pins)),
             (!self.roles.is_empty(), encoded(&self.roles)),
             (!self.probes.is_empty(), encoded(&self.probes)),
+            (
+                !self.counting.remarks.is_empty(),
+                encoded(&self.counting.remarks),
+            ),
             // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
@@ -107,6 +111,11 @@ impl Plan {
     /// # Errors
     /// When the bytes are not a plan of this build.
     pub fn decode(body: &[u8]) -> Result<(Self, DecisionTable), DocumentError> {
+        // The note of an earlier controller stands in the place of the sections that it lacks.
+        let without_note = body
+            .strip_suffix(NOTE_MARK)
+            .and_then(|it| it.rsplitn(2, |byte| *byte == 0).nth(1));
+        let body = without_note.unwrap_or(body);
         let decode = || {
             let ((mut plan, mut decisions), mut rest) =
                 postcard::take_from_bytes::<(Self, DecisionTable)>(body)?;
@@ -151,7 +160,10 @@ impl Plan {
                 (plan.roles, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                (plan.probes, _) = postcard::take_from_bytes(rest)?;
+                (plan.probes, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.counting.remarks, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

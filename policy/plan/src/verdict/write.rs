@@ -10,7 +10,7 @@ use crate::pins::{self, is_navigation};
 use crate::plan::RewritePart;
 use crate::request::{BAGGAGE_KEY, Field};
 use crate::switches::FeatureSwitch;
-use crate::vocabulary::{Caching, ColorSource, Secure, SentHeaders};
+use crate::vocabulary::{Caching, ColorSource, Secure};
 
 /// A change of the request's headers. Names are in lower case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl Routed<'_> {
         if !self.service.headers.guarded.is_empty() {
             self.remove_guarded(&mut edit);
         }
-        let informs_upstream = self.service.extension.sent == SentHeaders::All;
+        let informs_upstream = self.informs_upstream();
         if informs_upstream {
             self.write_decision(&mut edit);
             self.write_color(&mut edit);
