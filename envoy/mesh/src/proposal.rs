@@ -23,7 +23,7 @@ use crate::target::Backend;
 const LONGEST_SERVICE: usize = 58;
 const CANDIDATE: &str = "candidate";
 const WORKLOAD_ROLLOUT: &str = "    # Each new pod template gets 10% of the users, and is promoted or rolled back within five minutes.
-    rollout: { weight: 10, within: 5m }
+    rollout: { weight: 10, within: 5m, on_no_traffic: withdraw }
     degrade: {}
     # Each Envoy skips a candidate that is down, even without the controller.
     local_breaker: true

@@ -26,7 +26,9 @@ use crate::policy::service::Included;
 use crate::policy::{Cluster, Listener, Policy, Service};
 use crate::policy::{groups, roles, token};
 use crate::problem::{Problem, Problems};
-use crate::raw::{RawExperimentSource, RawPolicy, RawService, RawToken, RawVerification};
+use crate::raw::{
+    RawExperimentSource, RawPolicy, RawRemarks, RawService, RawToken, RawVerification,
+};
 use crate::report::{Field, Report};
 pub use crate::source::{Files, SourceFile};
 
@@ -142,8 +144,26 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
     errors.sort_by_key(|problem| problem.column.is_none());
     Problems::none_of(sources.locate(errors))?;
     let warnings = sources.locate(report.warnings.into_inner());
+    policies
+        .iter()
+        .for_each(|file| disable_remarks(&mut policy, file));
     policy.notes = sources.locate(report.notes.into_inner());
     Ok(Loaded { policy, warnings })
+}
+
+/// Applies the rest of `degrade.disable` in a valid file.
+fn disable_remarks(policy: &mut Policy, file: &SourceFile) {
+    if !file.text.contains("disable") {
+        return;
+    }
+    let report = Report::default();
+    let documents = yaml::read::<RawRemarks>(&report, file).into_iter();
+    for (name, remarks) in documents.flat_map(|(_, raw)| raw.services()) {
+        let service = policy.services.iter_mut().find(|it| it.name == name);
+        if let Some(degrade) = service.and_then(|it| it.degrade.as_mut()) {
+            degrade.remarks = remarks;
+        }
+    }
 }
 
 /// Loads a policy from a text, which is `policy.yaml` in problems. It cannot name other files.

@@ -5,6 +5,7 @@ mod audience;
 mod calendar;
 mod cluster;
 mod degrade;
+mod disable;
 mod error_rule;
 mod experiment;
 mod fraction;
@@ -37,6 +38,7 @@ pub use degrade::{
     RawDegrade, RawDrain, RawDrift, RawEvidence, RawFailBack, RawGuards, RawOutage, RawRelative,
     RawRescue, RawScore, RawScorePart, RawSustained, RawSyncLog, RawVerify,
 };
+pub(crate) use disable::RawRemarks;
 pub use error_rule::RawErrorRule;
 pub use experiment::{Feature, OnLogin, RawExperiment, RawExperimentSource, RawGroup};
 pub use gate::{GateAfter, GateBefore, RawGate};

@@ -2,6 +2,7 @@
 
 use ombre_release::breaker::{Circuit, CircuitState};
 use ombre_release::builds::{Build, Slot};
+use ombre_release::evidence::EndpointTable;
 use ombre_release::fleet::Attempt;
 use ombre_release::judge::Judgement;
 use ombre_release::machine::{Command, PhaseName, Release, WriteOwner};
@@ -40,7 +41,7 @@ pub fn api() -> Map<String, Value> {
         .with_transform(ReplaceConstValue::default())
         .into_generator();
     generator.subschema_for::<(Release, PhaseName, WriteOwner, Attempt, Command)>();
-    generator.subschema_for::<(Judgement, CircuitState, Circuit, Slot, Build)>();
+    generator.subschema_for::<(Judgement, CircuitState, Circuit, Slot, Build, EndpointTable)>();
     generator.subschema_for::<(Overrides, OverridesPatch, Decisions)>();
     generator.subschema_for::<(Problem, Explanation, ServiceChange)>();
     generator.take_definitions(true)

@@ -106,6 +106,7 @@ fn parse<'t>(line: &'t str, clients: &mut BTreeMap<&'t str, u64>) -> Option<Line
             .chain([endpoint.name().to_owned()])
             .collect(),
         reply: Reply {
+            remark: None,
             content: Content::Html,
             ending,
             millis: 20,

@@ -19,12 +19,16 @@ mod site;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use scenario::Fault::{Crowded, Dead, Endpoint, Form, Healthy, Partial, Poisoned, Refusals};
-use scoreboard::Kind::{self, Any, Noisy, OneUser, Steady};
+use scenario::Clients::{Forge, Graphql, Nobody};
+use scenario::Fault::{
+    Crowded, Database, Dead, Endpoint, Form, Healthy, Issues, Mutation, NoCors, Partial, Poisoned,
+    Refusals,
+};
+use scoreboard::Kind::{self, Any, Noisy, OneUser, Steady, With};
 use scoreboard::Score;
 use site::Site;
 
-const ROWS: [(&str, Kind); 12] = [
+const ROWS: [(&str, Kind); 19] = [
     ("stable is dead", Steady([Healthy, Dead])),
     ("stable fails some requests", Steady([Healthy, Partial])),
     ("stable fails one endpoint", Steady([Healthy, Endpoint])),
@@ -43,6 +47,25 @@ const ROWS: [(&str, Kind); 12] = [
         "candidate corrupts stable's data",
         Steady([Healthy, Poisoned]),
     ),
+    (
+        "candidate fails every GraphQL call",
+        With(Graphql(0.2), Database),
+    ),
+    (
+        "candidate fails one GraphQL mutation",
+        With(Graphql(0.0), Mutation),
+    ),
+    (
+        "candidate loses a page with names in its path",
+        With(Forge, Issues),
+    ),
+    ("candidate drops a CORS header", Steady([NoCors, Healthy])),
+    ("candidate passes only its health check", With(Nobody, Dead)),
+    (
+        "equal, with 20% invalid GraphQL queries",
+        With(Graphql(0.2), Healthy),
+    ),
+    ("equal, with names in paths", With(Forge, Healthy)),
     ("equal, one user fails on both", OneUser),
     ("equal, with noise", Noisy),
     ("any", Any(1000.0)),

@@ -16,9 +16,9 @@ use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::share::Share;
 
 use crate::duration::Moment;
-use crate::finding::{Count, Finding, Level, Reference, Scope};
+use crate::finding::{Check, Count, Finding, Level, Reference, Scope};
 use crate::settings::{Settings, Terms};
-use crate::table::{Answer, Entry, Load, Profile, Table};
+use crate::table::{Answer, Entry, Load, Profile, PublicWords, Table};
 use crate::tick::Sides;
 use crate::wilson;
 pub(crate) use bursts::confirmed;
@@ -72,6 +72,7 @@ pub(crate) struct Situation<'a> {
 struct Part<'a> {
     scope: &'a Scope,
     entry: &'a Entry,
+    words: &'a PublicWords,
     candidate: &'a Profile,
     /// The stable version's requests, or the baseline's while the candidate has all users.
     reference: &'a Profile,
@@ -112,7 +113,7 @@ pub(crate) fn findings(table: &Table, situation: Situation<'_>) -> Vec<Finding> 
                 || is_part_of(other, other_entry, own) && is_sharper(other, own, situation))
         })
     });
-    best.map(|(finding, entry)| finding.clone().within(entry.shown(&finding.scope)))
+    best.map(|(finding, _)| finding.clone().within(table.words.shown(&finding.scope)))
         .collect()
 }
 
@@ -125,8 +126,9 @@ pub(crate) fn changes(table: &Table, situation: Situation<'_>) -> Vec<String> {
             shape::content(&part),
             shape::size(&part),
         ];
-        let differs = shapes.iter().flatten().any(|it| it.level >= Level::Hold);
-        (differs && part.entry.shown(part.scope) == *part.scope).then(|| format!("{name} 200"))
+        let mut all = shapes.into_iter().flatten().chain(affected::check(&part));
+        let differs = all.any(|it| it.check == Check::Shape && it.level >= Level::Hold);
+        (differs && table.words.shown(part.scope) == *part.scope).then(|| format!("{name} 200"))
     });
     let valid = changed.filter(|change| change.parse::<ExpectedChange>().is_ok());
     valid.take(ExpectedChange::MOST).collect()
@@ -154,6 +156,7 @@ fn parts<'a>(table: &'a Table, situation: Situation<'a>) -> impl Iterator<Item =
         Some(Part {
             scope,
             entry,
+            words: &table.words,
             candidate: &entry.profile.candidate,
             reference: &entry.profile.stable,
             all: whole?,

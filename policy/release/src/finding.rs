@@ -142,6 +142,15 @@ impl Finding {
         }
     }
 
+    /// What its requests have in common, as the predicate of "3% of the requests".
+    #[must_use]
+    pub fn symptom(&self) -> String {
+        match (self.check, self.measure) {
+            (Check::Shape, Measure::Other) => "lacked Access-Control-Allow-Origin".to_owned(),
+            (_, measure) => measure.to_string(),
+        }
+    }
+
     /// Whether it holds the ramp without making the release suspect.
     #[must_use]
     pub const fn holds(&self) -> bool {

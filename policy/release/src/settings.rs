@@ -55,6 +55,8 @@ pub struct Terms {
     pub within: Option<Millis>,
     /// Whether a build that no request has reached is promoted by then.
     pub promotes_unreached: bool,
+    /// Whether probes and unreadable responses count as no traffic.
+    pub needs_users: bool,
     /// `sustained.for`, if the policy sets it. Its default does not bind the test on users.
     pub lasting: Millis,
     /// The same for `guards.min_requests`.

@@ -2,21 +2,25 @@
 //! The table only counts. [`crate::checks`] draws the conclusions.
 
 mod answer;
+mod endpoints;
 mod entry;
 mod episode;
 mod load;
 mod odds;
+mod parameters;
 pub(crate) mod profile;
 mod scopes;
 mod strangers;
 mod summary;
+mod traffic;
 mod trend;
 mod visitors;
+mod words;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use ombre_plan::outcomes::{Endpoint, SampleLabel};
+use ombre_plan::outcomes::{Endpoint, Fingerprint, SampleLabel};
 use ombre_plan::share::Share;
 
 use crate::duration::Moment;
@@ -24,17 +28,21 @@ use crate::finding::{Count, Scope};
 use crate::samples::{Ending, Row, Sample, UserSketch};
 use crate::tick::{Side, Sides, TickRows};
 pub(crate) use answer::Answer;
+pub use endpoints::{Culprit, EndpointRow, EndpointTable};
 pub(crate) use entry::Entry;
 pub(crate) use episode::Episode;
 pub(crate) use load::{FEW_USERS, Load};
+use parameters::Parameters;
 use profile::Counters;
 pub(crate) use profile::Profile;
 pub use strangers::SplitSessions;
 use strangers::Strangers;
 pub use summary::Seen;
 pub(crate) use summary::StoredTable;
+pub use traffic::Traffic;
 pub(crate) use trend::Harm;
 use visitors::SEVERAL;
+pub(crate) use words::PublicWords;
 
 const MOST_SCOPES: usize = 4096 + MOST_ENDPOINTS;
 const MOST_ENDPOINTS: usize = 1024;
@@ -50,7 +58,10 @@ pub(crate) struct Table {
     pub(crate) entries: BTreeMap<Scope, Entry>,
     pub(crate) load: Sides<Load>,
     pub(crate) strangers: Strangers,
-    /// All users that the candidate has had.
+    pub(crate) traffic: Sides<Traffic>,
+    pub(crate) words: PublicWords,
+    parameters: Parameters,
+    /// All users with an identity that the candidate has had.
     users: UserSketch,
     /// The hashes of the endpoints that the candidate served before a restart.
     served: BTreeSet<u16>,
@@ -83,12 +94,32 @@ impl Table {
             return whole.trend.add(harm, tick.now);
         }
         self.add_requests(tick, &is_compared);
+        self.learn_clients(tick);
         self.add_users(tick, &is_compared);
+    }
+
+    fn learn_clients(&mut self, tick: &TickRows<'_>) {
+        let mut labels = BTreeSet::new();
+        for side in Side::BOTH {
+            for row in tick.sample[side] {
+                self.traffic[side].add(row);
+                labels.insert(row.route.as_str());
+                if let (Side::Candidate, false, Some(unit)) = (side, row.minted, row.unit) {
+                    self.users.add(Fingerprint::new(u64::from(unit) << 40));
+                }
+            }
+        }
+        for label in labels.into_iter().filter_map(SampleLabel::parse) {
+            self.parameters.learn(label.endpoint);
+        }
     }
 
     fn add_requests(&mut self, tick: &TickRows<'_>, is_compared: impl Fn(Side, &Row) -> bool) {
         if let Some(details) = tick.details {
-            self.users.merge(&details.candidate_users);
+            // The sketch has the units that filters have just minted, too.
+            if !tick.rows.candidate.iter().any(|row| row.minted) {
+                self.users.merge(&details.candidate_users);
+            }
             self.load.candidate.users.merge(&details.candidate_users);
             self.load.stable.users.merge(&details.stable_users);
         }
@@ -121,7 +152,9 @@ impl Table {
 
     fn add_users(&mut self, tick: &TickRows<'_>, is_compared: impl Fn(Side, &Row) -> bool) {
         let has_crowd = self.has_crowd();
-        for (scope, mut rows) in scopes::of_sample(tick.sample, |endpoint| self.is_new(endpoint)) {
+        for (scope, mut rows) in scopes::of_sample(tick.sample, &self.parameters, |endpoint| {
+            self.is_new(endpoint)
+        }) {
             let endpoint = scope.endpoint();
             if endpoint.is_none() && !self.entries.contains_key(&scope) {
                 continue;
@@ -138,13 +171,21 @@ impl Table {
                     entry.profile[side].add(weighed, tick.latency_limit(side));
                 }
                 rows[side].retain(|row| is_compared(side, row));
+                if endpoint.is_some_and(|it| !it.is_section()) {
+                    rows[side]
+                        .iter()
+                        .for_each(|row| entry.latency[side].merge(&row.latency));
+                }
             }
             if let Some(endpoint) = endpoint {
                 let harm = entry.totals.add(&rows, tick);
                 if !endpoint.is_section() && !endpoint.is_hashed_file() {
                     entry.trend.add(harm, tick.now);
                 }
-                entry.is_public |= endpoint.is_grpc() || entry.visitors.are_several();
+                if !entry.is_public && (endpoint.is_grpc() || entry.visitors.are_several()) {
+                    entry.is_public = true;
+                    self.words.add(endpoint);
+                }
                 let row = rows.stable.last().or(rows.candidate.last());
                 if let Some(label) = row.and_then(|row| SampleLabel::parse(&row.route)) {
                     entry.is_established |= label.is_established;

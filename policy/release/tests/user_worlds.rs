@@ -10,6 +10,7 @@ mod deadlines;
 mod endpoints;
 mod errors;
 mod harmless;
+mod real_evidence;
 mod scenario;
 mod scoreboard;
 pub(crate) mod site;
@@ -23,7 +24,7 @@ use ombre_release::samples::Ending::{self, Forbidden, NotFound, Redirect, Server
 use crate::random::Random;
 use crate::realistic_worlds::seeds;
 use site::Verdict::{Inconclusive, Promoted, RolledBack, Running};
-use site::{OK, Reply, SERVICE, Site, Verdict, reply};
+use site::{OK, Reply, SERVICE, Site, Verdict, remarked, reply, word};
 
 const PAGES: [&str; 4] = ["GET /", "GET /items/17", "GET /cart", "POST /cart/items"];
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ombre_plan::outcomes::{CountedService, CountedVersion, CountingOptions, build_tag};
 use ombre_plan::plan::PlanBuilder;
+use ombre_release::settings::EvidenceSource;
 
 use crate::policy::degrade::Degrade;
 use crate::policy::{Service, SlotTables};
@@ -31,6 +32,9 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
     };
     plan.count(counted, period(degrade));
     plan.expect_changes(service.rollout.as_ref().map_or(&[], |it| &it.expected));
+    if service.rollout.is_some() && settings.evidence.source == EvidenceSource::Filter {
+        plan.remark(degrade.remarks);
+    }
     plan.count_details(CountingOptions {
         protection: service
             .rollout

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ombre_plan::share::Share;
 use ombre_release::builds::{Slot, Slots, Usage};
 
 use super::rollout::Rollout;
@@ -31,6 +32,23 @@ impl Policy {
     pub fn has_home(&self, service: &str) -> bool {
         let rollout = self.service(service).and_then(Service::planned_rollout);
         rollout.is_some_and(|rollout| rollout.home.is_some())
+    }
+
+    /// The shares that a service's build takes, and whether a watch follows. Its return home has steps of its own.
+    pub fn stages_of(&self, service: &str) -> Option<(Vec<Share>, bool)> {
+        let service = self.service(service)?;
+        let mut rollout = service.rollout.clone()?;
+        if rollout.is_return {
+            let planned = service.slot_rollout.clone()?;
+            rollout = if rollout.is_urgent {
+                planned.for_hotfix()
+            } else {
+                planned
+            };
+        }
+        rollout.steps.retain(|step| *step > rollout.weight);
+        rollout.steps.insert(0, rollout.weight);
+        Some((rollout.steps, rollout.watch.is_some()))
     }
 
     /// The services that have slots, each with its release group.

@@ -6,7 +6,7 @@ mod settings;
 
 use std::collections::BTreeMap;
 
-use ombre_plan::outcomes::CountingOptions;
+use ombre_plan::outcomes::{CountingOptions, Remarks};
 use ombre_release::guardrail::Guardrail;
 use ombre_release::settings::{Settings, Terms};
 
@@ -27,6 +27,7 @@ pub(crate) struct Degrade {
     /// Their queries are as they were written.
     pub(crate) guardrails: Vec<Guardrail>,
     pub(crate) counting: CountingOptions,
+    pub(crate) remarks: Remarks,
     pub(crate) mechanisms: Mechanisms,
     /// By version, if the sync log runs in both directions.
     pub(crate) apply_urls: Option<BTreeMap<String, String>>,
@@ -70,6 +71,7 @@ impl Degrade {
             terms,
             fallback,
             counting: counting::options(at, raw, service),
+            remarks: Remarks::ALL,
             mechanisms: Mechanisms::validate(at, raw, service),
             guardrails: guardrail::validate(&at.key("guardrails"), &raw.guardrails),
         }

@@ -9,6 +9,7 @@ use ombre_release::settings::{Settings, Terms};
 
 use super::guardrail::Named;
 use super::{Policy, Service, Version};
+use crate::raw::OnNoTraffic;
 
 impl Policy {
     /// The release of each service with a rollout. Without a `degrade` block a person moves it.
@@ -86,7 +87,9 @@ impl Service {
         terms.pins_pages = rollout.pins_pages;
         terms.groups_have_versions = self.tested_versions().next().is_some();
         terms.group_has_candidate = self.tested_versions().any(|it| it == rollout.candidate);
-        terms.promotes_unreached = rollout.promotes_unreached;
+        terms.promotes_unreached = rollout.on_no_traffic == Some(OnNoTraffic::Promote);
+        terms.needs_users =
+            rollout.on_no_traffic == Some(OnNoTraffic::Withdraw) && !rollout.is_return;
         Some(terms)
     }
 

@@ -42,7 +42,7 @@ pub(crate) struct Rollout {
     /// Whether the policy sets `hold`.
     pub(crate) has_hold: bool,
     pub(crate) within: Option<Millis>,
-    pub(crate) promotes_unreached: bool,
+    pub(crate) on_no_traffic: Option<OnNoTraffic>,
     pub(crate) expected: Vec<ExpectedChange>,
     pub(crate) ramp: Ramp,
     pub(crate) quorum: Option<RolloutQuorum>,
@@ -122,7 +122,7 @@ impl Rollout {
             hold,
             has_hold: raw.hold.is_some(),
             within: raw.within,
-            promotes_unreached: raw.on_no_traffic == Some(OnNoTraffic::Promote),
+            on_no_traffic: raw.on_no_traffic,
             expected,
             ramp: match raw.ramp {
                 Some(RampMode::Manual) => Ramp::Manual,
@@ -172,7 +172,7 @@ impl Rollout {
         Self {
             hold: self.hold.min(URGENT_HOLD),
             within: self.within.or(Some(HOLD)),
-            promotes_unreached: true,
+            on_no_traffic: Some(OnNoTraffic::Promote),
             is_urgent: true,
             shadow: None,
             calendar: Calendar::default(),

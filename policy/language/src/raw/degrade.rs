@@ -8,6 +8,7 @@ use ombre_release::settings::{EvidenceSource, IdleStable};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 
+use super::disable;
 use super::error_rule::RawErrorRule;
 use super::fraction::{Fraction, fraction};
 use super::guardrail::RawGuardrail;
@@ -33,8 +34,10 @@ pub struct RawDegrade {
     /// Further responses that count as errors, such as a 200 with `errors` in its body.
     #[serde(default)]
     pub errors: Vec<RawErrorRule>,
-    /// The checks to turn off: `route`, `user`, `latency`, `errors`, `tail`, `shape`, `volume`, `loop`, `baseline`, `test`.
-    #[serde(default)]
+    /// The checks to turn off: `route`, `user`, `latency`, `errors`, `tail`, `shape`, `volume`, `loop`, `baseline`, `test`,
+    /// `graphql`, `probes`, `unreadable`.
+    #[serde(default, deserialize_with = "disable::checks")]
+    #[schemars(with = "Vec<disable::Entry>")]
     pub disable: Vec<Check>,
     /// The conditions and limits of automatic moves.
     pub guards: Option<RawGuards>,

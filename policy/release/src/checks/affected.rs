@@ -20,6 +20,9 @@ const FORGOTTEN: Millis = Millis::from_secs(3600);
 /// An answer is widespread from this fraction of all requests on.
 const WIDESPREAD: f64 = 0.25;
 
+/// A build with this fraction of GraphQL errors answers nothing else.
+const NEARLY_ALL: f64 = 0.95;
+
 /// A cell with an episode.
 struct Excess<'a> {
     part: &'a Part<'a>,
@@ -49,6 +52,7 @@ impl Excess<'_> {
             episode,
         } = *self;
         let check = match part.scope {
+            Scope::Route(_) if answer == Answer::NoCors => Check::Shape,
             Scope::Route(_) => Check::Route,
             Scope::All if answer.is_failure() => Check::Errors,
             Scope::All if answer.is_status() && part.release.settings.drift.is_some() => {
@@ -101,7 +105,9 @@ impl Excess<'_> {
                 totals.successes(Side::Stable).hits > 0
                     && !endpoint.is_some_and(Endpoint::is_hashed_file)
             }
-            Answer::Slow | Answer::Unfinished => totals.requests.stable > 0,
+            // Any client can send an `Origin` that both builds reject.
+            Answer::NoCors => totals.count(Side::Stable, |it| it == Answer::Ok).hits > 0,
+            Answer::Slow | Answer::Unfinished | Answer::GraphqlErrors => totals.requests.stable > 0,
             _ => true,
         }
     }
@@ -184,8 +190,10 @@ impl Excess<'_> {
         } = self.part.release;
         let all = self.part.all;
         let requests = self.episode.requests;
-        let rolls_back = if self.answer.is_failure() {
+        let rolls_back = if self.answer.is_failure() || self.answer == Answer::GraphqlErrors {
             settings.sustained.is_some() && all.totals.requests.candidate >= terms.min_requests
+        } else if self.answer == Answer::NoCors {
+            terms.within.is_some()
         } else {
             let is_large =
                 requests.candidate.ratio() - requests.stable.ratio() > settings.drift?.difference;
@@ -195,7 +203,7 @@ impl Excess<'_> {
         };
         // Hosts need time to restart, and users who lose their sessions at a step need time to sign in again.
         let may_pass = match self.answer {
-            Answer::Error => false,
+            Answer::Error | Answer::GraphqlErrors | Answer::NoCors => false,
             Answer::Interrupted | Answer::Unauthorized => true,
             _ if !is_most => true,
             Answer::Ok => false,
@@ -216,6 +224,15 @@ impl Excess<'_> {
             episode,
         } = *self;
         let own = episode.requests.candidate;
+        if answer.is_remark() {
+            // Over a background of invalid queries, every regular user of both builds is affected sooner or later.
+            let is_dead = own.ratio() > NEARLY_ALL && episode.contrast() > part.budget.requests;
+            return match part.entry.users(answer).candidate.hits {
+                _ if !is_dead => Level::Clear,
+                ..2 => Level::Watch,
+                _ => self.confirmed(true),
+            };
+        }
         let is_endpoint = part.scope.endpoint().is_some();
         // The few callers of an endpoint may ask for different things.
         let may_be_callers =

@@ -120,7 +120,7 @@ fn examine(
         None => return None,
     };
     let fault = StableFault {
-        scope: part.entry.shown(part.scope),
+        scope: part.words.shown(part.scope),
         measure,
         requests: Sides {
             candidate: own,

@@ -20,7 +20,7 @@ use crate::machine::{
 };
 use crate::samples::Ending;
 use crate::settings::Terms;
-use crate::table::{Seen, Table};
+use crate::table::{Culprit, EndpointTable, Seen, Table};
 
 /// A release with everything that a tick needs.
 #[derive(Debug, Clone)]
@@ -122,6 +122,42 @@ impl Member {
     #[must_use]
     pub fn seen(&self) -> Seen {
         self.stage.table.seen()
+    }
+
+    /// What both builds did at each endpoint, without warnings.
+    #[must_use]
+    pub fn endpoints(&self) -> EndpointTable {
+        let table = &self.stage.table;
+        let judgement = self.judgement.as_ref();
+        let exemplars = judgement
+            .iter()
+            .flat_map(|it| &it.breakdown)
+            .flat_map(|it| &it.exemplars);
+        let id = |name: &str| name.trim_start_matches("build ").to_owned();
+        let names = if self.terms.is_return {
+            &self.attempt
+        } else {
+            self.names()
+        };
+        EndpointTable {
+            builds: Sides {
+                candidate: id(&names.candidate),
+                stable: id(&names.stable),
+            },
+            samples: exemplars.filter_map(|it| table.sample(it)).collect(),
+            ..table.endpoints(
+                judgement.map_or(&[], |it| &it.findings),
+                &self.spec.settings.limits,
+            )
+        }
+    }
+
+    /// The endpoints that have the fault of a finding about a wider scope.
+    #[must_use]
+    pub fn culprits(&self, finding: &Finding) -> Vec<Culprit> {
+        self.stage
+            .table
+            .culprits(finding, &self.spec.settings.limits)
     }
 
     /// The users that a finding affects at each version, if filters report them.

@@ -58,6 +58,7 @@ impl Member {
                 }
                 self.decide(standing, holds, now)
             }
+            _ if self.is_unreadable() => Verdict::Wait,
             _ if self.count_missing() == Some(0)
                 && assessment == Assessment::Quiet(Confidence::Passing) =>
             {
@@ -89,9 +90,13 @@ impl Member {
         let stays_comparable = next.is_some_and(|next| next <= COMPARABLE);
         let is_due = self.time_to_step() == Some(Millis::ZERO);
         let is_overdue = self.is_overdue() && !self.terms.is_return;
-        let lacks_callers = table.count(Side::Stable, Answer::is_failure).trials as f64
-            * share.fraction()
-            >= EXPECTED;
+        let requests = table.count(Side::Stable, Answer::is_failure).trials;
+        let probes = if self.needs_users() {
+            table.traffic.stable.probes
+        } else {
+            0
+        };
+        let lacks_callers = requests.saturating_sub(probes) as f64 * share.fraction() >= EXPECTED;
         // A fault that grows with the share needs time to show that.
         let has_lasted =
             now.since(self.release.raised.unwrap_or_default()) >= self.spec.settings.evidence.short;
@@ -130,16 +135,22 @@ impl Member {
             .judgement
             .as_ref()
             .map_or(Level::Clear, |it| it.level());
-        let successes = table.count(Side::Candidate, |answer| answer >= Answer::Redirect);
+        let traffic = table.traffic.candidate;
+        let successes = if self.needs_users() && traffic.is_hollow() {
+            (0, traffic.real)
+        } else {
+            table.count(Side::Candidate, Answer::is_success).pair()
+        };
         let failures = table.count(Side::Candidate, Answer::is_failure);
         let is_held = holds
             .iter()
             .any(|it| matches!(it, Hold::Guardrail | Hold::NoHost | Hold::CandidateBreaker))
             || self.release.reach.routing != Routing::Follows
-            || self.is_blame_open();
+            || self.is_blame_open()
+            || self.is_unreadable();
         let only_differs =
             self.open_findings().all(Finding::is_harmless) && self.critical.are_proven();
-        match successes.pair() {
+        match successes {
             _ if is_held => Standing::Held,
             (1.., _) if level >= Level::Hold && only_differs => Standing::Different,
             _ if level >= Level::Hold => Standing::Held,
@@ -151,6 +162,20 @@ impl Member {
             (1.., _) if level == Level::Clear && self.critical.are_proven() => Standing::Sound,
             _ => Standing::Doubtful,
         }
+    }
+
+    /// Whether only real requests speak for the build. Probes suffice to leave a stable version that fails them.
+    fn needs_users(&self) -> bool {
+        self.terms.needs_users && self.fault_to_leave().is_none()
+    }
+
+    /// Whether every call may have failed, for all that is known. More users would not settle that.
+    fn is_unreadable(&self) -> bool {
+        let table = &self.stage.table;
+        let traffic = table.traffic.candidate;
+        // A compressed GraphQL response has a status, which is enough for a policy that asks for no more.
+        let has_status = table.count(Side::Candidate, Answer::is_success).hits > traffic.probes;
+        traffic.unreadable > 0 && traffic.served == 0 && (self.needs_users() || !has_status)
     }
 
     /// Whether the stable version has got worse, or may have the candidate's fault too.

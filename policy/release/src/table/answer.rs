@@ -1,5 +1,6 @@
 //! The kinds of answers, which are the table's columns.
 
+use ombre_plan::outcomes::Remark;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::Measure;
@@ -17,6 +18,9 @@ pub(crate) enum Answer {
     Interrupted,
     Unfinished,
     Slow,
+    /// Only samples have these two, so only endpoints do. Earlier controllers cannot read them, so they are not stored.
+    GraphqlErrors,
+    NoCors,
     Unauthorized,
     Forbidden,
     NotFound,
@@ -27,8 +31,10 @@ pub(crate) enum Answer {
 }
 
 impl Answer {
-    const fn of(ending: Ending) -> Option<Self> {
+    pub(super) fn of(ending: Ending, remark: Option<Remark>) -> Option<Self> {
         Some(match ending {
+            _ if remark == Some(Remark::GraphqlErrors) => Self::GraphqlErrors,
+            _ if remark == Some(Remark::NoCors) => Self::NoCors,
             Ending::ServerError | Ending::PolicyError | Ending::Rescued => Self::Error,
             Ending::Retried | Ending::Broken | Ending::TimedOut => Self::Interrupted,
             Ending::Unreachable | Ending::ShortCircuited => Self::Interrupted,
@@ -46,8 +52,10 @@ impl Answer {
 
     /// The answers in a row, each with its number of requests. A slow request has two answers.
     pub(super) fn in_row(row: &Row) -> impl Iterator<Item = (Self, u64)> {
+        let (_, remark) = Remark::split(&row.route);
         let endings = row.endings.iter();
-        let answers = endings.filter_map(|(ending, count)| Some((Self::of(*ending)?, *count)));
+        let answers =
+            endings.filter_map(move |(ending, count)| Some((Self::of(*ending, remark)?, *count)));
         answers
             .chain([(Self::Slow, row.slow)])
             .filter(|(_, count)| *count > 0)
@@ -75,6 +83,15 @@ impl Answer {
         self >= Self::Unauthorized
     }
 
+    pub(crate) const fn is_remark(self) -> bool {
+        matches!(self, Self::GraphqlErrors | Self::NoCors)
+    }
+
+    /// Whether the status says that the request has succeeded, and no GraphQL error contradicts it.
+    pub(crate) fn is_success(self) -> bool {
+        self >= Self::Redirect || self == Self::NoCors
+    }
+
     pub(crate) fn is_refusal(self) -> bool {
         (Self::Unauthorized..=Self::ClientError).contains(&self)
     }
@@ -86,7 +103,9 @@ impl Answer {
     /// By how much the candidate's ratio may exceed the stable version's.
     pub(super) const fn tolerated(self, limits: &RatioLimits) -> f64 {
         match self {
-            Self::Error | Self::Interrupted | Self::Unfinished => limits.errors,
+            Self::Error | Self::Interrupted | Self::Unfinished | Self::GraphqlErrors => {
+                limits.errors
+            }
             Self::Slow => limits.slow,
             _ => NOTICEABLE,
         }
@@ -94,7 +113,8 @@ impl Answer {
 
     pub(crate) const fn measure(self, limits: &RatioLimits) -> Measure {
         Measure::Answered(match self {
-            Self::Error | Self::Interrupted => return Measure::Failed,
+            Self::Error | Self::Interrupted | Self::GraphqlErrors => return Measure::Failed,
+            Self::NoCors => return Measure::Other,
             Self::Unfinished => return Measure::Unfinished,
             Self::Slow => return Measure::Above(limits.latency),
             Self::Unauthorized => AnswerKind::Status(401),

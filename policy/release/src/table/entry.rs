@@ -13,7 +13,7 @@ use super::trend::{Harm, Trend};
 use super::visitors::{Visitors, count};
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
-use crate::samples::{Ending, Row};
+use crate::samples::{Ending, Histogram, Row};
 use crate::tick::{Side, Sides, TickRows};
 
 const MOST_COUNTED: usize = 256;
@@ -26,6 +26,8 @@ pub(crate) struct Entry {
     pub(crate) profile: Sides<Profile>,
     /// Kept for all requests, and for single endpoints.
     pub(crate) trend: Trend,
+    /// Kept for single endpoints.
+    pub(super) latency: Sides<Histogram>,
     pub(super) visitors: Visitors,
     /// For an endpoint: its route, whether filters know it well, and whether its name may be shown.
     pub(crate) route: String,
@@ -59,7 +61,7 @@ impl Totals {
     }
 
     pub(crate) fn successes(&self, side: Side) -> Count {
-        self.count(side, |answer| answer >= Answer::Redirect)
+        self.count(side, Answer::is_success)
     }
 
     pub(crate) fn episodes(&self) -> impl Iterator<Item = (Answer, &Episode)> {
@@ -186,6 +188,7 @@ impl Entry {
     /// Its totals as if the round ended now.
     pub(super) fn stored(&self) -> Totals {
         let mut totals = self.totals.clone();
+        totals.cells.retain(|answer, _| !answer.is_remark());
         for (answer, cell) in &mut totals.cells {
             cell.end_round(&self.visitors, *answer);
             if let Some(episode) = &mut cell.episode {

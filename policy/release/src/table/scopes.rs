@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ombre_plan::outcomes::{Endpoint, SAMPLED_USERS, SampleLabel};
+use ombre_plan::outcomes::{Endpoint, Remark, SAMPLED_USERS, SampleLabel};
 
+use super::parameters::Parameters;
 use crate::finding::Scope;
 use crate::samples::{Ending, Row};
 use crate::tick::{Side, Sides, TickRows};
@@ -46,6 +47,7 @@ pub(super) fn of_requests<'r>(
 /// The sampled users, by route, section and endpoint. An endpoint that `is_new` has no users on the stable version.
 pub(super) fn of_sample<'r>(
     sample: Sides<&'r [Row]>,
+    parameters: &Parameters,
     is_new: impl Fn(Endpoint<'_>) -> bool,
 ) -> Scoped<'r> {
     let mut scoped = Scoped::new();
@@ -60,6 +62,9 @@ pub(super) fn of_sample<'r>(
         }) = SampleLabel::parse(label)
         {
             add(Scope::Route(endpoint.name().to_owned()), &rows);
+            if let Some(pattern) = parameters.pattern(endpoint) {
+                add(Scope::Route(pattern), &rows);
+            }
             if is_new(endpoint) {
                 // Nothing shows which statuses are usual there.
                 rows.candidate.retain(|row| {
@@ -72,6 +77,10 @@ pub(super) fn of_sample<'r>(
                     .chain([route.to_owned()])
                     .for_each(|name| add(Scope::Route(name), &rows));
             }
+        }
+        // Probes keep no cookies, so they would pass for a crowd.
+        for side in Side::BOTH {
+            rows[side].retain(|row| Remark::split(&row.route).1 != Some(Remark::Probe));
         }
         add(Scope::All, &rows);
     }
@@ -87,7 +96,7 @@ fn by_label(sample: Sides<&[Row]>) -> BTreeMap<&str, Sides<Vec<&Row>>> {
                 // An earlier release has forwarded the report, and kept only the users that stand out.
                 return BTreeMap::new();
             }
-            labels.entry(row.route.as_str()).or_default()[side].push(row);
+            labels.entry(Remark::split(&row.route).0).or_default()[side].push(row);
         }
     }
     for Sides { candidate, stable } in labels.values_mut() {

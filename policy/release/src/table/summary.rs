@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::entry::Totals;
 use super::trend::Start;
-use super::{Answer, Entry, Episode, Table};
+use super::{Answer, Entry, Episode, Table, Traffic};
 use crate::finding::{Count, Finding, Scope};
 use crate::samples::UserSketch;
 use crate::settings::Settings;
@@ -29,6 +29,8 @@ pub struct Seen {
     pub users: UserSketch,
     /// The endpoints that the stable version served and the build never did, the busiest first.
     pub unserved: Vec<String>,
+    /// The kinds of requests that both versions have had.
+    pub traffic: Sides<Traffic>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,16 +40,8 @@ pub(crate) struct StoredTable {
     served: BTreeSet<u16>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     start: Option<Start>,
-}
-
-impl Entry {
-    /// Its scope as findings name it. A path that few users share may be personal data.
-    pub(crate) fn shown(&self, scope: &Scope) -> Scope {
-        match scope.endpoint() {
-            Some(endpoint) if !self.is_public => Scope::Route(endpoint.masked()),
-            _ => scope.clone(),
-        }
-    }
+    #[serde(default)]
+    traffic: Sides<Traffic>,
 }
 
 impl Table {
@@ -70,6 +64,7 @@ impl Table {
         Seen {
             failures: self.count(Side::Candidate, Answer::is_failure),
             users: self.users,
+            traffic: self.traffic,
             unserved: unserved.map(|it| it.name().to_owned()).collect(),
         }
     }
@@ -93,6 +88,10 @@ impl Table {
                 && entry.visitors.len().candidate == 0
                 && entry.totals.successes(Side::Stable).hits > 0
                 && tag(scope).is_some_and(|tag| !self.served.contains(&tag))
+                && scope
+                    .endpoint()
+                    .and_then(|it| self.parameters.pattern(it))
+                    .is_none()
         }));
         entries.sort_by_key(|(_, entry)| Reverse(entry.totals.requests.stable));
         entries.into_iter()
@@ -109,7 +108,7 @@ impl Table {
         let mut suspects = Vec::from_iter(self.entries.iter().filter(|(scope, entry)| {
             matches!(scope, Scope::Route(_))
                 && excess(entry).is_some()
-                && entry.shown(scope) == **scope
+                && self.words.shown(scope) == **scope
         }));
         suspects.sort_by_cached_key(|(_, entry)| Reverse(excess(entry)));
         suspects.truncate(MOST_STORED);
@@ -129,6 +128,7 @@ impl Table {
                 .map(|(scope, entry)| (scope.clone(), entry.stored()))
                 .collect(),
             users: self.users,
+            traffic: self.traffic,
             start: self.whole().map(|whole| whole.trend.start),
             served: served.take(2 * super::MOST_ENDPOINTS).collect(),
         }
@@ -138,9 +138,13 @@ impl Table {
         let mut table = Self {
             users: stored.users,
             served: stored.served,
+            traffic: stored.traffic,
             ..Self::default()
         };
         for (scope, totals) in stored.entries {
+            if let Some(endpoint) = scope.endpoint() {
+                table.words.add(endpoint);
+            }
             let entry = table.entries.entry(scope).or_default();
             entry.totals = totals;
             entry.is_public = true;

@@ -28,6 +28,7 @@ pub(super) struct Visitors {
 #[derive(Debug, Clone, Copy, Default)]
 struct Visitor {
     seen: Moment,
+    has_identity: bool,
     met: u16,
     affected: u16,
     /// A status that the user's next request may clear, such as a 401 for a session that a step has lost.
@@ -48,6 +49,7 @@ impl Visitors {
             self.in_round += 1;
         }
         visitor.seen = tick.now;
+        visitor.has_identity |= !row.minted;
         visitor.pending = 0;
         for (answer, count) in Answer::counted(side, row, tick) {
             if !answer.is_status() || visitor.met & answer.bit() != 0 {
@@ -91,6 +93,14 @@ impl Visitors {
 
     pub(super) fn len(&self) -> Sides<usize> {
         Sides::of(|side| self.users[side].len())
+    }
+
+    /// The users that have brought an ID or a cookie.
+    pub(super) fn identified(&self, side: Side) -> usize {
+        self.users[side]
+            .values()
+            .filter(|it| it.has_identity)
+            .count()
     }
 
     pub(super) const fn are_several(&self) -> bool {

@@ -12,7 +12,7 @@ use super::*;
 
 const ERROR: Reply = reply(ServerError);
 
-fn scores(kind: Kind, expected: End) -> impl Iterator<Item = Score> {
+pub(super) fn scores(kind: Kind, expected: End) -> impl Iterator<Item = Score> {
     seeds(0..3).map(move |seed| {
         let (scenario, score) = kind.play(seed, Site::new(seed, |_, _| {}));
         assert_eq!(score.end, expected, "seed {seed}: {scenario:?}");

@@ -52,12 +52,6 @@ fn only_a_named_route_takes_precedence() {
     }
 }
 
-/// A pronounceable word for each number.
-fn word(number: u64) -> String {
-    let syllables = (0..6).map(|at| char::from(b'b' + (number >> (4 * at) & 15) as u8));
-    syllables.flat_map(|letter| [letter, 'a']).collect()
-}
-
 #[test]
 fn missing_section_is_named_without_its_pages() {
     for seed in seeds(0..10) {

@@ -1,10 +1,11 @@
 //! A drawn world: the faults of both builds, when they occur, and the traffic that meets them.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
-use ombre_plan::outcomes::Ending;
+use ombre_plan::outcomes::{Ending, Remark};
 
-use super::site::{OK, Reply, reply};
+use super::site::{OK, Reply, remarked, reply, word};
 use crate::random::Random;
 
 /// Three deadlines. Losses are counted for this many seconds, however soon the job ends.
@@ -13,6 +14,9 @@ pub(crate) const HORIZON: u64 = 900;
 /// The endpoint that a fault of the candidate breaks, and that of the stable build. Rescue covers neither.
 const FORMS: [&str; 2] = ["POST /pages/save", "POST /orders"];
 const PAGES: [&str; 4] = ["GET /", "GET /items/17", "GET /cart", "GET /search"];
+/// A page with names in its path.
+const ISSUES: &str = "GET /OWNER/REPO/issues";
+const GRAPHQL: &str = "POST /graphql";
 const ERROR: Reply = reply(Ending::ServerError);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +38,24 @@ pub(crate) enum Fault {
     Poisoned,
     /// Both builds fail, throttle or slow down alike.
     Shared,
+    /// Every GraphQL call gets errors, or a tenth of them do. [`Fault::ALL`] ends before these, which need their clients.
+    Database,
+    Mutation,
+    /// A page with names in its path, and 2 % of the requests, answers 404.
+    Issues,
+    NoCors,
+}
+
+/// What the users ask for.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Clients {
+    Shop,
+    /// This fraction of the queries is invalid.
+    Graphql(f64),
+    /// 200 users.
+    Forge,
+    /// Only a health check.
+    Nobody,
 }
 
 impl Fault {
@@ -73,6 +95,7 @@ pub(crate) struct Bot {
 pub(crate) struct Scenario {
     /// The candidate comes first.
     pub(crate) builds: [Build; 2],
+    clients: Clients,
     pub(crate) rate: f64,
     pub(crate) users: u64,
     pub(crate) bots: Vec<Bot>,
@@ -93,7 +116,8 @@ pub(crate) struct Exposure {
 #[derive(Clone, Copy)]
 pub(crate) struct Request {
     pub(crate) user: u64,
-    pub(crate) line: &'static str,
+    line: &'static str,
+    is_invalid: bool,
     second: u64,
     luck: f64,
 }
@@ -107,6 +131,7 @@ impl Scenario {
                 during: 0..HORIZON,
                 severity: random.fraction(),
             }),
+            clients: Clients::Shop,
             rate: 20.0,
             users: 5000,
             bots: Vec::new(),
@@ -124,6 +149,17 @@ impl Scenario {
         scenario.rate = 0.3 * (top_rate / 0.3).powf(random.fraction());
         scenario.users = 10_000f64.powf(random.fraction()) as u64;
         scenario.with_noise(random)
+    }
+
+    pub(crate) fn with_clients(mut self, clients: Clients) -> Self {
+        self.clients = clients;
+        self.has_probe |= clients == Clients::Nobody;
+        match clients {
+            Clients::Forge => self.users = 200,
+            Clients::Nobody => self.rate = 0.0,
+            Clients::Shop | Clients::Graphql(_) => {}
+        }
+        self
     }
 
     /// Draws up to two bots, a probe and bursts.
@@ -150,7 +186,12 @@ impl Scenario {
             let tenth = random.next() as usize % 10;
             Request {
                 user: random.next() % self.users,
-                line: FORMS.get(tenth).unwrap_or(&PAGES[tenth % PAGES.len()]),
+                line: match self.clients {
+                    Clients::Graphql(_) => GRAPHQL,
+                    Clients::Forge if random.fraction() < 0.02 => ISSUES,
+                    _ => FORMS.get(tenth).unwrap_or(&PAGES[tenth % PAGES.len()]),
+                },
+                is_invalid: matches!(self.clients, Clients::Graphql(invalid) if random.fraction() < invalid),
                 second,
                 luck: random.fraction(),
             }
@@ -187,6 +228,13 @@ impl Scenario {
                 Fault::Endpoint => (at_form, ERROR),
                 Fault::Refusals => (at_form, reply(Ending::Forbidden)),
                 Fault::Form => (at_form, OK),
+                Fault::Database => (1.0, remarked(Remark::GraphqlErrors)),
+                Fault::Mutation => (0.1, remarked(Remark::GraphqlErrors)),
+                Fault::Issues => (f64::from(request.line == ISSUES), reply(Ending::NotFound)),
+                Fault::NoCors => (
+                    f64::from(request.line == PAGES[2]),
+                    remarked(Remark::NoCors),
+                ),
                 Fault::Slow => (1.0, slow),
                 Fault::UnderLoad => (1.0 - 0.4 / exposure.shares[side], ERROR),
                 Fault::Crowded => (exposure.shares[1 - side], ERROR),
@@ -208,12 +256,22 @@ impl Exposure {
 }
 
 impl Request {
+    pub(crate) fn line(self) -> Cow<'static, str> {
+        if self.line == ISSUES {
+            format!("GET /{}/{}/issues", word(self.user), word(self.second)).into()
+        } else {
+            self.line.into()
+        }
+    }
+
     pub(crate) fn is_read(self) -> bool {
         self.line.starts_with("GET")
     }
 
     pub(crate) fn usual_reply(self) -> Reply {
-        if self.is_read() {
+        if self.is_invalid {
+            remarked(Remark::GraphqlErrors)
+        } else if self.is_read() || self.line == GRAPHQL {
             OK
         } else {
             reply(Ending::Redirect)

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use ombre_plan::outcomes::Ending;
+use ombre_plan::outcomes::{Ending, Remark};
 
-use super::scenario::{Bot, Exposure, Fault, HORIZON, Request, Scenario};
-use super::site::{OK, Reply, Site, Verdict, reply};
+use super::scenario::{Bot, Clients, Exposure, Fault, HORIZON, Request, Scenario};
+use super::site::{Site, Verdict, remarked, reply};
 use crate::random::Random;
 
 /// A rollback can be reverted for about this many seconds.
@@ -46,6 +46,8 @@ pub(crate) struct Score {
 pub(crate) enum Kind {
     /// These faults of the candidate and the stable build, throughout.
     Steady([Fault; 2]),
+    /// This fault of the candidate, with other clients than those of the shop.
+    With(Clients, Fault),
     /// Equal builds, and one user of the candidate whose request fails on both.
     OneUser,
     /// Equal builds, with bots, bursts and a shared fault of up to a minute.
@@ -81,6 +83,9 @@ impl Kind {
     fn draw(self, site: &Site, random: &mut Random) -> Scenario {
         match self {
             Self::Steady(faults) => Scenario::steady(faults, random),
+            Self::With(clients, fault) => {
+                Scenario::steady([fault, Fault::Healthy], random).with_clients(clients)
+            }
             Self::OneUser => {
                 let mut scenario = Scenario::steady([Fault::Healthy; 2], random);
                 scenario.bots.push(Bot {
@@ -151,7 +156,8 @@ impl Job {
             faults[0] = None;
         }
         let side = if is_reported {
-            self.site.serve(Some(request.user), request.line, replies)
+            self.site
+                .serve(Some(request.user), &request.line(), replies)
         } else {
             usize::from(!self.site.has_candidate(request.user))
         };
@@ -178,7 +184,7 @@ impl Job {
         }
         if self.scenario.has_probe && second.is_multiple_of(5) {
             self.site
-                .send(None, "GET /health", [Reply { bytes: 2, ..OK }; 2]);
+                .send(None, "GET /health", [remarked(Remark::Probe); 2]);
         }
     }
 

@@ -6,8 +6,8 @@ use ombre_language::load::load_text;
 use ombre_language::policy::SlotTables;
 use ombre_plan::document::Revision;
 use ombre_plan::outcomes::{
-    Batch, Content, Ending, Fingerprint, Latency, NamedUnits, Outcome, OutcomeDetails, Sampler,
-    Shape, Tally, sample_of,
+    Batch, Content, Ending, Fingerprint, Latency, NamedUnits, Outcome, OutcomeDetails, Remark,
+    Sampler, Shape, Tally, sample_of,
 };
 use ombre_release::breaker::ClusterChange;
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots};
@@ -33,6 +33,7 @@ pub(crate) struct Reply {
     pub(crate) millis: u64,
     pub(crate) bytes: u64,
     pub(crate) content: Content,
+    pub(crate) remark: Option<Remark>,
 }
 
 pub(crate) const OK: Reply = reply(Ending::Ok);
@@ -43,7 +44,22 @@ pub(crate) const fn reply(ending: Ending) -> Reply {
         millis: 20,
         bytes: 9000,
         content: Content::Html,
+        remark: None,
     }
+}
+
+/// A 200 that proves nothing.
+pub(crate) const fn remarked(remark: Remark) -> Reply {
+    Reply {
+        remark: Some(remark),
+        ..OK
+    }
+}
+
+/// A pronounceable word for each number.
+pub(crate) fn word(number: u64) -> String {
+    let syllables = (0..6).map(|at| char::from(b'b' + (number >> (4 * at) & 15) as u8));
+    syllables.flat_map(|letter| [letter, 'a']).collect()
 }
 
 /// How a release stands.
@@ -185,6 +201,7 @@ impl Site {
             millis,
             bytes,
             content,
+            remark,
         } = replies[side];
         self.failed += u64::from(side == 0 && ending.is_failure());
         let is_answer = ending.is_success() || ending.is_client_error();
@@ -197,7 +214,9 @@ impl Site {
         };
         let details = OutcomeDetails {
             minted: user.is_none(),
-            shape: (ending == Ending::Ok).then_some(Shape::new(content, false, bytes)),
+            shape: (ending == Ending::Ok
+                && !matches!(remark, Some(Remark::Probe | Remark::GraphqlErrors)))
+            .then_some(Shape::new(content, false, bytes)),
         };
         if is_diverted {
             self.batch
@@ -209,7 +228,7 @@ impl Site {
         let (method, path) = request.split_once(' ').expect("a method and a path");
         self.sampler
             .locate(method.as_bytes(), path.as_bytes(), method == "gRPC");
-        outcome.route = self.sampler.label(self.route, ending);
+        outcome.route = self.sampler.label_with(self.route, ending, remark);
         self.batch
             .add_detailed((SERVICE, &sample_of(VERSIONS[side]), 0), &outcome, details);
         side
