@@ -11,6 +11,7 @@ mod console;
 pub mod decisions;
 pub mod delivery;
 pub mod deprecated;
+mod endpoints;
 mod envoy_views;
 pub mod errors;
 pub mod events;

@@ -14,6 +14,7 @@ use ombre_api::error::{ErrorBody, ErrorCode};
 use ombre_api::views::{Envoys, Release, Services, Status, Whole};
 use ombre_language::policy::is_name;
 use ombre_language::problem::Problem;
+use ombre_release::evidence::EndpointTable;
 use ombre_trust::cause;
 use parking_lot::Mutex;
 use reqwest::header::AUTHORIZATION;
@@ -120,6 +121,12 @@ impl ControllerClient {
     /// `GET /v1/services/{service}`.
     pub fn release(&self, service: &str) -> anyhow::Result<Whole<Release>> {
         typed(self.get(&service_path(service, "")?))
+    }
+
+    /// The endpoints of a service. No command depends on them, and earlier controllers have none.
+    pub(crate) fn endpoints(&self, service: &str) -> EndpointTable {
+        typed(service_path(service, "/endpoints").and_then(|path| self.get(&path)))
+            .unwrap_or_default()
     }
 
     /// `GET /v1/services/{service}/builds`.

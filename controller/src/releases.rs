@@ -35,6 +35,7 @@ use std::time::Duration;
 
 use ombre_language::policy::SyncTarget;
 use ombre_release::duration::Moment;
+use ombre_release::evidence::EndpointTable;
 use ombre_release::fleet::Fleet;
 use ombre_release::machine::{CommandRequest, DecisionId};
 use reqwest::Client;
@@ -92,6 +93,8 @@ pub(crate) enum Message {
     Preview(String, CommandRequest, Reply<ServiceView>),
     /// Which commands apply to a release.
     Applicable(String, Reply<Vec<&'static str>>),
+    /// The table of a running release.
+    Endpoints(String, Reply<Option<EndpointTable>>),
     /// A pipeline's command for the slots of a service.
     Build(SignedRequest, Reply<Result<Option<String>, BuildError>>),
     /// The counters of all Envoys.
@@ -224,6 +227,13 @@ impl Engine {
                 drop(reply.send(self.preview(&service, request)))
             }
             Message::Applicable(service, reply) => drop(reply.send(Ok(self.applicable(&service)))),
+            Message::Endpoints(service, reply) => {
+                let member = self
+                    .fleet
+                    .member(&service)
+                    .filter(|it| !it.release.is_out() && !it.terms.is_return);
+                drop(reply.send(Ok(member.map(sentences::seen::table))));
+            }
             Message::Build(request, reply) => {
                 let result = self.build(&request).await;
                 self.publish_snapshot();

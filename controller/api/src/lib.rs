@@ -8,4 +8,5 @@ pub mod messages;
 pub mod records;
 pub mod schemas;
 mod slots;
+pub mod stages;
 pub mod views;

@@ -2,6 +2,7 @@
 
 use ombre_plan::outcomes::Exemplar;
 use ombre_release::duration::Moment;
+use ombre_release::evidence::EndpointTable;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use strum::{EnumString, IntoStaticStr, VariantArray};
@@ -155,6 +156,20 @@ impl HistoryEntry {
                 exemplars.read().unwrap_or_default()
             }
             _ => Vec::new(),
+        }
+    }
+
+    /// For a promotion or a step of a fail-back, the rows that explain it.
+    pub fn endpoints(&self) -> Option<EndpointTable> {
+        EndpointTable::deserialize(self.detail.get("endpoints")?).ok()
+    }
+
+    /// Its exemplars for chat and pipeline logs, whose readers need no role.
+    pub fn samples(&self) -> Vec<Exemplar> {
+        let exemplars = self.exemplars();
+        match self.endpoints() {
+            Some(table) if !exemplars.is_empty() => table.samples,
+            _ => exemplars.iter().map(Exemplar::redacted).collect(),
         }
     }
 

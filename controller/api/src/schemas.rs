@@ -50,6 +50,7 @@ schemas!(
     CircuitState,
     Command,
     Decisions,
+    EndpointTable,
     Explanation,
     FieldChange,
     GuardrailStatus,

@@ -10,8 +10,9 @@ use super::auth::{session, session_start};
 use super::deprecated::answers;
 use super::{
     App, audit, builds, command_preview, commands, console, decisions, delivery, deprecated,
-    events, experiments, explain, fleet, goal_events, health, history, observations, ofrep,
-    openapi, outcomes, overrides, policy, preview, recover, series, services, status, sync_log,
+    endpoints, events, experiments, explain, fleet, goal_events, health, history, observations,
+    ofrep, openapi, outcomes, overrides, policy, preview, recover, series, services, status,
+    sync_log,
 };
 use crate::access::Permission::{
     self, Administer, Deliver, Evaluate, Metrics, Open, Operate, Read, ReadSyncLog, Readiness,
@@ -57,6 +58,7 @@ pub(super) fn all() -> Routes {
         .add_to_leader(Read, Path, release)
         .add_to_leader(Read, Any, routes!(fleet::get))
         .add_to_leader(Read, Path, routes!(series::get))
+        .add_to_leader(Read, Path, routes!(endpoints::get))
         .add_to_leader(Read, Path, routes!(command_preview::list))
         .add_to_leader(Operate, Path, routes!(commands::post))
         .add_to_leader(Operate, Path, routes!(command_preview::post))

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
+use ombre_api::stages::Stages;
 use ombre_language::similar::similar;
 use ombre_release::builds::Slots;
 use serde::Serialize;
@@ -36,6 +37,9 @@ pub struct ServiceDetail {
     audiences: Vec<String>,
     /// The ramp that the active policy plans. `null` when the policy has just lost its `rollout`.
     ramp: Option<RampView>,
+    /// The stages of its build.
+    #[schema(required = false)]
+    stages: Stages,
     /// Whether the policy configures a sync log.
     #[schema(required = false)]
     has_sync_log: bool,
@@ -99,6 +103,7 @@ pub async fn one(
         .as_ref()
         .and_then(|it| it.compiled.slots.builds.get(&name));
     let names = slots.map_or_else(|| release.attempt(), Slots::names);
+    let stages = active.as_ref().and_then(|it| stages(&app, it, &name));
     let sync_log = backlog(&app, name).await?;
     let judgement = release.judgement.as_ref();
     let details = judgement.map_or_else(Vec::new, |it| details(it, &names));
@@ -108,9 +113,27 @@ pub async fn one(
         sync_log,
         audiences: audiences.unwrap_or_default(),
         ramp: spec.as_ref().map(|spec| RampView::from(&spec.rules)),
+        stages: stages.unwrap_or_default(),
         has_sync_log: spec.is_some_and(|spec| spec.rules.sync_log),
     };
     Ok(Json(detail))
+}
+
+fn stages(app: &App, active: &ActivePolicy, name: &str) -> Option<Stages> {
+    let policy = &active.compiled.policy;
+    let (shares, has_watch) = policy.stages_of(name)?;
+    let mut stages = Stages::default();
+    stages.shares = shares.iter().map(|it| it.as_percent()).collect();
+    stages.has_watch = has_watch;
+    stages.has_home = policy.has_home(name);
+    stages.is_returning = active
+        .compiled
+        .slots
+        .builds
+        .get(name)
+        .is_some_and(Slots::is_return);
+    stages.left_ms = app.releases.time_left.read().get(name).map(|it| it.get());
+    Some(stages)
 }
 
 /// The release of this service, and how many Envoys run it.

@@ -1,18 +1,25 @@
 //! Where a build stands, as `ombre release` and `ombre wait` print it. A build that has ended comes with its evidence.
 
+use std::env;
+use std::fs::File;
+use std::io::{self, IsTerminal, Write};
+
 use ombre_api::builds::BuildsView;
 use ombre_api::history::HistoryEvent;
 use ombre_api::records::HistoryEntry;
 use ombre_api::views::Page;
 use ombre_release::builds::{Build, BuildState};
 use ombre_release::duration::Moment;
+use ombre_release::evidence::EndpointTable;
 use ombre_release::machine::{BuildRecord, Phase};
 use serde::Deserialize;
 use serde_json::json;
 
 use super::controller_client::{ControllerClient, service_name, typed};
+use super::endpoint_table;
 use super::exit::Ended;
 use super::output::OutputFormat;
+use super::screen::Screen;
 use crate::terminal::{escaped, exemplar};
 use crate::timestamp::short;
 
@@ -70,11 +77,11 @@ pub(super) fn print(
     };
     let mut lines = vec![format!("{service}: {late}build {id} {stands}")];
 
-    let exemplars = Vec::from_iter(
-        evidence
-            .iter()
-            .flat_map(|entry| exemplar::redacted(&entry.exemplars())),
-    );
+    let exemplars = Vec::from_iter(evidence.iter().flat_map(HistoryEntry::samples));
+    let endpoints = evidence
+        .first()
+        .and_then(HistoryEntry::endpoints)
+        .unwrap_or_default();
     let evidence = Vec::from_iter(
         evidence
             .iter()
@@ -107,7 +114,46 @@ pub(super) fn print(
         "exemplars": exemplars,
         "inconclusive": is_inconclusive,
     });
+    if *state != BuildState::Running
+        && let Err(error) = summarize(&lines, &endpoints)
+    {
+        output.warn(format_args!("cannot write the job's summary: {error}"));
+    }
+    match Screen::open(output) {
+        Some(mut screen) if io::stdout().is_terminal() => {
+            screen.replace(&screen.table(&endpoints));
+            lines = fit(
+                &screen,
+                lines,
+                &format!("{service}: build {id} is promoted: it serves all users of {service}. "),
+            );
+        }
+        _ => endpoint_table::lines(&endpoints, usize::MAX)
+            .iter()
+            .for_each(|it| output.remark(it)),
+    }
     output.print(&answer, lines.join("\n")).map(|()| ended)
+}
+
+/// Wraps the lines, but for a command that is there to be copied. `repeated` is what the first line has said already.
+fn fit(screen: &Screen, lines: Vec<String>, repeated: &str) -> Vec<String> {
+    let fitted = lines.into_iter().flat_map(|line| {
+        if line.starts_with("next:") {
+            vec![line]
+        } else {
+            screen.wrap(&line.replace(repeated, ""))
+        }
+    });
+    fitted.collect()
+}
+
+/// Adds the verdict to the summary of a job on GitHub.
+fn summarize(lines: &[String], endpoints: &EndpointTable) -> io::Result<()> {
+    let Some(path) = env::var_os("GITHUB_STEP_SUMMARY").filter(|it| !it.is_empty()) else {
+        return Ok(());
+    };
+    let mut file = File::options().append(true).create(true).open(path)?;
+    write!(file, "\n### {}", endpoint_table::markdown(lines, endpoints))
 }
 
 /// The build's promotion, or its fail-back and that of the member of its group that caused it. The exit code does not

@@ -1,4 +1,4 @@
-//! The loop of every command that waits: its pace, its deadline, and what it prints meanwhile.
+//! The loop of every command that waits: its pace and its deadline.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -10,12 +10,12 @@ use ombre_release::duration::Millis;
 use super::controller_client::{ControllerClient, Refused};
 use super::exit::Ended;
 use super::output::OutputFormat;
-use crate::terminal::escaped;
+use super::progress::{Printer, Waiting};
+use super::screen::Screen;
 
 /// The time between two questions.
 const PAUSE: Duration = Duration::from_secs(1);
-/// A remark on the same topic is repeated after this time. CI systems end jobs that are silent for long.
-const REPEAT: Duration = Duration::from_secs(60);
+const BRIEF: Duration = Duration::from_secs(3);
 /// Envoys find a controller within so many seconds of its start.
 const CONNECTING_SECONDS: u64 = 5;
 
@@ -25,32 +25,30 @@ pub(super) struct Polling {
     pub(super) output: OutputFormat,
     started: Instant,
     timeout: Duration,
-    /// What was said last, and when.
-    said: Option<(String, Instant)>,
-    /// The last event that was printed.
-    event: String,
+    printer: Printer,
 }
 
 /// What one look has found.
 pub(super) enum Progress {
     Ended(Ended),
-    Waiting {
-        /// What happened last. It is printed once.
-        event: String,
-        /// What the command waits for. It is printed when the words of its first clause change.
-        status: String,
-        /// Lines that follow the status.
-        details: Vec<String>,
-    },
+    Waiting(Box<Waiting>),
 }
 
 impl Progress {
     pub(super) fn waiting(status: impl Into<String>) -> Self {
-        Self::Waiting {
-            event: String::new(),
+        Self::Waiting(Box::new(Waiting {
             status: status.into(),
-            details: Vec::new(),
-        }
+            ..Waiting::default()
+        }))
+    }
+
+    /// A wait that is routine for its first seconds.
+    pub(super) fn brief(status: String, since: Instant) -> Self {
+        Self::Waiting(Box::new(Waiting {
+            status,
+            is_routine: since.elapsed() < BRIEF,
+            ..Waiting::default()
+        }))
     }
 }
 
@@ -60,8 +58,15 @@ impl Polling {
             output,
             started: Instant::now(),
             timeout: Duration::from_millis(timeout.get()),
-            said: None,
-            event: String::new(),
+            printer: Printer::log(output),
+        }
+    }
+
+    /// The same, which redraws one view if it has a terminal.
+    pub(super) fn on_screen(self) -> Self {
+        Self {
+            printer: Screen::open(self.output).map_or(self.printer, Printer::Screen),
+            ..self
         }
     }
 
@@ -80,15 +85,11 @@ impl Polling {
         mut look: impl FnMut(&Self) -> anyhow::Result<(T, Progress)>,
     ) -> anyhow::Result<(T, Ended)> {
         let (mut seen, mut progress) = look(self)?;
-        loop {
+        let ended = loop {
             match progress {
-                Progress::Ended(ended) => return Ok((seen, ended)),
-                Progress::Waiting { .. } if self.is_late() => return Ok((seen, Ended::TimeUp)),
-                Progress::Waiting {
-                    event,
-                    status,
-                    details,
-                } => self.print(event, &status, &details),
+                Progress::Ended(ended) => break Ok(ended),
+                Progress::Waiting(_) if self.is_late() => break Ok(Ended::TimeUp),
+                Progress::Waiting(waiting) => self.printer.print(*waiting),
             }
             sleep(PAUSE);
             match look(self) {
@@ -96,32 +97,11 @@ impl Polling {
                 Err(error) if is_transient(&error) => {
                     progress = Progress::waiting(format!("{error}; retrying"))
                 }
-                Err(error) => return Err(error),
+                Err(error) => break Err(error),
             }
-        }
-    }
-
-    fn print(&mut self, event: String, status: &str, details: &[String]) {
-        if !event.is_empty() && event != self.event {
-            self.output.remark(escaped(&event));
-            self.event = event;
-            self.said = None;
-        }
-        // Countdowns follow in parentheses.
-        let start = status.split([',', '(']).next().unwrap_or_default();
-        let topic = String::from_iter(start.chars().filter(char::is_ascii_alphabetic));
-        let topic = format!("{topic} {}", details.len());
-        if self
-            .said
-            .as_ref()
-            .is_none_or(|(said, at)| *said != topic || at.elapsed() >= REPEAT)
-        {
-            self.output.remark(escaped(status));
-            for line in details {
-                self.output.remark(format_args!("  {}", escaped(line)));
-            }
-            self.said = Some((topic, Instant::now()));
-        }
+        };
+        self.printer.clear();
+        Ok((seen, ended?))
     }
 
     /// Ends the wait once the Envoys run its result.

@@ -5,6 +5,7 @@ mod template;
 use ombre_api::builds::{BuildsStatus, BuildsView};
 use ombre_api::messages::Running;
 use ombre_api::records::HistoryEntry;
+use ombre_api::stages::Stages;
 use ombre_api::views::Page;
 use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
@@ -21,6 +22,8 @@ use super::controller_client::{
 use super::exit::Ended;
 use super::output::OutputFormat;
 use super::polling::{Polling, Progress, UNAPPLIED};
+use super::progress::Waiting;
+use super::screen::View;
 use super::values::duration;
 use crate::terminal::exemplar;
 
@@ -69,7 +72,7 @@ pub(super) struct Wanted<'a> {
 }
 
 /// Where a release stands.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(super) struct Standing {
     pub(super) phase: PhaseName,
     pub(super) share: Share,
@@ -81,29 +84,34 @@ pub(super) struct Standing {
     account: Account,
     #[serde(default)]
     envoys: Running,
+    #[serde(default)]
+    stages: Stages,
 }
 
 /// Why a release stands there.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 struct Account {
     why: String,
     needs_person: Vec<String>,
+    held_by: Vec<String>,
     judgement: Value,
 }
 
 /// What a wait saw last.
 enum Seen {
     Nothing,
-    Release(Standing),
+    Release(Box<Standing>),
     Build(Box<BuildsStatus>, Build),
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 struct State {
     /// Whether it has not begun.
     #[serde(default)]
     waits: bool,
+    #[serde(default)]
+    promoted: bool,
     serial: Option<u64>,
     #[serde(default)]
     record: Box<BuildRecord>,
@@ -121,20 +129,33 @@ impl Standing {
     }
 
     /// Its last move and what it waits for, with the reasons for a hold and the requests behind them.
-    pub(super) fn progress(&self, service: &str) -> Progress {
+    pub(super) fn progress(self, client: &ControllerClient, service: &str) -> Waiting {
         let Account {
             why,
-            needs_person,
+            mut needs_person,
+            held_by,
             judgement,
-        } = &self.account;
-        let failed = judgement
-            .pointer("/breakdown/exemplars")
-            .and_then(|it| Vec::<Exemplar>::deserialize(it).ok());
-        let failed = exemplar::lines(&exemplar::redacted(&failed.unwrap_or_default()));
-        Progress::Waiting {
+        } = self.account;
+        let endpoints = client.endpoints(service);
+        let has_findings = judgement.pointer("/findings/0").is_some();
+        if has_findings && !self.stages.is_returning {
+            needs_person.extend(exemplar::lines(&endpoints.samples));
+        }
+        let goes_on = self.phase == PhaseName::Ramping
+            || self.phase == PhaseName::Stable && self.share == Share::FULL;
+        Waiting {
             event: format!("{service}: {why}"),
             status: format!("waiting at {}; next: {}", self.share, self.next),
-            details: needs_person.iter().cloned().chain(failed).collect(),
+            is_routine: goes_on && !has_findings && held_by.is_empty() && needs_person.is_empty(),
+            details: needs_person,
+            // Earlier controllers name no stages.
+            view: (!self.stages.shares.is_empty()).then(|| View {
+                service: service.to_owned(),
+                stages: self.stages,
+                share: self.share.as_percent(),
+                is_promoted: self.state.promoted,
+                endpoints,
+            }),
         }
     }
 }
@@ -191,7 +212,7 @@ pub(super) fn until(
 fn exemplars(client: &ControllerClient, service: &str) -> Option<Vec<Exemplar>> {
     let query = format!("/v1/history?service={service}&kind=transition&limit=1");
     let page: Page<HistoryEntry> = typed(client.get(&query)).ok()?;
-    Some(exemplar::redacted(&page.entries.first()?.exemplars()))
+    Some(page.entries.first()?.samples())
 }
 
 impl<'a> Wanted<'a> {
@@ -280,9 +301,12 @@ impl<'a> Wanted<'a> {
         let progress = match self.ended(&standing) {
             Some(ended) if !is_watched => polling.when_applied(client, standing.envoys, ended),
             _ if is_gone => Progress::waiting(self.unseen()),
-            _ => standing.progress(self.service),
+            _ => Progress::Waiting(Box::new(Waiting {
+                is_routine: false,
+                ..standing.clone().progress(client, self.service)
+            })),
         };
-        Ok((Seen::Release(standing), progress))
+        Ok((Seen::Release(standing.into()), progress))
     }
 
     /// How the release ended; `None` while it has not.
@@ -403,6 +427,7 @@ mod tests {
     #[test]
     fn release_of_another_candidate_is_not_the_end() {
         let standing = |candidate: &str, build: Option<&str>, waits| Standing {
+            stages: Stages::default(),
             envoys: Running::default(),
             phase: PhaseName::Stable,
             share: Share::FULL,
@@ -410,6 +435,7 @@ mod tests {
             build_id: build.map(str::to_owned),
             next: "done".to_owned(),
             state: State {
+                promoted: false,
                 waits,
                 serial: None,
                 record: Box::default(),

@@ -6,11 +6,15 @@ use ombre_api::views::{Release, Whole};
 use serde_json::json;
 
 use super::controller_client::{ControllerArgs, ControllerClient, is_not_found};
+use super::endpoint_table;
 use super::history::Entries;
 use super::output::OutputFormat;
 use super::status::service::window;
 use crate::terminal::{escaped, exemplar};
 use crate::timestamp::short;
+
+/// The endpoints that are shown without `--output wide`.
+const ROWS: usize = 20;
 
 /// Whether an entry moves a release or asks for an operator. An edit of the policy does when it gave users another version.
 fn is_move(entry: &HistoryEntry) -> bool {
@@ -50,8 +54,21 @@ pub fn run(args: &WhyArgs, output: OutputFormat) -> anyhow::Result<()> {
             moves.push(entry);
         }
     }
-    let answer = json!({ "moves": moves, "release": release });
-    output.print(&answer, why(&moves, release.as_deref()))
+    let mut endpoints = client.endpoints(&args.service);
+    let answer = json!({ "moves": moves, "release": release, "endpoints": endpoints });
+    if output != OutputFormat::Wide {
+        endpoints.truncate(ROWS);
+    }
+    let mut lines = vec![why(&moves, release.as_deref())];
+    lines.extend(endpoints.rows.first().map(|_| String::new()));
+    lines.extend(endpoint_table::lines(&endpoints, usize::MAX));
+    lines.extend(
+        endpoints
+            .warnings
+            .iter()
+            .map(|it| format!("warning: {}", escaped(it))),
+    );
+    output.print(&answer, lines.join("\n"))
 }
 
 fn why(moves: &[Whole<HistoryEntry>], release: Option<&Release>) -> String {

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use ombre_language::policy::SyncTarget;
 use ombre_release::builds::{Signals, StableWatch};
-use ombre_release::duration::Moment;
+use ombre_release::duration::{Millis, Moment};
+use ombre_release::evidence::EndpointTable;
 use ombre_release::machine::CommandRequest;
 use ombre_release::samples::Sum;
 use parking_lot::RwLock;
@@ -42,6 +43,8 @@ pub struct Handle {
     pub(super) signals: Arc<RwLock<BTreeMap<String, Signals>>>,
     /// The services whose promoted build is still in its watch. It is never older than the snapshot.
     pub(crate) watched: Arc<RwLock<BTreeSet<String>>>,
+    /// By service, the rest of its ramp and its watch, if it has a deadline.
+    pub(crate) time_left: Arc<RwLock<BTreeMap<String, Millis>>>,
     clock: Clock,
 }
 
@@ -58,6 +61,7 @@ impl Handle {
             signals: Arc::default(),
             late_stores: Arc::default(),
             watched: Arc::default(),
+            time_left: Arc::default(),
             clock,
         }
     }
@@ -167,6 +171,13 @@ impl Handle {
     ) -> Result<Result<Vec<String>, ForeignPeer>, CommandError> {
         self.ask(|reply| Message::Command(service, request, scope, reply))
             .await
+    }
+
+    /// The table of a build that has no verdict yet, or is being watched.
+    pub(crate) async fn endpoints(&self, service: &str) -> Option<EndpointTable> {
+        self.ask(|reply| Message::Endpoints(service.to_owned(), reply))
+            .await
+            .ok()?
     }
 
     /// Whether a service's candidate fails far more than its stable version. `None` unless it has users and is on trial.

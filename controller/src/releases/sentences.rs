@@ -15,6 +15,7 @@ mod imported;
 mod moves;
 pub(super) mod next_step;
 mod numbers;
+pub(super) mod seen;
 pub(super) mod surroundings;
 mod triggers;
 mod verdict;

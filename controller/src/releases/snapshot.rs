@@ -202,6 +202,16 @@ impl Engine {
             Some(view.service.clone())
         });
         *self.handle.watched.write() = watched.collect();
+        let left = self.fleet.members().filter_map(|(service, member)| {
+            let ramp = member
+                .time_left()
+                .map(|it| it.saturating_add(member.terms.watch));
+            Some((
+                service.to_owned(),
+                ramp.or(member.watch_left(self.now(), false))?,
+            ))
+        });
+        *self.handle.time_left.write() = left.collect();
         self.handle.snapshot.send_replace(Arc::new(snapshot));
     }
 

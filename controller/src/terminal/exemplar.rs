@@ -2,22 +2,26 @@
 
 use std::collections::BTreeSet;
 
-use ombre_plan::outcomes::{Ending, Exemplar};
+use ombre_plan::outcomes::{Ending, Exemplar, Remark};
 
 use super::escaped;
-
-/// Redacts exemplars for chat and pipeline logs, whose readers need no role.
-pub(crate) fn redacted(exemplars: &[Exemplar]) -> Vec<Exemplar> {
-    exemplars.iter().map(Exemplar::redacted).collect()
-}
 
 /// One line for each endpoint and result.
 pub(crate) fn lines(exemplars: &[Exemplar]) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let distinct = exemplars
         .iter()
-        .filter(|it| seen.insert((&it.method, it.redacted().path, it.status, it.ending)));
+        .filter(|it| seen.insert((&it.method, endpoint(it), it.status, it.ending)));
     distinct.map(line).collect()
+}
+
+/// Only a path that is redacted already has a `#`.
+fn endpoint(exemplar: &Exemplar) -> String {
+    if exemplar.path.contains('#') {
+        exemplar.path.clone()
+    } else {
+        exemplar.redacted().path
+    }
 }
 
 /// One line: `failed: GET /pay/7 -> 504 (timed_out, UT), request id 1f, trace 4b`.
@@ -31,7 +35,15 @@ fn line(exemplar: &Exemplar) -> String {
         request_id,
         trace_id,
     } = exemplar;
+    let remark = Remark::named(flags);
     let (result, ending) = match (ending, status) {
+        _ if remark == Some(Remark::GraphqlErrors) => {
+            (format!("{status} with GraphQL errors"), None)
+        }
+        _ if remark == Some(Remark::NoCors) => (
+            format!("{status} without Access-Control-Allow-Origin"),
+            None,
+        ),
         (Ending::Rescued, _) => ("error, rescued by the stable version".to_owned(), None),
         (Ending::Retried, _) => ("error, hidden by a retry".to_owned(), None),
         (Ending::ShortCircuited, _) => {
@@ -46,7 +58,7 @@ fn line(exemplar: &Exemplar) -> String {
         _ => (status.to_string(), Some(ending.name())),
     };
     let mut text = format!("failed: {method} {path} -> {result}");
-    let flags = Some(flags.as_str()).filter(|flags| !flags.is_empty());
+    let flags = Some(flags.as_str()).filter(|flags| !flags.is_empty() && remark.is_none());
     let causes: Vec<&str> = ending.into_iter().chain(flags).collect();
     if !causes.is_empty() {
         text = format!("{text} ({})", causes.join(", "));
@@ -85,7 +97,7 @@ mod tests {
             failed("/shop.v1.Orders/Place", 200, Ending::Forbidden),
         ];
         assert_eq!(
-            lines(&redacted(&exemplars)),
+            lines(&exemplars.each_ref().map(Exemplar::redacted)),
             [
                 "failed: POST /users/*/cart -> 500",
                 "failed: POST /users/* -> error, rescued by the stable version",

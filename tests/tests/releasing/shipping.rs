@@ -2,6 +2,7 @@
 
 mod combinations;
 mod draining;
+mod evidence;
 mod guards;
 mod home;
 mod jobs;
@@ -10,6 +11,7 @@ mod readiness;
 mod signals;
 mod stores;
 mod verdicts;
+mod views;
 
 use std::process::{Child, Stdio};
 

@@ -47,7 +47,7 @@ impl<'a> Pipeline<'a> {
                 request,
                 task: Task::Deploy,
             },
-            polling: Polling::new(args.timeout.unwrap_or(TIMEOUT), output),
+            polling: Polling::new(args.timeout.unwrap_or(TIMEOUT), output).on_screen(),
             output,
             has_deployed: false,
         })
@@ -289,7 +289,8 @@ impl<'a> Pipeline<'a> {
         let client = &self.sender.client;
         let mut first = Some(first);
         let mut beats = !step.deploy.is_empty();
-        self.polling.until(|polling| {
+        let mut stalled_at = None;
+        let (status, ended) = self.polling.until(|polling| {
             beats = beats && self.sender.beat();
             let status = first.take().map_or_else(|| client.builds(service), Ok)?;
             let progress = match (state(&status), Standing::of(client, service)) {
@@ -306,18 +307,22 @@ impl<'a> Pipeline<'a> {
                 }
                 _ if !step.waits() => Progress::Ended(Ended::Done),
                 (_, Ok(release)) if release.record().stalled && self.args.timeout.is_none() => {
-                    let slots = &status.view.slots;
-                    polling.output.warn(format_args!(
-                        "the release has stalled: {} serves {} of the users, and {} the rest. To keep waiting, pass `--timeout`",
-                        slots.spare, release.share, slots.stable
-                    ));
+                    stalled_at = Some(release.share);
                     Progress::Ended(Ended::TimeUp)
                 }
-                (_, Ok(release)) => release.progress(service),
+                (_, Ok(release)) => Progress::Waiting(release.progress(client, service).into()),
                 (_, Err(_)) => Progress::waiting("waiting for the controller"),
             };
             Ok((status, progress))
-        })
+        })?;
+        if let Some(share) = stalled_at {
+            let slots = &status.view.slots;
+            self.output.warn(format_args!(
+                "the release has stalled: {} serves {share} of the users, and {} the rest. To keep waiting, pass `--timeout`",
+                slots.spare, slots.stable
+            ));
+        }
+        Ok((status, ended))
     }
 
     fn report(&self, status: &BuildsStatus, ended: Ended) -> anyhow::Result<Ended> {

@@ -38,9 +38,10 @@ pub(super) fn wait(sender: &Sender<'_>, slot: &str, polling: &mut Polling) -> an
         {
             return Ok((
                 readiness,
-                Progress::waiting(format!(
-                    "waiting up to {timeout} for {slot} to become ready"
-                )),
+                Progress::brief(
+                    format!("waiting up to {timeout} for {slot} to become ready"),
+                    started,
+                ),
             ));
         }
         Ok((readiness, Progress::Ended(Ended::Done)))

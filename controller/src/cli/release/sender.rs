@@ -79,7 +79,8 @@ impl Sender<'_> {
         } else {
             GRACE
         };
-        let mut since = Instant::now();
+        let started = Instant::now();
+        let mut since = started;
         let (answer, _) = polling.until(|polling| {
             // In a policy without a watch, keeping the slot must not fail a command that used to succeed.
             let query = format!("{query}&wait={}", !polling.is_last_look());
@@ -88,7 +89,11 @@ impl Sender<'_> {
                 answer => return Ok((answer, Progress::Ended(Ended::Done))),
             };
             let refused = error.downcast_ref::<Refused>();
-            let retrying = Progress::waiting(format!("{error}; retrying"));
+            let status = format!("{error}; retrying");
+            let retrying = match refused.and_then(|it| it.code) {
+                Some(ErrorCode::SlotNotReady) => Progress::brief(status, started),
+                _ => Progress::waiting(status),
+            };
             if refused.is_some_and(queues) {
                 since = Instant::now();
                 return Ok((Err(error.context(TimedOut)), retrying));

@@ -54,7 +54,7 @@ fn message(entry: &HistoryEntry, console: Option<&Url>) -> Option<String> {
     let (service, sentence) = (escaped(&entry.service), entry.sentence());
     let heading = format!("{}*{service}*", topic.sign());
     let mut blocks = vec![markup(&heading), plain(sentence)];
-    let failed = exemplar::lines(&exemplar::redacted(&entry.exemplars()));
+    let failed = exemplar::lines(&entry.samples());
     if !failed.is_empty() {
         blocks.push(plain(&failed.join("\n")));
     }

@@ -48,7 +48,7 @@ pub(super) fn finding(finding: &Finding, attempt: &Attempt) -> String {
     format!(
         "{place}{} requests to {candidate} {} ({reference}: {})",
         of(own),
-        finding.measure,
+        finding.symptom(),
         of(other)
     )
 }

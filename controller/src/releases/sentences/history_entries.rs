@@ -2,12 +2,16 @@
 
 use ombre_api::history::{AlertEvent, CommandEvent, HistoryEvent};
 use ombre_plan::outcomes::Exemplar;
+use ombre_release::evidence::EndpointTable;
 use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::machine::{Action, Event, PhaseName, Transition};
 
 use super::next_step::FINISH_PAIR;
 use crate::releases::sentences::{self, MoveContext};
 use crate::store::NewEntry;
+
+/// The rows that are stored with a verdict.
+const STORED_ROWS: usize = 20;
 
 /// One entry for a beginning, a command, an edit, and for each transition and alert.
 pub(in crate::releases) fn of(proposal: &Proposal, known: &MoveContext<'_>) -> Vec<NewEntry> {
@@ -25,8 +29,42 @@ pub(in crate::releases) fn of(proposal: &Proposal, known: &MoveContext<'_>) -> V
     let actions = actions.filter_map(|action| of_action(action, &named, attempt, known));
     let entries = of_event(&named, attempt, known).into_iter().chain(actions);
     entries
-        .map(|(text, event)| NewEntry::new(known.now, by, &text, &event))
+        .map(|(text, event)| {
+            let mut entry = NewEntry::new(known.now, by, &text, &event);
+            if let Some((table, fields)) =
+                endpoints(&event, proposal, known).zip(entry.detail.as_object_mut())
+            {
+                fields.insert("endpoints".to_owned(), serde_json::json!(table));
+            }
+            entry
+        })
         .collect()
+}
+
+/// The rows that explain a promotion or a rollback. Later steps of a rollback keep those of the first.
+fn endpoints(
+    event: &HistoryEvent,
+    proposal: &Proposal,
+    known: &MoveContext<'_>,
+) -> Option<EndpointTable> {
+    let earlier = match event {
+        HistoryEvent::Promoted { .. } => None,
+        HistoryEvent::Transition { .. } if is_failing_back(proposal.after.phase.name()) => {
+            known.last.endpoints.clone()
+        }
+        _ => return None,
+    };
+    let mut table = earlier.or_else(|| known.member.map(super::seen::table))?;
+    table.truncate(STORED_ROWS);
+    Some(table)
+}
+
+const fn is_failing_back(phase: PhaseName) -> bool {
+    use PhaseName::{Draining, FailedBack, Freezing, Lowering, Preparing, Probing};
+    matches!(
+        phase,
+        Probing | Lowering | Freezing | Draining | Preparing | FailedBack
+    )
 }
 
 /// The proposal has the names for sentences, and `versions` those of the policy.
@@ -121,7 +159,7 @@ fn of_action(
                 _ => sentences::promoted(service, attempt, is_limited),
             };
             if let Some(member) = known.member.filter(|member| member.is_judged()) {
-                text = format!("{text}. {}", super::verdict::seen(member));
+                text = format!("{text}. {}", super::seen::seen(member));
             }
             let attempt = versions.into();
             (text, HistoryEvent::Promoted { attempt })
@@ -150,13 +188,8 @@ fn of_action(
 
 /// The failed requests for a step of a fail-back. Later steps keep those of the first, whose evidence is forgotten by then.
 fn exemplars<'a>(transition: &Transition, known: &MoveContext<'a>) -> Option<&'a Vec<Exemplar>> {
-    use PhaseName::{Draining, FailedBack, Freezing, Lowering, Preparing, Probing};
-    let is_failing_back = matches!(
-        transition.to,
-        Probing | Lowering | Freezing | Draining | Preparing | FailedBack
-    );
     let judgement = known.member.and_then(|member| member.judgement.as_ref());
     let judged = judgement.and_then(|judgement| Some(&judgement.breakdown.as_ref()?.exemplars));
     let mut lists = [Some(&known.last.exemplars), judged].into_iter().flatten();
-    lists.find(|list| is_failing_back && !list.is_empty())
+    lists.find(|list| is_failing_back(transition.to) && !list.is_empty())
 }

@@ -5,6 +5,7 @@ use ombre_api::records::HistoryEntry;
 use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
+use ombre_release::evidence::EndpointTable;
 use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::judge::{Assessment, Confidence};
 use ombre_release::machine::{
@@ -15,7 +16,7 @@ use ombre_release::triggers::Trigger;
 
 use super::alerts::aborted;
 use super::evidence::Evidence;
-use super::{command, hosts, verdict};
+use super::{command, hosts, seen, verdict};
 use crate::timestamp::span;
 
 /// The last move of a release. The history has it too, so that it survives a restart.
@@ -31,6 +32,8 @@ pub(in crate::releases) struct LastMove {
     pub(in crate::releases) reason: Option<String>,
     /// If it is a step of a fail-back, the failed requests that led to it.
     pub(in crate::releases) exemplars: Vec<Exemplar>,
+    /// The same for the rows that explain it.
+    pub(in crate::releases) endpoints: Option<EndpointTable>,
 }
 
 /// What is known when a release moves.
@@ -59,6 +62,7 @@ impl LastMove {
             because,
             reason: entry.reason.clone(),
             exemplars: entry.exemplars(),
+            endpoints: entry.endpoints(),
         }
     }
 }
@@ -110,7 +114,7 @@ impl MoveContext<'_> {
             (_, Phase::Ramping { .. } | Phase::Suspect { .. })
                 if proposal.after.record.inconclusive =>
             {
-                self.member.map(verdict::inconclusive)
+                self.member.map(seen::inconclusive)
             }
             _ if let Some(test) = decisive_test(proposal) => {
                 Some(super::test(test, &proposal.attempt))

@@ -262,9 +262,18 @@ fn above_the_limit(member: &Member) -> String {
         trial.errors_allowed > limits.errors || trial.slow_allowed > limits.slow
     };
     let stable = &member.names().stable;
-    match trial.is_some_and(is_above) {
-        true => format!("; {stable} also exceeds the thresholds, and is used as the baseline"),
-        false => String::new(),
+    let breach = member.judgement.as_ref().and_then(|it| it.breach);
+    let is_both = breach.is_some_and(|it| {
+        [it.errors, it.slow]
+            .iter()
+            .any(|it| it.ratio > Some(it.limit))
+    });
+    match (trial.is_some_and(is_above), is_both) {
+        (true, true) => {
+            format!("; {stable} also exceeds the thresholds, and is used as the baseline")
+        }
+        (true, false) => format!("; {stable} exceeds the thresholds, and is used as the baseline"),
+        (false, _) => String::new(),
     }
 }
 

@@ -1,46 +1,70 @@
-//! What was seen of a build: the users that a fault affects, and what its good requests rule out.
+//! The fault behind a verdict: where it is, and the users that it affects.
 
+use ombre_plan::outcomes::Endpoint;
 use ombre_plan::share::Share;
 use ombre_release::evidence::Sides;
-use ombre_release::finding::{Check, Finding, Level, Measure, Scope};
+use ombre_release::finding::{Check, Count, Finding, Level, Measure, Scope};
 use ombre_release::fleet::{Attempt, Member};
 use ombre_release::machine::{Alert, Release, SplitSessions};
 use ombre_release::triggers::drift::AnswerKind;
-use ombre_release::wilson;
 
 use super::findings;
-use super::numbers::fraction;
-
-const MOST_NAMED: usize = 5;
-/// The estimate of the users is reliable up to this number.
-const MOST_USERS: f64 = 1000.0;
 
 /// `POST /login answered 403 to 5 of 5 users on build 7f3a, and to 0 of 41 on stable`. `None` if no users were counted.
 pub(super) fn affected(finding: &Finding, member: &Member) -> Option<String> {
-    let Sides { candidate, stable } = member.affected_users(finding)?;
-    let endpoint = finding.scope.endpoint();
-    let subject = match &finding.scope {
-        Scope::Route(name) if endpoint.is_some() => name.clone(),
-        Scope::Route(name) => format!("the route {name}"),
-        Scope::All => "the service".to_owned(),
+    let is_wide = match &finding.scope {
+        Scope::All => true,
+        Scope::Route(name) => name == member.service(),
         _ => return None,
     };
+    let culprits = if is_wide {
+        member.culprits(finding)
+    } else {
+        Vec::new()
+    };
+    if !culprits.is_empty() {
+        let clauses = culprits
+            .iter()
+            .map(|it| at(&it.endpoint, it.users, finding, member));
+        return Some(Vec::from_iter(clauses).join("; "));
+    }
+    let subject = match &finding.scope {
+        Scope::Route(name) if finding.scope.endpoint().is_some() => name.clone(),
+        Scope::Route(name) => format!("the route {name}"),
+        _ => "the service".to_owned(),
+    };
+    Some(at(
+        &subject,
+        member.affected_users(finding)?,
+        finding,
+        member,
+    ))
+}
+
+fn at(subject: &str, users: Sides<Count>, finding: &Finding, member: &Member) -> String {
+    let Sides { candidate, stable } = users;
+    let endpoint = Endpoint::parse(subject);
     let (verb, to) = match finding.measure {
         Measure::Answered(status) if endpoint.is_some_and(|it| it.is_grpc()) => {
             (format!("answered {}", grpc_status(status)), "to")
         }
         Measure::Answered(status) => (format!("answered {status}"), "to"),
         Measure::Unfinished => ("stalled".to_owned(), "for"),
-        measure => (measure.to_string(), "for"),
+        _ => (finding.symptom(), "for"),
     };
     let build = match &member.attempt.build_id {
         Some(id) if !member.terms.is_return => format!("build {id}"),
         _ => member.names().candidate.clone(),
     };
-    Some(format!(
-        "{subject} {verb} {to} {} of {} users on {build}, and {to} {} of {} on stable",
+    let whom = if member.seen().traffic.stable.is_anonymous() {
+        "requests"
+    } else {
+        "users"
+    };
+    format!(
+        "{subject} {verb} {to} {} of {} {whom} on {build}, and {to} {} of {} on stable",
         candidate.hits, candidate.trials, stable.hits, stable.trials
-    ))
+    )
 }
 
 const fn grpc_status(status: AnswerKind) -> &'static str {
@@ -158,61 +182,4 @@ pub(super) fn split_sessions(release: &Release) -> Option<String> {
     Some(format!(
         "{cause}: replace `mint` in `unit` with `{{ header: \":address\" }}`, and retry this build"
     ))
-}
-
-/// Why a build was withdrawn at its deadline.
-pub(super) fn inconclusive(member: &Member) -> String {
-    let critical = member.judgement.as_ref().and_then(|it| it.route.as_ref());
-    let reason = doubt(member).unwrap_or_else(|| match critical {
-        _ if member.seen().failures.trials == 0 => {
-            "it needs traffic, or `rollout.on_no_traffic: promote`".to_owned()
-        }
-        Some(route) => format!("the critical route {route} had too few successful requests"),
-        None => {
-            "it had no successful request, or a guardrail or its hosts held the ramp".to_owned()
-        }
-    });
-    format!(
-        "inconclusive after {}: {reason}. {}",
-        member.terms.within.unwrap_or_default(),
-        seen(member)
-    )
-}
-
-/// The requests and users of the build, the error ratio that they rule out, and the endpoints that it never served.
-pub(super) fn seen(member: &Member) -> String {
-    let seen = member.seen();
-    let failures = seen.failures;
-    let users = match seen.users.estimate() {
-        ..0.5 => String::new(),
-        ..1.5 => " from one user".to_owned(),
-        MOST_USERS.. => format!(" from over {MOST_USERS} users"),
-        users => format!(" from about {:.0} users", users.min(failures.trials as f64)),
-    };
-    let mut text = match wilson::upper(failures.hits, failures.trials) {
-        _ if failures.trials == 0 => "No request to it was counted".to_owned(),
-        0.99.. => format!(
-            "It failed {} of {} requests{users}",
-            failures.hits, failures.trials
-        ),
-        most => format!(
-            "It failed {} of {} requests{users}, which rules out an error ratio above {}",
-            failures.hits,
-            failures.trials,
-            fraction(most.max(0.001))
-        ),
-    };
-    if let Some(named) = seen.unserved.chunks(MOST_NAMED).next() {
-        text += &format!(". It never served {}", named.join(", "));
-    }
-    if seen.unserved.len() > MOST_NAMED {
-        text += &format!(" and {} more", seen.unserved.len() - MOST_NAMED);
-    }
-    for unit in member.excused_users() {
-        text += &format!(". One user ({unit:06x}) fails on both builds, and was not counted");
-    }
-    if let Some(fault) = stable_fault(member) {
-        text += &format!("; {fault}");
-    }
-    text
 }

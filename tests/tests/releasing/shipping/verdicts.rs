@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use super::*;
 
 /// The default set-up has no statistics. The latency limit is out of reach of a busy machine.
-fn setup(within: &str) -> Setup {
+pub(super) fn setup(within: &str) -> Setup {
     let policy = format!(
         "{SHOP}    rollout: {{ slots: [v1, v2], weight: 50, within: {within} }}
     degrade: {{ evidence: {{ interval: 250ms, judge: 500ms }}, sustained: {{ latency: 20s }} }}
@@ -37,12 +37,16 @@ fn customers(stack: &Stack, method: &str) -> Result<Load> {
 
 /// Replaces an upstream by one whose invoices have so many bytes.
 async fn serve_invoices(upstream: &Upstream, bytes: usize) -> Result<()> {
-    upstream.close();
-    let bind = async || Ok(TcpListener::bind(upstream.address()).await?);
-    let listener = eventually(LONG, "the address is free", bind).await?;
     let router = Router::new()
         .route("/shop/invoices/{id}", get("x".repeat(bytes)))
         .fallback("x".repeat(4000));
+    replace(upstream, router).await
+}
+
+pub(super) async fn replace(upstream: &Upstream, router: Router) -> Result<()> {
+    upstream.close();
+    let bind = async || Ok(TcpListener::bind(upstream.address()).await?);
+    let listener = eventually(LONG, "the address is free", bind).await?;
     tokio::spawn(axum::serve(listener, router).into_future());
     Ok(())
 }

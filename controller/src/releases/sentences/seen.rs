@@ -1,0 +1,123 @@
+//! What was seen of a build: what its requests rule out, and what they cannot.
+
+use ombre_release::evidence::{EndpointTable, Seen, Sides, Traffic};
+use ombre_release::fleet::Member;
+use ombre_release::wilson;
+
+use super::numbers::fraction;
+use super::verdict::{doubt, stable_fault};
+
+const MOST_NAMED: usize = 5;
+/// The estimate of the users is reliable up to this number.
+const MOST_USERS: f64 = 1000.0;
+
+/// Its table, with what limits that evidence.
+pub(in crate::releases) fn table(member: &Member) -> EndpointTable {
+    let Sides { candidate, stable } = member.seen().traffic;
+    let mut table = member.endpoints();
+    if stable.is_anonymous() {
+        table.warnings.push("most requests have no ID or cookie, so a client may alternate between the builds: unless they are first visits, add a header that identifies it to `unit`, or `{ header: \":address\" }`".to_owned());
+    }
+    if candidate.unreadable > 0 {
+        table.warnings.push("some calls have their result in a compressed body, which ombre cannot read: let Envoy compress instead, or add `unreadable` to `degrade.disable`".to_owned());
+    }
+    table
+}
+
+/// Why a build was withdrawn at its deadline.
+pub(super) fn inconclusive(member: &Member) -> String {
+    let within = member.terms.within.unwrap_or_default();
+    if let Some(doubt) = doubt(member) {
+        return format!("inconclusive after {within}: {doubt}{}", remarks(member));
+    }
+    let Seen {
+        failures, traffic, ..
+    } = member.seen();
+    let traffic = traffic.candidate;
+    let reason = match member.judgement.as_ref().and_then(|it| it.route.as_ref()) {
+        _ if traffic.is_hollow() && traffic.unreadable > 0 => "none of its responses showed a success".to_owned(),
+        _ if failures.trials == 0 || traffic.is_hollow() && traffic.graphql_errors == 0 => {
+            "it needs traffic, or `rollout.on_no_traffic: promote` with a smoke test in the deploy command".to_owned()
+        }
+        Some(route) => format!("the critical route {route} had too few successful requests"),
+        None => "it had no successful request, or a guardrail or its hosts held the ramp".to_owned(),
+    };
+    format!(
+        "inconclusive after {within}: {reason}. {}{}",
+        counted(member),
+        remarks(member)
+    )
+}
+
+/// The evidence for a promotion.
+pub(super) fn seen(member: &Member) -> String {
+    let mut text = counted(member);
+    if member.seen().traffic.candidate.is_hollow() && !member.terms.promotes_unreached {
+        text += ". Warning: nothing shows that it works; set `rollout.on_no_traffic: withdraw`, or run a smoke test in the deploy command";
+    }
+    text + &remarks(member)
+}
+
+/// The requests and users of the build, and the error ratio that they rule out.
+fn counted(member: &Member) -> String {
+    let Seen {
+        failures,
+        users,
+        traffic,
+        ..
+    } = member.seen();
+    let Traffic {
+        probes,
+        unreadable,
+        real,
+        graphql_errors,
+        ..
+    } = traffic.candidate;
+    let requests = failures.trials.saturating_sub(probes).max(failures.hits);
+    let users = match users.estimate() {
+        _ if traffic.stable.is_anonymous() => ", most of them without an identity".to_owned(),
+        ..0.5 => String::new(),
+        ..1.5 => " from one user".to_owned(),
+        MOST_USERS.. => format!(" from over {MOST_USERS} users"),
+        users => format!(" from about {:.0} users", users.min(requests as f64)),
+    };
+    let failed = format!("It failed {} of {requests} requests{users}", failures.hits);
+    match wilson::upper(failures.hits, requests) {
+        _ if failures.trials == 0 => "No request to it was counted".to_owned(),
+        _ if unreadable > 0 => format!(
+            "The results of {unreadable} of {} sampled requests were compressed, so its error ratio is unknown",
+            real.saturating_add(unreadable)
+        ),
+        _ if real == 0 && probes > 0 => {
+            format!("Only {probes} health checks or other probes reached it")
+        }
+        _ if graphql_errors > 0 => format!(
+            "{graphql_errors} of its {real} sampled requests got GraphQL errors (stable: {} of {}), and {} failed otherwise",
+            traffic.stable.graphql_errors, traffic.stable.real, failures.hits
+        ),
+        0.99.. => failed,
+        most => format!(
+            "{failed}, which rules out an error ratio above {} (counting 5xx, gRPC errors, timeouts, resets and `degrade.errors`, but no error pages with status 200)",
+            fraction(most.max(0.001))
+        ),
+    }
+}
+
+/// The endpoints that it never served, the users who were left out, and a fault of the stable version.
+fn remarks(member: &Member) -> String {
+    let seen = member.seen();
+    let mut text = String::new();
+    if let Some(named) = seen.unserved.chunks(MOST_NAMED).next() {
+        text += &format!(". It never served {}", named.join(", "));
+    }
+    if seen.unserved.len() > MOST_NAMED {
+        text += &format!(" and {} more", seen.unserved.len() - MOST_NAMED);
+    }
+    for unit in member.excused_users() {
+        text += &format!(". One user ({unit:06x}) fails on both builds, and was not counted");
+    }
+    if let Some(fault) = stable_fault(member) {
+        text += &format!("; {fault}");
+    }
+    text
+}

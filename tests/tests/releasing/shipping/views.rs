@@ -1,0 +1,186 @@
+//! What `ombre release` shows in a log, on GitHub and in a terminal.
+
+use std::fs;
+use std::process::Command;
+
+use ombre_tests::misbehaving::{Conduct, Misbehaving};
+
+use super::evidence::clients;
+use super::home::{line, with_home};
+use super::verdicts::setup;
+use super::*;
+
+/// Standard error, and then standard output.
+async fn output(mut command: Command, stack: &Stack) -> Result<String> {
+    command.current_dir(stack.dir());
+    let output = tokio::task::spawn_blocking(move || command.output()).await??;
+    Ok(String::from_utf8([output.stderr, output.stdout].concat())?)
+}
+
+fn ombre(stack: &Stack, line: &str) -> Result<Command> {
+    stack.controller.cli(&Vec::from_iter(line.split(' ')))
+}
+
+/// A token that looks like a word.
+fn token(user: u32) -> String {
+    let letters = user
+        .to_string()
+        .into_bytes()
+        .into_iter()
+        .map(|digit| char::from(digit + 49));
+    format!("haobka{}", String::from_iter(letters))
+}
+
+#[tokio::test]
+async fn verdict_names_its_endpoints_and_keeps_their_rows() -> Result<()> {
+    let test = async |stack: &mut Stack| {
+        let usual = |path: &str, _| Conduct::Status(if path.contains("refs") { 401 } else { 200 });
+        let _v1 = Misbehaving::in_place_of(&stack.v1, usual).await?;
+        let broken = move |path: &str, number| {
+            if path.contains("orders") {
+                Conduct::Status(500)
+            } else {
+                usual(path, number)
+            }
+        };
+        let _v2 = Misbehaving::in_place_of(&stack.v2, broken).await?;
+        let _load = clients(stack, |user| {
+            let order = Ask::new(
+                if user % 2 == 0 { "GET" } else { "POST" },
+                &format!("/shop/orders/{user}"),
+            );
+            vec![
+                order,
+                Ask::get("/shop/a"),
+                Ask::get("/shop/refs"),
+                Ask::get("/shop/_a_/<b>"),
+            ]
+        })?;
+        let mut job = ombre(stack, "release shop --build r2 --wait --timeout 1m")?;
+        job.env("GITHUB_STEP_SUMMARY", "summary.md");
+        let log = output(job, stack).await?;
+        let (before, verdict) = log
+            .split_once("shop: build r2 failed at")
+            .context(log.clone())?;
+        let worst = before
+            .lines()
+            .skip_while(|it| !it.starts_with("ENDPOINT"))
+            .nth(1)
+            .context(log.clone())?;
+        ensure!(
+            worst.contains("/shop/orders/*") && !log.contains("-> 401"),
+            "{log}"
+        );
+        for method in ["GET", "POST"] {
+            ensure!(
+                verdict.contains(&format!("{method} /shop/orders/* failed for")),
+                "{log}"
+            );
+        }
+        let summary = fs::read_to_string(stack.dir().join("summary.md"))?;
+        ensure!(
+            summary.contains("### shop: build r2 failed")
+                && summary.contains(r"| GET /shop/\_a\_/\* |"),
+            "{summary}"
+        );
+        stack.controller.restart()?;
+        prints(stack, &["why", "shop"], worst).await.map(drop)
+    };
+    setup("2m").run(test).await
+}
+
+#[tokio::test]
+async fn token_in_a_path_is_masked_and_its_section_is_not() -> Result<()> {
+    let test = async |stack: &mut Stack| {
+        stack.v2.set_faults(Faults {
+            only_writes: true,
+            ..failing()
+        });
+        let _load = clients(stack, |user| {
+            vec![
+                Ask::new("POST", &format!("/shop/redeem/{}", token(user))),
+                Ask::get("/shop/a"),
+                Ask::get("/shop/b"),
+            ]
+        })?;
+        let log = output(
+            ombre(stack, "release shop --build r2 --wait --timeout 1m")?,
+            stack,
+        )
+        .await?;
+        ensure!(
+            log.contains("failed: POST /shop/redeem/#") && !log.contains("haobka"),
+            "{log}"
+        );
+        ensure!(log.contains("POST /shop/redeem/** failed for"), "{log}");
+        Ok(())
+    };
+    setup("2m").run(test).await
+}
+
+#[tokio::test]
+async fn good_release_is_short_in_a_log_and_one_view_in_a_terminal() -> Result<()> {
+    with_home(async |stack| {
+        stack
+            .change_policy(
+                &quick_policy("home: v1, within: 6s, watch: 2s")
+                    .replace("degrade: {", "degrade: { disable: [latency, tail, volume],"),
+            )
+            .await?;
+        let _load = traffic(stack)?;
+        let log = output(ombre(stack, &line("--build a"))?, stack).await?;
+        ensure!(
+            log.contains("weight 50% -> 100%")
+                && log.contains("USERS a / v1")
+                && !log.contains("waiting at"),
+            "{log}"
+        );
+        for (build, no_color) in [("b", None), ("c", Some(("NO_COLOR", "1")))] {
+            let job = ombre(stack, &line(&format!("--build {build}")))?;
+            let words = Vec::from_iter(
+                [job.get_program()]
+                    .into_iter()
+                    .chain(job.get_args())
+                    .map(|it| it.to_string_lossy()),
+            );
+            let mut terminal = Command::new("script");
+            terminal.args([
+                "-qec",
+                &format!("stty cols 60 rows 24; {}", words.join(" ")),
+                "/dev/null",
+            ]);
+            terminal.envs(
+                job.get_envs()
+                    .filter_map(|(name, value)| Some((name, value?))),
+            );
+            terminal
+                .env("TERM", "xterm")
+                .env_remove("CI")
+                .env_remove("NO_COLOR")
+                .envs(no_color);
+            let shown = output(terminal, stack).await?;
+            for expected in [
+                "● 50%",
+                "● watch",
+                "● home",
+                "\x1b[2K",
+                &format!("v1={build}"),
+            ] {
+                ensure!(shown.contains(expected), "no {expected:?} in {shown:?}");
+            }
+            ensure!(
+                shown.matches("promoted").count() == 1
+                    && shown.contains("\x1b[0m") == no_color.is_none(),
+                "{shown:?}"
+            );
+            ensure!(
+                shown
+                    .lines()
+                    .all(|it| it.contains('\x1b') || it.chars().count() <= 60),
+                "{shown:?}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}
