@@ -1,7 +1,7 @@
 //! The releases that the benchmark runs.
 
 use ombre_tests::applications::Application::{
-    self, Django, FastApi, Grpc, Plain, SocketIo, SocketIoByAddress, Vite,
+    self, Ariadne, Django, FastApi, Grpc, Kinto, Plain, SocketIo, SocketIoByAddress, Vite,
 };
 use ombre_tests::applications::Traffic;
 
@@ -25,7 +25,7 @@ pub(super) struct Change {
     pub(super) defect: Option<&'static str>,
 }
 
-const CHANGES: [(&str, Change); 14] = [
+const CHANGES: [(&str, Change); 19] = [
     (
         "django/upgrade",
         good(Django, "5.2-trusted").after("4.2-trusted"),
@@ -36,6 +36,11 @@ const CHANGES: [(&str, Change); 14] = [
     ("fastapi/crash", broken(FastApi, "crash", "status")),
     ("fastapi/slow", broken(FastApi, "slow", "latency")),
     ("fastapi/empty", broken(FastApi, "empty", "shape")),
+    ("graphql/field", good(Ariadne, "next")),
+    ("graphql/database", broken(Ariadne, "database", "body")),
+    ("graphql/mutation", broken(Ariadne, "mutation", "body")),
+    ("kinto/setting", good(Kinto, "next")),
+    ("kinto/history", broken(Kinto, "history", "status")),
     ("grpc/equal", good(Grpc, "next")),
     ("grpc/limit", broken(Grpc, "limit", "status")),
     ("socketio/equal", good(SocketIo, "next")),

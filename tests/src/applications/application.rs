@@ -11,12 +11,16 @@ use crate::binaries;
 /// An application with its clients. The first lines of each server describe its builds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Application {
+    /// A GraphQL API.
+    Ariadne,
     /// A site with Django's admin, behind HTTPS.
     Django,
     /// An API with token streams.
     FastApi,
     /// A gRPC service with two callers that have no ids.
     Grpc,
+    /// A JSON store that others wrote, with names in its paths.
+    Kinto,
     /// A synthetic upstream with 5,000 users.
     Plain,
     /// A chat whose clients send `x-user-id`.
@@ -89,6 +93,8 @@ impl Application {
 
     fn command(self, dir: &Path, program: &str) -> Result<Command> {
         let folder = match self {
+            Self::Ariadne => "ariadne",
+            Self::Kinto => "kinto",
             Self::Django => "django",
             Self::FastApi => "fastapi",
             Self::Grpc => "grpc",

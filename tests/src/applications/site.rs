@@ -96,7 +96,11 @@ impl SiteSettings<'_> {
     fn edit_policy(&self, dir: &Path) -> Result<()> {
         match self.within {
             Some(within) => config::edit_policy("within: 5m", &format!("within: {within}"), dir)?,
-            None => config::edit_policy(", within: 5m, pin_pages: true", "", dir)?,
+            None => config::edit_policy(
+                ", within: 5m, pin_pages: true, on_no_traffic: withdraw",
+                "",
+                dir,
+            )?,
         }
         if !self.has_home {
             config::edit_policy(", home: home", "", dir)?;
