@@ -141,7 +141,7 @@ async fn health_checks_are_no_traffic() -> Result<()> {
                 "It failed 0 of",
             ),
         ] {
-            change(stack, rollout, disabled).await?;
+            change(stack, &format!("within: 4s, {rollout}"), disabled).await?;
             run(
                 stack,
                 &format!("release shop --wait --build {build}"),
