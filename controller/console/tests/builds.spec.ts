@@ -71,3 +71,52 @@ test("a held build leads with what is wrong, and idle services count as stable",
   await expect(button(page, "Accept")).not.toHaveClass(/primary/);
   await page.unrouteAll({ behavior: "ignoreErrors" });
 });
+
+test("a build is one release, with its stages and endpoints", async ({ demo, page }) => {
+  await demo.start();
+  const service = {
+    name: "cart",
+    bind: ["demo_v1"],
+    versions: [
+      { name: "home", cluster: "demo_v1" },
+      { name: "canary", cluster: "demo_v2" },
+    ],
+    default: "home",
+    unit: [{ header: "x-user-id" }],
+    rollout: { slots: ["home", "canary"], home: "home", weight: 10, within: "5m", watch: "1s" },
+    degrade: { sustained: { latency: "20s" }, evidence: { interval: "250ms", judge: "500ms" } },
+  };
+  demo.editPolicy(() => JSON.stringify({ apiVersion: "ombre/v1", services: [service] }));
+  await signIn(page, demo.address(), "bob");
+  await expect(region(page, "Between releases")).toContainText("canary is idle");
+  await open(page, "cart");
+  const release = (slot: string) =>
+    demo.api("services/cart/builds", { command: "release", build: "r2", slot, reason: "merged" });
+  await release("canary");
+  for (let user = 0; user < 20; user++)
+    await fetch(`${demo.address("traffic")}/basket/${user}`, { headers: { "x-user-id": `${user}` } });
+  const steps = region(page, "Steps");
+  await expect(steps.locator("li b")).toHaveText(["10%", "25%", "50%", "100%", "Watch", "Home"]);
+  await expect(region(page, "Endpoints")).toContainText("GET /basket/*");
+  await expectAccessible(page);
+
+  await demo.command("cart", { set_weight: 100 });
+  await expect(region(page, "Builds")).toContainText("build r2 on canary is stable");
+  await expect(region(page, "Endpoints")).toContainText("r2 / home");
+  await release("home");
+  await expect(steps.locator("[aria-current] b")).toHaveText("Home");
+  await expect(region(page, "Earlier releases")).toHaveCount(0);
+
+  const path = "GET /<img src=x>/**b**";
+  await page.route("**/v1/services/cart/endpoints", async (route) => {
+    const table = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...table, rows: [{ ...table.rows[0], endpoint: path }] } });
+  });
+  await page.route("**/v1/services/cart", async (route) => {
+    const triggers = [{ trigger: "sustained", text: "1 of 20 requests failed", level: 10 }];
+    await route.fulfill({ json: { ...(await (await route.fetch()).json()), triggers } });
+  });
+  await expect(region(page, "Endpoints").locator("tbody code")).toHaveText(path);
+  await expect(region(page, "Triggers")).toContainText("not significant");
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+});

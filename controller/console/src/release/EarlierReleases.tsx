@@ -7,7 +7,7 @@ import { share } from "../format";
 import { Badge, PHASE_TONES } from "../parts/Badge";
 import { Card, Table } from "../parts/Layout";
 import { Sentence, Time, Verbatim } from "../parts/Text";
-import type { Attempt } from "./attempts";
+import { type Attempt, isReturn } from "./attempts";
 
 const PAGE = 5;
 
@@ -17,6 +17,7 @@ export function EarlierReleases(props: { service: string; attempts: Attempt[]; h
   const [shown, setShown] = useState(PAGE);
   const rows = attempts
     .map((attempt, index) => <Row key={attempt.id} {...{ service, attempt }} next={attempts[index - 1]} />)
+    .filter((_, index) => !isReturn(attempts, index))
     .slice(hasCurrent ? 1 : 0);
   if (rows.length === 0) return null;
   return (

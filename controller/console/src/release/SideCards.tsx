@@ -20,6 +20,11 @@ const isLive = ({ phase }: Props["release"]) => !ROLLBACK.includes(phase);
 export function Triggers({ release }: Props) {
   const triggers = isLive(release) ? release.triggers : [];
   if (triggers.length + release.guardrails.length === 0) return null;
+  // One error among few requests is over a threshold too, but only a significant excess makes a release suspect.
+  const over =
+    release.phase === "suspect"
+      ? ({ tone: "bad", text: "over threshold" } as const)
+      : ({ tone: "plain", text: "not significant" } as const);
   return (
     <Card title="Triggers">
       <ul class="stack">
@@ -30,12 +35,12 @@ export function Triggers({ release }: Props) {
               <p class="buttons between">
                 <b>{trigger}</b>
                 {percent >= 100 ? (
-                  <Badge tone="bad">over threshold</Badge>
+                  <Badge tone={over.tone}>{over.text}</Badge>
                 ) : (
                   level != null && `${percent}% of threshold`
                 )}
               </p>
-              <Bar percent={percent} tone={percent >= 100 ? "bad" : percent >= 70 ? "warn" : "good"} />
+              <Bar percent={percent} tone={percent >= 100 ? over.tone : percent >= 70 ? "warn" : "good"} />
               <small>{text}</small>
             </li>
           );

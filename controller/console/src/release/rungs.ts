@@ -13,13 +13,34 @@ export interface Rung {
   at?: number;
 }
 
-type Release = Pick<Schema["ServiceDetail"], "phase" | "share" | "since" | "ramp" | "state" | "held_by">;
+type Release = Pick<Schema["ServiceDetail"], "phase" | "share" | "since" | "ramp" | "state" | "held_by" | "stages">;
 
 /** Longer ladders are folded around the current rung. */
 const MOST_RUNGS = 9;
 const HOLDS = { approval: "awaiting approval", gate: "awaiting a gate", paused: "paused", locked: "locked" };
 
 export function rungsOf(release: Release, history: HistoryEntry[]): Rung[] {
+  const { stages, phase, share, since } = release;
+  const isFailed = ROLLBACK.includes(phase);
+  const watch = stages?.has_watch ? ["Watch"] : [];
+  if (stages?.is_returning) {
+    const done = [...stages.shares.map(percent), ...watch].map((label): Rung => ({
+      label,
+      state: "done",
+      note: "done",
+    }));
+    const note = isFailed ? "failed here" : `${percent(share)} have returned`;
+    return [...done, { label: "Home", state: isFailed ? "failed" : "current", note, at: since }];
+  }
+  const later = [...watch, ...(stages?.has_home ? ["Home"] : [])].map((label, index): Rung =>
+    index === 0 && release.state.promoted && !isFailed
+      ? { label, state: "current", note: currentNote(release), at: since }
+      : { label, state: "coming", note: "upcoming" },
+  );
+  return [...rampOf(release, history), ...later];
+}
+
+function rampOf(release: Release, history: HistoryEntry[]): Rung[] {
   const { phase, share, ramp, since } = release;
   const { moves, isComplete } = movesOf(history);
   const steps = ramp?.steps ?? [];
@@ -29,8 +50,17 @@ export function rungsOf(release: Release, history: HistoryEntry[]): Rung[] {
   const failedAt = left?.phase === "verifying" ? undefined : (origin?.first ?? left?.share);
   const failure = cause === "command" ? "stopped here" : "failed here";
   const failed = failedAt && failedAt > share ? [failedAt] : [];
+  // Steps below the policy's weight are taken only from an even lower share.
+  const first = Math.min(
+    release.stages?.shares[0] ?? 0,
+    ...[share, ...moves.map((it) => it.share)].filter((it) => it > 0 && !failedAt),
+  );
   // A command or the policy's weight can put the release between two steps.
-  const shares = new Set([...steps.map((it) => it.weight), ...(isShadowing ? [] : [share]), ...failed]);
+  const shares = new Set([
+    ...steps.map((it) => it.weight).filter((it) => it >= first),
+    ...(isShadowing ? [] : [share]),
+    ...failed,
+  ]);
 
   const rung = (step: number): Rung => {
     const label = percent(step);

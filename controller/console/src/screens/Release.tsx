@@ -17,6 +17,7 @@ import { Sentence, Time, Verbatim } from "../parts/Text";
 import { attemptsOf } from "../release/attempts";
 import { Builds } from "../release/Builds";
 import { EarlierReleases } from "../release/EarlierReleases";
+import { Endpoints } from "../release/Endpoints";
 import { Ladder } from "../release/Ladder";
 import { Details, Experiments, SyncLog, Triggers } from "../release/SideCards";
 import { Standing } from "../release/Standing";
@@ -49,6 +50,7 @@ export function Release({ session, service }: { session: Session; service: strin
   const past = (
     <>
       {!slotsFirst && slots}
+      {!release && <Endpoints service={service} />}
       <LastFailures history={entries} />
       <EarlierReleases {...{ service, attempts }} hasCurrent={!!release} />
       <Card title="History" aside={<a href={`#/history/${service}`}>All entries</a>}>
@@ -97,6 +99,7 @@ export function Release({ session, service }: { session: Session; service: strin
       <Standing release={release} />
       {slotsFirst && slots}
       <Ladder release={release} history={entries} />
+      <Endpoints service={service} />
       <div class="columns">
         <ReleaseCharts release={release} attempts={attempts} history={entries} />
         <div class="stack">
