@@ -158,10 +158,14 @@ fn diverted_answer_is_private_and_keeps_its_group() {
 
 #[test]
 fn diversions_follow_what_earlier_filters_read() {
-    // The names for the verification channel are a later section.
-    let policy = load_text(&POLICY.replace("verification:", "#"))
-        .unwrap()
-        .policy;
+    // The names for the verification channel and the remarks are later sections.
+    let policy = load_text(
+        &POLICY
+            .replace("verification:", "#")
+            .replace("degrade:", "#"),
+    )
+    .unwrap()
+    .policy;
     let plan = compile(&policy, &policy.slots(&SlotTables::default()));
     let (_, usual) = compiled(ServiceDecisions::default());
     let (_, table) = compiled(diverting(Diverted::Route("login".to_owned())));

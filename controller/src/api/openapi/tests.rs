@@ -30,6 +30,7 @@ const OPERATIONS: &[&str] = &[
     "GET /v1/services/{service}",
     "GET /v1/services/{service}/builds",
     "GET /v1/services/{service}/commands",
+    "GET /v1/services/{service}/endpoints",
     "GET /v1/services/{service}/experiments/{experiment}",
     "GET /v1/services/{service}/experiments/{experiment}/csv",
     "GET /v1/services/{service}/series",

@@ -121,7 +121,9 @@ spec:
                   traffic automatically.
                 properties:
                   disable:
-                    description: "The checks to turn off: `route`, `user`, `latency`, `errors`, `tail`, `shape`, `volume`, `loop`, `baseline`, `test`."
+                    description: |-
+                      The checks to turn off: `route`, `user`, `latency`, `errors`, `tail`, `shape`, `volume`, `loop`, `baseline`, `test`,
+                      `graphql`, `probes`, `unreadable`.
                     items:
                       description: A rule that compares the candidate with a limit or with other requests.
                       enum:
@@ -141,6 +143,9 @@ spec:
                       - loop
                       - baseline
                       - test
+                      - graphql
+                      - probes
+                      - unreadable
                       type: string
                     type: array
                   drain:

@@ -787,7 +787,10 @@ fn only_deployment_behind_a_rule_becomes_its_workload() {
         );
         assert_eq!(
             [&spec["rollout"], &spec["degrade"]],
-            [&json!({ "weight": 10, "within": "5m" }), &json!({})]
+            [
+                &json!({ "weight": 10, "within": "5m", "on_no_traffic": "withdraw" }),
+                &json!({})
+            ]
         );
         assert!(
             init(listed(&applied(&text, mesh)), mesh)

@@ -72,10 +72,11 @@ impl EndpointTable {
 impl Entry {
     /// The answers that are clearly more common at the candidate.
     fn excesses(&self) -> impl Iterator<Item = (Answer, &Episode)> {
-        self.totals.episodes().filter(|(answer, episode)| {
+        let has_served = self.totals.count(Side::Candidate, Answer::is_success).hits > 0;
+        self.totals.episodes().filter(move |(answer, episode)| {
             let stable = self.totals.count(Side::Stable, |it| it == *answer);
             episode.contrast() > NOTABLE
-                || stable.hits == 0 && (stable.trials > 0 || answer.is_failure())
+                || stable.hits == 0 && (stable.trials > 0 || answer.is_failure() || !has_served)
         })
     }
 

@@ -121,7 +121,7 @@ async fn stable_build_that_fails_raises_an_alert() -> Result<()> {
             queued.wait()?;
             run(
                 stack,
-                "release shop --idle --timeout 3s",
+                "release shop --idle --timeout 7s",
                 0,
                 "keeps its build until",
             )
