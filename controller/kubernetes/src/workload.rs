@@ -5,6 +5,9 @@
 //! objects -> operator -> record -> policy -> release loop -> traffic -> operator
 //!                `-> capacity ----------------^
 //! ```
+//!
+//! The record is an annotation of the candidate Deployment. So one conditional write changes stage and template,
+//! the record outlives the Release, and the user's Deployment needs no mark that a replace could drop.
 
 mod capacity;
 mod exposure;

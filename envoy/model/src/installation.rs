@@ -143,6 +143,10 @@ fn last_known(socket: &str) -> String {
 }
 
 /// The edit that lets an existing local controller's cluster answer from the `last-known` file, if it does not yet.
+///
+/// Wasm cannot read files, and Envoy refuses to start without a file-based filter configuration, so a Lua filter
+/// reads it. Envoy drops an immediate response to a filter's call, so the script answers the retry. Polls must skip
+/// it, or Envoy crashes at shutdown.
 pub(crate) fn add_last_known(cluster: &Part<'_>) -> Option<Edit> {
     let socket = socket_of(cluster)?;
     let all = cluster.entries("typed_extension_protocol_options");

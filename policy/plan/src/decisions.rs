@@ -1,5 +1,8 @@
 //! Decisions: what changes more often than the policy. They refer to services, versions and routes by their
 //! numbers in one plan.
+//!
+//! A policy document also carries the decisions in effect, so both are published under one lock. A worker with a
+//! new plan and no decisions for it could route to a failed version, or accept frozen writes.
 
 use serde::{Deserialize, Serialize};
 
@@ -165,6 +168,9 @@ impl ServiceDecision {
     }
 
     /// Whether a version gets copies of requests, and no users.
+    ///
+    /// It is encoded as degraded first to the stable version and then to itself. Older filters read only the first
+    /// entry, whereas a new field would keep all decisions from reaching them.
     pub(crate) fn is_in_shadow(&self, version: u8) -> bool {
         self.degraded.contains(&(version, version))
     }

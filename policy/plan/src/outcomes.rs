@@ -1,5 +1,8 @@
 //! How requests end. A filter counts that for each judged service in a [`Batch`], and sends it to the controller as a
 //! [`Report`]. Reports hold differences, not totals: they name only what happened, and neither side keeps a history.
+//!
+//! The filter therefore resends a report until it is acknowledged, and the controller deduplicates. A report names
+//! its busiest and most failing units by hash, so that the analysis can exclude one bot.
 
 mod batch;
 mod counted;

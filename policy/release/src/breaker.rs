@@ -1,5 +1,9 @@
 //! A circuit breaker for each Envoy cluster. It stops no request, but it decides whether a release may move
 //! traffic to the cluster: when open, no; when half open, only as much as shows whether the cluster recovered.
+//!
+//! Envoy's outlier detection ejects hosts faster, and a second mechanism would fight it. A breaker remembers that a
+//! version failed, even when it no longer has traffic to compare. Breakers are not stored, so they close at a
+//! restart.
 
 mod set;
 

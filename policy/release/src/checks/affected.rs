@@ -1,5 +1,9 @@
 //! One kind of answer affects more users of the candidate. Errors that last roll it back. If the release has a deadline,
 //! so do refusals and a form that has stopped working.
+//!
+//! The test conditions on the users that each version had, because the configured share is wrong for audiences and
+//! while a step propagates. Its likelihood ratio is exact only when a round ends, so simulations confirm the false-
+//! alarm rate.
 
 use ombre_plan::outcomes::Endpoint;
 use ombre_plan::share::Share;
