@@ -44,7 +44,7 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
         let address = listener(case).context("a case without a listener")?;
         let same = |other: &&(BTreeSet<String>, &BTreeSet<String>)| other.0 == *other.1;
         match case.kind {
-            _ if case.frame == Frame::NoService => {
+            _ if matches!(case.frame, Frame::NoService | Frame::Unmanaged) => {
                 let got = received(address, &requests)?;
                 ensure!(!got.iter().any(is_decided), "`{}` decides", case.name);
             }

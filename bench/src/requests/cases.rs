@@ -92,6 +92,10 @@ pub(crate) enum Frame {
     Specifier(usize),
     /// The same, but the requests take a route to a cluster of no service.
     NoService,
+    /// The same, and that route disables the filter, as `ombre init` writes it.
+    Unmanaged,
+    /// One route with `weighted_clusters`, as Flagger and Argo Rollouts write it.
+    Weighted,
 }
 
 impl Frame {
@@ -101,7 +105,7 @@ impl Frame {
     }
 
     pub(crate) const fn has_specifier(self) -> bool {
-        matches!(self, Self::Specifier(_) | Self::NoService)
+        matches!(self, Self::Specifier(_) | Self::NoService | Self::Unmanaged)
     }
 }
 

@@ -44,6 +44,17 @@ pub(super) fn of(case: &Case) -> Value {
         Frame::Specifier(count) => health
             .chain(prefixes(count).map(|prefix| specified(&prefix)))
             .collect(),
+        Frame::Weighted => {
+            let clusters = ["demo_v1", "demo_v2"].map(|name| json!({ "name": name, "weight": 50 }));
+            json!([route(
+                "/",
+                json!({ "weighted_clusters": { "clusters": clusters }, "timeout": "15s" })
+            )])
+        }
+        Frame::Unmanaged => {
+            let disabled = json!({ "@type": "type.googleapis.com/envoy.config.route.v3.FilterConfig", "disabled": true });
+            json!([specified("/shop/probe"), { "match": { "prefix": "/" }, "route": to(OTHER), "typed_per_filter_config": { "wasm": disabled } }])
+        }
         Frame::NoService => json!([specified("/shop/probe"), route("/", to(OTHER))]),
     }
 }

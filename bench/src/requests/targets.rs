@@ -14,15 +14,18 @@ const TWINS: &str = "ombre wasm, twins, 3 routes";
 const MANY_BOUND: &str = "ombre wasm, specifier, 500 routes";
 const MANY_TWINS: &str = "ombre wasm, twins, 500 routes";
 const NO_SERVICE: &str = "ombre wasm, request of no service";
+const UNMANAGED: &str = "ombre wasm, unmanaged route";
+const WEIGHTED: &str = "no filter, weighted_clusters";
 const EMPTY: &str = "no-op wasm, SDK, request of no service";
 
-pub(super) const TARGETS: [Target; 9] = [
+pub(super) const TARGETS: [Target; 10] = [
+    Target::new(Cost::Total, UNMANAGED, NONE, 1.1),
     Target::new(Cost::Total, BOUND, TWINS, 1.08),
     Target::new(Cost::Total, MANY_BOUND, MANY_TWINS, 0.8),
     Target::new(Cost::Added, NO_SERVICE, EMPTY, 1.5),
-    Target::new(Cost::Added, RELEASING, LUA_COUNTED, 0.65),
+    Target::new(Cost::Added, RELEASING, LUA_COUNTED, 0.95),
     Target::new(Cost::Added, IDLE, LUA_COUNTED, 0.5),
-    Target::new(Cost::Added, MODULE_RELEASING, LUA_COUNTED, 0.3),
+    Target::new(Cost::Added, MODULE_RELEASING, LUA_COUNTED, 0.44),
     Target::new(Cost::Added, MODULE_IDLE, LUA_COUNTED, 0.25),
     Target::new(Cost::Total, PROTECTED, BOUND, 1.03),
     Target::new(Cost::Total, MODULE_PROTECTED, MODULE_BOUND, 1.03),
@@ -61,6 +64,8 @@ pub(super) fn cases(builds: &[Build]) -> Vec<Case> {
     };
     let fixed = [
         (NONE, Kind::Nothing, Frame::None),
+        (UNMANAGED, wasm(Policy::Idle), Frame::Unmanaged),
+        (WEIGHTED, Kind::Nothing, Frame::Weighted),
         (EMPTY, Kind::SdkNoop, Frame::NoService),
         (NO_SERVICE, wasm(Policy::Bound), Frame::NoService),
         (

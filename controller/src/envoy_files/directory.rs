@@ -44,6 +44,16 @@ impl Directory {
         Ok(is_changed.then(|| NewFile::replacing(self.path.join(FLAGS), text)))
     }
 
+    /// Whether it has nothing that an earlier run may have written.
+    pub(crate) fn is_new(&self) -> bool {
+        let files = [
+            self.output(),
+            self.path.join(FLAGS),
+            self.path.join("policy.yaml"),
+        ];
+        !files.iter().any(|file| file.exists())
+    }
+
     pub(crate) fn output(&self) -> PathBuf {
         self.path.join("ombre-envoy.yaml")
     }

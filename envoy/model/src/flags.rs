@@ -50,6 +50,9 @@ pub struct Flags {
     /// Push Envoy's statistics to the controller every second, for shadow steps and the health of hosts.
     #[arg(long)]
     pub statistics: bool,
+    /// Whether routes to no service skip the filter where that is safe. Defaults to `skip` in a new directory.
+    #[arg(long, value_name = "skip|filter", hide_possible_values = true)]
+    pub unmanaged: Option<Unmanaged>,
     /// `--envoy-config`. This and the following flags are parsed with the other arguments of `ombre init`.
     #[arg(skip)]
     pub envoy_config: Option<PathBuf>,
@@ -65,6 +68,17 @@ pub struct Flags {
     /// `--convert`.
     #[arg(skip)]
     pub convert: bool,
+}
+
+/// What happens on routes to no service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Unmanaged {
+    /// Envoy does not run the filter.
+    Skip,
+    /// The filter runs, and lets their requests pass.
+    Filter,
 }
 
 /// Why the flags do not fit the configuration or the policy.

@@ -36,6 +36,7 @@ pub mod target;
 mod tests;
 mod text;
 mod twins;
+mod unmanaged;
 
 /// Where the filter writes the cluster of a request in the `cluster_header` set-up.
 pub const CLUSTER_HEADER: &str = "x-ombre-cluster";

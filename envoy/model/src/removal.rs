@@ -12,6 +12,7 @@ use crate::rescue;
 use crate::routes::{Action, Route};
 use crate::target::{Target, owner};
 use crate::twins::{action_to, set_action};
+use crate::unmanaged;
 
 /// Why ombre cannot be taken out.
 #[derive(Debug, thiserror::Error)]
@@ -74,6 +75,9 @@ pub(crate) fn edits(model: &Model<'_>, targets: &[Target]) -> Result<Vec<Edit>, 
                     .filter_map(|(name, config)| (name == model.filter_name).then_some(config)),
             );
             edits.extend(Edit::remove_from(&level, "typed_per_filter_config", &own));
+            if own.iter().any(unmanaged::is_mark) {
+                edits.extend(unmanaged::forward_tokens(&level));
+            }
         }
     }
     for manager in &model.managers {

@@ -191,10 +191,10 @@ fn listener(case: &Case, port: &Port, files: &Files<'_>) -> Value {
         { "header": { "key": "cache-control", "value": "%REQ(x-ombre-cache-control)%" }, "append_action": "APPEND_IF_EXISTS_OR_ADD" },
     ]);
     let (header_mutation, response_headers, removed) = match case.frame {
-        Frame::None => (json!([]), json!([]), json!([])),
+        Frame::None | Frame::Weighted => (json!([]), json!([]), json!([])),
         Frame::Full => (header_mutation, response_headers, json!([])),
         Frame::Guard => (header_mutation, json!([]), json!([])),
-        Frame::Twins(_) | Frame::Specifier(_) | Frame::NoService => {
+        Frame::Twins(_) | Frame::Specifier(_) | Frame::NoService | Frame::Unmanaged => {
             (json!([]), json!([]), json!(["x-ombre-route"]))
         }
     };

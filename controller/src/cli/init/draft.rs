@@ -120,6 +120,7 @@ impl<'g> Generator<'g> {
         };
         adoption.notes.extend(notes);
         let routes = adoption.complete(&source.configuration, &existing);
+        adoption.skip_unmanaged(&self.directory.flags, &existing);
         let changed = replaced(&files, &adoption.edited_policies)
             .into_iter()
             .filter(|file| !self.files.contains(file));

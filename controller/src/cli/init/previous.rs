@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::ensure;
-use ombre_envoy::flags::Flags;
+use ombre_envoy::flags::{Flags, Unmanaged};
 use ombre_envoy::installation::{Form, Installation};
 use ombre_envoy::model::Model;
 
@@ -55,6 +55,9 @@ impl Previous {
             is_outdated = given.edited(copy) >= copy.edited(given);
         } else if copy.is_none() && !is_known {
             sums = Checksums::default();
+        }
+        if directory.is_new() && !original.has_filter() && typed.policy.is_empty() {
+            directory.flags.unmanaged = Some(Unmanaged::Skip);
         }
         // A policy can be applied to an edited copy.
         if !typed.policy.is_empty() {

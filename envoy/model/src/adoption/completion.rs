@@ -6,10 +6,10 @@ use super::{Adoption, Existing};
 use crate::additions::LOCAL_NODE;
 use crate::configuration::Configuration;
 use crate::edits::Edit;
-use crate::flags::Flags;
+use crate::flags::{Flags, Unmanaged};
 use crate::model::Model;
 use crate::target::owner;
-use crate::{canary, requirements, switches};
+use crate::{canary, requirements, switches, unmanaged};
 
 impl<'c> Adoption<'c> {
     /// Connects the switches, and notes what the result needs. `original` is the configuration before its
@@ -48,6 +48,21 @@ impl<'c> Adoption<'c> {
         self.after = self.after.edited(&edits);
         self.before = original;
         routes
+    }
+
+    /// After [`Self::complete`], lets routes to no service skip the filter, as far as the flags ask and that is safe.
+    pub fn skip_unmanaged(&mut self, flags: &Flags, existing: &Existing<'_>) {
+        let targets = existing.served_today();
+        let is_wanted = flags.unmanaged == Some(Unmanaged::Skip)
+            && !unmanaged::needs_filter(existing.policy, &targets);
+        self.after = self.after.edited(&unmanaged::edits(
+            &Model::of(&self.after),
+            &targets,
+            is_wanted,
+        ));
+        if unmanaged::has_marks(&Model::of(&self.after)) {
+            self.notes.push("routes to no service skip the filter, so DISABLE_ROUTES does not reach them: `--unmanaged filter` changes that".to_owned());
+        }
     }
 
     /// After [`Self::remove`], removes what `--canary` has added, except for a cluster with the promoted build.

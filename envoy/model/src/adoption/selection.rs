@@ -173,7 +173,7 @@ impl<'s> Selection<'s> {
         notes.extend(
             obstacle
                 .iter()
-                .map(|reason| format!("rescue is off for `{cluster}`, because {reason}")),
+                .map(|reason| format!("rescue is off for `{cluster}`, because {reason}. Cacheable pages that are open when a release starts may miss their hashed files")),
         );
         Home { cluster, obstacle }
     }

@@ -8,6 +8,7 @@ use super::{Action, Destination, Route, Twin};
 use crate::CLUSTER_HEADER;
 use crate::document::{Part, is_field};
 use crate::paths::PathMatch;
+use crate::unmanaged::is_mark;
 
 /// The fields of a match that are about the path alone.
 const OF_PATHS: [&str; 6] = [
@@ -107,7 +108,9 @@ impl<'v> Reader<'v> {
                 .iter()
                 .flatten()
                 .find(|(name, _)| *name == self.filter_name);
-            route.is_exempt = own.is_some_and(|(_, config)| config.flag("disabled") == Some(true));
+            route.is_exempt = own.is_some_and(|(_, config)| {
+                config.flag("disabled") == Some(true) && !is_mark(config)
+            });
         }
         routes
     }

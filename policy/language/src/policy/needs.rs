@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ombre_plan::plan::VerificationPlan;
 use ombre_plan::protection::RescuePair;
 use ombre_plan::targeting::{Condition, Input};
 use ombre_plan::vocabulary::ColorSource;
@@ -80,6 +81,15 @@ impl Policy {
                 reads_statistics: service.reads_statistics(),
             }
         })
+    }
+
+    /// Whether the filter removes a token from requests, whatever their route.
+    pub fn has_tokens(&self) -> bool {
+        self.debug.is_some()
+            || self
+                .services
+                .iter()
+                .any(|it| matches!(it.verification, VerificationPlan::Token(_)))
     }
 
     /// One problem for each service that the filter of this Envoy cannot run, because it is older than audiences.
