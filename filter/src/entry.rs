@@ -4,14 +4,12 @@
 use std::iter;
 
 use ombre_plan::headers::HeaderMap;
+use ombre_plan::page;
 use ombre_plan::routing::Routing;
 
 use crate::config::{NoSecret, Token};
 use crate::host::{HttpResponse, HttpStream};
 use crate::request_table::RequestTable;
-
-/// Separates the names and values of [`ResponseHeaders`]. Envoy allows it in neither.
-const END: u8 = 0;
 
 /// How a listener and its filter share the work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,7 +25,7 @@ pub enum Form {
     Specifier(Token),
 }
 
-/// The headers that a response is to get.
+/// The headers that a response is to get. Each name and value follows its length.
 #[derive(Debug, Default)]
 pub struct ResponseHeaders(pub(crate) Vec<u8>);
 
@@ -99,30 +97,43 @@ impl Form {
 impl ResponseHeaders {
     pub(crate) fn push(&mut self, name: &str, value: &[u8]) {
         for part in [name.as_bytes(), value] {
+            self.0.extend_from_slice(&part.len().to_le_bytes());
             self.0.extend_from_slice(part);
-            self.0.push(END);
         }
     }
 
     fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        let mut parts = self.0.split(|byte| *byte == END);
-        iter::from_fn(move || parts.next().zip(parts.next()))
+        let mut rest = self.0.as_slice();
+        let mut next = move || {
+            let length = rest.split_off(..size_of::<usize>())?.try_into().ok()?;
+            rest.split_off(..usize::from_le_bytes(length))
+        };
+        iter::from_fn(move || next().zip(next()))
     }
 
-    /// The last value. A minted cookie follows a pin.
     fn get(&self, wanted: &str) -> Option<&[u8]> {
-        let found = self.iter().filter(|(name, _)| *name == wanted.as_bytes());
-        found.last().map(|(_, value)| value)
+        let found = self.iter().find(|(name, _)| *name == wanted.as_bytes());
+        found.map(|(_, value)| value)
     }
 
     /// The filter's own headers replace those of the next hop. The others join the application's.
     fn write(&self, host: &impl HttpResponse) {
         for (name, value) in self.iter() {
             match name.starts_with(b"x-ombre-") {
+                true if page::is_pin(name) => write_pin(host, name, value),
                 true => host.set_response_header(name, value),
                 false => host.add_response_header(name, value),
             }
         }
+    }
+}
+
+#[inline(never)]
+fn write_pin(host: &impl HttpResponse, edit: &[u8], cookie: &[u8]) {
+    let mut head = Vec::new();
+    host.response_headers(&mut head);
+    if page::sets_pin(edit, HeaderMap::new(&head)) {
+        host.add_response_header(b"set-cookie", cookie);
     }
 }
 

@@ -122,6 +122,11 @@ pub trait Exchange: Clock {
     fn response_header(&self, _name: &str, buffer: &mut Vec<u8>) {
         buffer.clear();
     }
+    /// Reads all headers of the response as [`HttpStream::request_headers`] does, if that is cheaper than three single
+    /// reads. By default the buffer stays empty.
+    fn response_head(&self, buffer: &mut Vec<u8>) {
+        buffer.clear();
+    }
     /// As [`HttpStream::route_property`], for the route that Envoy chose in the end.
     fn final_route_property(&self, _path: &str, buffer: &mut Vec<u8>) {
         buffer.clear();
@@ -191,6 +196,10 @@ pub trait HttpStream {
 
 /// The head of the current response.
 pub trait HttpResponse {
+    /// As [`HttpStream::request_headers`]. By default there are none.
+    fn response_headers(&self, buffer: &mut Vec<u8>) {
+        buffer.clear();
+    }
     /// Replaces a header.
     fn set_response_header(&self, name: &[u8], value: &[u8]);
     /// Adds a header beside those of the same name.

@@ -29,6 +29,8 @@ pub use uploader::Uploader;
 pub const TICK: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
+mod cost_tests;
+#[cfg(test)]
 mod rescue_tests;
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@ mod graphql;
 use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::CountedRequest;
+use ombre_plan::page;
 use ombre_plan::protection::{Passage, Protection};
 use ombre_plan::routing::{ROUTE_HEADER, Routing, route_value, specifier_value};
 use ombre_plan::targeting::Client;
@@ -204,6 +205,11 @@ pub fn decide_protected(
         }
     };
     writer.finish();
+    if let Some(counted) = &mut buffers.counted {
+        counted.keeps_cluster = has_specifier
+            && edited.max(written) < Edited::Destination
+            && counted.is_served_by(cluster) == Some(true);
+    }
     Flow::Continue(edited.max(written))
 }
 
@@ -274,6 +280,7 @@ impl<H: HttpStream> Writer<'_, H> {
     #[inline(never)] // Every edit of a plan calls it.
     fn set(&mut self, service: &str, name: &str, value: &[u8]) {
         match (self.form, name.strip_prefix("x-ombre-")) {
+            _ if page::is_pin(name.as_bytes()) => self.response.push(name, value),
             (Form::Listener, _) => self.host.set_request_header(name, value),
             (Form::Match(Token(secret)), Some("cluster")) => {
                 let rule = str::from_utf8(self.rule)

@@ -146,7 +146,7 @@ impl<H: EnvoyHost> Worker<H> {
     }
 
     /// The same with the rescues and local breakers of this recorder.
-    #[cfg(target_arch = "wasm32")]
+    #[cfg(any(test, target_arch = "wasm32"))]
     pub(crate) fn on_protected_request(
         &mut self,
         form: &Form,

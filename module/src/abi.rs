@@ -201,20 +201,7 @@ impl<K> Entropy for Host<K> {}
 impl HttpStream for Host<Request> {
     /// Copies them, because the filter still reads a header after it has replaced it.
     fn request_headers(&self, buffer: &mut Vec<u8>) {
-        thread_local!(static TABLE: RefCell<Vec<Header<'static>>> = const { RefCell::new(Vec::new()) });
-        buffer.clear();
-        let count = unsafe { http_get_headers_size(self.envoy, REQUEST_HEADERS) };
-        if !(1..=MOST_HEADERS).contains(&count) {
-            return;
-        }
-        TABLE.with_borrow_mut(|table| {
-            table.clear();
-            table.resize(count, Header::default());
-            // SAFETY: the table has room for all headers. Its entries are read only here, before any header changes.
-            if unsafe { http_get_headers(self.envoy, REQUEST_HEADERS, table.as_mut_ptr()) } {
-                HeaderMap::encode_into(table.iter().map(|it| it.map(bytes).into()), buffer);
-            }
-        });
+        self.read_headers(REQUEST_HEADERS, buffer);
     }
 
     fn set_request_header(&self, name: &str, value: &[u8]) {
@@ -261,6 +248,10 @@ impl HttpStream for Host<Request> {
 }
 
 impl HttpResponse for Host<Request> {
+    fn response_headers(&self, buffer: &mut Vec<u8>) {
+        self.read_headers(RESPONSE_HEADERS, buffer);
+    }
+
     fn set_response_header(&self, name: &[u8], value: &[u8]) {
         unsafe { http_set_header(self.envoy, RESPONSE_HEADERS, lend(name), lend(value)) };
     }
@@ -285,6 +276,23 @@ impl RequestHost for Host<Request> {
 }
 
 impl Host<Request> {
+    fn read_headers(&self, map: u32, buffer: &mut Vec<u8>) {
+        thread_local!(static TABLE: RefCell<Vec<Header<'static>>> = const { RefCell::new(Vec::new()) });
+        buffer.clear();
+        let count = unsafe { http_get_headers_size(self.envoy, map) };
+        if !(1..=MOST_HEADERS).contains(&count) {
+            return;
+        }
+        TABLE.with_borrow_mut(|table| {
+            table.clear();
+            table.resize(count, Header::default());
+            // SAFETY: the table has room for all headers. Its entries are read only here, before any header changes.
+            if unsafe { http_get_headers(self.envoy, map, table.as_mut_ptr()) } {
+                HeaderMap::encode_into(table.iter().map(|it| it.map(bytes).into()), buffer);
+            }
+        });
+    }
+
     fn received_bytes(&self) -> usize {
         unsafe { http_get_body_size(self.envoy, RECEIVED_BODY) }
     }

@@ -62,8 +62,12 @@ pub fn link(input: &Path, output: &Path) -> Result<()> {
     passes::gc::run(&mut module);
     // Envoy's backtraces show these names. Without hashes and the modules of types they are readable, and half as long.
     for name in module.funcs.iter_mut().filter_map(|it| it.name.as_mut()) {
-        *name = without_modules(&format!("{:#}", rustc_demangle::demangle(name)))
-            .replace("core::ptr::drop_in_place", "drop");
+        let demangled = format!("{:#}", rustc_demangle::demangle(name));
+        *name = if demangled.starts_with("core::ptr::drop_in_place") {
+            "drop".to_owned()
+        } else {
+            without_modules(&demangled)
+        };
     }
     module.emit_wasm_file(output)
 }

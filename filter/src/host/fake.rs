@@ -70,6 +70,8 @@ pub(crate) struct FakeHost {
     pub(crate) flags: Cell<u64>,
     /// How often the router has tried an upstream, if not once.
     pub(crate) attempts: Cell<Option<u64>>,
+    /// How often the request would have crossed the boundary of a wasm VM.
+    pub(crate) crossings: Cell<u32>,
     /// Added to the entropy, so that two hosts differ.
     pub(crate) seed: u8,
 }
@@ -80,6 +82,11 @@ impl FakeHost {
         let fake = Self::default();
         fake.request.replace(HeaderMap::encode(headers));
         fake
+    }
+
+    /// Counts a host call. To return data, Envoy also calls the VM's allocator.
+    fn cross(&self, returns_data: bool) {
+        self.crossings.update(|it| it + 1 + u32::from(returns_data));
     }
 
     /// Advances the clock.
@@ -137,6 +144,7 @@ impl Queues for FakeHost {
 
 impl Clock for FakeHost {
     fn now_us(&self) -> u64 {
+        self.cross(false);
         self.now.get() * 1000
     }
 }
@@ -175,9 +183,15 @@ impl Exchange for FakeHost {
         let texts = self.texts.borrow();
         let found = texts.iter().find(|(known, _)| *known == text);
         *buffer = found.map_or("", |(_, value)| value).into();
+        self.cross(!buffer.is_empty());
+    }
+
+    fn response_head(&self, buffer: &mut Vec<u8>) {
+        self.response_headers(buffer);
     }
 
     fn number(&self, number: ExchangeNumber) -> u64 {
+        self.cross(true);
         match number {
             ExchangeNumber::ResponseFlags => self.flags.get(),
             ExchangeNumber::Attempts => self.attempts.get().unwrap_or(1),
@@ -187,16 +201,19 @@ impl Exchange for FakeHost {
 
 impl HttpStream for FakeHost {
     fn request_headers(&self, buffer: &mut Vec<u8>) {
+        self.cross(true);
         buffer.clone_from(&self.request.borrow());
     }
 
     fn set_request_header(&self, name: &str, value: &[u8]) {
+        self.cross(false);
         self.edits
             .borrow_mut()
             .push((name.to_owned(), Some(value.to_vec())));
     }
 
     fn remove_request_header(&self, name: &str) {
+        self.cross(false);
         self.edits.borrow_mut().push((name.to_owned(), None));
         self.request.replace_with(|request| {
             let kept = HeaderMap::new(request).iter();
@@ -212,6 +229,11 @@ impl HttpStream for FakeHost {
         self.text(ExchangeText::Cluster, buffer);
     }
 
+    fn route_name(&self, buffer: &mut Vec<u8>) {
+        self.cross(true);
+        buffer.clear();
+    }
+
     fn reply(&self, status: u32, headers: Vec<(&str, &str)>, body: &[u8]) {
         self.replies.borrow_mut().push(Reply {
             status,
@@ -222,6 +244,16 @@ impl HttpStream for FakeHost {
 }
 
 impl HttpResponse for FakeHost {
+    fn response_headers(&self, buffer: &mut Vec<u8>) {
+        self.cross(true);
+        let texts = self.texts.borrow();
+        let headers = texts.iter().filter_map(|(text, value)| match text {
+            ExchangeText::Header(name) => Some((name, value)),
+            _ => None,
+        });
+        *buffer = HeaderMap::encode(&Vec::from_iter(headers));
+    }
+
     fn set_response_header(&self, name: &[u8], value: &[u8]) {
         self.response
             .borrow_mut()
@@ -230,6 +262,7 @@ impl HttpResponse for FakeHost {
     }
 
     fn add_response_header(&self, name: &[u8], value: &[u8]) {
+        self.cross(false);
         let texts = [name, value].map(|it| String::from_utf8_lossy(it).into_owned());
         self.response.borrow_mut().push(texts.into());
     }
@@ -243,6 +276,7 @@ impl Counters for FakeHost {
     }
 
     fn increment(&self, id: u32) {
+        self.cross(false);
         self.counters.borrow_mut()[id as usize].1 += 1;
     }
 

@@ -185,6 +185,10 @@ impl Exchange for WasmHost {
         read_header(MapType::HttpResponseHeaders, name, buffer);
     }
 
+    fn response_head(&self, buffer: &mut Vec<u8>) {
+        self.response_headers(buffer);
+    }
+
     fn final_route_property(&self, path: &str, buffer: &mut Vec<u8>) {
         read_property(path, buffer);
     }
@@ -234,19 +238,21 @@ fn read_property(path: &str, buffer: &mut Vec<u8>) {
     });
 }
 
+fn read_headers(map: MapType, buffer: &mut Vec<u8>) {
+    header_buffer::fill(buffer, |data, size| {
+        #[expect(
+            unsafe_code,
+            reason = "an import of the ABI: it writes to the two addresses that it gets"
+        )]
+        // SAFETY: both addresses are valid for writes during the call.
+        let status = unsafe { proxy_get_header_map_pairs(map as u32, data, size) };
+        status == 0
+    });
+}
+
 impl HttpStream for WasmHost {
     fn request_headers(&self, buffer: &mut Vec<u8>) {
-        header_buffer::fill(buffer, |data, size| {
-            #[expect(
-                unsafe_code,
-                reason = "an import of the ABI: it writes to the two addresses that it gets"
-            )]
-            // SAFETY: both addresses are valid for writes during the call.
-            let status = unsafe {
-                proxy_get_header_map_pairs(MapType::HttpRequestHeaders as u32, data, size)
-            };
-            status == 0
-        });
+        read_headers(MapType::HttpRequestHeaders, buffer);
     }
 
     fn set_request_header(&self, name: &str, value: &[u8]) {
@@ -289,6 +295,10 @@ impl HttpStream for WasmHost {
 }
 
 impl HttpResponse for WasmHost {
+    fn response_headers(&self, buffer: &mut Vec<u8>) {
+        read_headers(MapType::HttpResponseHeaders, buffer);
+    }
+
     fn set_response_header(&self, name: &[u8], value: &[u8]) {
         let map = MapType::HttpResponseHeaders;
         write_header(proxy_replace_header_map_value, map, name, value);

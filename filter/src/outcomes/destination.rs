@@ -38,6 +38,10 @@ impl ClusterNaming {
             });
         }
         let is_chosen = match (self, head) {
+            // Saves a host call. Only a later filter could have moved it, and a failure is still checked.
+            (Self::Envoy, Some(head)) if request.keeps_cluster && head.status.is_success() => {
+                Some(true)
+            }
             (Self::Envoy, _) => {
                 host.text(ExchangeText::Cluster, buffer);
                 request.is_served_by(buffer)

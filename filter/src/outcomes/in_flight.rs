@@ -1,5 +1,6 @@
 //! A counted request that has not ended, and what the report, the experiments and the protector learn from it.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use ombre_plan::experiments::Observer;
@@ -48,6 +49,7 @@ impl InFlight {
         started_us: u64,
         sinks: &mut Sinks<'_>,
     ) -> Self {
+        request.note_pinned(sinks.batch);
         let parts = request.experiments();
         sinks.observer.on_request(parts, started_us / 1000);
         // At once, so that the stable version's latency does not delay the fail-back.
@@ -74,20 +76,31 @@ impl InFlight {
         buffer: &mut Vec<u8>,
         sinks: &mut Sinks<'_>,
     ) -> Option<String> {
-        self.response = Some(Response::new(host, &self.request, buffer));
+        thread_local!(static HEAD: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
+        self.response =
+            Some(HEAD.with_borrow_mut(|head| Response::new(host, &self.request, head, buffer)));
         self.locate(host, buffer, sinks);
         self.is_rescued().then(|| self.request.rescued_decision())?
     }
 
     pub(super) fn end(mut self, host: &impl Exchange, buffer: &mut Vec<u8>, sinks: &mut Sinks<'_>) {
-        let flags = host.number(ExchangeNumber::ResponseFlags);
+        let head = self.head();
+        // Saves a host call: no flag makes a failure of a complete success.
+        let is_clean = self.destination == Some(Destination::Chosen)
+            && head.is_some_and(|it| {
+                it.body == Body::Whole && it.is_complete && it.status.is_success()
+            });
+        let flags = if is_clean {
+            0
+        } else {
+            host.number(ExchangeNumber::ResponseFlags)
+        };
         let destination = match self.destination {
             Some(destination) => destination,
             // An internal redirect: the cluster is already that of the new stream, which is counted by itself.
             None if flags == 0 => return self.end_redirected(host, sinks),
             None => self.locate(host, buffer, sinks),
         };
-        let head = self.head();
         let ending = ending(destination, head, flags);
         if destination.is_outside(flags) {
             self.request.count_elsewhere(sinks.batch, ending);

@@ -31,7 +31,7 @@ services:
 ";
 
 #[derive(Debug)]
-struct Forgetful;
+pub(super) struct Forgetful;
 
 impl StateStore for Forgetful {
     fn update(&self, _: u64, change: &mut dyn FnMut(&mut SharedState)) {

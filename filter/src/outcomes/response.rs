@@ -1,6 +1,7 @@
 //! Follows a response from its head to its end. It reads a body only for the policy's and GraphQL's errors, for a status in its last
 //! frame, and for the prefix of the first gRPC message, which has its length.
 
+use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::{Content, CountedRequest, Ending, ErrorRule, Remark, Shape};
 
 use super::ending::{Body, Head};
@@ -32,20 +33,24 @@ impl Response {
     pub(super) fn new(
         host: &impl Exchange,
         request: &CountedRequest,
+        headers: &mut Vec<u8>,
         buffer: &mut Vec<u8>,
     ) -> Self {
-        let status = number(host, ExchangeText::Header(":status"), buffer).unwrap_or_default();
+        host.response_head(headers);
+        let read = |name, buffer: &mut _| read_header(host, headers, name, buffer);
+        read(":status", buffer);
+        let status = number(buffer).unwrap_or_default();
         let is_success = (200..300).contains(&status);
         buffer.clear();
         let is_described = is_success || !request.error_rules().is_empty();
         if is_described {
-            host.text(ExchangeText::Header("content-type"), buffer);
+            read("content-type", buffer);
             buffer.make_ascii_lowercase();
         }
         let (head, content) = (Head::new(status, buffer), Content::of(buffer));
         let last_frame = (head.body == Body::Framed).then(|| Box::new(StatusFrame::new(buffer)));
         let is_encoded = is_described && head.body == Body::Whole && {
-            host.text(ExchangeText::Header("content-encoding"), buffer);
+            read("content-encoding", buffer);
             !buffer.is_empty() && !buffer.eq_ignore_ascii_case(b"identity")
         };
         let is_graphql = is_success
@@ -53,7 +58,7 @@ impl Response {
             && head.body == Body::Whole
             && request.is_graphql();
         let lacks_cors = is_success && request.is_cross_origin() && {
-            host.text(ExchangeText::Header("access-control-allow-origin"), buffer);
+            read("access-control-allow-origin", buffer);
             buffer.is_empty()
         };
         let mut response = Self {
@@ -238,13 +243,23 @@ impl Response {
         place: fn(&'static str) -> ExchangeText,
         buffer: &mut Vec<u8>,
     ) {
-        if let Some(code) = number(host, place("grpc-status"), buffer) {
+        host.text(place("grpc-status"), buffer);
+        if let Some(code) = number(buffer) {
             self.head.set_grpc_status(code);
         }
     }
 }
 
-fn number(host: &impl Exchange, text: ExchangeText, buffer: &mut Vec<u8>) -> Option<u64> {
-    host.text(text, buffer);
-    str::from_utf8(buffer).ok()?.parse().ok()
+/// Asks the host only if it has not given all `headers` at once.
+#[inline(never)]
+fn read_header(host: &impl Exchange, headers: &[u8], name: &'static str, buffer: &mut Vec<u8>) {
+    if headers.is_empty() {
+        return host.text(ExchangeText::Header(name), buffer);
+    }
+    let value = HeaderMap::new(headers).all(name.as_bytes()).next();
+    value.unwrap_or_default().clone_into(buffer);
+}
+
+fn number(text: &[u8]) -> Option<u64> {
+    str::from_utf8(text).ok()?.parse().ok()
 }

@@ -17,6 +17,7 @@ pub mod hash;
 pub mod headers;
 mod measuring;
 pub mod outcomes;
+pub mod page;
 mod path;
 pub mod pattern;
 mod pins;

@@ -33,11 +33,11 @@ impl Pin {
     ///
     /// Pins keep the calls of older pages from the candidate. At 50 %, it has only a fifth of its users' pages that were
     /// loaded at 10 %, and none from before the release. The stable version counts the same fraction of its own users'
-    /// pages, so both have the same mix of navigations and calls.
-    pub(crate) fn is_compared(self, candidate: u32, slot: u32, below: u32) -> bool {
+    /// pages, so both have the same mix of navigations and calls. The candidate has all pages of the slots below `moved`.
+    pub(crate) fn is_compared(self, candidate: u32, slot: u32, below: u32, moved: u32) -> bool {
         let loaded_at = match self.step {
-            Some((tag, share)) if tag == candidate => share,
-            _ => 0,
+            Some((tag, share)) if tag == candidate => share.max(moved),
+            _ => moved,
         };
         let position = u64::from(slot.saturating_sub(below));
         let stable_slots = u64::from(SLOTS.saturating_sub(below));
@@ -73,18 +73,25 @@ impl PinPlan {
     }
 }
 
-/// Whether a browser loads a new page. A frame and a prefetch belong to the open one. Over plain HTTP, browsers send no
-/// `Sec-Fetch-` headers, and only the `Accept` of a navigation begins like this.
+/// Whether a browser may be loading a new top-level page. Frames, objects and prefetches belong to the open one. Over
+/// plain HTTP, browsers send no `Sec-Fetch-` headers, and only the `Accept` of a navigation begins like this.
 pub(crate) fn is_navigation(request: &RequestView<'_>) -> bool {
     let value = |name: &[u8]| request.headers.single(name).value();
     let loads_page = match value(b"sec-fetch-mode") {
+        // A service worker forwards a navigation with the destination `empty`.
         Some(mode) => {
             mode == b"navigate"
-                && !value(b"sec-fetch-dest").is_some_and(|it| it.ends_with(b"frame"))
+                && matches!(
+                    value(b"sec-fetch-dest"),
+                    None | Some(b"document" | b"empty")
+                )
         }
         None => request
             .first(Field::Accept)
             .starts_with(b"text/html,application/xhtml+xml"),
     };
-    loads_page && value(b"sec-purpose") != Some(b"prefetch")
+    loads_page
+        && !value(b"sec-purpose")
+            .or_else(|| value(b"purpose"))
+            .is_some_and(|it| it.starts_with(b"prefetch"))
 }

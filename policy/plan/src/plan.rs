@@ -55,6 +55,9 @@ pub struct Plan {
     /// In the order of the services, up to the last one that pins pages.
     #[serde(skip)]
     pins: Vec<Option<PinPlan>>,
+    /// By service, the number of slots whose open pages follow the share in spite of their pins.
+    #[serde(skip)]
+    moved_pages: Vec<u32>,
     #[serde(skip)]
     roles: Vec<Option<RolePlan>>,
     #[serde(skip)]
@@ -119,6 +122,13 @@ impl Plan {
     pub(crate) fn sent_tokens(&self, headers: HeaderMap<'_>) -> impl Iterator<Item = &str> {
         let names = self.token_headers.iter().map(String::as_str);
         names.filter(move |name| headers.single(name.as_bytes()) != Single::Absent)
+    }
+
+    pub(crate) fn moved_pages(&self, service: u32) -> u32 {
+        self.moved_pages
+            .get(service as usize)
+            .copied()
+            .unwrap_or_default()
     }
 
     fn collect_token_headers(&mut self) {

@@ -263,6 +263,8 @@ impl<'a> Routed<'a> {
             route: self.route_name.to_owned(),
             is_bound: self.is_bound,
             passage: self.passage,
+            is_pinned: self.choice.is_pinned() && self.choice.reason == Reason::Default,
+            keeps_cluster: false,
             is_diverted: self.choice.reason == Reason::Diverted,
             decided,
             unit,

@@ -34,8 +34,18 @@ impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
         let pins = self.plan.pins(self.route.service)?;
         let RolloutSlot { slot, below } = self.rollout.get()?.slot;
         let pin = pins.read(self.request)?;
-        let candidate = self.service.rollout.as_ref()?.candidate;
-        let stable = self.service.default;
+        let rollout = self.service.rollout.as_ref()?;
+        let (candidate, stable) = (rollout.candidate, self.service.default);
+        let moved = self.plan.moved_pages(self.route.service);
+        // With all users, the rollout has computed no slot.
+        let is_moved = || {
+            moved >= below
+                || moved > 0
+                    && self
+                        .counted_unit()
+                        .bytes()
+                        .is_some_and(|unit| rollout.seed.slot(unit) < moved)
+        };
         let keeps = |own, other| {
             pins.tag(own) == Some(pin.tag)
                 && pins.tag(other) != Some(pin.tag)
@@ -43,7 +53,7 @@ impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
                 && !is_navigation(self.request)
         };
         match reason {
-            Reason::Rollout if keeps(stable, candidate) => {
+            Reason::Rollout if keeps(stable, candidate) && !is_moved() => {
                 Some(OpenPage::Pinned(stable, Reason::Default))
             }
             Reason::Default if keeps(candidate, stable) && pin.slot? < below => {
@@ -51,7 +61,7 @@ impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
             }
             Reason::Default
                 if keeps(stable, candidate)
-                    && !pin.is_compared(pins.tag(candidate)?, slot?, below) =>
+                    && !pin.is_compared(pins.tag(candidate)?, slot?, below, moved) =>
             {
                 Some(OpenPage::Uncompared)
             }

@@ -77,6 +77,10 @@ pub struct CountedRequest {
     /// Whether Envoy's route made it a request of its service.
     pub(crate) is_bound: bool,
     pub(crate) is_diverted: bool,
+    /// Whether a pin has kept it from the candidate.
+    pub(crate) is_pinned: bool,
+    /// Whether Envoy's route leads to its version without the filter.
+    pub keeps_cluster: bool,
     pub(crate) passage: Option<Passage>,
     pub(crate) decided: bool,
     pub(crate) unit: Option<Fingerprint>,
@@ -418,6 +422,13 @@ impl CountedRequest {
     pub fn note_open(&self, batch: &mut Batch) {
         if let Some((service, version)) = self.service.as_ref().zip(self.version()) {
             batch.signal(&service.name, Signal::busy(&version.name));
+        }
+    }
+
+    /// Signals if a pin has kept it from the candidate.
+    pub fn note_pinned(&self, batch: &mut Batch) {
+        if let Some(service) = self.service.as_ref().filter(|_| self.is_pinned) {
+            batch.signal(&service.name, Signal::Pinned);
         }
     }
 

@@ -99,14 +99,24 @@ pub(super) fn segments(target: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
 
 /// Whether a target is a script or a style sheet with a content hash, which only one build may have.
 pub(crate) fn is_chunk(target: &[u8]) -> bool {
+    if !target.contains(&b'.') {
+        return false;
+    }
     let Some((stem, extension)) = segments(target).last().and_then(split_extension) else {
         return false;
     };
     let is_hash = |part: &[u8]| part.len() >= 8 && part.iter().all(u8::is_ascii_hexdigit);
     let ends_with_hash =
         matches!(stem.last_chunk::<9>(), Some([b'-' | b'.', hash @ ..]) if !hash.contains(&b'.'));
-    is_hashed(stem, extension)
-        && (ends_with_hash || stem.split(|byte| b"-.".contains(byte)).any(is_hash))
+    // Rollup's hash has eight characters, and may be the whole name.
+    let is_only_hash = stem.len() == 8 && !stem.contains(&b'.');
+    let is_bundled =
+        segments(target).any(|it| matches!(it, b"_nuxt" | b"_next" | b"_astro" | b"immutable"));
+    is_bundled && matches!(extension, b"js" | b"mjs" | b"css")
+        || is_hashed(stem, extension)
+            && (is_only_hash
+                || ends_with_hash
+                || stem.split(|byte| b"-.".contains(byte)).any(is_hash))
 }
 
 /// Appends the name of a request's endpoint.

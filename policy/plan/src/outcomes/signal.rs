@@ -13,6 +13,8 @@ pub enum Signal {
     Unready(u32),
     /// The version with this tag has an open request that is no stream.
     Busy(u32),
+    /// A pin has kept a request from the candidate.
+    Pinned,
 }
 
 impl Signal {
@@ -29,6 +31,7 @@ impl Batch {
             Signal::Ready(id) => (service, " ready", id),
             Signal::Unready(id) => (service, " unready", id),
             Signal::Busy(tag) => (service, " busy", tag),
+            Signal::Pinned => (service, " pinned", 0),
         });
     }
 
@@ -39,6 +42,7 @@ impl Batch {
                 " ready" => Some(Signal::Ready(id)),
                 " unready" => Some(Signal::Unready(id)),
                 " busy" => Some(Signal::Busy(id)),
+                " pinned" => Some(Signal::Pinned),
                 _ => None,
             })
     }

@@ -1,7 +1,6 @@
 //! What exemplars and samples need of a request. It is copied when the request begins, without a call of the host: Envoy no longer
 //! shows a wasm filter the request when it ends.
 
-use super::endpoint::segments;
 use super::remark::is_health_path;
 use super::{Ending, Exemplar};
 use crate::headers::HeaderMap;
@@ -11,6 +10,8 @@ use crate::robots::is_probe;
 pub(super) struct RequestSummary {
     /// The method, the path, the request id and the trace id, each cut to its limit and followed by a zero.
     parts: Vec<u8>,
+    /// Those of the method and the path.
+    lengths: [usize; 2],
     pub(super) is_grpc: bool,
     pub(super) is_graphql: bool,
     pub(super) is_probe: bool,
@@ -37,6 +38,11 @@ impl RequestSummary {
                 _ => {}
             }
         }
+        // Servlet containers put session ids after a semicolon.
+        let path = path
+            .split(|byte| matches!(byte, b'?' | b'#' | b';'))
+            .next()
+            .unwrap_or_default();
         let parts = [
             cut(method, Exemplar::LONGEST_WORD),
             cut(path, Exemplar::LONGEST_PATH),
@@ -46,11 +52,12 @@ impl RequestSummary {
         ];
         Self {
             parts: parts.join(&0),
+            lengths: [parts[0].len(), parts[1].len()],
             is_grpc: kind.starts_with(b"application/grpc"),
-            is_graphql: segments(path)
-                .filter(|it| !it.is_empty())
-                .last()
-                .is_some_and(|it| it.ends_with(b"graphql"))
+            is_graphql: path
+                .strip_suffix(b"/")
+                .unwrap_or(path)
+                .ends_with(b"graphql")
                 || [kind, accept]
                     .iter()
                     .any(|it| it.starts_with(b"application/graphql")),
@@ -68,8 +75,8 @@ impl RequestSummary {
 
     /// The method and the path.
     pub(super) fn request_line(&self) -> [&[u8]; 2] {
-        let mut parts = self.parts.split(|byte| *byte == 0);
-        [(); 2].map(|()| parts.next().unwrap_or_default())
+        let [method, path] = self.lengths;
+        [0..method, method + 1..method + 1 + path].map(|at| self.parts.get(at).unwrap_or_default())
     }
 
     pub(super) fn exemplar(&self, ending: Ending, status: u16, flags: String) -> Exemplar {
@@ -82,8 +89,7 @@ impl RequestSummary {
         };
         Exemplar {
             method: next(b""),
-            // Servlet containers put session ids after a semicolon.
-            path: next(b"?#;"),
+            path: next(b""),
             request_id: next(b""),
             trace_id: next(b"-"),
             status,

@@ -15,6 +15,7 @@ use crate::pattern::Pattern;
 use crate::pins::PinPlan;
 use crate::probe::{Probe, ProbeRequest};
 use crate::roles::RolePlan;
+use crate::share::Share;
 use crate::token::TokenPlan;
 use crate::vocabulary::Methods;
 
@@ -144,6 +145,12 @@ impl PlanBuilder {
     pub fn pin_pages(&mut self, service: &str, builds: &[&str]) {
         self.plan.pins.resize(self.plan.services.len(), None);
         self.plan.pins.push(Some(PinPlan::new(service, builds)));
+    }
+
+    /// Lets the open pages of this share of the next service's users follow the rollout in spite of their pins.
+    pub fn move_pages(&mut self, users: Share) {
+        self.plan.moved_pages.resize(self.plan.services.len(), 0);
+        self.plan.moved_pages.push(users.slots());
     }
 
     /// Gives the next service its spare slot, and more names for `X-Stage`, each with its version.

@@ -95,6 +95,7 @@ impl Plan {
                 !self.counting.remarks.is_empty(),
                 encoded(&self.counting.remarks),
             ),
+            (!self.moved_pages.is_empty(), encoded(&self.moved_pages)),
             // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
@@ -163,7 +164,10 @@ impl Plan {
                 (plan.probes, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                (plan.counting.remarks, _) = postcard::take_from_bytes(rest)?;
+                (plan.counting.remarks, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.moved_pages, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

@@ -1,10 +1,9 @@
 //! The headers that a request gets on its way: its cluster, the decision, and what the upstream may use.
 
-use std::io::Write;
-
 use super::{MINTED_LENGTH, Reason, ResolvedUnit, Routed};
 use crate::baggage;
 use crate::headers::Single;
+use crate::page;
 use crate::path;
 use crate::pins::{self, is_navigation};
 use crate::plan::RewritePart;
@@ -38,8 +37,7 @@ impl Routed<'_> {
                 self.write_cohorts(&mut edit);
             }
         }
-        // A listener that copies the header to the response keeps only the last cookie.
-        let sets_pin = self.write_pin(&mut edit).is_some();
+        let sets_pin = self.write_pin(&mut edit) == Some(page::PIN);
         if let ResolvedUnit::Minted(unit) = self.choice.unit {
             self.write_cookie(unit, &mut edit);
             if informs_upstream {
@@ -94,8 +92,7 @@ impl Routed<'_> {
         let (version, reason) = (&choice.serving.name, choice.reason.name());
         put(self.buffer, &[";version=", version, ";reason=", reason]);
         if let Some(rule) = choice.rule {
-            // Writing to memory cannot fail.
-            let _ = write!(self.buffer, ";rule={}", u32::from(rule) + 1);
+            put_number(self.buffer, ";rule=", u32::from(rule) + 1);
         }
         if choice.is_pinned() {
             put(self.buffer, &[";pinned=page"]);
@@ -224,38 +221,45 @@ impl Routed<'_> {
         put(self.buffer, &[&mint.cookie, "="]);
         self.buffer.extend_from_slice(&unit);
         put(self.buffer, &[&mint.attributes]);
-        self.finish_cookie(edit);
+        self.finish_cookie("x-ombre-set-cookie", edit);
     }
 
-    /// Between releases, a pin is not renewed, so that shared caches can store the page.
-    fn write_pin(&mut self, edit: &mut impl FnMut(Edit<'_>)) -> Option<()> {
+    /// Returns the name of its edit. From the first step to the end of the watch, every page is pinned.
+    fn write_pin(&mut self, edit: &mut impl FnMut(Edit<'_>)) -> Option<&'static str> {
         let pins = self.plan.pins(self.route.service)?;
         if !is_navigation(&self.request) || self.route.options.caching == Caching::Untouched {
             return None;
         }
-        let tag = pins.tag(self.choice.version)?;
-        if !self.choice.is_split && pins.read(&self.request).is_some_and(|pin| pin.tag == tag) {
+        let choice = &self.choice;
+        let tag = pins.tag(choice.version)?;
+        let has_users =
+            choice.is_split || choice.reason == Reason::Rollout && choice.degraded.is_none();
+        let rollout = self.service.rollout.as_ref().filter(|_| has_users);
+        let candidate = rollout
+            .and_then(|it| pins.tag(it.candidate))
+            .filter(|it| Some(*it) != pins.tag(self.service.default));
+        if candidate.is_none() && pins.read(&self.request).is_some_and(|pin| pin.tag == tag) {
             return None;
         }
         self.buffer.clear();
-        write!(self.buffer, "{}={tag}", pins.cookie).ok()?;
-        if let (Reason::Rollout, Some(slot)) = (
-            self.choice.reason,
-            self.choice.rollout.and_then(|it| it.slot),
-        ) {
-            write!(self.buffer, ".{slot}").ok()?;
-        } else if self.choice.is_split
-            && let (Some(rollout), Some(share)) = (&self.service.rollout, self.choice.rollout)
-        {
-            let candidate = pins.tag(rollout.candidate)?;
-            write!(self.buffer, "..{candidate}.{}", share.below).ok()?;
+        put(self.buffer, &[&pins.cookie]);
+        put_number(self.buffer, "=", tag);
+        if let (Some(candidate), Some(share)) = (candidate, choice.rollout) {
+            if choice.reason != Reason::Rollout {
+                put_number(self.buffer, "..", candidate);
+                put_number(self.buffer, ".", share.below);
+            } else if let Some(slot) = share.slot {
+                put_number(self.buffer, ".", slot);
+            }
         }
         put(self.buffer, &[pins::ATTRIBUTES]);
-        self.finish_cookie(edit);
-        Some(())
+        let name = candidate.map_or(page::UNCACHED_PIN, |_| page::PIN);
+        self.finish_cookie(name, edit);
+        Some(name)
     }
 
-    fn finish_cookie(&mut self, edit: &mut impl FnMut(Edit<'_>)) {
+    #[inline(never)]
+    fn finish_cookie(&mut self, name: &str, edit: &mut impl FnMut(Edit<'_>)) {
         let is_secure = match self.service.mint.secure {
             Secure::Always => true,
             Secure::Never => false,
@@ -270,7 +274,7 @@ impl Routed<'_> {
         if is_secure {
             put(self.buffer, &["; Secure"]);
         }
-        edit(Edit::Set("x-ombre-set-cookie", self.buffer));
+        edit(Edit::Set(name, self.buffer));
     }
 
     /// Adds a minted unit to the request's cookies, as the client will from now on. Otherwise the next hop would mint a
@@ -337,6 +341,16 @@ fn put(buffer: &mut Vec<u8>, pieces: &[&str]) {
     for piece in pieces {
         buffer.extend_from_slice(piece.as_bytes());
     }
+}
+
+/// `write!` runs far more code.
+#[inline(never)]
+fn put_number(buffer: &mut Vec<u8>, prefix: &str, number: u32) {
+    match number / 10 {
+        0 => put(buffer, &[prefix]),
+        tens => put_number(buffer, prefix, tens),
+    }
+    buffer.push(b'0' + (number % 10) as u8);
 }
 
 /// A comma, unless the list that starts at `from` is still empty.

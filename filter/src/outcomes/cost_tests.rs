@@ -1,0 +1,110 @@
+//! How often a request crosses the boundary of the VM. That is most of its cost, and the same on every machine.
+
+use ombre_plan::decisions::DecisionTable;
+use ombre_plan::document::Revision;
+use ombre_plan::switches::Switches;
+
+use super::Recorder;
+use super::rescue_tests::Forgetful;
+use crate::config::Token;
+use crate::entry::{Form, PendingResponses};
+use crate::host::ExchangeText::{Cluster, Header};
+use crate::host::fake::FakeHost;
+use crate::worker::Worker;
+use crate::worker::tests::plan;
+
+/// The calls that Envoy makes for every request.
+const CALLBACKS: u32 = 6;
+const POLICY: &str = "
+apiVersion: ombre/v1
+services:
+  - name: shop
+    bind: [shop]
+    versions: [{ name: home, cluster: shop }, { name: canary, cluster: shop_canary }]
+    default: home
+    unit: [{ header: x-user-id }, mint]
+    rollout: { ROLLOUT, within: 5m, pin_pages: true, on_no_traffic: withdraw }
+    degrade: { rescue: {} }
+    local_breaker: true
+";
+
+/// The crossings of a worker's second request, which succeeds.
+fn crossings(rollout: &str, cluster: &'static str, sent: &[(&str, &str)]) -> u32 {
+    let request = [
+        &[
+            (":path", "/cart"),
+            (":authority", "shop.test"),
+            ("x-user-id", "7"),
+        ],
+        sent,
+    ]
+    .concat();
+    let mut worker = Worker::new(FakeHost::with_request(&request), Switches::default());
+    let policy = plan(&POLICY.replace("ROLLOUT", rollout));
+    worker
+        .documents
+        .active
+        .replace(policy, Revision::new(1), DecisionTable::default());
+    let mut recorder = Recorder::protecting(Forgetful);
+    let mut responses = PendingResponses::default();
+    for id in [1, 2] {
+        worker.host.crossings.set(CALLBACKS);
+        worker.host.texts.replace(vec![(Cluster, cluster)]);
+        worker.on_protected_request(&Form::Specifier(Token("secret".to_owned())), &mut recorder);
+        responses.keep(id, worker.take_response().unwrap_or_default());
+        let counted = worker.take_counted();
+        let host = &worker.host;
+        let edits = host.edits.take();
+        let route = edits
+            .into_iter()
+            .find_map(|(name, value)| value.filter(|_| name == "x-ombre-route"));
+        let served = route.map_or(cluster, |it| {
+            String::from_utf8(it).unwrap().replace("secret/", "").leak()
+        });
+        host.texts.replace(vec![
+            (Cluster, served),
+            (Header(":status"), "200"),
+            (Header("content-type"), "text/html"),
+        ]);
+        if let Some(counted) = counted {
+            recorder.on_request(host, id, counted);
+        }
+        recorder.on_response_headers(host, id);
+        responses.on_response_headers(host, id);
+        recorder.mark_rescued(host);
+        recorder.on_response_body(host, id, 10, true);
+        recorder.on_end(host, id);
+    }
+    worker.host.crossings.get()
+}
+
+#[test]
+fn each_kind_of_request_has_its_number_of_crossings() {
+    let idle = "slots: [home, canary], home: home, weight: 10";
+    let (stable, canary) = (
+        "candidate: canary, weight: 0.001",
+        "candidate: canary, weight: 99.999",
+    );
+    let (read, write) = ((":method", "GET"), (":method", "POST"));
+    let page = ("sec-fetch-mode", "navigate");
+    let kinds = [
+        ("no service", stable, "other", &[read][..], 8),
+        ("between releases", idle, "shop", &[read], 16),
+        ("a page between releases", idle, "shop", &[read, page], 18),
+        ("stable", stable, "shop", &[read], 23),
+        (
+            "stable, from another origin",
+            stable,
+            "shop",
+            &[read, ("origin", "http://a.test")],
+            23,
+        ),
+        ("a stable page", stable, "shop", &[read, page], 27),
+        ("a read at the canary", canary, "shop", &[read], 29),
+        ("a write at the canary", canary, "shop", &[write], 26),
+    ];
+    assert_eq!(
+        kinds.map(|(name, rollout, cluster, sent, _)| (name, crossings(rollout, cluster, sent))),
+        kinds.map(|(name, .., expected)| (name, expected)),
+    );
+}

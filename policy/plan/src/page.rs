@@ -1,0 +1,107 @@
+//! Decides from the head of a response whether it sets the pin that its request has prepared.
+
+use crate::headers::HeaderMap;
+
+/// The edit with a cookie that any page sets.
+pub(crate) const PIN: &str = "x-ombre-page-set-cookie";
+/// The edit with a cookie that a page sets only if no shared cache would serve it.
+pub(crate) const UNCACHED_PIN: &str = "x-ombre-uncached-page-set-cookie";
+
+/// Whether an edit of this name is a pin for the response, and no header of the request.
+pub fn is_pin(edit: &[u8]) -> bool {
+    edit == PIN.as_bytes() || edit == UNCACHED_PIN.as_bytes()
+}
+
+/// Whether a response sets the pin of this edit.
+pub fn sets_pin(edit: &[u8], response: HeaderMap<'_>) -> bool {
+    is_page(response) && (edit == PIN.as_bytes() || !may_be_shared(response))
+}
+
+/// After a download, a redirect or an empty response, the old page may still be open.
+fn is_page(response: HeaderMap<'_>) -> bool {
+    response.iter().all(|(name, value)| match name {
+        b":status" => value == b"304" || !matches!(value, b"204" | b"205" | [b'3', ..]),
+        b"content-type" => begins(value, "text/html") || begins(value, "application/xhtml"),
+        b"content-disposition" => begins(value, "inline"),
+        _ => true,
+    })
+}
+
+/// Caches give a default lifetime to a response that states none, and a CDN's own header overrides `Cache-Control`.
+fn may_be_shared(response: HeaderMap<'_>) -> bool {
+    let (mut is_private, mut is_expired, mut has_shared_lifetime) = (false, false, false);
+    for (name, value) in response.iter() {
+        match name {
+            b"set-cookie" => is_private = true,
+            b"cache-control" => {
+                for directive in value
+                    .to_ascii_lowercase()
+                    .split(|byte| *byte == b',')
+                    .map(<[u8]>::trim_ascii)
+                {
+                    match directive {
+                        b"private" | b"no-store" | b"no-cache" => is_private = true,
+                        b"max-age=0" | b"s-maxage=0" => is_expired = true,
+                        _ => {
+                            has_shared_lifetime |= directive.starts_with(b"s-maxage")
+                                || directive.starts_with(b"stale-")
+                        }
+                    }
+                }
+            }
+            b"surrogate-control" | b"x-accel-expires" => return true,
+            _ if name.ends_with(b"cdn-cache-control") => return true,
+            _ => {}
+        }
+    }
+    !is_private && (!is_expired || has_shared_lifetime)
+}
+
+fn begins(value: &[u8], start: &str) -> bool {
+    value
+        .get(..start.len())
+        .is_some_and(|it| it.eq_ignore_ascii_case(start.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    #[cfg(target_arch = "wasm32")]
+    use wasm_bindgen_test::wasm_bindgen_test as test;
+
+    use super::*;
+
+    #[test]
+    fn only_pages_are_pinned_and_between_releases_only_uncached_ones() {
+        let (never, in_release, always) = ([false, false], [true, false], [true, true]);
+        for (head, expected) in [
+            ("content-type: text/html; charset=utf-8", in_release),
+            ("cache-control: public, max-age=60", in_release),
+            ("cache-control: max-age=0, s-maxage=60", in_release),
+            (
+                "cache-control: max-age=0, stale-while-revalidate=60",
+                in_release,
+            ),
+            ("cache-control: no-cache=\"set-cookie\"", in_release),
+            (
+                "cache-control: no-store\ncdn-cache-control: max-age=60",
+                in_release,
+            ),
+            ("cache-control: max-age=60, s-maxage=0", always),
+            ("cache-control: public, max-age=0", always),
+            ("cache-control: max-age=60\ncache-control: Private", always),
+            (":status: 304\ncache-control: no-cache", always),
+            ("set-cookie: a=b", always),
+            (":status: 302\nset-cookie: a=b", never),
+            (":status: 204", never),
+            ("content-type: text/csv", never),
+            ("content-disposition: attachment; filename=a.html", never),
+        ] {
+            let encoded = HeaderMap::encode(&Vec::from_iter(
+                head.lines().filter_map(|it| it.split_once(": ")),
+            ));
+            let found =
+                [PIN, UNCACHED_PIN].map(|edit| sets_pin(edit.as_bytes(), HeaderMap::new(&encoded)));
+            assert_eq!(found, expected, "{head}");
+        }
+    }
+}
