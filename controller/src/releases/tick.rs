@@ -66,7 +66,7 @@ impl Engine {
         if !is_early {
             self.handle.series.add(&self.fleet, &samples, now);
             self.expire_jobs().await;
-            self.evacuate_dead_canaries().await;
+            self.act_on_signals().await;
             self.finish_builds(SHOWN).await;
             // Whatever of the policy could not be followed yet.
             self.reconcile().await;

@@ -1,6 +1,7 @@
 //! Compiles a policy to a plan: names become numbers, weights slot ranges, and metadata headers.
 
 mod counting;
+mod pins;
 mod roles;
 mod vary;
 
@@ -65,18 +66,7 @@ pub fn compile_part(
         counting::add(&mut plan, item);
         counting::add_probes(&mut plan, item, slots);
         roles::add(&mut plan, item, slots);
-        if item
-            .rollout
-            .iter()
-            .chain(&item.slot_rollout)
-            .any(|rollout| rollout.pins_pages)
-        {
-            let builds = item
-                .versions
-                .iter()
-                .map(|it| it.build_id.as_deref().unwrap_or(&it.name));
-            plan.pin_pages(&item.name, &Vec::from_iter(builds));
-        }
+        pins::add(&mut plan, policy, item);
         plan.service(service(item, slots));
     }
     for experiment in policy.experiments(slots) {

@@ -76,6 +76,10 @@ fn only_files_with_a_hash_are_fetched_from_the_other_build() {
     for (path, is_fetched) in [
         ("/cart-B-x3_aQz.js", true),
         ("/7.3f2a9c1d.chunk.js", true),
+        ("/_nuxt/DlAUqK2U.js", true),
+        ("/_app/immutable/chunks/BHs8FnOA.js", true),
+        ("/_app/immutable/chunks/Bhsafnoa.js", true),
+        ("/assets/DlAUqK2U.css", true),
         ("/jquery-3.7.1.js", false),
         ("/myComponent.js", false),
         ("/order-12345678", false),
@@ -125,6 +129,42 @@ fn page_keeps_its_build_until_it_navigates() {
             false,
             true,
         ),
+        (
+            "its object",
+            100,
+            &old,
+            &[page, ("sec-fetch-dest", "object")],
+            "v1",
+            false,
+            true,
+        ),
+        (
+            "its prerender",
+            100,
+            &old,
+            &[page, ("sec-purpose", "prefetch;prerender")],
+            "v1",
+            false,
+            true,
+        ),
+        (
+            "second page in the watch",
+            100,
+            &new,
+            &[page],
+            "v2",
+            true,
+            true,
+        ),
+        (
+            "first visit between releases",
+            0,
+            "a=b",
+            &[page],
+            "v1",
+            true,
+            false,
+        ),
         ("reload", 100, &old, &[page], "v2", true, true),
         ("plain reload", 100, &old, &[plain_page], "v2", true, true),
         (
@@ -168,6 +208,54 @@ fn page_keeps_its_build_until_it_navigates() {
             "{name}: {text}"
         );
     }
+}
+
+#[test]
+fn page_keeps_the_builds_of_its_whole_group() {
+    let group = |weight: u8| {
+        let rollout =
+            format!("{weight}, group: all, pin_pages: true }}\n    unit: [{{ header: user }}]");
+        let ui = POLICY.replace("100 }", &rollout).replace("rescue: {}", "");
+        let api = ui
+            .split_once("services:\n")
+            .unwrap()
+            .1
+            .replace("shop", "api")
+            .replace("pages,", "calls,");
+        ui.replace("shop_v2", "shop_v2, build_id: ui") + &api.replace(", pin_pages: true", "")
+    };
+    let mut new = 0;
+    for user in 0..40 {
+        let ask = |weight, path, header| {
+            written(
+                &group(weight),
+                &[
+                    (":method", "GET"),
+                    (":path", path),
+                    ("user", &user.to_string()),
+                    header,
+                ],
+            )
+        };
+        let page = ask(20, "/shop", ("sec-fetch-mode", "navigate"));
+        let pin = page
+            .split_once("set-cookie: ")
+            .unwrap()
+            .1
+            .split(';')
+            .next()
+            .unwrap();
+        let is_new = page.contains("version=v2");
+        for path in ["/shop", "/api"] {
+            assert_eq!(
+                ask(80, path, ("cookie", pin)).contains("version=v2"),
+                is_new,
+                "{user} {path}"
+            );
+        }
+        new += usize::from(is_new);
+    }
+    assert!((1..20).contains(&new), "{new}");
 }
 
 #[test]

@@ -12,6 +12,7 @@ mod command;
 mod home;
 mod jobs;
 mod note;
+mod pages;
 mod probing;
 mod request;
 mod slot;
@@ -55,6 +56,8 @@ pub struct Slots {
     /// What filters probe, until the slots change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probing: Option<Probing>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    moved_pages: Option<pages::MovedPages>,
     /// The builds whose release has ended, newest first.
     ended: Vec<Build>,
     serial: Serial,
@@ -120,6 +123,7 @@ impl Slots {
             swapped: None,
             jobs: Jobs::default(),
             probing: None,
+            moved_pages: None,
             ended: Vec::new(),
             serial: Serial::default(),
             expected: Vec::new(),

@@ -69,8 +69,10 @@ pub struct Terms {
     pub is_return: bool,
     /// Whether the candidate is a hotfix, which waits for neither the schedule nor a blackout.
     pub is_urgent: bool,
-    /// Whether open pages keep their build.
+    /// Whether open pages may keep their build, by its own pins or its group's.
     pub pins_pages: bool,
+    /// Whether some of them follow the share, because the candidate had no other requests.
+    pub has_moved_pages: bool,
     /// Whether an experiment takes users out of the rollout.
     pub groups_have_versions: bool,
     /// Whether it gives some of them to the candidate, whatever its share.

@@ -1,4 +1,5 @@
-//! Keeps what filters signal about slots, and sends users home when a canary dies after its promotion.
+//! Keeps what filters signal about slots, and acts on it: users go home when a canary dies after its promotion, and open
+//! pages move to a candidate that has no other requests.
 
 use ombre_release::builds::{Probing, Readiness, Signals, Slots, Usage};
 use ombre_release::duration::Millis;
@@ -38,15 +39,26 @@ impl Engine {
         }
     }
 
-    pub(in crate::releases) async fn evacuate_dead_canaries(&mut self) {
+    pub(in crate::releases) async fn act_on_signals(&mut self) {
         let Some(compiled) = self.compiled() else {
             return;
         };
         let changes = compiled.slots.builds.iter().filter_map(|(service, slots)| {
-            Some((service.clone(), self.evacuation(&compiled, service, slots)?))
+            let change = self
+                .evacuation(&compiled, service, slots)
+                .or_else(|| Some((self.move_pages(service, slots)?, None)));
+            Some((service.clone(), change?))
         });
         let changes = changes.collect();
         self.update_builds(compiled, changes).await;
+    }
+
+    fn move_pages(&self, service: &str, slots: &Slots) -> Option<Slots> {
+        let member = self
+            .fleet
+            .member(service)
+            .filter(|_| self.handle.signals(service).has_pinned())?;
+        slots.with_more_moved_pages(member, self.now())
     }
 
     /// Probes both slots while the canary fails most requests. A canary that answers may share its fault with home.

@@ -18,6 +18,9 @@ pub(in crate::releases) fn table(member: &Member) -> EndpointTable {
     if stable.is_anonymous() {
         table.warnings.push("most requests have no ID or cookie, so a client may alternate between the builds: unless they are first visits, add a header that identifies it to `unit`, or `{ header: \":address\" }`".to_owned());
     }
+    if member.terms.has_moved_pages {
+        table.warnings.push("none of its users loaded a page, so some open pages were moved to the candidate: failures may mean that old pages cannot use the new build".to_owned());
+    }
     if candidate.unreadable > 0 {
         table.warnings.push("some calls have their result in a compressed body, which ombre cannot read: let Envoy compress instead, or add `unreadable` to `degrade.disable`".to_owned());
     }

@@ -158,6 +158,7 @@ impl Service {
         }
         self.rollout = slots.serial().map(|serial| Rollout {
             serial: Some(serial),
+            moved_pages: slots.moved_pages(),
             expected: [&rollout.expected, slots.expected()].concat(),
             ..rollout
         });

@@ -84,7 +84,8 @@ impl Service {
         terms.watch = rollout.watch.unwrap_or_default();
         terms.is_return = rollout.is_return;
         terms.is_urgent = rollout.is_urgent;
-        terms.pins_pages = rollout.pins_pages;
+        terms.pins_pages = rollout.pins_pages || rollout.group.is_some();
+        terms.has_moved_pages = rollout.moved_pages.is_some();
         terms.groups_have_versions = self.tested_versions().next().is_some();
         terms.group_has_candidate = self.tested_versions().any(|it| it == rollout.candidate);
         terms.promotes_unreached = rollout.on_no_traffic == Some(OnNoTraffic::Promote);

@@ -120,6 +120,12 @@ impl Signals {
         self.has_stopped(Signal::busy(&slot.name), vacated)
     }
 
+    /// Whether pins have recently kept requests from the candidate.
+    #[must_use]
+    pub fn has_pinned(&self) -> bool {
+        self.heard.contains_key(&Signal::Pinned)
+    }
+
     fn has_stopped(&self, signal: Signal, since: Moment) -> bool {
         let last = self.heard.get(&signal).copied().max(self.incomplete);
         last.is_some_and(|last| self.ticked.since(last.max(since)) >= REPEATED)

@@ -38,7 +38,7 @@ pub struct Member {
     pub(super) service: String,
     pub(super) names: Option<Attempt>,
     /// Since when this controller judges it.
-    pub(super) started: Moment,
+    pub(crate) started: Moment,
     pub(super) clock: Clock,
     /// What the verdict of this tick asks for beside its assessment.
     pub(super) course: Course,

@@ -1,0 +1,53 @@
+//! Gives a service its pins. The members of a release group share one, so that an open page keeps its API too.
+
+use ombre_plan::plan::PlanBuilder;
+
+use crate::policy::{Policy, Service, Version};
+
+pub(super) fn add(plan: &mut PlanBuilder, policy: &Policy, service: &Service) {
+    let members = members(policy, service);
+    let pinning = members
+        .iter()
+        .filter(|it| it.planned_rollout().is_some_and(|it| it.pins_pages));
+    let Some(owner) = pinning.min_by_key(|it| &it.name) else {
+        return;
+    };
+    let candidate = service.rollout.as_ref().map(|it| it.candidate);
+    let builds = service
+        .versions
+        .iter()
+        .zip(0..=u8::MAX)
+        .map(|(own, number)| {
+            let counterpart = match number {
+                _ if number == service.default => owner.stable(),
+                _ if Some(number) == candidate => owner.candidate(),
+                _ => None,
+            };
+            build(counterpart.unwrap_or(own))
+        });
+    plan.pin_pages(&owner.name, &Vec::from_iter(builds));
+    if let Some(users) = members
+        .iter()
+        .filter_map(|it| it.rollout.as_ref()?.moved_pages)
+        .max()
+    {
+        plan.move_pages(users);
+    }
+}
+
+/// The service, and the members of its group that are releasing a new build with it.
+fn members<'p>(policy: &'p Policy, service: &'p Service) -> Vec<&'p Service> {
+    let is_releasing = |it: &Service| it.rollout.as_ref().is_some_and(|it| !it.is_return);
+    let Some(group) = service.group().filter(|_| is_releasing(service)) else {
+        return vec![service];
+    };
+    policy
+        .services
+        .iter()
+        .filter(|it| it.group() == Some(group) && is_releasing(it))
+        .collect()
+}
+
+fn build(version: &Version) -> &str {
+    version.build_id.as_deref().unwrap_or(&version.name)
+}

@@ -1,0 +1,65 @@
+//! A pin delays a move, and does not replace the canary. While pins leave a candidate without requests, open pages
+//! follow the share, one step's users at a time.
+
+use ombre_plan::share::Share;
+use serde::{Deserialize, Serialize};
+
+use super::{Serial, Slots};
+use crate::duration::{Millis, Moment};
+use crate::fleet::Member;
+
+/// Stands for the deadline of a release that has none.
+const USUAL_DEADLINE: Millis = Millis::from_secs(300);
+/// A shorter time without page loads may be chance.
+const SHORTEST_WAIT: Millis = Millis::from_secs(5);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct MovedPages {
+    serial: Serial,
+    users: Share,
+    at: Moment,
+}
+
+impl Slots {
+    /// The users whose open pages follow the candidate's share in spite of their pins.
+    #[must_use]
+    pub fn moved_pages(&self) -> Option<Share> {
+        self.last_move().map(|it| it.users)
+    }
+
+    /// The slots with more such users, if the candidate has waited long enough for a request.
+    #[must_use]
+    pub fn with_more_moved_pages(&self, member: &Member, now: Moment) -> Option<Self> {
+        let release = self.own(Some(&member.release))?;
+        let traffic = member.seen().traffic;
+        if release.promoted || traffic.candidate.real > 0 {
+            return None;
+        }
+        let rules = &member.spec.rules;
+        let deadline = member.terms.within.unwrap_or(USUAL_DEADLINE).get();
+        let (users, since, wait) = match self.last_move() {
+            Some(last) => (
+                rules.step_after(last.users, Share::FULL)?,
+                last.at,
+                deadline / 10,
+            ),
+            None if traffic.stable.real == 0 => (rules.weight, member.started, deadline / 10),
+            // Some users load pages, so a higher share may still bring one.
+            None => (rules.weight, member.started, deadline / 2),
+        };
+        let moved = MovedPages {
+            serial: self.serial,
+            users,
+            at: now,
+        };
+        (now.since(since) >= Millis::new(wait).max(SHORTEST_WAIT)).then(|| Self {
+            moved_pages: Some(moved),
+            ..self.clone()
+        })
+    }
+
+    fn last_move(&self) -> Option<MovedPages> {
+        self.moved_pages
+            .filter(|it| Some(it.serial) == self.serial())
+    }
+}
