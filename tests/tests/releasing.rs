@@ -12,6 +12,6 @@ mod protection;
 mod ramps;
 mod record_simulate;
 mod shadow;
-mod shipping;
+pub(crate) mod shipping;
 mod sync_log;
 mod takeover;

@@ -8,11 +8,13 @@
 mod canary;
 mod container;
 mod conversion;
+mod pages;
 mod position;
 mod regeneration;
 mod remote;
 mod rescue;
 mod site;
+mod unnoticed;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -256,6 +256,23 @@ mod long {
     }
 
     #[tokio::test]
+    async fn users_wait_for_a_grpc_server_to_boot() -> Result<()> {
+        let mut site = start(Application::Grpc, "first", Traffic::BUSY).await?;
+        site.set_deadline("30s").await?;
+        let shipment = site.ship(&["--build", "next"]).await?;
+        ensure!(
+            shipment.verdict == Verdict::Promoted && shipment.losses.lost() == 0,
+            "{shipment}"
+        );
+        ensure!(
+            !shipment.progress.contains("first requests decide"),
+            "{}",
+            shipment.progress
+        );
+        Ok(())
+    }
+
+    #[tokio::test]
     async fn cancelled_streams_do_not_stop_a_promotion() -> Result<()> {
         let mut site = start(Application::FastApi, "first", Traffic::BUSY).await?;
         promotes(&mut site, "next").await

@@ -10,7 +10,7 @@ mod lost_state;
 mod readiness;
 mod signals;
 mod stores;
-mod verdicts;
+pub(crate) mod verdicts;
 mod views;
 
 use std::process::{Child, Stdio};

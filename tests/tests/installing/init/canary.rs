@@ -7,7 +7,7 @@ use ombre_tests::upstream::{Faults, Upstream};
 
 use super::*;
 
-fn failing() -> Faults {
+pub(super) fn failing() -> Faults {
     Faults {
         fail: 1.0,
         ..Faults::default()
@@ -15,7 +15,7 @@ fn failing() -> Faults {
 }
 
 /// Starts a service with short releases, and returns its canary.
-async fn start(site: &mut Site, manager: Value, note: &str) -> Result<Upstream> {
+pub(super) async fn start(site: &mut Site, manager: Value, note: &str) -> Result<Upstream> {
     let canary = Upstream::start("canary", ([127, 0, 0, 1], 0).into()).await?;
     site.configure(&[listener(site.traffic, manager)])?;
     let written = site.init(
@@ -142,4 +142,52 @@ async fn readme_shows_the_policy_that_init_writes() -> Result<()> {
         serde_saphyr::from_str::<Value>(&written)?
     );
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn probe_reaches_a_slot_over_tls() -> Result<()> {
+    let mut site = Site::new(&["shop", "behind"]).await?;
+    let identity = ombre_tests::test_ca::TestCa::new()?.sign(&["shop.test"])?;
+    let tls = |kind: &str, common: Value| {
+        let kind = format!(
+            "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.{kind}TlsContext"
+        );
+        json!({ "name": "tls", "typed_config": { "@type": kind, "common_tls_context": common } })
+    };
+    // The canary is a second listener, which terminates TLS.
+    let port = Port::free()?;
+    let to = |at, cluster| {
+        listener(
+            at,
+            json!({ "route_config": table(&json!([route("/", cluster)])) }),
+        )
+    };
+    let mut front = to(port.address(), "behind");
+    let certificate = json!({ "certificate_chain": { "inline_string": identity.cert }, "private_key": { "inline_string": identity.key } });
+    front["filter_chains"][0]["transport_socket"] =
+        tls("Downstream", json!({ "tls_certificates": [certificate] }));
+    let mut clusters = site.clusters();
+    clusters[0]["transport_socket"] = tls("Upstream", json!({}));
+    let resources = json!({ "listeners": [to(site.traffic, "shop"), front], "clusters": clusters });
+    site.write(
+        "envoy.yaml",
+        &json!({ "admin": { "address": address(site.admin) }, "static_resources": resources }),
+    )?;
+    site.init(
+        "envoy.yaml",
+        &["--canary", &format!("shop={}", port.address())],
+    )?;
+    site.serve().await?;
+    site.run_envoy("ombre-envoy.yaml").await?;
+    site.upstreams[1].set_forbidden(Some("/down"));
+    site.prints(
+        "release shop --build a --ready /down --ready-timeout 5s -- true",
+        1,
+        "with a 2xx within 5s",
+    )?;
+    site.prints(
+        "release shop --build b --ready /up --timeout 8s -- true",
+        3,
+        "is the candidate on canary",
+    )
 }

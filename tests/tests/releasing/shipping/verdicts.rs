@@ -43,7 +43,7 @@ async fn serve_invoices(upstream: &Upstream, bytes: usize) -> Result<()> {
     replace(upstream, router).await
 }
 
-pub(super) async fn replace(upstream: &Upstream, router: Router) -> Result<()> {
+pub(crate) async fn replace(upstream: &Upstream, router: Router) -> Result<()> {
     upstream.close();
     let bind = async || Ok(TcpListener::bind(upstream.address()).await?);
     let listener = eventually(LONG, "the address is free", bind).await?;
