@@ -74,6 +74,7 @@ pub fn link(input: &Path, output: &Path) -> Result<()> {
 
 /// `<Root as Context>::on_done` for `<ombre_filter::root::Root as proxy_wasm::traits::Context>::on_done`.
 fn without_modules(name: &str) -> String {
+    let name = name.get(name.find("<impl ").unwrap_or(0)..).unwrap_or(name);
     let paths = name.split_inclusive(['<', '>', ' ', ',', '&', '(', '[']);
     paths
         .filter_map(|path| path.get(path.find(char::is_uppercase).unwrap_or(0)..))

@@ -6,6 +6,13 @@ use crate::headers::HeaderMap;
 pub(crate) const PIN: &str = "x-ombre-page-set-cookie";
 /// The edit with a cookie that a page sets only if no shared cache would serve it.
 pub(crate) const UNCACHED_PIN: &str = "x-ombre-uncached-page-set-cookie";
+/// A browser shows these in place of the open page. It may download any other type.
+const DISPLAYED: [&str; 4] = [
+    "text/html",
+    "application/xhtml",
+    "text/plain",
+    "application/json",
+];
 
 /// Whether an edit of this name is a pin for the response, and no header of the request.
 pub fn is_pin(edit: &[u8]) -> bool {
@@ -21,7 +28,7 @@ pub fn sets_pin(edit: &[u8], response: HeaderMap<'_>) -> bool {
 fn is_page(response: HeaderMap<'_>) -> bool {
     response.iter().all(|(name, value)| match name {
         b":status" => value == b"304" || !matches!(value, b"204" | b"205" | [b'3', ..]),
-        b"content-type" => begins(value, "text/html") || begins(value, "application/xhtml"),
+        b"content-type" => DISPLAYED.iter().any(|kind| begins(value, kind)),
         b"content-disposition" => begins(value, "inline"),
         _ => true,
     })
