@@ -116,7 +116,7 @@ test("a build is one release, with its stages and endpoints", async ({ demo, pag
     const triggers = [{ trigger: "sustained", text: "1 of 20 requests failed", level: 10 }];
     await route.fulfill({ json: { ...(await (await route.fetch()).json()), triggers } });
   });
-  await expect(region(page, "Endpoints").locator("tbody code")).toHaveText(path);
+  await expect(region(page, "Endpoints").locator("tbody code")).toHaveText([path]);
   await expect(region(page, "Triggers")).toContainText("not significant");
   await page.unrouteAll({ behavior: "ignoreErrors" });
 });
