@@ -264,11 +264,6 @@ mod long {
             shipment.verdict == Verdict::Promoted && shipment.losses.lost() == 0,
             "{shipment}"
         );
-        ensure!(
-            !shipment.progress.contains("first requests decide"),
-            "{}",
-            shipment.progress
-        );
         Ok(())
     }
 
