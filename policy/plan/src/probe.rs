@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 const LONGEST_URL: usize = 1024;
 /// How much of a response is searched for the build's ID.
 const SEARCHED_BYTES: usize = 64 << 10;
+/// How Envoy's error ends if an HTTP/2 server has reset the stream. gRPC's C core answers every `GET` that way.
+const STREAM_RESET: &[u8] = b"reset reason: remote reset";
 
 /// The probe of one slot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,7 +73,8 @@ impl ProbeRequest {
     /// Whether a response means ready. `status` is empty for a broken call.
     pub fn accepts(&self, status: &[u8], body: &dyn Fn() -> Vec<u8>) -> bool {
         match &self.wanted {
-            Wanted::Answer => !matches!(status, b"" | b"502" | b"503" | b"504"),
+            Wanted::Answer if status == b"503" => body().ends_with(STREAM_RESET),
+            Wanted::Answer => !matches!(status, b"" | b"502" | b"504"),
             Wanted::Success => status.starts_with(b"2"),
             Wanted::Build(id) => status.starts_with(b"2") && names(&body(), id.as_bytes()),
         }
@@ -171,6 +174,15 @@ mod tests {
             (&any, "404", "", true),
             (&any, "500", "", true),
             (&any, "503", "", false),
+            (&any, "503", "reset reason: remote reset", true),
+            (
+                &any,
+                "503",
+                "reset reason: remote connection failure",
+                false,
+            ),
+            (&any, "503", "reset reason: connection termination", false),
+            (&success, "503", "reset reason: remote reset", false),
             (&any, "", "", false),
             (&success, "204", "", true),
             (&success, "302", "", false),

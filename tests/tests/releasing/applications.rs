@@ -261,6 +261,11 @@ mod long {
         site.set_deadline("30s").await?;
         let shipment = site.ship(&["--build", "next"]).await?;
         ensure!(
+            !shipment.progress.contains("first requests decide"),
+            "{}",
+            shipment.progress
+        );
+        ensure!(
             shipment.verdict == Verdict::Promoted && shipment.losses.lost() == 0,
             "{shipment}"
         );
