@@ -259,7 +259,7 @@ struct Writer<'w, H> {
 impl<H: HttpStream> Writer<'_, H> {
     fn write(&mut self, routed: &mut Routed<'_>) -> Edited {
         let (service, mut edited) = (routed.service(), Edited::Headers);
-        routed.write(|edit| {
+        routed.write_conditional(|edit| {
             if let Some(trace) = &mut self.trace {
                 trace.header(edit);
             }

@@ -402,8 +402,7 @@ impl fmt::Display for Explanation {
         }
         for (name, value) in &self.headers {
             match value {
-                _ if FOR_ENVOY.contains(&name.as_str())
-                    || ombre_plan::page::is_pin(name.as_bytes()) => {}
+                _ if FOR_ENVOY.contains(&name.as_str()) => {}
                 Some(value) => writeln!(f, "  {name}: {value}")?,
                 None => writeln!(f, "  {name} is removed")?,
             }

@@ -106,7 +106,7 @@ fn page_keeps_its_build_until_it_navigates() {
     };
     let pin_of = |text: &str| {
         Some(
-            text.split_once("set-cookie: ")?
+            text.split_once("x-ombre-set-cookie: ")?
                 .1
                 .split(';')
                 .next()?

@@ -2,6 +2,8 @@
 
 use crate::headers::HeaderMap;
 
+/// The edit with a cookie that any response sets.
+pub(crate) const COOKIE: &str = "x-ombre-set-cookie";
 /// The edit with a cookie that any page sets.
 pub(crate) const PIN: &str = "x-ombre-page-set-cookie";
 /// The edit with a cookie that a page sets only if no shared cache would serve it.
@@ -17,6 +19,15 @@ const DISPLAYED: [&str; 4] = [
 /// Whether an edit of this name is a pin for the response, and no header of the request.
 pub fn is_pin(edit: &[u8]) -> bool {
     edit == PIN.as_bytes() || edit == UNCACHED_PIN.as_bytes()
+}
+
+/// The name of an edit for those who cannot see the response, and so take a pin for an ordinary cookie.
+pub(crate) fn unconditional(edit: &str) -> &str {
+    if is_pin(edit.as_bytes()) {
+        COOKIE
+    } else {
+        edit
+    }
 }
 
 /// Whether a response sets the pin of this edit.

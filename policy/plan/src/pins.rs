@@ -57,6 +57,11 @@ impl PinPlan {
         self.tags.get(usize::from(version)).copied()
     }
 
+    /// Whether a pin is of a build that still runs.
+    pub(crate) fn has(&self, pin: Pin) -> bool {
+        self.tags.contains(&pin.tag)
+    }
+
     /// Reads `TAG`, `TAG.SLOT` or `TAG..CANDIDATE.SHARE`.
     pub(crate) fn read(&self, request: &RequestView<'_>) -> Option<Pin> {
         request.cookie(&self.cookie, |value| {

@@ -58,6 +58,9 @@ pub struct Plan {
     /// By service, the number of slots whose open pages follow the share in spite of their pins.
     #[serde(skip)]
     moved_pages: Vec<u32>,
+    /// By service, the pins that the members of its release group set before they shared one.
+    #[serde(skip)]
+    earlier_pins: Vec<Vec<PinPlan>>,
     #[serde(skip)]
     roles: Vec<Option<RolePlan>>,
     #[serde(skip)]
@@ -112,6 +115,12 @@ pub enum RewritePart {
 impl Plan {
     pub(crate) fn pins(&self, service: u32) -> Option<&PinPlan> {
         self.pins.get(service as usize)?.as_ref()
+    }
+
+    pub(crate) fn earlier_pins(&self, service: u32) -> &[PinPlan] {
+        self.earlier_pins
+            .get(service as usize)
+            .map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn roles(&self, service: u32) -> Option<&RolePlan> {

@@ -13,10 +13,16 @@ const embed = (tag) =>
       }).then(() => {}),
     tag,
   );
+const prerender = async () => {
+  await tab.addScriptTag({ type: "speculationrules", content: '{"prerender": [{"urls": ["/next"]}]}' });
+  await tab.waitForFunction(() => document.cookie.includes("prerendered"));
+};
 const actions = {
   open: (url) => tab.goto(url),
   download: () => Promise.all([tab.waitForEvent("download"), tab.evaluate(() => document.links[0].click())]),
   embed,
+  prerender,
+  user: (id) => tab.setExtraHTTPHeaders({ "x-user-id": id }),
 };
 
 for await (const line of createInterface({ input: process.stdin })) {

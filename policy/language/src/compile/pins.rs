@@ -9,9 +9,25 @@ pub(super) fn add(plan: &mut PlanBuilder, policy: &Policy, service: &Service) {
     let pinning = members
         .iter()
         .filter(|it| it.planned_rollout().is_some_and(|it| it.pins_pages));
-    let Some(owner) = pinning.min_by_key(|it| &it.name) else {
+    let Some(owner) = pinning.clone().min_by_key(|it| &it.name) else {
         return;
     };
+    plan.pin_pages(&owner.name, &builds(service, owner));
+    // A page from before the release has the pin of the member that served it.
+    for member in pinning.filter(|it| it.name != owner.name) {
+        plan.follow_pins(&member.name, &builds(service, member));
+    }
+    if let Some(users) = members
+        .iter()
+        .filter_map(|it| it.rollout.as_ref()?.moved_pages)
+        .max()
+    {
+        plan.move_pages(users);
+    }
+}
+
+/// For each version of a service, the build by which a pin of `owner` selects it.
+fn builds<'p>(service: &'p Service, owner: &'p Service) -> Vec<&'p str> {
     let candidate = service.rollout.as_ref().map(|it| it.candidate);
     let builds = service
         .versions
@@ -25,14 +41,7 @@ pub(super) fn add(plan: &mut PlanBuilder, policy: &Policy, service: &Service) {
             };
             build(counterpart.unwrap_or(own))
         });
-    plan.pin_pages(&owner.name, &Vec::from_iter(builds));
-    if let Some(users) = members
-        .iter()
-        .filter_map(|it| it.rollout.as_ref()?.moved_pages)
-        .max()
-    {
-        plan.move_pages(users);
-    }
+    builds.collect()
 }
 
 /// The service, and the members of its group that are releasing a new build with it.

@@ -323,6 +323,7 @@ fn compact(cells: &mut Vec<(u64, u64)>, replace: impl Fn(Key) -> Key) {
     join(cells);
 }
 
+#[inline(never)] // Each copy would add to the wasm.
 fn join(cells: &mut Vec<(u64, u64)>) {
     cells.sort_unstable();
     cells.dedup_by(|(key, count), (kept, sum)| {

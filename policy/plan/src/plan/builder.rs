@@ -147,6 +147,15 @@ impl PlanBuilder {
         self.plan.pins.push(Some(PinPlan::new(service, builds)));
     }
 
+    /// Lets the next service also follow the pins of another one, without setting them.
+    pub fn follow_pins(&mut self, service: &str, builds: &[&str]) {
+        let all = &mut self.plan.earlier_pins;
+        all.resize(self.plan.services.len() + 1, Vec::new());
+        if let Some(own) = all.last_mut() {
+            own.push(PinPlan::new(service, builds));
+        }
+    }
+
     /// Lets the open pages of this share of the next service's users follow the rollout in spite of their pins.
     pub fn move_pages(&mut self, users: Share) {
         self.plan.moved_pages.resize(self.plan.services.len(), 0);

@@ -96,6 +96,7 @@ impl Plan {
                 encoded(&self.counting.remarks),
             ),
             (!self.moved_pages.is_empty(), encoded(&self.moved_pages)),
+            (!self.earlier_pins.is_empty(), encoded(&self.earlier_pins)),
             // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
@@ -167,7 +168,10 @@ impl Plan {
                 (plan.counting.remarks, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                (plan.moved_pages, _) = postcard::take_from_bytes(rest)?;
+                (plan.moved_pages, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.earlier_pins, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

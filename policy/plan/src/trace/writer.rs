@@ -58,7 +58,7 @@ impl TraceWriter {
     pub fn header(&mut self, edit: Edit<'_>) {
         let before = self.headers.0.len();
         let (Edit::Set(name, _) | Edit::Remove(name)) = edit;
-        self.headers.text(name);
+        self.headers.text(crate::page::unconditional(name));
         match edit {
             Edit::Set(_, value) => self.headers.optional(Some(value), Bytes::lossy_text),
             Edit::Remove(_) => self.headers.number(0),

@@ -23,6 +23,14 @@ pub enum Edit<'a> {
 impl Routed<'_> {
     /// Gives every change of the request's headers to `edit`.
     pub fn write(&mut self, mut edit: impl FnMut(Edit<'_>)) {
+        self.write_conditional(|change| match change {
+            Edit::Set(name, value) => edit(Edit::Set(page::unconditional(name), value)),
+            Edit::Remove(_) => edit(change),
+        });
+    }
+
+    /// The same, but a pin has a name of its own, because [`page::sets_pin`] decides on it when the response comes.
+    pub fn write_conditional(&mut self, mut edit: impl FnMut(Edit<'_>)) {
         self.write_cluster(&mut edit);
         if !self.service.headers.guarded.is_empty() {
             self.remove_guarded(&mut edit);
@@ -221,7 +229,7 @@ impl Routed<'_> {
         put(self.buffer, &[&mint.cookie, "="]);
         self.buffer.extend_from_slice(&unit);
         put(self.buffer, &[&mint.attributes]);
-        self.finish_cookie("x-ombre-set-cookie", edit);
+        self.finish_cookie(page::COOKIE, edit);
     }
 
     /// Returns the name of its edit. From the first step to the end of the watch, every page is pinned.

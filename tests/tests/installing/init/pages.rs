@@ -1,7 +1,8 @@
 //! Open pages and a shared cache, with what `ombre init --canary` writes.
 
-use std::io::{BufRead, BufReader, Write};
-use std::process::{Command, Stdio};
+use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader, Lines, Write};
+use std::process::{Child, ChildStdout, Command, Stdio};
 
 use axum::Router;
 use axum::response::Html;
@@ -15,6 +16,41 @@ use ombre_tests::upstream::{Faults, Upstream};
 use super::canary::{failing, start};
 use super::*;
 use crate::releasing::shipping::verdicts::replace;
+
+/// A tab of Chromium.
+struct Tab {
+    browser: Child,
+    output: Lines<BufReader<ChildStdout>>,
+}
+
+impl Tab {
+    fn open() -> Result<Self> {
+        let mut browser = Command::new(binaries::applications()?)
+            .args(["vite", "page"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()?;
+        let output = BufReader::new(browser.stdout.take().context("no output")?).lines();
+        Ok(Self { browser, output })
+    }
+
+    /// Returns the builds of the page and of its next call.
+    fn act(&mut self, action: &str) -> Result<String> {
+        writeln!(self.browser.stdin.as_ref().context("no input")?, "{action}")?;
+        Ok(self.output.next().context("the browser has exited")??)
+    }
+
+    fn shows(&mut self, action: &str, expected: &str) -> Result<()> {
+        let builds = self.act(action)?;
+        ensure!(builds == expected, "{action}: {builds}");
+        Ok(())
+    }
+
+    fn close(mut self) -> Result<()> {
+        ensure!(self.browser.wait()?.success());
+        Ok(())
+    }
+}
 
 fn navigation(path: &str) -> Ask {
     Ask::get(path).header("sec-fetch-mode", "navigate")
@@ -32,6 +68,15 @@ fn application(build: &'static str) -> Router {
     Router::new()
         .route("/own", page("no-cache"))
         .route("/part", page("no-cache"))
+        .route(
+            "/next",
+            get(async || {
+                (
+                    [("set-cookie", "prerendered=1")],
+                    Html("<title>next</title>"),
+                )
+            }),
+        )
         .route("/public/{name}", page("public, max-age=600"))
         .route(
             "/export",
@@ -67,20 +112,8 @@ async fn cache_keeps_its_hits_and_a_page_its_build() -> Result<()> {
         "{first:?}"
     );
 
-    let mut browser = Command::new(binaries::applications()?)
-        .args(["vite", "page"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()?;
-    let mut input = browser.stdin.take().context("no input")?;
-    let mut output = BufReader::new(browser.stdout.take().context("no output")?).lines();
-    let mut shows = move |action: &str, expected: &str| {
-        writeln!(input, "{action}")?;
-        let builds = output.next().context("the browser has exited")??;
-        ensure!(builds == expected, "{action}: {builds}");
-        Ok(())
-    };
-    shows(&format!("open http://{front}/own"), "old old")?;
+    let mut tab = Tab::open()?;
+    tab.shows(&format!("open http://{front}/own"), "old old")?;
     site.prints("release shop --build new", 0, "is the candidate")?;
     let page = eventually(LONG, "the new build serves", async || {
         let page = ask(site.traffic, &navigation("/own")).await?;
@@ -94,17 +127,15 @@ async fn cache_keeps_its_hits_and_a_page_its_build() -> Result<()> {
             "no hit"
         );
     }
-    for action in ["download", "embed object", "embed iframe"] {
-        shows(action, "old old")?;
+    for action in ["download", "embed object", "embed iframe", "prerender"] {
+        tab.shows(action, "old old")?;
     }
     // A visitor who has the new pin must not leave a page in the cache that sets none.
     let pin = page.header("set-cookie").context("no pin")?;
     ask(front, &navigation("/public/late").header("cookie", pin)).await?;
-    shows(&format!("open http://{front}/public/late"), "new new")?;
+    tab.shows(&format!("open http://{front}/public/late"), "new new")?;
     ensure!(ask(front, &Ask::get("/_nuxt/old.js")).await?.body == b"old");
-    drop(shows);
-    ensure!(browser.wait()?.success());
-    Ok(())
+    tab.close()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -134,4 +165,38 @@ async fn build_is_judged_on_a_few_open_pages_when_nobody_navigates() -> Result<(
     replace(&canary, application("new")).await?;
     site.prints("release shop --build good --wait", 0, "is promoted")?;
     load.stop().await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn page_and_api_of_a_group_move_together() -> Result<()> {
+    let mut site = Site::new(&["ui", "api"]).await?;
+    let canary = Upstream::start("canary", ([127, 0, 0, 1], 0).into()).await?;
+    replace(&canary, application("new")).await?;
+    site.route(&json!([route("/call", "api"), route("/", "ui")]))?;
+    let [ui, api] = ["ui", "api"].map(|name| format!("--canary={name}={}", canary.address()));
+    site.init("envoy.yaml", &[&ui, &api])?;
+    for home in &site.upstreams {
+        replace(home, application("old")).await?;
+        site.edit("policy.yaml", "weight: 10", "group: shop, weight: 50")?;
+        site.edit("policy.yaml", "rescue: {}", "")?;
+    }
+    site.serve().await?;
+    site.run_envoy("ombre-envoy.yaml").await?;
+    let mut cache = Cache::nginx(site.traffic, &site.path(""))?;
+    cache.ready().await?;
+    let open = format!("open http://{}/own", cache.address());
+    let mut tab = Tab::open()?;
+    tab.shows(&open, "old old")?;
+    site.prints("release api --build a2", 0, "is the candidate")?;
+    site.prints("release ui --build u2", 0, "is the candidate")?;
+    for user in 0..12 {
+        tab.shows(&format!("user {user}"), "old old")?;
+    }
+    let mut seen = BTreeSet::new();
+    for user in 0..12 {
+        tab.act(&format!("user {user}"))?;
+        seen.insert(tab.act(&open)?);
+    }
+    ensure!(seen.iter().eq(["new new", "old old"]), "{seen:?}");
+    tab.close()
 }
