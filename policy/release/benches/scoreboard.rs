@@ -28,7 +28,7 @@ use scoreboard::Kind::{self, Any, Noisy, OneUser, Steady, With};
 use scoreboard::Score;
 use site::Site;
 
-const ROWS: [(&str, Kind); 19] = [
+const ROWS: [(&str, Kind); 20] = [
     ("stable is dead", Steady([Healthy, Dead])),
     ("stable fails some requests", Steady([Healthy, Partial])),
     ("stable fails one endpoint", Steady([Healthy, Endpoint])),
@@ -52,7 +52,7 @@ const ROWS: [(&str, Kind); 19] = [
         With(Graphql(0.2), Database),
     ),
     (
-        "candidate fails one GraphQL mutation",
+        "candidate fails a rare GraphQL mutation",
         With(Graphql(0.0), Mutation),
     ),
     (
@@ -64,6 +64,10 @@ const ROWS: [(&str, Kind); 19] = [
     (
         "equal, with 20% invalid GraphQL queries",
         With(Graphql(0.2), Healthy),
+    ),
+    (
+        "equal, with rare GraphQL errors",
+        With(Graphql(0.001), Healthy),
     ),
     ("equal, with names in paths", With(Forge, Healthy)),
     ("equal, one user fails on both", OneUser),

@@ -55,6 +55,8 @@ pub struct Terms {
     pub within: Option<Millis>,
     /// Whether a build that no request has reached is promoted by then.
     pub promotes_unreached: bool,
+    /// Whether such a build otherwise waits for traffic, because no job would release it again.
+    pub awaits_traffic: bool,
     /// Whether probes and unreadable responses count as no traffic.
     pub needs_users: bool,
     /// `sustained.for`, if the policy sets it. Its default does not bind the test on users.

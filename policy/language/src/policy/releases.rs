@@ -89,6 +89,7 @@ impl Service {
         terms.groups_have_versions = self.tested_versions().next().is_some();
         terms.group_has_candidate = self.tested_versions().any(|it| it == rollout.candidate);
         terms.promotes_unreached = rollout.on_no_traffic == Some(OnNoTraffic::Promote);
+        terms.awaits_traffic = rollout.is_scaled;
         terms.needs_users =
             rollout.on_no_traffic == Some(OnNoTraffic::Withdraw) && !rollout.is_return;
         Some(terms)

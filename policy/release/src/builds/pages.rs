@@ -31,10 +31,15 @@ impl Slots {
     #[must_use]
     pub fn with_more_moved_pages(&self, member: &Member, now: Moment) -> Option<Self> {
         let release = self.own(Some(&member.release))?;
-        let traffic = member.seen().traffic;
-        if release.promoted || traffic.candidate.real > 0 {
+        let seen = member.seen();
+        let traffic = seen.traffic;
+        // Statistics have no samples, and so no traffic of any kind.
+        let is_reached =
+            traffic.candidate.real > 0 || traffic.candidate.probes == 0 && seen.failures.trials > 0;
+        if release.promoted || is_reached {
             return None;
         }
+        let begun = member.has_users_since?;
         let rules = &member.spec.rules;
         let deadline = member.terms.within.unwrap_or(USUAL_DEADLINE).get();
         let (users, since, wait) = match self.last_move() {
@@ -43,9 +48,9 @@ impl Slots {
                 last.at,
                 deadline / 10,
             ),
-            None if traffic.stable.real == 0 => (rules.weight, member.started, deadline / 10),
+            None if traffic.stable.real == 0 => (rules.weight, begun, deadline / 10),
             // Some users load pages, so a higher share may still bring one.
-            None => (rules.weight, member.started, deadline / 2),
+            None => (rules.weight, begun, deadline / 2),
         };
         let moved = MovedPages {
             serial: self.serial,

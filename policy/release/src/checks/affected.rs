@@ -2,8 +2,8 @@
 //! so do refusals and a form that has stopped working.
 //!
 //! The test conditions on the users that each version had, because the configured share is wrong for audiences and
-//! while a step propagates. Its likelihood ratio is exact only when a round ends, so simulations confirm the false-
-//! alarm rate.
+//! while a step propagates. Its likelihood ratio is exact only when a round ends, so simulations confirm the
+//! rate of false alarms.
 
 use ombre_plan::outcomes::Endpoint;
 use ombre_plan::share::Share;
@@ -17,6 +17,9 @@ use crate::triggers::drift::NOTICEABLE;
 
 /// Up to three users may be bots, which [`crate::evidence::Outlier`] covers.
 pub(super) const FEWEST_USERS: u64 = 4;
+/// A harm that the stable version has never done needs this much less evidence, in nats. Equal builds have few such
+/// cells, and a deadline would withdraw the build for that doubt in any case.
+const NOVEL: f64 = 2.0;
 /// The evidence of requests, in nats, that a difference between users is current.
 const CURRENT: f64 = 6.0;
 /// Without a deadline, an excess that nothing confirms stops holding the ramp after this time.
@@ -130,6 +133,16 @@ impl Excess<'_> {
             && self.is_unheard_of(part.all)
     }
 
+    fn is_novel_harm(&self) -> bool {
+        let Self { part, answer, .. } = *self;
+        let may_be_old_files = answer == Answer::NotFound && part.scope.endpoint().is_none();
+        part.release.terms.within.is_some()
+            && !may_be_old_files
+            && (answer == Answer::Error || answer.is_refusal() || answer.is_remark())
+            && self.is_unheard_of(part.entry)
+            && self.is_unheard_of(part.all)
+    }
+
     fn is_unheard_of(&self, entry: &Entry) -> bool {
         entry
             .totals
@@ -150,7 +163,9 @@ impl Excess<'_> {
         }
         let evidence = part.entry.evidence(answer, part.release.share);
         let is_most = users.ratio() > 0.5 && episode.requests.candidate.ratio() > 0.5;
-        if evidence > part.budget.users
+        let is_novel = self.is_novel_harm();
+        let allowance = if is_novel { NOVEL } else { 0.0 };
+        if evidence > part.budget.users - allowance
             && users.hits >= FEWEST_USERS
             && episode.contrast() > CURRENT
         {
@@ -162,7 +177,8 @@ impl Excess<'_> {
         } else {
             let is_every_user =
                 users.hits == users.trials && users.hits >= 3 && self.is_unheard_of(part.entry);
-            is_every_user || evidence > part.budget.doubt + if is_most { 0.0 } else { 3.0 }
+            is_every_user
+                || evidence > part.budget.doubt + if is_most || is_novel { 0.0 } else { 3.0 }
         };
         if is_doubtful {
             Level::Watch

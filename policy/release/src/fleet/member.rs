@@ -38,7 +38,9 @@ pub struct Member {
     pub(super) service: String,
     pub(super) names: Option<Attempt>,
     /// Since when this controller judges it.
-    pub(crate) started: Moment,
+    pub(super) started: Moment,
+    /// Since when this controller has seen the candidate with a share.
+    pub(crate) has_users_since: Option<Moment>,
     pub(super) clock: Clock,
     /// What the verdict of this tick asks for beside its assessment.
     pub(super) course: Course,
@@ -79,6 +81,7 @@ impl Member {
             service: service.to_owned(),
             names: None,
             started: now,
+            has_users_since: None,
             clock: Clock::default(),
             course: Course::Steady,
             stable_fault: None,

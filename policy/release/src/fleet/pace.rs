@@ -6,6 +6,7 @@ use super::Member;
 use crate::duration::{Millis, Moment};
 use crate::machine::{Hold, Phase, PhaseName, ResumeTo};
 use crate::samples::Sample;
+use crate::tick::Sides;
 
 /// A release is stalled after waits of this length, or of half its deadline, that nobody has asked for.
 const LONGEST_WAIT: Millis = Millis::from_secs(240);
@@ -23,6 +24,9 @@ pub(super) struct Clock {
     time: Time,
     ticked: Option<Moment>,
     coldness: f64,
+    /// While the release waits for traffic after its deadline: the versions that have had some. The first request of
+    /// another one starts the deadline again.
+    pub(super) parked: Option<Sides<bool>>,
 }
 
 /// How time passes for a release.
@@ -82,6 +86,17 @@ impl Member {
     /// Runs the clock for a tick.
     pub(super) fn run_clock(&mut self, holds: &[Hold], now: Moment) {
         let elapsed = now.since(self.clock.ticked.replace(now).unwrap_or(now));
+        self.has_users_since = self
+            .release
+            .has_users()
+            .then(|| self.has_users_since.unwrap_or(now));
+        if self
+            .clock
+            .parked
+            .is_some_and(|reached| reached != self.reached())
+        {
+            self.clock = Clock::default();
+        }
         self.clock.time = self.time(holds, now);
         let left = self.time_left();
         let clock = &mut self.clock;
@@ -113,6 +128,16 @@ impl Member {
         self.clock.time == Time::Running && (self.clock.doubted > grace || is_late)
     }
 
+    /// Whether no request has reached the candidate by its deadline, and it stays until one does.
+    #[must_use]
+    pub fn awaits_traffic(&self) -> bool {
+        self.clock.parked.is_some() && self.time_left().is_some()
+    }
+
+    pub(super) fn reached(&self) -> Sides<bool> {
+        Sides::of(|side| self.requests(side) > 0)
+    }
+
     /// Whether it has waited for so long that its pipeline should end.
     pub(super) fn is_stalled(&self) -> bool {
         let half = Millis::new(self.terms.within.unwrap_or_default().get() / 2);
@@ -121,7 +146,7 @@ impl Member {
             Time::Stopped => false,
             Time::Waiting => true,
         };
-        waits && self.clock.waited >= half.max(LONGEST_WAIT)
+        waits && !self.awaits_traffic() && self.clock.waited >= half.max(LONGEST_WAIT)
     }
 
     fn time(&self, holds: &[Hold], now: Moment) -> Time {

@@ -11,11 +11,13 @@ use crate::finding::{Finding, Level};
 use crate::judge::{Assessment, Confidence, missing};
 use crate::machine::{Course, Hold, Phase, Routing};
 use crate::table::Answer;
-use crate::tick::Side;
+use crate::tick::{Side, Sides};
 use crate::triggers::relative::is_lower;
 
 /// A doubtful build stays where it can be compared.
 const COMPARABLE: Share = Share::whole_percent(50);
+/// Up to this share, few affected users prove a fault. At twice the share, it takes twice as many.
+const TELLING: Share = Share::whole_percent(25);
 /// No caller is in a share that should have brought this many requests.
 const EXPECTED: f64 = 8.0;
 
@@ -39,6 +41,8 @@ enum Verdict {
     Step,
     /// A step ahead of the schedule.
     Hurry,
+    /// A wait for traffic beyond the deadline.
+    Park,
     Withdraw,
 }
 
@@ -66,6 +70,11 @@ impl Member {
             }
             _ => return Some(assessment),
         };
+        match verdict {
+            Verdict::Park => self.clock.parked = Some(self.reached()),
+            Verdict::Wait if self.time_left() == Some(Millis::ZERO) => {}
+            _ => self.clock.parked = None,
+        }
         self.course = match verdict {
             Verdict::Withdraw => Course::Withdraw,
             Verdict::Hurry if !self.terms.has_hold => Course::Hurry,
@@ -90,13 +99,8 @@ impl Member {
         let stays_comparable = next.is_some_and(|next| next <= COMPARABLE);
         let is_due = self.time_to_step() == Some(Millis::ZERO);
         let is_overdue = self.is_overdue() && !self.terms.is_return;
-        let requests = table.count(Side::Stable, Answer::is_failure).trials;
-        let probes = if self.needs_users() {
-            table.traffic.stable.probes
-        } else {
-            0
-        };
-        let lacks_callers = requests.saturating_sub(probes) as f64 * share.fraction() >= EXPECTED;
+        let requests = self.requests(Side::Stable);
+        let lacks_callers = requests as f64 * share.fraction() >= EXPECTED;
         // A fault that grows with the share needs time to show that.
         let has_lasted =
             now.since(self.release.raised.unwrap_or_default()) >= self.spec.settings.evidence.short;
@@ -113,10 +117,24 @@ impl Member {
             {
                 Verdict::Hurry
             }
+            (Sound | Doubtful, None)
+                if stays_comparable && next > Some(TELLING) && self.may_harm_few() =>
+            {
+                Verdict::Wait
+            }
             (Sound, _) if is_due => Verdict::Step,
             (Sound, _) => Verdict::Wait,
             (Different, _) if self.terms.is_urgent => Verdict::Step,
             (Different, Some(_)) if is_overdue => Verdict::Step,
+            (Unreached, _) if self.terms.awaits_traffic && is_overdue => {
+                if next.is_some() && lacks_callers {
+                    Verdict::Step
+                } else {
+                    Verdict::Park
+                }
+            }
+            // The morning's traffic should meet the first share.
+            (Unreached, _) if self.terms.awaits_traffic && requests == 0 => Verdict::Wait,
             _ if is_overdue
                 && !self.is_better_overall()
                 && !holds.contains(&Hold::StableBreaker) =>
@@ -162,6 +180,34 @@ impl Member {
             (1.., _) if level == Level::Clear && self.critical.are_proven() => Standing::Sound,
             _ => Standing::Doubtful,
         }
+    }
+
+    /// Whether users have met a fault that the stable version has not shown, and a quarter of the deadline is still left
+    /// for the last steps.
+    fn may_harm_few(&self) -> bool {
+        let has_time = self.time_left().map(|left| left.saturating_mul(4)) > self.terms.within;
+        let is_own = |finding: &Finding| {
+            let users = self.affected_users(finding);
+            !finding.is_harmless() && users.is_some_and(|it| it.stable.hits == 0)
+        };
+        // All GraphQL operations share an endpoint, so the successes of the others soon clear the doubt about a rare one.
+        let Sides { candidate, stable } = self.stage.table.traffic;
+        let has_own_errors = candidate.graphql_errors > 0 && stable.graphql_errors == 0;
+        has_time && !self.terms.is_urgent && (has_own_errors || self.open_findings().any(is_own))
+    }
+
+    /// The requests of a version that count as traffic.
+    pub(super) fn requests(&self, side: Side) -> u64 {
+        let table = &self.stage.table;
+        let probes = if self.needs_users() {
+            table.traffic[side].probes
+        } else {
+            0
+        };
+        table
+            .count(side, Answer::is_failure)
+            .trials
+            .saturating_sub(probes)
     }
 
     /// Whether only real requests speak for the build. Probes suffice to leave a stable version that fails them.

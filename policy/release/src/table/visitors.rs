@@ -11,6 +11,8 @@ use crate::tick::{Side, Sides, TickRows};
 
 /// A round ends with this many users, or with an eighth of them after the longest window.
 const ROUND: usize = 256;
+/// Up to this many users with an error outlast their rounds, because a rare fault hits only one or two in each.
+const RARE: usize = 8;
 /// A path is shown once this many users share it.
 pub(super) const SEVERAL: usize = 3;
 
@@ -33,6 +35,12 @@ struct Visitor {
     affected: u16,
     /// A status that the user's next request may clear, such as a 401 for a session that a step has lost.
     pending: u16,
+}
+
+impl Visitor {
+    const fn has_failed(&self) -> bool {
+        self.affected & (Answer::Error.bit() | Answer::GraphqlErrors.bit()) != 0
+    }
 }
 
 impl Visitors {
@@ -84,7 +92,8 @@ impl Visitors {
             let users = &mut self.users[side];
             // A version without traffic keeps its last users.
             if users.len() > ROUND && users.values().any(|it| it.seen > self.round) {
-                users.retain(|_, it| it.seen > self.round);
+                let is_rare = users.values().filter(|it| it.has_failed()).count() <= RARE;
+                users.retain(|_, it| it.seen > self.round || is_rare && it.has_failed());
             }
         }
         self.round = now;

@@ -15,7 +15,7 @@ fn hidden_faults_are_rolled_back_after_few_users() {
     for (clients, fault, most) in [
         (Clients::Graphql(0.2), Fault::Database, 20),
         (Clients::Graphql(0.0), Fault::Mutation, 8),
-        (Clients::Forge, Fault::Issues, 12),
+        (Clients::Forge, Fault::Issues, 8),
         (Clients::Shop, Fault::NoCors, 12),
     ] {
         let scores = scores(Kind::With(clients, fault), End::RolledBack);
@@ -105,4 +105,28 @@ fn table_has_one_row_for_a_path_with_names() {
             && (20..25).contains(&rows[1].p95_ms.stable.expect("a latency")),
         "{rows:?}"
     );
+}
+
+#[test]
+fn workload_waits_for_traffic_and_then_gets_its_whole_deadline() {
+    for (own, expected, seconds) in [
+        (OK, Promoted, 280..320),
+        (reply(ServerError), RolledBack, 0..20),
+    ] {
+        let mut run = Run::of(1, Site::new(1, |_, terms| terms.awaits_traffic = true));
+        run.expect(Running, 900, |run| {
+            if run.site.second == 600 {
+                run.site.start();
+            }
+            run.site.send(None, "GET /healthz", [PROBE; 2]);
+        });
+        assert!(run.site.member().awaits_traffic());
+        assert_eq!((run.site.share(), &*run.site.alerts), (10.0, &[][..]));
+        run.expect(expected, 1300, |run| run.browse(20.0, [own, OK]));
+        assert!(
+            seconds.contains(&(run.site.second - 900)),
+            "{}",
+            run.site.second
+        );
+    }
 }

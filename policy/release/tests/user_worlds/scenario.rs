@@ -38,7 +38,7 @@ pub(crate) enum Fault {
     Poisoned,
     /// Both builds fail, throttle or slow down alike.
     Shared,
-    /// Every GraphQL call gets errors, or a tenth of them do. [`Fault::ALL`] ends before these, which need their clients.
+    /// Every GraphQL call gets errors, or one in eighty does. [`Fault::ALL`] ends before these, which need their clients.
     Database,
     Mutation,
     /// A page with names in its path, and 2 % of the requests, answers 404.
@@ -229,7 +229,7 @@ impl Scenario {
                 Fault::Refusals => (at_form, reply(Ending::Forbidden)),
                 Fault::Form => (at_form, OK),
                 Fault::Database => (1.0, remarked(Remark::GraphqlErrors)),
-                Fault::Mutation => (0.1, remarked(Remark::GraphqlErrors)),
+                Fault::Mutation => (0.0125, remarked(Remark::GraphqlErrors)),
                 Fault::Issues => (f64::from(request.line == ISSUES), reply(Ending::NotFound)),
                 Fault::NoCors => (
                     f64::from(request.line == PAGES[2]),
