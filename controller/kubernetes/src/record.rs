@@ -29,6 +29,15 @@ pub(crate) struct Record {
     /// The revisions that have failed and were replaced, oldest first.
     #[serde(default)]
     pub(crate) failed: Vec<(String, Failure)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) urgent: Option<Urgency>,
+}
+
+/// A value of the user's annotation, and the template that it came with. It stays in Git, but hurries no later template.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Urgency {
+    pub(crate) reason: String,
+    pub(crate) revision: String,
 }
 
 /// What is kept of a pod template.
@@ -88,6 +97,12 @@ impl Record {
             .is_some_and(|it| it.revision == revision)
     }
 
+    pub(crate) fn is_urgent(&self, revision: &str) -> bool {
+        self.urgent
+            .as_ref()
+            .is_some_and(|it| it.revision == revision)
+    }
+
     /// Makes a template the stable one. A template that is left by going back needs a canary again.
     pub(crate) fn accept(&mut self, template: Template) {
         self.forget(&template.revision);
@@ -121,7 +136,10 @@ impl Record {
     pub(crate) fn track(&self, release: &str) -> Track {
         let canary = self.stage.canary().filter(|_| self.release == release);
         canary.map_or_else(Track::default, |canary| {
-            Track::Releasing(canary.build.clone())
+            Track::Releasing(Build {
+                is_urgent: self.is_urgent(&canary.build.revision),
+                ..canary.build.clone()
+            })
         })
     }
 }

@@ -3,6 +3,7 @@
 
 mod workload;
 
+use ombre_language::policy::HOTFIX_STAGE;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -109,7 +110,12 @@ impl Spec {
             None => {}
             Some(Track::Releasing(build)) => {
                 let version = candidate.and_then(|at| items(service.get_mut("versions")).nth(at));
-                version.map(|it| it.insert("build_id".to_owned(), build.id().into()));
+                if let Some(version) = version {
+                    version.insert("build_id".to_owned(), build.id().into());
+                    if build.is_urgent {
+                        version.insert("stage".to_owned(), HOTFIX_STAGE.into());
+                    }
+                }
             }
             Some(Track::Settled(_) | Track::Waiting(_)) => {
                 service.remove("rollout");

@@ -26,6 +26,8 @@ pub struct Build {
     pub(crate) image: String,
     /// The start of the Release's uid, and the candidate's generation when the template appeared.
     pub(crate) attempt: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_urgent: bool,
 }
 
 /// The Deployments of a Release, if they exist.
@@ -41,6 +43,7 @@ impl Build {
             revision: candidate.revision.clone(),
             image: candidate.image.clone(),
             attempt: format!("{uid:.4}{}", candidate.generation),
+            is_urgent: false,
         }
     }
 

@@ -215,10 +215,14 @@ impl Workloads {
 
     fn provisional(&self, snapshot: &ReleaseSnapshot) -> BTreeMap<String, Provisional> {
         let watched = self.releases.watched.read();
+        let unreached = self.releases.unreached.read();
         let all = snapshot.services.iter().filter_map(|view| {
             let provisional = match view.state.phase {
                 Phase::FailedBack { .. } => Provisional::FailBack(view.why.clone()),
                 _ if watched.contains(&view.service) => Provisional::Promotion,
+                _ if view.state.promoted => return None,
+                _ if unreached.contains(&view.service) => Provisional::NoTraffic,
+                _ if view.state.record.stalled => Provisional::Undecided,
                 _ => return None,
             };
             Some((view.service.clone(), provisional))

@@ -43,6 +43,8 @@ pub struct Handle {
     pub(super) signals: Arc<RwLock<BTreeMap<String, Signals>>>,
     /// The services whose promoted build is still in its watch. It is never older than the snapshot.
     pub(crate) watched: Arc<RwLock<BTreeSet<String>>>,
+    /// The services that wait for traffic beyond their deadline, or whose group does.
+    pub(crate) unreached: Arc<RwLock<BTreeSet<String>>>,
     /// By service, the rest of its ramp and its watch, if it has a deadline.
     pub(crate) time_left: Arc<RwLock<BTreeMap<String, Millis>>>,
     clock: Clock,
@@ -61,6 +63,7 @@ impl Handle {
             signals: Arc::default(),
             late_stores: Arc::default(),
             watched: Arc::default(),
+            unreached: Arc::default(),
             time_left: Arc::default(),
             clock,
         }

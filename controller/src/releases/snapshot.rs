@@ -202,6 +202,9 @@ impl Engine {
             Some(view.service.clone())
         });
         *self.handle.watched.write() = watched.collect();
+        let unreached = self.fleet.members().filter(|(_, it)| it.awaits_traffic());
+        let groups = unreached.flat_map(|own| self.fleet.peers(own.0).chain([own]));
+        *self.handle.unreached.write() = groups.map(|(name, _)| name.to_owned()).collect();
         let left = self.fleet.members().filter_map(|(service, member)| {
             let ramp = member
                 .time_left()

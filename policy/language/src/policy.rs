@@ -63,6 +63,7 @@ pub use listener::{DownstreamTls, Listener, Nodes};
 pub use names::{AddressError, host_and_port, is_name, socket_address};
 pub use needs::EnvoyNeeds;
 pub use protocol::{GoalLimits, PlannedEnd, Protocol};
+pub use rollout::HOTFIX_STAGE;
 pub(crate) use route::{Host, Route};
 pub(crate) use service::Service;
 pub use sync_log::SyncTarget;

@@ -7,6 +7,7 @@ use tokio::sync::watch::Sender;
 
 use super::mirror::{Item, Subscription};
 use super::object::Object;
+use crate::json::{list, text};
 use crate::mesh::{Kind, MeshObjects};
 use crate::objects::Listing;
 use crate::settings::Settings;
@@ -78,6 +79,11 @@ fn for_workloads(kind: Kind, object: &Object, settings: &Settings) -> Value {
     if !resources::is_needed(kind, &object.key().namespace, settings) {
         return Value::Null;
     }
+    let status = parsed(object.status());
+    let is_ready = |it: &Value| text(it, "/type") == "Ready" && text(it, "/status") == "True";
+    if kind == resources::POD && list(&status, "/conditions").any(is_ready) {
+        return Value::Null;
+    }
     let mut metadata = object.metadata.clone();
     metadata
         .annotations
@@ -88,7 +94,7 @@ fn for_workloads(kind: Kind, object: &Object, settings: &Settings) -> Value {
         resources::REPLICA_SET => replica_sets::summary(parsed(object.spec())),
         _ => parsed(object.spec()),
     };
-    json!({ "metadata": metadata, "spec": spec, "status": parsed(object.status()), "ready": ready_endpoints(object) })
+    json!({ "metadata": metadata, "spec": spec, "status": status, "ready": ready_endpoints(object) })
 }
 
 fn parsed(text: &str) -> Value {

@@ -88,7 +88,11 @@ fn refusal(view: &View<'_>) -> Option<String> {
     let stable = view.record.stable.as_ref();
     let stable = stable.and_then(|template| view.sets.find(&template.revision));
     let revert = match (helm("name").zip(helm("namespace")), stable) {
-        (Some((release, namespace)), _) => format!("run `helm rollback {release} -n {namespace}`"),
+        _ if is_synced(view.stable.0) => "revert its commit".to_owned(),
+        // Without a number, Helm restores the revision before, which may have failed too.
+        (Some((release, namespace)), _) => format!(
+            "find the last good revision with `helm history {release} -n {namespace}`, and run `helm rollback {release} REVISION -n {namespace}`"
+        ),
         (None, Some(set)) => format!(
             "run `{kubectl} patch deployment/{name} --type=json -p \"[{{op: replace, path: /spec/template, value: $({kubectl} get replicaset/{} -o jsonpath={{.spec.template}})}}, {{op: remove, path: /spec/template/metadata/labels/pod-template-hash}}]\"`",
             text(set.0, "/metadata/name")
@@ -99,6 +103,15 @@ fn refusal(view: &View<'_>) -> Option<String> {
         "{} this template failed its canary, and resuming would ship it to all users. To revert it, {revert}. To ship it anyway, run `{kubectl} rollout resume deployment/{name} --field-manager=ombre-force`",
         count(view.stable.0, "/metadata/generation")
     ))
+}
+
+/// Whether Argo CD or Flux would undo an edit that is not in Git.
+fn is_synced(deployment: &Value) -> bool {
+    let labels = labels(deployment, "/metadata/labels");
+    annotation(deployment, "argocd.argoproj.io/tracking-id").is_some()
+        || labels
+            .keys()
+            .any(|it| it.ends_with(".toolkit.fluxcd.io/name"))
 }
 
 fn ports(service: &Value) -> Vec<Value> {

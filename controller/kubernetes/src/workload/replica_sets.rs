@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::request::{Request, Targets, Verb};
-use super::resources::{REPLICA_SET, Resources, annotation};
+use super::resources::{POD, REPLICA_SET, Resources, annotation};
 use crate::deployment::{Pods, revision};
 use crate::json::{at, set, text};
 
@@ -50,6 +50,18 @@ impl<'a> ReplicaSets<'a> {
             .filter(|set| set.replicas() + set.existing() > 0)
             .max_by_key(|set| set.replicas())
             .copied()
+    }
+
+    /// The mirror keeps no ready pod. One that is being deleted does not need to start.
+    pub(super) fn unready_pods(&self, resources: Resources<'a>) -> impl Iterator<Item = &'a Value> {
+        let pods = resources.all(POD, Some(&self.targets.key.namespace));
+        pods.map(|(_, pod)| pod).filter(|pod| {
+            let owner = text(pod, "/metadata/ownerReferences/0/name");
+            self.all
+                .iter()
+                .any(|set| text(set.0, "/metadata/name") == owner)
+                && at(pod, "/metadata/deletionTimestamp").is_null()
+        })
     }
 
     /// Starts a template that the Deployment has lost before it could roll to it.

@@ -1,6 +1,8 @@
 //! What the status of a Release says about its workload.
 
-use super::view::View;
+use super::request::URGENT;
+use super::resources::is_hopeless;
+use super::view::{Provisional, View};
 use crate::json::count;
 use crate::names::candidate_name;
 use crate::record::{Failure, Stage, Template};
@@ -9,6 +11,9 @@ use crate::status::Outlook::{self, Ready, Reconciling, Stalled};
 use crate::status::{Phase, Report, Revision};
 
 const DESELECTED: &str = "the Service no longer selects the stable pods: revert its selector, or run `kubectl rollout resume`";
+
+const UNREACHED: &str = "no request has reached the candidate, or one in its group, by the deadline: the release continues when traffic arrives, or with `rollout.on_no_traffic: promote`";
+const UNDECIDED: &str = "Undecided";
 
 /// A workload that ombre does not run yet.
 pub(super) fn unmanaged(
@@ -51,6 +56,15 @@ pub(super) fn of(view: &View<'_>) -> Report {
         .flatten()
         .collect();
     report
+}
+
+/// Why a GitOps tool should stop waiting for the user's template, so that it can apply the next commit.
+pub(super) fn stall<'r>(view: &View<'_>, report: &'r Report) -> Option<&'r str> {
+    match &report.verdict {
+        _ if view.is_approved() => None,
+        Some((outlook, reason, _)) if *outlook == Stalled || reason == UNDECIDED => Some(reason),
+        _ => view.is_rejected().then_some("FailedBack"),
+    }
 }
 
 /// `None` while the release loop has the word.
@@ -115,14 +129,23 @@ fn state<'v>(
                     "the candidate serves all users, and the Deployment `{name}` is updated once every proxy has drained it"
                 ),
             ),
-            Some(_) => return None,
+            Some(_) => match view.provisional? {
+                Provisional::NoTraffic => (Phase::Waiting, Stalled, "NoTraffic", UNREACHED.to_owned()),
+                Provisional::Undecided => (
+                    Phase::Progressing,
+                    Reconciling,
+                    UNDECIDED,
+                    "evidence is missing, or both versions fail: see `ombre status`, or commit a fix".to_owned(),
+                ),
+                Provisional::Promotion | Provisional::FailBack(_) => return None,
+            },
         },
         Stage::Releasing(_) | Stage::Promoting(_) if !view.may_withdraw() => (
             Phase::Waiting,
             Stalled,
             "StableUnavailable",
             format!(
-                "the Deployment `{name}` has no available pod, so the last candidate keeps its users: repair its pods, or run `kubectl rollout resume`"
+                "the Deployment `{name}` has no available pod, so the last candidate keeps its users until its verdict: to ship sooner, repair the pods, or run `kubectl rollout resume`"
             ),
         ),
         _ if view.is_approved() && is_rolling(view) => {
@@ -177,16 +200,53 @@ pub(super) fn mismatch(deployment: &str) -> String {
     )
 }
 
-fn notes(view: &View<'_>, report: &Report, obstacle: Option<Failure>) -> [Option<String>; 5] {
+fn notes(view: &View<'_>, report: &Report, obstacle: Option<Failure>) -> [Option<String>; 8] {
     let is_live = matches!(view.record.stage, Stage::Starting(_) | Stage::Releasing(_));
     let obstacle = if view.is_approved() { obstacle } else { None };
     [
+        stable_trouble(view),
+        stable_needs(view),
+        urgency(view),
         view.trouble.as_ref().filter(|_| is_live).map(|trouble| format!("a pod is waiting: {}", trouble.reason)),
         (matches!(view.record.stage, Stage::Failed(..)) && count(view.stable.0, "/status/updatedReplicas") > 0).then(|| "some stable pods still run the failed template".to_owned()),
         obstacle.map(|it| format!("the next release cannot start, because {}", it.message)),
         (!report.shared.is_empty()).then(|| format!("edits of {} get no canary", report.shared.join(", "))),
         (is_live && view.hides_load()).then(|| "an HPA cannot see the candidate's pods, so it may not scale down until the release ends".to_owned()),
     ]
+}
+
+/// A pod that lacks a volume only says `ContainerCreating`, so every reason counts while the Deployment is held back.
+fn stable_trouble(view: &View<'_>) -> Option<String> {
+    let trouble = view.stable_trouble.as_ref()?;
+    let Failure { reason, message } = trouble;
+    let cause = format!("{reason} {message:.200}");
+    (is_hopeless(trouble) || view.stable.is_paused() && !view.is_approved())
+        .then(|| format!("a stable pod is not ready ({})", cause.trim_end()))
+}
+
+/// The ConfigMaps and Secrets that a tool would prune, because the new template no longer names them.
+fn stable_needs(view: &View<'_>) -> Option<String> {
+    let stable = view.record.stable.as_ref()?;
+    let own = Vec::from_iter(stable.configs.difference(&view.template.configs).cloned());
+    (!own.is_empty()).then(|| {
+        format!(
+            "do not prune {}, which only the stable pods use",
+            own.join(", ")
+        )
+    })
+}
+
+fn urgency(view: &View<'_>) -> Option<String> {
+    let urgent = view.record.urgent.as_ref()?;
+    if view.is_approved() {
+        None
+    } else if urgent.revision == view.template.revision {
+        Some(format!("this template is urgent ({})", urgent.reason))
+    } else {
+        Some(format!(
+            "`{URGENT}` belongs to an earlier template: change its value to hurry this one"
+        ))
+    }
 }
 
 fn revision(version: &str, template: &Template) -> Revision {

@@ -15,6 +15,10 @@ use crate::status::Event;
 
 /// On the user's Deployment: why it is paused. It still tells when ombre is gone.
 pub(super) const PAUSED: &str = "ombre.dev/paused";
+/// On the user's Deployment, for health checks: one word that says why waiting for its template is pointless.
+pub(super) const STALLED: &str = "ombre.dev/stalled";
+/// On the user's Deployment, by the user: why its template is a hotfix.
+pub(super) const URGENT: &str = "ombre.dev/urgent";
 /// On the candidate's Deployment: the user's template, which the next commit replaces in the user's Deployment.
 pub(super) const TEMPLATE: &str = "ombre.dev/template";
 
@@ -111,8 +115,8 @@ impl Request {
 
 impl Targets<'_> {
     /// Pauses the user's Deployment for a reason, or resumes it.
-    pub(super) fn pause(self, reason: Option<&str>) -> Request {
-        let patch = json!({ "metadata": { "annotations": { PAUSED: reason } }, "spec": { "paused": reason.map(|_| true) } });
+    pub(super) fn pause(self, reason: Option<&str>, stall: Option<&str>) -> Request {
+        let patch = json!({ "metadata": { "annotations": { PAUSED: reason, STALLED: stall } }, "spec": { "paused": reason.map(|_| true) } });
         self.users(Verb::Patch(patch))
     }
 

@@ -62,11 +62,7 @@ pub(crate) fn kinds() -> Vec<Kind> {
 
 #[cfg(feature = "client")]
 pub(crate) fn selector(kind: Kind) -> &'static str {
-    if kind == POD || kind == SLICE {
-        CANDIDATE_OF
-    } else {
-        ""
-    }
+    if kind == SLICE { CANDIDATE_OF } else { "" }
 }
 
 #[cfg(feature = "client")]
@@ -82,6 +78,29 @@ pub(super) fn annotation<'v>(object: &'v Value, name: &str) -> Option<&'v str> {
 
 pub(super) fn candidate_of(object: &Value) -> Option<&str> {
     at(object, "/metadata/labels").get(CANDIDATE_OF)?.as_str()
+}
+
+/// Why a pod of a Deployment is not ready, the worst reason first.
+pub(super) fn trouble<'a>(
+    deployment: Pods<'a>,
+    pods: impl Iterator<Item = &'a Value>,
+) -> Option<Failure> {
+    let of_pods = pods.flat_map(|pod| {
+        let containers = list(pod, "/status/initContainerStatuses")
+            .chain(list(pod, "/status/containerStatuses"));
+        let unmet = list(pod, "/status/conditions")
+            .filter(|condition| text(condition, "/status") == "False");
+        containers
+            .map(|container| at(container, "/state/waiting"))
+            .chain(unmet)
+    });
+    let refused = list(deployment.0, "/status/conditions")
+        .filter(|condition| text(condition, "/type") == "ReplicaFailure");
+    let all = refused
+        .chain(of_pods)
+        .map(|state| Failure::new(text(state, "/reason"), text(state, "/message")));
+    all.filter(|trouble| !trouble.reason.is_empty())
+        .min_by_key(|trouble| !is_hopeless(trouble))
 }
 
 pub(super) fn is_hopeless(trouble: &Failure) -> bool {
@@ -144,27 +163,11 @@ impl<'a> Resources<'a> {
             .len() as u64
     }
 
-    /// Why a pod of the candidate is not ready, the worst reason first.
-    pub(super) fn trouble(self, deployment: &'a Key, candidate: Pods<'a>) -> Option<Failure> {
-        let of_pods = self.of_candidate(POD, deployment).flat_map(|pod| {
-            let containers = list(pod, "/status/initContainerStatuses")
-                .chain(list(pod, "/status/containerStatuses"));
-            let unmet = list(pod, "/status/conditions")
-                .filter(|condition| text(condition, "/status") == "False");
-            containers
-                .map(|container| at(container, "/state/waiting"))
-                .chain(unmet)
-        });
-        let refused = list(candidate.0, "/status/conditions")
-            .filter(|condition| text(condition, "/type") == "ReplicaFailure");
-        let all = refused
-            .chain(of_pods)
-            .map(|state| Failure::new(text(state, "/reason"), text(state, "/message")));
-        all.filter(|trouble| !trouble.reason.is_empty())
-            .min_by_key(|trouble| !is_hopeless(trouble))
-    }
-
-    fn of_candidate(self, kind: Kind, deployment: &'a Key) -> impl Iterator<Item = &'a Value> {
+    pub(super) fn of_candidate(
+        self,
+        kind: Kind,
+        deployment: &'a Key,
+    ) -> impl Iterator<Item = &'a Value> {
         let all = self
             .all(kind, Some(&deployment.namespace))
             .map(|(_, object)| object);

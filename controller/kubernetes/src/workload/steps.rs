@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use ombre_plan::share::Share;
 
-use super::request::{PAUSED, Request, Step, Verb, Wait};
+use super::request::{PAUSED, Request, STALLED, Step, URGENT, Verb, Wait};
 use super::resources::{DEPLOYMENT, SERVICE, annotation, is_hopeless};
 use super::view::{Provisional, Verdict, View};
 use super::{capacity, exposure};
 use crate::deployment::revision;
 use crate::json::{at, count, text};
 use crate::names::{Proxy, candidate_name};
-use crate::record::{Canary, Failure, Record, Stage, Template};
+use crate::record::{Canary, Failure, Record, Stage, Template, Urgency};
 use crate::settings::Hold;
 use crate::status::Event;
 use crate::track::Build;
@@ -30,13 +30,15 @@ const NEW_CLUSTER: Duration = Duration::from_secs(20);
 const GRACE: Duration = Duration::from_secs(30);
 /// An eviction can take the only pod of a good candidate.
 const MAX_RESTARTS: u8 = 2;
+/// The characters of [`URGENT`] that count.
+const LONGEST_REASON: usize = 200;
 const FAILED: &str = "this template failed its canary: commit a fix or a revert";
 const RESUME: &str = "`kubectl rollout resume` ships the current template without a canary";
 
 type Transition = (Stage, Option<(Wait, Duration)>);
 
-/// In the order of their urgency.
-pub(super) fn of(view: &View<'_>) -> Vec<Step> {
+/// In the order of their urgency. `stall` is the reason for which the status gives up on the user's template.
+pub(super) fn of(view: &View<'_>, stall: Option<&str>) -> Vec<Step> {
     if view.record.stage == Stage::Left && view.is_leaving {
         return view
             .spec
@@ -47,7 +49,7 @@ pub(super) fn of(view: &View<'_>) -> Vec<Step> {
     }
     // Every moment of an incident costs requests, so the record follows afterwards.
     if view.is_undo() && view.stable.is_paused() {
-        return vec![view.targets.pause(None).into()];
+        return vec![view.targets.pause(None, None).into()];
     }
     let is_exposed = !view.is_leaving || view.targets.service.is_some();
     let service = view
@@ -61,8 +63,9 @@ pub(super) fn of(view: &View<'_>) -> Vec<Step> {
         return vec![request.into()];
     }
     let steps: Vec<_> = [
+        note_urgency(view).map(Step::from),
         advance(view),
-        pause(view),
+        pause(view, stall),
         capacity::scale(view),
         capacity::autoscale(view).map(Step::from),
         capacity::grow_stable(view).map(Step::from),
@@ -77,6 +80,23 @@ pub(super) fn of(view: &View<'_>) -> Vec<Step> {
     } else {
         steps
     }
+}
+
+/// Binds a new value of the annotation to the current template.
+fn note_urgency(view: &View<'_>) -> Option<Request> {
+    let reason = annotation(view.stable.0, URGENT).filter(|it| !matches!(*it, "" | "false"));
+    let urgent = reason.map(|reason| Urgency {
+        reason: format!("{reason:.LONGEST_REASON$}"),
+        revision: view.template.revision.clone(),
+    });
+    let noted = view.record.urgent.as_ref().map(|it| &it.reason);
+    if noted == urgent.as_ref().map(|it| &it.reason) {
+        return None;
+    }
+    Some(view.targets.record(&Record {
+        urgent,
+        ..view.record.clone()
+    }))
 }
 
 fn advance(view: &View<'_>) -> Option<Step> {
@@ -105,7 +125,7 @@ fn advance(view: &View<'_>) -> Option<Step> {
         Stage::Failed(..) => return None,
         Stage::Starting(build) => starting(view, build),
         Stage::Releasing(canary) | Stage::Promoting(canary) if is_outdated(&canary.build) => {
-            view.may_withdraw().then_some((Stage::Idle, None))?
+            outdated(view, canary)?
         }
         Stage::Releasing(_) if may_restart(view) => {
             record.restarts += 1;
@@ -209,6 +229,7 @@ fn attempt(view: &View<'_>) -> Build {
             text(candidate, "/metadata/uid"),
             count(candidate, "/metadata/generation")
         ),
+        is_urgent: false,
     }
 }
 
@@ -301,23 +322,44 @@ fn releasing(view: &View<'_>, canary: &Canary) -> Option<Transition> {
     } else if view.failure().is_some() {
         None
     } else if size > canary.size {
-        Some((
-            Stage::Releasing(Canary {
-                size,
-                ..canary.clone()
-            }),
-            None,
-        ))
+        grown(view, canary)
     } else {
         (view.ready() < view.size(size) && view.may_withdraw())
             .then(|| overdue(view, &canary.build))
     }
 }
 
-/// The stable pods stay as they are until the watch has ended.
+/// Ends a candidate whose template was replaced. While no stable pod could take its users, its release goes on, so that
+/// the next commit gets its turn after the promotion, or once it has proved no better.
+fn outdated(view: &View<'_>, canary: &Canary) -> Option<Transition> {
+    let is_no_better = view.provisional == Some(&Provisional::Undecided) && !view.is_approved();
+    if view.may_withdraw() || is_no_better {
+        Some((Stage::Idle, None))
+    } else if let Stage::Releasing(_) = view.record.stage {
+        grown(view, canary)
+    } else {
+        None
+    }
+}
+
+/// Sizes a candidate for its next step.
+fn grown(view: &View<'_>, canary: &Canary) -> Option<Transition> {
+    let size = view.traffic?.upcoming;
+    (size > canary.size).then(|| {
+        (
+            Stage::Releasing(Canary {
+                size,
+                ..canary.clone()
+            }),
+            None,
+        )
+    })
+}
+
+/// The stable pods stay as they are until the watch has ended, unless a hotfix waits for the candidate.
 fn promote(view: &View<'_>, canary: &Canary) -> Option<Transition> {
     let drained = Some((Wait::Drained, view.drain()));
-    (view.provisional != Some(&Provisional::Promotion))
+    (view.provisional != Some(&Provisional::Promotion) || view.has_waiting_hotfix())
         .then(|| (Stage::Promoting(canary.clone()), drained))
 }
 
@@ -340,7 +382,7 @@ fn unready(view: &View<'_>, reason: &str, what: &str) -> Failure {
     }
 }
 
-fn pause(view: &View<'_>) -> Option<Step> {
+fn pause(view: &View<'_>, stall: Option<&str>) -> Option<Step> {
     let (stable, is_standing) = (
         view.stable,
         view.settings.hold == Hold::Pause && !view.is_leaving,
@@ -384,9 +426,12 @@ fn pause(view: &View<'_>) -> Option<Step> {
     } else {
         (None, None)
     };
-    let is_current = stable.is_paused() == reason.is_some() && noted == reason.as_deref();
+    let stall = reason.as_ref().and(stall);
+    let is_current = stable.is_paused() == reason.is_some()
+        && noted == reason.as_deref()
+        && annotation(stable.0, STALLED) == stall;
     (!is_current).then(|| Step {
-        request: view.targets.pause(reason.as_deref()),
+        request: view.targets.pause(reason.as_deref(), stall),
         wait,
     })
 }

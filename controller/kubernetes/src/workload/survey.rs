@@ -9,7 +9,9 @@ use super::isolation::Isolation;
 use super::replica_sets::ReplicaSets;
 use super::report;
 use super::request::{Step, Targets};
-use super::resources::{DEPLOYMENT, HPA, Resources, SERVICE, annotation, candidate_of};
+use super::resources::{
+    DEPLOYMENT, HPA, POD, Resources, SERVICE, annotation, candidate_of, trouble,
+};
 use super::steps;
 use super::view::{Provisional, Traffic, View};
 use crate::deployment::{Pods, revision};
@@ -259,6 +261,7 @@ impl<'a> Survey<'a> {
             &record.stable.as_ref().unwrap_or(&template).labels,
             &template.labels,
         ];
+        let sets = ReplicaSets::of(self.resources, targets);
         Some(View {
             settings: self.settings,
             service: owner.and_then(|owner| self.service(targets, &owner.spec)),
@@ -279,10 +282,11 @@ impl<'a> Survey<'a> {
             ),
             provisional: self.provisional.get(&service),
             pods: Template::new(candidate.template()),
-            sets: ReplicaSets::of(self.resources, targets),
+            stable_trouble: trouble(stable, sets.unready_pods(self.resources)),
+            sets,
             autoscaler: self.resources.autoscaler(key),
             endpoints: self.resources.endpoints(key),
-            trouble: self.resources.trouble(key, candidate),
+            trouble: trouble(candidate, self.resources.of_candidate(POD, key)),
             targets,
             stable,
             candidate,
@@ -304,11 +308,12 @@ fn retried(targets: Targets<'_>, release: String) -> Record {
 }
 
 fn follow(view: &View<'_>, owner: Option<&Claim>) -> Plan {
+    let report = report::of(view);
     Plan {
-        steps: steps::of(view),
+        steps: steps::of(view, report::stall(view, &report)),
         reports: owner
             .iter()
-            .map(|owner| (owner.release.clone(), report::of(view)))
+            .map(|owner| (owner.release.clone(), report.clone()))
             .collect(),
         capacity: owner
             .filter(|_| view.traffic.is_some())

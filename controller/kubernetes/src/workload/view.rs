@@ -51,6 +51,10 @@ pub enum Provisional {
     Promotion,
     /// The candidate has just failed back, for this reason.
     FailBack(String),
+    /// No request has reached the candidate, or one in its group, by the deadline.
+    NoTraffic,
+    /// The release has waited too long for evidence, or for a fault of both versions to end.
+    Undecided,
 }
 
 pub(super) struct View<'a> {
@@ -80,6 +84,8 @@ pub(super) struct View<'a> {
     pub(super) isolation: Isolation<'a>,
     pub(super) endpoints: u64,
     pub(super) trouble: Option<Failure>,
+    /// Why one of the user's own pods is not ready.
+    pub(super) stable_trouble: Option<Failure>,
 }
 
 impl View<'_> {
@@ -245,7 +251,17 @@ impl View<'_> {
             && !self.isolation.is_autoscaled(&self.pods.labels)
     }
 
+    /// Whether the user's template is urgent, and waits for the last candidate to go.
+    pub(super) fn has_waiting_hotfix(&self) -> bool {
+        self.record.is_urgent(&self.template.revision)
+            && (self.record.stage == Stage::Idle && !self.is_approved()
+                || self.overtaken().is_some())
+    }
+
     pub(super) fn drain(&self) -> Duration {
+        if self.has_waiting_hotfix() {
+            return Duration::ZERO;
+        }
         self.spec
             .and_then(|spec| spec.drain)
             .map_or(DRAIN, |drain| Duration::from_millis(drain.get()))

@@ -19,7 +19,7 @@
 {{- end }}
 
 {{/*
-A binding, and its policy up to the match conditions. Takes (list $ API KIND SUFFIX RESOURCE).
+A binding, and its policy up to the match conditions. Takes (list $ API KIND SUFFIX RESOURCE [ACTION]).
 The parameter is a candidate's Service, so the user's Deployment needs no mark that `kubectl replace` could drop.
 */}}
 {{- define "ombre.admission" -}}
@@ -38,7 +38,7 @@ spec:
     selector:
       matchExpressions: [{ key: ombre.dev/candidate-of, operator: Exists }]
   {{- if eq $kind "Validating" }}
-  validationActions: [Deny]
+  validationActions: [{{ index (append . "Deny") 5 }}]
   {{- end }}
 ---
 apiVersion: {{ index . 1 }}
@@ -92,6 +92,9 @@ spec:
     resourceRules:
       - { apiGroups: [{{ index . 4 }}], apiVersions: ["*"], operations: [UPDATE], resources: [{{ index . 5 }}] }
   matchConditions:
+    # Flux detects drift with a dry run, and would take a new revision for some.
     - name: helm
-      expression: request.options.?fieldManager.orValue('') == 'helm'
+      expression: >-
+        request.options.?fieldManager.orValue('') == 'helm' ||
+        request.options.?fieldManager.orValue('') == 'helm-controller' && !request.dryRun
 {{- end }}

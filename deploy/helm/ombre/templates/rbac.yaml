@@ -26,7 +26,7 @@ rules:
   - { apiGroups: [""], resources: [pods], verbs: [list, watch] }
   {{- end }}
   {{- if include "ombre.managed" . }}
-  # Only those of candidates are watched.
+  # Only those that are not ready are kept, for their reasons.
   - { apiGroups: [""], resources: [pods], verbs: [list, watch] }
   - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch] }
   - { apiGroups: [apps], resources: [replicasets], verbs: [list, watch] }

@@ -1,6 +1,7 @@
 {{- /*
-Refuses `helm uninstall` while ombre manages a Deployment, which could stay paused. The hook creates a ConfigMap, and an
-admission policy denies that for each candidate's Service. It needs no pod, so it also works when the controller does not.
+Refuses `helm uninstall`, and the deletion of an Argo CD Application, while ombre manages a Deployment, which could stay
+paused. The hook creates a ConfigMap, and an admission policy denies that for each candidate's Service.
+It needs no pod, so it also works when the controller does not.
 */}}
 {{- if include "ombre.managed" . }}
 {{- $name := print (include "ombre.name" .) "-uninstall" }}
@@ -27,13 +28,17 @@ spec:
       - { apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [configmaps], resourceNames: [{{ $name }}] }
   matchConditions:
     # Whatever applies the output of `helm template` creates the hook's object with all others.
-    - name: helm
-      expression: request.options.?fieldManager.orValue('').contains('helm')
+    # Argo CD runs it as a hook, and names no field manager then.
+    - name: hook
+      expression: >-
+        request.options.?fieldManager.orValue('').matches('helm|argocd') || request.userInfo.username.contains('argocd') ||
+        object.metadata.?annotations[?'argocd.argoproj.io/tracking-id'].hasValue()
   validations:
     - expression: "false"
       messageExpression: >-
         'ombre manages the Deployment ' + params.metadata.namespace + '/' + params.metadata.labels['ombre.dev/candidate-of'] +
-        ', which could stay paused: delete its Release first, or pass --no-hooks. To keep ombre, run `helm rollback {{ .Release.Name }} {{ .Release.Revision }} -n {{ .Release.Namespace }}`'
+        ', which could stay paused: delete its Release first' + (!request.options.?fieldManager.orValue('').contains('helm') ? '' :
+        ', or pass --no-hooks. To keep ombre, run `helm rollback {{ .Release.Name }} {{ .Release.Revision }} -n {{ .Release.Namespace }}`')
 {{- range $namespace := include "ombre.managed" . | fromYamlArray }}
 {{- /* A denial names only one Deployment, and the warnings list them all. */}}
 {{- range list "Deny" "Warn" }}

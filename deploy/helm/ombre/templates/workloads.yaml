@@ -39,6 +39,16 @@ subjects:
     - patchType: JSONPatch
       jsonPatch:
         expression: "[JSONPatch{op: 'add', path: '/spec/paused', value: true}]"
+---
+{{- /* Validation follows mutation, so it sees an ignored resume only as an edit that changes nothing. */}}
+{{ include "ombre.admission" (list . $stable "Validating" "-resume" "deployments" "Warn") }}
+    - name: operator
+      expression: >-
+        request.userInfo.username.contains('argocd-server') ||
+        request.options.?fieldManager.orValue('') in ['argocd-server', 'kubectl-edit', 'kubectl-patch']
+  validations:
+    - expression: "!object.spec.?paused.orValue(false) || object.metadata.generation != oldObject.metadata.generation"
+      message: "ombre keeps this Deployment paused until its template is promoted: hurry it with the annotation ombre.dev/urgent, or skip the canary with `kubectl rollout resume`"
   {{- else }}
   validations:
     - expression: "false"

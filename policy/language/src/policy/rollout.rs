@@ -17,6 +17,8 @@ use crate::raw::{
 };
 use crate::report::Field;
 
+/// The `stage` that makes the candidate of a workload urgent.
+pub const HOTFIX_STAGE: &str = "hotfix";
 /// The default ramp, in percent.
 const STEPS: [u8; 6] = [1, 5, 10, 25, 50, 100];
 const HOLD: Millis = Millis::from_secs(300);
@@ -113,7 +115,9 @@ impl Rollout {
         let expected = expected(&at.key("expect"), &raw.expect);
         let is_watched = raw.home.is_some() || raw.workload.is_some() && raw.within.is_some();
         let watch = is_watched.then(|| hold.saturating_mul(5).min(WATCH));
-        Some(Self {
+        let stage = versions.get(usize::from(candidate?))?.stage.as_deref();
+        let is_hotfix = raw.workload.is_some() && stage == Some(HOTFIX_STAGE);
+        let rollout = Self {
             candidate: candidate?,
             weight,
             shadow: steps.shadow,
@@ -141,6 +145,11 @@ impl Rollout {
             is_urgent: false,
             moved_pages: None,
             pins_pages: raw.pin_pages.unwrap_or_default(),
+        };
+        Some(if is_hotfix {
+            rollout.for_hotfix()
+        } else {
+            rollout
         })
     }
 }
