@@ -1,5 +1,6 @@
 //! A node for one namespace. Each pod gets a real server that answers with its image, and each Service a proxy that
-//! follows its EndpointSlices. An image with `broken` fails every request, and one with `unpullable` never starts.
+//! follows its EndpointSlices. An image with `broken` fails every request, and one with `unpullable` never starts. Nor
+//! does a pod while the ConfigMap of its environment is missing.
 //!
 //! EndpointSlices refuse loopback addresses, so pods have addresses of the documentation range, which nothing dials.
 //! Only in a mesh's own network do they listen on their addresses.
@@ -229,7 +230,16 @@ impl Node {
     async fn run(&mut self, name: &str, pod: &Value) -> Result<()> {
         let created = text(pod, "/metadata/creationTimestamp")?;
         let image = text(pod, "/spec/containers/0/image")?;
-        let status = if image.contains("unpullable") {
+        let status = if let Ok(config) = text(pod, "/spec/containers/0/envFrom/0/configMapRef/name")
+            && self
+                .api
+                .get(Kind::new("v1", "ConfigMap"), self.namespace, config)
+                .await
+                .is_err()
+        {
+            let waiting = json!({ "reason": "CreateContainerConfigError", "message": format!("configmap {config:?} not found") });
+            json!({ "containerStatuses": [{ "name": "app", "image": image, "state": { "waiting": waiting } }] })
+        } else if image.contains("unpullable") {
             let waiting = json!({ "reason": "ImagePullBackOff", "message": format!("Back-off pulling image {image}") });
             json!({ "startTime": created, "containerStatuses": [{ "name": "app", "image": image, "state": { "waiting": waiting } }] })
         } else {
@@ -248,7 +258,7 @@ impl Node {
             });
             self.servers.insert(name.to_owned(), server);
             let ready = json!({ "type": "Ready", "status": "True", "lastTransitionTime": created });
-            json!({ "phase": "Running", "startTime": created, "podIP": ip, "conditions": [ready] })
+            json!({ "phase": "Running", "startTime": created, "podIP": ip, "conditions": [ready], "containerStatuses": null })
         };
         self.api
             .patch(

@@ -1,5 +1,16 @@
 //! A cluster for a mesh's control plane: it has the CRDs, ombre's chart and controller, and Services with endpoints. The
 //! control planes listen on fixed ports, so this needs a network of its own.
+//!
+//! `make test-kubernetes` skips a mesh unless you set these paths:
+//!
+//! - `ISTIOD_PATH`, `ISTIO_CRDS`: `pilot-discovery`, and Istio's CRDs
+//! - `ENVOY_GATEWAY_PATH`, `ENVOY_GATEWAY_CRDS`: `envoy-gateway`, and the CRDs of `gateway.envoyproxy.io`
+//! - `GATEWAY_API_CRDS`: the CRDs of the Gateway API, for both
+//! - `ISTIO_BOOKINFO`: Istio's `samples/bookinfo`
+//! - `ENVOY_GATEWAY_QUICKSTART`: Envoy Gateway's `quickstart.yaml`
+//!
+//! `make test-ci` needs neither: it uses their Envoy configuration, recorded in `tests/meshes/`. `OMBRE_BLESS=1 make
+//! test-kubernetes` records it again.
 
 use std::fs;
 use std::net::Ipv4Addr;

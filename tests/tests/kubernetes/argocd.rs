@@ -4,6 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 use ombre_tests::binaries;
+use serde_json::Value;
 
 fn health(script: &str, object: &str) -> Result<String> {
     let lua = std::env::var("LUAJIT_PATH").context("set LUAJIT_PATH=$(tests/find-luajit)")?;
@@ -16,6 +17,24 @@ fn health(script: &str, object: &str) -> Result<String> {
     Ok(String::from_utf8(
         [output.stdout.trim_ascii(), &output.stderr].concat(),
     )?)
+}
+
+/// The health of an object from the API server.
+pub(super) fn health_of(script: &str, object: &Value) -> Result<String> {
+    health(script, &lua(object))
+}
+
+fn lua(value: &Value) -> String {
+    let items: String = match value {
+        Value::Array(items) => items.iter().map(|it| lua(it) + ",").collect(),
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(name, it)| format!("[{name:?}] = {},", lua(it)))
+            .collect(),
+        Value::Null => return "nil".to_owned(),
+        scalar => return scalar.to_string(),
+    };
+    format!("{{ {items} }}")
 }
 
 #[test]
@@ -69,6 +88,7 @@ fn health_follows_the_conditions_of_this_generation() -> Result<()> {
         (status(2, "Ready", "Stable"), "Healthy\twhy"),
         (status(2, "Ready", "AtShare"), "Suspended\twhy"),
         (status(2, "Reconciling", "Finishing"), "Progressing\twhy"),
+        (status(2, "Reconciling", "Undecided"), "Degraded\twhy"),
         (status(2, "Stalled", "ImagePullBackOff"), "Degraded\twhy"),
     ] {
         let object = format!(

@@ -197,7 +197,10 @@ mod long {
         };
         let _load = team.shop.load()?;
         team.upgrade("image=shop:broken").await?;
-        team.shell(&advice(&team).await?[0]).await?;
+        advice(&team).await?;
+        team.upgrade("image=shop:broken-2").await?;
+        team.shell(&advice(&team).await?[0].replace("REVISION", "1"))
+            .await?;
         team.rests_on("shop:1").await?;
 
         let broken = "set image deployment/checkout app=shop:broken";
@@ -259,7 +262,7 @@ mod long {
         let team = Team::start(true).await?;
         team.upgrade("image=shop:unreached,rollout.within=15s")
             .await?;
-        team.ends(2, "FailedBack").await?;
+        team.ends(2, "NoTraffic").await?;
 
         let _load = team.shop.load()?;
         team.upgrade("image=shop:2,rollout.watch=2m").await?;

@@ -16,13 +16,13 @@ pub(super) const CANDIDATE: &str = "checkout-ombre";
 pub(super) struct Team {
     pub(super) kubelet: Kubelet,
     pub(super) shop: Shop,
-    port: Port,
+    pub(super) port: Port,
     has_admission: bool,
 }
 
 impl Team {
-    /// `shop:1` runs with four replicas.
-    pub(super) async fn start(has_admission: bool) -> Result<Self> {
+    /// Only ombre is installed.
+    pub(super) async fn without_chart(has_admission: bool) -> Result<Self> {
         let cluster = Cluster::for_pods(has_admission).await?;
         cluster.api.namespace("shop").await?;
         let kubelet = Kubelet::start(&cluster.api, "shop").await?;
@@ -31,12 +31,17 @@ impl Team {
             json!({ "namespaces": { "shop": { "workloads": true } } }),
         )
         .await?;
-        let team = Self {
+        Ok(Self {
             kubelet,
             shop,
             port: Port::free()?,
             has_admission,
-        };
+        })
+    }
+
+    /// `shop:1` runs with four replicas.
+    pub(super) async fn start(has_admission: bool) -> Result<Self> {
+        let team = Self::without_chart(has_admission).await?;
         team.upgrade("image=shop:1").await?;
         team.kubectl("scale deployment/checkout --replicas=4")
             .await?;
