@@ -4,12 +4,14 @@ use std::path::{Path, PathBuf, absolute};
 
 use anyhow::{Context, anyhow};
 use ombre_envoy::flags::Flags;
+use ombre_language::load::misplaced_space;
 
 use super::NewFile;
 use crate::files::Reader;
 
 pub(crate) const SOCKET: &str = "ombre-run/delivery.sock";
 pub(crate) const FLAGS: &str = "ombre-init.yaml";
+pub(crate) const OUTPUT: &str = "ombre-envoy.yaml";
 const HEAD: &str = "# The flags that `ombre init` remembers. Commit this file, and delete an entry to drop its flag.\n";
 
 pub(crate) struct Directory {
@@ -27,8 +29,11 @@ impl Directory {
                 .file(&file)
                 .text
                 .map_err(|problem| anyhow!("{problem}"))?;
-            let parsed = serde_saphyr::from_str(&text)
-                .map_err(|error| anyhow!("{}", error.without_snippet()));
+            let parsed = match misplaced_space(&text) {
+                Some(mistake) => Err(anyhow!(mistake)),
+                None => serde_saphyr::from_str(&text)
+                    .map_err(|error| anyhow!("{}", error.without_snippet())),
+            };
             flags = parsed.with_context(|| format!("cannot read `{}`", file.display()))?;
         }
         Ok(Self {
@@ -55,7 +60,7 @@ impl Directory {
     }
 
     pub(crate) fn output(&self) -> PathBuf {
-        self.path.join("ombre-envoy.yaml")
+        self.path.join(OUTPUT)
     }
 
     /// The controller's socket on this machine.

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, anyhow, bail};
 use ombre_envoy::configuration::Configuration;
 use ombre_envoy::requirements;
+use ombre_language::load::misplaced_space;
 use reqwest::Url;
 
 use super::read_bytes;
@@ -60,6 +61,9 @@ impl Source {
                 bail!(
                     "line {line} has a template directive: render the template first, and run `ombre init` on the result"
                 );
+            }
+            if let Some(mistake) = misplaced_space(&text) {
+                bail!(mistake);
             }
             Ok(text)
         };

@@ -26,7 +26,12 @@ pub(crate) fn objects(bytes: &[u8]) -> anyhow::Result<Vec<Value>> {
     budget: serde_saphyr::budget! { max_documents: 1 << 16, max_nodes: 1 << 22, max_events: 1 << 23 } };
     // Without the lines around the error, which may have secrets.
     let documents: Vec<Value> = serde_saphyr::from_multiple_with_options(&source, options)
-        .map_err(|error| anyhow!("{}", error.without_snippet()))?;
+        .map_err(
+            |error| match ombre_language::load::misplaced_space(&source) {
+                Some(mistake) => anyhow!(mistake),
+                None => anyhow!("{}", error.without_snippet()),
+            },
+        )?;
     let objects = documents.into_iter().flat_map(|mut document| {
         match document.get_mut("items").map(Value::take) {
             Some(Value::Array(items)) => items,

@@ -14,6 +14,7 @@ mod yaml_node;
 
 use std::collections::HashMap;
 
+pub use damage::misplaced_space;
 use documents::documents;
 pub use fields::{FieldChange, Fields};
 use secrets::Secrets;

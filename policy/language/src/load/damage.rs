@@ -1,5 +1,6 @@
 //! Why a text cannot be read as YAML, with the fix. No message quotes the text: the secrets of a damaged file are unknown.
 
+use serde_json::Value;
 use serde_saphyr::granit_parser::{ErrorKind, ScanError};
 
 use super::yaml_node::Position;
@@ -13,6 +14,8 @@ pub(super) const MAX_EVENTS: usize = 8_000_000;
 pub(super) const MAX_REPEATED: usize = 1_000_000;
 /// The text of all keys and values, with what aliases stand for.
 pub(super) const MAX_BYTES: usize = 64 << 20;
+/// Each odd space that [`misplaced_space`] tries costs one pass over the file.
+const MAX_TRIED: usize = 32;
 
 pub(super) struct Damage {
     pub(super) at: Position,
@@ -87,4 +90,30 @@ pub(super) fn odd_space(space: char) -> String {
     format!(
         "has {name} (U+{code:04X}), which YAML reads as a letter: delete it, or type an ordinary space"
     )
+}
+
+/// For any YAML: the place of a character that looks like a space and changes the structure, with the fix. Inside a text
+/// or a comment it does no harm.
+pub fn misplaced_space(text: &str) -> Option<String> {
+    let cleaned = |text: &str| {
+        let visible = text.replace(|it| is_odd_space(it) && !it.is_whitespace(), "");
+        visible.replace(is_odd_space, " ")
+    };
+    let read = |text: String| {
+        let documents: Vec<Value> = serde_saphyr::from_multiple(&text).ok()?;
+        Some(cleaned(&Value::from(documents).to_string()))
+    };
+    let text = text.trim_start_matches('\u{feff}');
+    text.find(is_odd_space)?;
+    let meant = read(cleaned(text))?;
+    let spaces = text.char_indices().filter(|(_, it)| is_odd_space(*it));
+    spaces.take(MAX_TRIED).find_map(|(at, space)| {
+        let before = text.get(..at)?;
+        let after = text.get(at + space.len_utf8()..)?;
+        let alone = read(format!("{}{space}{}", cleaned(before), cleaned(after)));
+        let line = before.split('\n').count();
+        let column = before.rsplit('\n').next()?.chars().count() + 1;
+        (alone.as_ref() != Some(&meant))
+            .then(|| format!("line {line}, column {column} {}", odd_space(space)))
+    })
 }
