@@ -5,6 +5,7 @@ pub(crate) mod copies;
 pub(crate) mod directory;
 pub(crate) mod inspection;
 pub(crate) mod source;
+pub(crate) mod watch;
 
 use std::fs::{self, File, Metadata};
 use std::io::{Read, Write};

@@ -15,6 +15,7 @@ mod pending_poll;
 mod poll_report;
 mod presence;
 pub(crate) mod process;
+pub(crate) mod route_versions;
 pub mod xds;
 mod xds_status;
 

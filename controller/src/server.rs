@@ -20,6 +20,7 @@ use crate::access::Access;
 use crate::api::{self, App, SignIn, relay};
 use crate::audit::Audit;
 use crate::clock::Clock;
+use crate::envoy_files;
 use crate::envoys::cluster_check::ClusterCheck;
 use crate::envoys::config_watch::ConfigWatch;
 use crate::envoys::grpc_access::GrpcAccess;
@@ -116,6 +117,10 @@ impl Server {
         start_notifiers(&app, self.webhooks, self.exports);
         start_peers(&app, &pushed, &clock);
         start_monitor(&app);
+        // The configuration of a running Envoy takes precedence.
+        if self.envoy_admins.is_empty() {
+            envoy_files::watch::start(&app.configurations, &self.policies);
+        }
 
         // These finish what they write before the lease is given up.
         let writers = TaskTracker::new();

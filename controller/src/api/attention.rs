@@ -15,6 +15,7 @@ use super::App;
 use super::auth::scoped::service_of;
 use super::envoy_views::EnvoyView;
 use crate::access::Principal;
+use crate::envoys::route_versions::RouteVersions;
 use crate::evidence::source::SourceKind;
 use crate::policies::publish::{ActivePolicy, RejectedFile};
 use crate::releases::{ReleaseSnapshot, slots_need};
@@ -55,7 +56,7 @@ pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec
     found.extend(
         active
             .iter()
-            .flat_map(|it| skipped(it, &snapshot, principal)),
+            .flat_map(|it| skipped(app, it, &snapshot, principal)),
     );
     // These name files and clusters of any service.
     if principal.services.are_all() {
@@ -133,13 +134,15 @@ fn sources(snapshot: &ReleaseSnapshot) -> impl Iterator<Item = Attention> {
 }
 
 fn skipped(
+    app: &App,
     active: &ActivePolicy,
     snapshot: &ReleaseSnapshot,
     principal: &Principal,
 ) -> Vec<Attention> {
     let policy = &active.compiled.policy;
     let requests = ServiceRequests::new(policy, snapshot);
-    let traffic = policy.traffic(&active.decided.decisions);
+    let route_versions = RouteVersions::of(&app.envoys);
+    let traffic = policy.switched_traffic(&active.decided.decisions, route_versions.common());
     // With audiences, the shares do not say how many requests a version should get.
     let traffic = traffic
         .zip(policy.audiences())

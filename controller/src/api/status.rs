@@ -16,6 +16,7 @@ use super::attention::{self, Attention, ServiceRequests};
 use super::envoy_views::EnvoyView;
 use crate::access::Principal;
 use crate::clock::wall;
+use crate::envoys::route_versions::RouteVersions;
 use crate::evidence::source::SourceKind;
 use crate::policies::overrides;
 use crate::policies::publish::{ActivePolicy, RejectedFile};
@@ -178,9 +179,10 @@ fn policy_status(
             .or_default()
             .push(experiment);
     }
+    let route_versions = RouteVersions::of(&app.envoys);
     let services = policy
         .services()
-        .zip(policy.traffic(&active.decided.decisions))
+        .zip(policy.switched_traffic(&active.decided.decisions, route_versions.common()))
         .zip(policy.needs().zip(policy.audiences()))
         .filter(|(((name, _), _), _)| principal.services.contain(name));
     let services = services.map(|(((name, versions), (_, traffic)), (needs, audiences))| {

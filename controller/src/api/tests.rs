@@ -318,10 +318,7 @@ async fn status_shows_active_policy_and_last_error() {
         "name": "shop",
         "file": "policy.yaml",
         "versions": ["v1", "v2"],
-        "traffic": [
-            { "version": "v1", "share": 90, "by": ["default"] },
-            { "version": "v2", "share": 10, "by": ["rollout"] },
-        ],
+        "traffic": [{ "version": "v2", "share": 100, "by": ["rollout", "ROUTE_VERSION"] }],
         "overrides": [],
         "silence": null,
         "clusters": ["stable", "a"],

@@ -155,9 +155,16 @@ fn urgent<'a>(lines: impl Iterator<Item = &'a String>) -> String {
 
 /// Where the users of a service go: `v1 80%, v2 20%`.
 fn traffic(parts: &[Traffic]) -> String {
-    let parts = parts
-        .iter()
-        .map(|it| format!("{} {}", it.version, it.share));
+    let parts = parts.iter().map(|it| {
+        match it
+            .by
+            .iter()
+            .find(|by| *by == ombre_plan::switches::ROUTE_VERSION)
+        {
+            Some(switch) => format!("{} {} ({switch})", it.version, it.share),
+            None => format!("{} {}", it.version, it.share),
+        }
+    });
     parts.collect::<Vec<_>>().join(", ")
 }
 

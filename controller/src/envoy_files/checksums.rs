@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use super::directory::{Directory, FLAGS};
 use super::{NewFile, read_bytes};
 
-const FILE: &str = "ombre-init.sum";
+pub(super) const FILE: &str = "ombre-init.sum";
 
 /// SHA-256 by path from the directory. Empty for a directory of 5e5d1f5 or earlier.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

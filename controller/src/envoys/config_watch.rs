@@ -4,6 +4,7 @@
 mod compat;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,9 +30,14 @@ const ROUNDING: Duration = Duration::from_secs(1);
 /// `/server_info` lists all extensions.
 const SIZE_LIMIT: usize = 4 << 20;
 
-/// What was read last, by admin address.
+/// What was read last.
 #[derive(Clone, Debug, Default)]
-pub struct ConfigWatch(Arc<Mutex<BTreeMap<String, Summary>>>);
+pub struct ConfigWatch {
+    /// By admin address.
+    running: Arc<Mutex<BTreeMap<String, Summary>>>,
+    /// By the path of an output of `ombre init`.
+    written: Arc<Mutex<BTreeMap<String, Summary>>>,
+}
 
 impl ConfigWatch {
     /// Follows these Envoys as long as the runtime lives.
@@ -51,8 +57,28 @@ impl ConfigWatch {
         self.each(|summary| summary.problems(policy))
     }
 
+    /// Outputs of `ombre init`, each with an edit of this policy that it lacks.
+    pub(crate) fn outdated_files(&self, policy: &Policy) -> Vec<(String, String)> {
+        let mut found = Vec::new();
+        for (path, summary) in self.written.lock().iter() {
+            found.extend(
+                summary
+                    .outdated(policy)
+                    .into_iter()
+                    .map(|text| (path.clone(), text)),
+            );
+        }
+        found
+    }
+
+    pub(crate) fn know_file(&self, path: &Path, summary: Summary) {
+        self.written
+            .lock()
+            .insert(path.display().to_string(), summary);
+    }
+
     fn each(&self, problems: impl Fn(&Summary) -> Vec<String>) -> Vec<(String, String)> {
-        let summaries = self.0.lock();
+        let summaries = self.running.lock();
         let problems = summaries.iter().flat_map(|(admin, summary)| {
             let texts = problems(summary).into_iter();
             texts.map(|text| (admin.clone(), text))
@@ -78,7 +104,7 @@ impl ConfigWatch {
             for problem in summary.unsafe_rescues() {
                 warn!(admin = shown(&admin), problem, "rescue is not safe");
             }
-            self.0.lock().insert(shown(&admin), summary);
+            self.running.lock().insert(shown(&admin), summary);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use ombre_plan::share::Share;
 use ombre_release::fleet::{Member, ReleaseSpec};
-use ombre_release::machine::{MovePolicy, MovedBy, Phase, Ramp, ShadowStep};
+use ombre_release::machine::{MovePolicy, MovedBy, Phase, Ramp, Retry, ShadowStep};
 use ombre_release::settings::Terms;
 
 /// Without `degrade`.
@@ -64,6 +64,8 @@ fn once_begun(spec: &ReleaseSpec) -> String {
         Ramp::Automatic => {
             let steps = steps
                 .iter()
+                // Only an automatic retry starts below the weight.
+                .filter(|step| **step >= spec.rules.weight || spec.rules.retry != Retry::Manual)
                 .map(|step| match approved_steps.contains(step) {
                     true => format!("{step} with approval"),
                     false => step.to_string(),

@@ -27,7 +27,11 @@ pub(crate) fn is_mark(entry: &Part<'_>) -> bool {
 /// Whether any route has a mark.
 pub(crate) fn has_marks(model: &Model<'_>) -> bool {
     let mut routes = model.tables.iter().flat_map(Table::routes);
-    routes.any(|(_, route)| entry(model, &route.part).is_some_and(|it| is_mark(&it)))
+    routes.any(|(_, route)| is_marked(model, &route.part))
+}
+
+pub(crate) fn is_marked(model: &Model<'_>, route: &Part<'_>) -> bool {
+    entry(model, route).is_some_and(|it| is_mark(&it))
 }
 
 /// Whether the filter has work on every route: to remove a token, or to find a service that has no `bind`.

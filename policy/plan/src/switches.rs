@@ -141,7 +141,11 @@ impl Switches {
     pub fn describe(&self) -> String {
         let version = self.route_version.map(|version| format!("{version}"));
         let mut version = version.unwrap_or_else(|| "none".to_owned());
-        if let Some(name) = self.route_name.as_ref().filter(|it| is_name(it)) {
+        if let Some(text) = &self.route_name
+            && !text.is_empty()
+            && route_version(text).is_none()
+        {
+            let name = if is_name(text) { text } else { "?" };
             version = format!("{version} route_name={name}");
         }
         let features = FeatureSwitch::ALL.into_iter();
@@ -157,6 +161,7 @@ impl Switches {
 }
 
 /// A version, optionally followed by a label that selects nothing: `v2.2-stable`.
+#[inline(never)]
 fn route_version(text: &str) -> Option<RequestedVersion> {
     let text = text.trim();
     let labelled = text
@@ -165,10 +170,10 @@ fn route_version(text: &str) -> Option<RequestedVersion> {
     RequestedVersion::parse(labelled.map_or(text, |(number, _)| number).as_bytes())
 }
 
-/// Whether a text could be the name of a version, and is no number.
+/// Whether a text could be the name of a version.
 fn is_name(text: &str) -> bool {
     let is_name_byte = |it: u8| it.is_ascii_alphanumeric() || matches!(it, b'-' | b'_' | b'.');
-    !text.is_empty() && text.bytes().all(is_name_byte) && route_version(text).is_none()
+    text.bytes().all(is_name_byte)
 }
 
 fn list(text: &str) -> impl Iterator<Item = &str> {
@@ -222,7 +227,10 @@ mod tests {
             (DISABLE_ROUTES, "admin"),
         ];
         let (switches, warnings) = resolve(Some("v2"), &env);
-        assert_eq!(switches, "route_version=v2 features=rollout disabled=");
+        assert_eq!(
+            switches,
+            "route_version=v2 route_name=? features=rollout disabled="
+        );
         assert_eq!(warnings.len(), 3, "{warnings:?}");
     }
 

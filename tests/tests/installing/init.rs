@@ -8,6 +8,7 @@
 mod canary;
 mod container;
 mod conversion;
+mod messages;
 mod pages;
 mod position;
 mod regeneration;

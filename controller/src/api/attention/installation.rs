@@ -8,6 +8,7 @@ use ombre_release::duration::Millis;
 
 use super::{Attention, of_controller};
 use crate::api::App;
+use crate::envoys::route_versions::RouteVersions;
 use crate::policies::publish::ActivePolicy;
 use crate::timestamp::{short_time, span};
 
@@ -32,6 +33,15 @@ pub(super) fn all(app: &App, active: Option<&ActivePolicy>) -> Vec<Attention> {
             format!("the Envoy at {admin}: {text}"),
         ));
     }
+    for (path, text) in app.configurations.outdated_files(policy) {
+        found.push(Attention::new(&path, format!("{path}: {text}")));
+    }
+    found.extend(
+        RouteVersions::of(&app.envoys)
+            .problems(policy)
+            .into_iter()
+            .map(of_controller),
+    );
     for problem in app.envoys.refused_rewrites(policy) {
         let text = format!("{problem} (until then it sends these requests to the original route)");
         found.push(Attention::new(&problem.file, text));

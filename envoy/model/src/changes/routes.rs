@@ -11,6 +11,7 @@ use crate::installation::Form;
 use crate::routes::{Action, Route};
 use crate::target::{Target, owner};
 use crate::twins::{action_with, set_action};
+use crate::unmanaged;
 
 enum Verdict<'c> {
     /// It needs nothing.
@@ -174,9 +175,13 @@ impl<'c, 'v> Comparison<'c, 'v> {
         let disabled = json!({ "@type": "type.googleapis.com/envoy.config.route.v3.FilterConfig", "disabled": true });
         let path = ["typed_per_filter_config", self.model.filter_name];
         let parts = [&route.part].into_iter().chain(&route.fraction);
-        let edits = parts
-            .map(|part| Edit::set(part, &path, disabled.clone()))
-            .collect();
+        let mut edits = Vec::new();
+        for part in parts {
+            edits.push(Edit::set(part, &path, disabled.clone()));
+            if unmanaged::is_marked(self.model, part) {
+                edits.extend(unmanaged::forward_tokens(part));
+            }
+        }
         let sentence = "it can lead to a service's cluster without following the filter, so its requests count as misrouted unless it disables the filter";
         self.push(Kind::Exemption, place, sentence.to_owned(), edits);
     }

@@ -10,7 +10,7 @@ use super::{eight_places, fallbacks, statistics};
 use crate::configuration::Configuration;
 use crate::document::Part;
 use crate::model::{Manager, Model, Setup, Table};
-use crate::{rescue, rescue_safety};
+use crate::{rescue, rescue_safety, unmanaged};
 
 /// What remains of a [`Model`] after its configuration is dropped.
 #[derive(Debug, Default)]
@@ -23,6 +23,10 @@ pub struct Summary {
     uncounted: BTreeSet<String>,
     /// The rescues that specifiers allow although they are not safe, each with its sentence.
     unsafe_rescues: BTreeMap<RescuePair, String>,
+    /// The fallback of each cluster specifier, with the clusters that it has keys for.
+    specifiers: BTreeSet<(String, BTreeSet<String>)>,
+    /// Whether routes to no service skip the filter.
+    has_marks: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,6 +50,25 @@ impl Summary {
         found.extend(self.uncounted_grpc(&judged));
         let rescues = policy.needs().flat_map(|needs| needs.rescues);
         found.extend(rescues.filter_map(|pair| self.unsafe_rescues.get(&pair).cloned()));
+        found.extend(self.outdated(policy));
+        found
+    }
+
+    /// A sentence for each edit of the policy that needs another run of `ombre init`.
+    pub fn outdated(&self, policy: &Policy) -> Vec<String> {
+        let fix = "run `ombre init`, and restart Envoy";
+        let bindings = BTreeMap::from_iter(policy.bindings());
+        let unreachable = policy.serving().filter_map(|(service, version, cluster)| {
+            let bound = bindings.get(service)?;
+            let (fallback, _) = self.specifiers.iter().find(|(fallback, keys)| {
+                bound.contains(fallback) && fallback != cluster && !keys.contains(cluster)
+            })?;
+            Some(format!("the routes of {service} cannot reach `{cluster}`, so `{fallback}` serves the requests for {version}: {fix}"))
+        });
+        let mut found = Vec::from_iter(unreachable);
+        if self.has_marks && policy.has_tokens() {
+            found.push(format!("routes to no service skip the filter, so they would forward a token in a custom header: {fix}"));
+        }
         found
     }
 
@@ -79,7 +102,8 @@ impl Summary {
         found
     }
 
-    pub(super) fn of(model: &Model<'_>) -> Self {
+    /// Summarizes a configuration.
+    pub fn of(model: &Model<'_>) -> Self {
         let defaults = model.managers.iter().filter_map(Manager::default_cluster);
         let mut own = model
             .managers
@@ -102,7 +126,16 @@ impl Summary {
             })
         });
         let tables = model.tables.iter();
+        let specifiers = tables
+            .clone()
+            .flat_map(|table| &table.specifiers)
+            .filter_map(|specifier| {
+                let keys = specifier.keys.iter().map(|key| key.cluster.to_owned());
+                Some((specifier.fallback?.to_owned(), keys.collect()))
+            });
         Self {
+            specifiers: specifiers.collect(),
+            has_marks: unmanaged::has_marks(model),
             unsafe_rescues: tables.flat_map(|it| unsafe_rescues(model, it)).collect(),
             fallbacks: fallbacks.collect(),
             defaults: defaults.map(str::to_owned).collect(),

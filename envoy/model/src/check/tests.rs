@@ -364,17 +364,23 @@ fn status_names_foreign_fallbacks_and_uncounted_grpc() {
     let http2 = "- name: demo_v2\n      http2_protocol_options: {}\n      load";
     let example = edited(SPECIFIER, "- name: demo_v2\n      load", http2);
     let summary = Summary::of_dump(&dump(&example));
-    for (bind, source, expected) in [
-        ("demo_v1", "filter", ""),
-        ("demo_v2", "filter", "fall back to `demo_v1`"),
-        ("demo_v1", "statistics", "`demo_v2` speaks HTTP/2"),
+    for (bind, third, source, expected) in [
+        ("demo_v1", "demo_v1", "filter", ""),
+        ("demo_v1", "demo_v3", "filter", "cannot reach `demo_v3`"),
+        ("demo_v2", "demo_v3", "filter", "fall back to `demo_v1`"),
+        (
+            "demo_v1",
+            "demo_v1",
+            "statistics",
+            "`demo_v2` speaks HTTP/2",
+        ),
     ] {
         let text = format!(
             "apiVersion: ombre/v1
 services:
   - name: shop
     bind: [{bind}]
-    versions: [{{ name: v2, cluster: demo_v2 }}, {{ name: v3, cluster: demo_v3 }}]
+    versions: [{{ name: v2, cluster: demo_v2 }}, {{ name: v3, cluster: {third} }}]
     default: v2
     unit: [mint]
     rollout: {{ candidate: v3, weight: 1 }}

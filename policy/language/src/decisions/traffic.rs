@@ -2,6 +2,8 @@
 //! or meet a rule are left out, and everybody counts as a member of the audiences that limit a rollout or an experiment.
 
 use ombre_plan::share::Share;
+use ombre_plan::switches::ROUTE_VERSION;
+use ombre_plan::version::RequestedVersion;
 
 use super::{Decisions, ServiceDecisions};
 use crate::policy::{Policy, Service};
@@ -30,16 +32,59 @@ impl Policy {
         &'p self,
         decisions: &'p Decisions,
     ) -> impl Iterator<Item = (&'p str, Vec<VersionTraffic>)> {
-        self.services.iter().map(|service| {
+        self.switched_traffic(decisions, None)
+    }
+
+    /// Whether a value of `ROUTE_VERSION` names a version of any service.
+    pub fn has_route_version(&self, value: &str) -> bool {
+        self.services.iter().any(|it| switched(it, value).is_some())
+    }
+
+    /// [`Self::traffic`] at an Envoy with this value of `ROUTE_VERSION`.
+    pub fn switched_traffic<'p>(
+        &'p self,
+        decisions: &'p Decisions,
+        route_version: Option<&'p str>,
+    ) -> impl Iterator<Item = (&'p str, Vec<VersionTraffic>)> {
+        self.services.iter().map(move |service| {
             let decisions = decisions.services.get(&service.name);
-            let traffic = of_service(service, &decisions.cloned().unwrap_or_default());
+            let traffic = of_service(
+                service,
+                &decisions.cloned().unwrap_or_default(),
+                route_version,
+            );
             (service.name.as_str(), traffic)
         })
     }
 }
 
-fn of_service(service: &Service, decisions: &ServiceDecisions) -> Vec<VersionTraffic> {
+/// The version that the filter selects by `ROUTE_VERSION`. That is never the idle slot.
+fn switched<'s>(service: &'s Service, value: &str) -> Option<&'s str> {
+    let named = service.versions.iter().find(|it| it.name == value);
+    let version = named.or_else(|| {
+        let requested = RequestedVersion::parse(value.as_bytes())?;
+        let versions = service.versions.iter();
+        let accepted = versions.filter(|it| it.api.is_some_and(|api| requested.accepts(api)));
+        accepted.max_by_key(|it| it.api)
+    })?;
+    if service.spare().is_some_and(|it| it.name == version.name) {
+        return Some(&service.version(service.default)?.name);
+    }
+    Some(&version.name)
+}
+
+fn of_service(
+    service: &Service,
+    decisions: &ServiceDecisions,
+    route_version: Option<&str>,
+) -> Vec<VersionTraffic> {
     let mut parts = parts(service, decisions);
+    if let Some(version) = route_version.and_then(|value| switched(service, value))
+        && let Some(default) = parts.last_mut()
+    {
+        default.version = version;
+        default.by = ROUTE_VERSION.to_owned();
+    }
     for part in &mut parts {
         if let Some((version, to)) = decisions.degraded.get_key_value(part.version)
             && part.fraction > 0.0

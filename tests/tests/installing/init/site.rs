@@ -213,6 +213,14 @@ impl Site {
         self.envoy.as_mut().context("no Envoy")?.ready().await
     }
 
+    pub(super) async fn restart_envoy_with(&mut self, variable: &str, value: &str) -> Result<()> {
+        self.envoy
+            .as_mut()
+            .context("no Envoy")?
+            .set_variable(variable, value);
+        self.run_envoy("ombre-envoy.yaml").await
+    }
+
     /// Ends Envoy as a service manager does.
     pub(super) async fn terminate_envoy(&mut self) -> Result<()> {
         let process = self.envoy.as_mut().context("no Envoy")?.process();
