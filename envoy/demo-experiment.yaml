@@ -1,4 +1,4 @@
-# The demo appends these lines to the service of demo-policy.yaml. Its shoppers buy more often with the green button.
+# An experiment for the service of demo-policy.yaml. The demo's shoppers buy more often with the green button.
 experiment:
   experiment: button
   on_login: keep_group

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../docs/policy.schema.json
-# The policy of the demo. `make run` copies it to .demo/policy.yaml. Edit that copy while the demo runs
-# and save it: the next request follows it. The controller reports mistakes, and the last good policy
-# stays active.
+# The demo's routing with a named candidate instead of slots, for the benchmarks and the console's tests.
+# `ombre-demo --policy` starts with a copy of it, which you can edit while the demo runs. The controller
+# reports mistakes, and the last good policy stays active.
 apiVersion: ombre/v1
 services:
   - name: shop

@@ -1,5 +1,5 @@
 # Envoy with ombre: one listener, two versions of a demo service, the filter, and the poller that
-# fetches policies from the controller. `make run` and the tests start this file. They replace only
+# fetches policies from the controller. The tests start this file. They replace only
 # the example values: the ports 8080, 9901, 9001 and 9002, and the paths of target/ombre.wasm and of the controller's socket.
 # To add ombre to an existing Envoy, use `ombre init --envoy-config`.
 

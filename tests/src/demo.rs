@@ -1,15 +1,15 @@
-//! The demo of `make run`: two versions of an upstream, the controller and Envoy with the filter,
-//! under a policy to be edited. Stops everything it started, and nothing else.
+//! The demo of `make run`: a service with two slots and a second API version, the controller and Envoy.
+//! Stops everything it started, and nothing else.
 
 mod args;
 mod lines;
 mod policy_file;
+mod setup;
 mod several;
 mod shoppers;
 mod tour;
 mod xds;
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -19,17 +19,17 @@ use tokio::time::{Instant, interval};
 
 use crate::client::{Ask, ask};
 use crate::controller::{self, Controller};
-use crate::envoy::{self, ControllerAddress, Envoy, Example, Launcher, Listeners};
+use crate::envoy::{self, Envoy, Launcher, Listeners};
 use crate::load::{Load, Shot};
 use crate::poll::{SOON, eventually};
 use crate::ports::Port;
 use crate::process::{Group, Interrupt};
-use crate::upstream::Upstream;
-use crate::{binaries, client, orders, rescue};
+use crate::{binaries, client, orders};
 
 pub use args::Args;
 use lines::LINES;
-use policy_file::{place, prepare};
+use policy_file::place;
+use setup::Upstreams;
 use several::Several;
 use tour::Tour;
 use xds::Xds;
@@ -47,8 +47,7 @@ const CONNECTIONS: u32 = 50;
 struct Demo {
     envoy: Envoy,
     controller: Controller,
-    v1: Upstream,
-    v2: Upstream,
+    upstreams: Upstreams,
     policy: PathBuf,
     xds: Option<Xds>,
     several: Option<Several>,
@@ -59,6 +58,7 @@ struct Demo {
 #[derive(Clone, Copy, Default)]
 struct Totals {
     v1: u64,
+    canary: u64,
     v2: u64,
     errors: u64,
 }
@@ -68,17 +68,7 @@ struct Totals {
 /// # Errors
 /// When a part does not start or ends by itself, or a checked line does not show what it should.
 pub async fn run(args: Args) -> Result<()> {
-    let Args {
-        dir,
-        rate,
-        seconds,
-        check,
-        func_e,
-        xds,
-        native,
-        controllers,
-    } = args;
-    let launcher = if func_e {
+    let launcher = if args.func_e {
         Launcher::FuncE
     } else {
         Launcher::Program(binaries::envoy()?)
@@ -86,12 +76,12 @@ pub async fn run(args: Args) -> Result<()> {
     // Before anything is started that would be left behind.
     let mut interrupt = Interrupt::listen()?;
     ensure!(
-        !(xds && controllers > 1),
+        !(args.xds && args.controllers > 1),
         "choose one: XDS=1, or HA for several controllers"
     );
-    let mut demo = Demo::start(&dir, launcher, xds, native, controllers.into()).await?;
+    let mut demo = Demo::start(&args, launcher).await?;
     let result = tokio::select! {
-        result = demo.show(rate, seconds, check) => result,
+        result = demo.show(args.rate, args.seconds, args.check) => result,
         () = interrupt.received() => Ok(()),
     };
     let stopped = demo.stop().await;
@@ -99,23 +89,18 @@ pub async fn run(args: Args) -> Result<()> {
 }
 
 impl Demo {
-    async fn start(
-        dir: &Path,
-        launcher: Launcher,
-        xds: bool,
-        native: bool,
-        controllers: usize,
-    ) -> Result<Self> {
-        let policy = prepare(dir)?;
-        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let v1 = Upstream::start("v1", any).await?;
-        let v2 = Upstream::start("v2", any).await?;
+    async fn start(args: &Args, launcher: Launcher) -> Result<Self> {
+        let dir = &args.dir;
+        let controllers = usize::from(args.controllers);
+        let policy = dir.join("policy.yaml");
+        let upstreams = Upstreams::start(args).await?;
         let listeners = Listeners {
             traffic: Port::preferred(PREFERRED_PORT)?,
             admin: Port::free()?,
         };
         let traffic = listeners.traffic.address();
-        let xds = xds.then(|| Xds::prepare(dir, traffic, [v1.address(), v2.address()]));
+        let mut config = setup::write(args, &listeners, &upstreams)?;
+        let xds = args.xds.then(|| Xds::prepare(dir, traffic, &upstreams));
         let xds = xds.transpose()?;
         let mut arguments = xds.as_ref().map(Xds::arguments).unwrap_or_default();
         let several = (controllers > 1).then(Several::prepare);
@@ -123,7 +108,7 @@ impl Demo {
         arguments.extend(several.iter().flat_map(Several::arguments));
         let settings = controller::Settings {
             policy: policy.clone(),
-            dir: dir.to_path_buf(),
+            dir: dir.clone(),
             program: None,
             // Both Envoys push their statistics.
             envoy_admin: match several {
@@ -138,36 +123,25 @@ impl Demo {
         if let Some(several) = &mut several {
             several.add(controllers, &settings)?;
         }
-        let example = match (native, &several) {
-            (true, _) => Example::Native,
-            (false, Some(_)) => Example::Full,
-            (false, None) => Example::Specifier,
-        };
-        let config = match &xds {
-            Some(_) => {
-                let admin = listeners.admin.address();
-                envoy::Config::Bootstrap(Xds::bootstrap(&controller.xds_socket(), admin, native)?)
-            }
-            None => envoy::Config::Example {
-                template: template(example)?,
-                controller: ControllerAddress::Local(controller.local_socket()),
-                stable: v1.address(),
-                canary: v2.address(),
-            },
-        };
+        if xds.is_some() {
+            config = Xds::bootstrap(
+                &controller.xds_socket(),
+                listeners.admin.address(),
+                args.native,
+            )?;
+        }
         let settings = envoy::Settings {
-            config,
+            config: envoy::Config::Bootstrap(config),
             concurrency: 2,
             launcher,
             environment: Vec::new(),
         };
         let envoy = Envoy::start(settings, listeners, dir)?;
         Ok(Self {
-            tour: Tour::start(controller.address()).await?,
+            tour: Tour::start(dir, controller.address()).await?,
             envoy,
             controller,
-            v1,
-            v2,
+            upstreams,
             policy,
             xds,
             several,
@@ -236,12 +210,12 @@ impl Demo {
         for address in self.several.iter().flat_map(Several::addresses) {
             println!("controller  http://{address}");
         }
-        for upstream in [&self.v1, &self.v2] {
+        for upstream in [&self.upstreams.home, &self.upstreams.v2] {
             let (version, address) = (upstream.version(), upstream.address());
             println!("version {version}  http://{address}");
         }
         println!(
-            "\nEdit the policy to shift traffic:\n  {}",
+            "\nEdit the policy while the demo runs:\n  {}",
             self.policy.display()
         );
         if let Some(xds) = &self.xds {
@@ -256,13 +230,14 @@ impl Demo {
             );
         }
         println!(
-            "\nThe demo page releases v2 step by step, and makes it fail.\n\nTo use the CLI with this demo:\n  export PATH={}:$PATH OMBRE_CONTROLLER=http://{} OMBRE_STATE_DIR={}\n  ombre status shop\n  ombre experiment results shop button\n\nPress Ctrl-C to stop the demo.\n",
+            "\nThe demo page starts a good release, a broken one and a hotfix.\n\nTo use the CLI with this demo:\n  export PATH={}:$PATH OMBRE_CONTROLLER=http://{} OMBRE_STATE_DIR={}\n  ombre release shop --build mine -- {}\n  ombre status shop\n  ombre experiment results shop button\n\nPress Ctrl-C to stop the demo.\n",
             binaries::ombre().map_or_else(
                 |_| "target/debug".to_owned(),
                 |ombre| ombre.with_file_name("").display().to_string()
             ),
             self.controller.address(),
-            self.controller.state_dir().display()
+            self.controller.state_dir().display(),
+            self.policy.with_file_name("deploy").display()
         );
     }
 
@@ -287,8 +262,7 @@ impl Demo {
         for second in 0..seconds.unwrap_or(u64::MAX) {
             ticks.tick().await;
             let orders = self.place_orders(second);
-            self.tour
-                .follow(&self.policy, [&self.v1, &self.v2], &mut self.controller)?;
+            self.tour.follow(&self.upstreams, &mut self.controller)?;
             match &mut self.several {
                 Some(several) => several.look(&mut self.controller).await?,
                 None => self.controller.process().check()?,
@@ -296,10 +270,11 @@ impl Demo {
             self.envoy.process().check()?;
             let now = self.totals().await?;
             println!(
-                "{:>5} s   v1 {:>5}   v2 {:>5}   errors {:>5}{}",
+                "{:>5} s   v1 {:>5}   v2 {:>5}   canary {:>5}   errors {:>5}{}",
                 start.elapsed().as_secs(),
                 now.v1 - before.v1,
                 now.v2 - before.v2,
+                now.canary - before.canary,
                 now.errors.saturating_sub(before.errors),
                 orders.unwrap_or_default(),
             );
@@ -309,16 +284,19 @@ impl Demo {
         Ok(())
     }
 
-    /// Places five orders if the versions have their own stores, and says how many each has.
+    /// Places five orders if the slots have their own stores, and says how many each has.
     fn place_orders(&self, second: u64) -> Option<String> {
-        if !self.tour.has_stores {
-            return None;
-        }
+        let stores = [
+            self.upstreams.home.orders()?,
+            self.upstreams.canary.orders()?,
+        ];
         for id in 5 * second..5 * (second + 1) {
             tokio::spawn(orders::put(self.envoy.address(), id, id));
         }
-        let [v1, v2] = [self.v1.orders()?, self.v2.orders()?].map(|it| it.content().rows.len());
-        Some(format!("   orders in v1 {v1:>5}, in v2 {v2:>5}"))
+        let [home, canary] = stores.map(|it| it.content().rows.len());
+        Some(format!(
+            "   orders in home {home:>5}, in canary {canary:>5}"
+        ))
     }
 
     /// Prints why an edited policy file is refused, once for each reason, and when none is any more.
@@ -350,8 +328,9 @@ impl Demo {
         let errors = errors.unwrap_or_default();
         let of_traffic = errors.iter().filter(|(name, _)| !name.contains("admin"));
         Ok(Totals {
-            v1: self.v1.counts().total,
-            v2: self.v2.counts().total,
+            v1: self.upstreams.home.counts().total,
+            canary: self.upstreams.canary.counts().total,
+            v2: self.upstreams.v2.counts().total,
             errors: of_traffic.map(|(_, count)| count).sum(),
         })
     }
@@ -365,24 +344,14 @@ impl Demo {
     /// Ends what it started, those first that depend on the others.
     async fn stop(mut self) -> Result<()> {
         println!("stopping Envoy, the controller and the upstreams");
+        drop(self.tour);
         self.envoy.process().terminate(PATIENCE).await?;
         if let Some(several) = self.several {
             several.stop(PATIENCE).await?;
         }
         self.controller.process().terminate(PATIENCE).await?;
-        self.v1.stop().await;
-        self.v2.stop().await;
         Ok(())
     }
-}
-
-fn template(example: Example) -> Result<String> {
-    let edits = rescue::edits()
-        .into_iter()
-        .filter(|_| example == Example::Specifier);
-    Ok(edits.fold(example.template()?, |text, (piece, other)| {
-        text.replace(piece, &other)
-    }))
 }
 
 /// Requests of many users.

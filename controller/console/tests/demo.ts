@@ -1,4 +1,5 @@
 // The demo of `make run` for one test: the real controller, Envoy and both versions, with an access file.
+// Its policy names the candidate, so that a release is always running.
 
 import { test as base, expect } from "@playwright/test";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
@@ -14,6 +15,10 @@ export type Person = keyof typeof PEOPLE;
 /** The demo itself uses alice's token, see tests/src/access.rs. */
 export const tokenOf = (name: Person) => `ombre_${name === "alice" ? "7e57".repeat(16) : name}`;
 
+const read = (path: string) => readFileSync(new URL(path, import.meta.url), "utf8");
+const serviceFields = (path: string) => read(path).replace(/^(?=.)/gm, "    ");
+const POLICY = read("../../../envoy/demo-policy.yaml") + serviceFields("../../../envoy/demo-experiment.yaml");
+
 export class Demo {
   readonly dir = mkdtempSync(join(tmpdir(), "ombre-"));
   output = "";
@@ -21,7 +26,8 @@ export class Demo {
 
   async start(environment: Record<string, string> = {}) {
     this.writeAccess();
-    const child = this.run(`${process.env.OMBRE_BIN}-demo`, ["--dir", this.dir], {
+    const policy = this.write("first-policy.yaml", POLICY);
+    const child = this.run(`${process.env.OMBRE_BIN}-demo`, ["--dir", this.dir, "--policy", policy], {
       OMBRE_ACCESS: join(this.dir, "access.yaml"),
       ...environment,
     });
@@ -84,6 +90,12 @@ export class Demo {
 
   editPolicy(edit: (text: string) => string, file = "policy.yaml") {
     this.write(file, edit(readFileSync(join(this.dir, file), "utf8")));
+  }
+
+  /** Starts an automatic ramp of another build of v2. */
+  ramp() {
+    const policy = POLICY.replace(/^ {4}rollout:.*\n/m, serviceFields("ramp.yaml"));
+    this.write("policy.yaml", policy.replace("bld-b71c004", "bld-c82d115"));
   }
 
   /** Adds releases that share the clusters of `shop`, which therefore cannot stay bound to them. */

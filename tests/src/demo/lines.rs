@@ -47,15 +47,15 @@ pub(super) const LINES: [Line; 5] = [
         options: "-H 'x-user-id: carol'",
         path: "/shop/cart",
         version: "v2",
-        reason: "rollout",
-        shows: "carol is among the 20 % who get the candidate",
+        reason: "experiment",
+        shows: "carol is hashed into the group of 20 % that gets v2",
     },
     Line {
         options: "-H 'x-ombre-cluster: demo_v2' -H 'x-user-id: bob'",
         path: "/shop/cart",
-        version: "v1",
+        version: "home",
         reason: "default",
-        shows: "a forged header does not choose the cluster: bob stays on v1",
+        shows: "a forged header does not choose the cluster: bob stays on the stable build of v1",
     },
 ];
 
@@ -90,9 +90,10 @@ impl Line {
             .context("`sh` cannot be run")?;
         let text = String::from_utf8_lossy(&output.stdout);
         let (version, reason) = (self.version, self.reason);
+        let upstream = if version == "home" { "v1" } else { version };
         ensure!(
             output.status.success()
-                && text.contains(&format!("\"version\":\"{version}\""))
+                && text.contains(&format!("\"version\":\"{upstream}\""))
                 && text.contains(&format!("version={version};reason={reason}")),
             "`{command}` did not show `{}`: {}, {text}{}",
             self.effect(),

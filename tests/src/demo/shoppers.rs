@@ -11,19 +11,10 @@ use crate::client::{Ask, ask};
 use crate::controller::Controller;
 use crate::http;
 
-const EXPERIMENT: &str = include_str!("../../../envoy/demo-experiment.yaml");
-/// 20 shoppers a second give a winner within about a minute.
+/// 20 shoppers a second give a winner within two minutes.
 const PACE: Duration = Duration::from_millis(50);
 /// No route of the policy names this endpoint, so ombre has to learn it.
 pub(super) const CHECKOUT: &str = "/cart/checkout";
-
-/// The lines that add the experiment to the last service of a policy.
-pub(super) fn experiment() -> String {
-    EXPERIMENT
-        .lines()
-        .map(|line| format!("    {line}\n"))
-        .collect()
-}
 
 /// Sends shoppers to this Envoy until the demo ends, and their orders to the controller.
 pub(super) fn start(envoy: SocketAddr, controller: &Controller) -> Result<()> {

@@ -1,59 +1,55 @@
-//! The demo's own page: buttons that start a release and break its candidate, and what to watch in the console.
+//! The demo's own page, whose buttons run `ombre release` and inject faults.
 
-use std::fs::Permissions;
+use std::fs::{self, Permissions};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use axum::http::StatusCode;
 use axum::response::Html;
 use axum::routing::get;
 use axum::{Json, Router};
 use serde::Deserialize;
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
+use super::setup::Upstreams;
 use super::shoppers;
 use crate::controller::Controller;
-use crate::orders::{self, Orders};
-use crate::upstream::{Faults, Upstream};
+use crate::orders::Orders;
+use crate::process::{Group, Process};
+use crate::upstream::Faults;
 
 const PAGE: &str = include_str!("tour.html");
-const POLICY: &str = include_str!("../../../envoy/demo-policy.yaml");
-const RELEASE: &str = include_str!("../../../envoy/demo-tour.yaml");
-const PIPELINE: &str = include_str!("../../../envoy/demo-pipeline.yaml");
+const STORES: &str = include_str!("../../../envoy/demo-stores.yaml");
 const DEPLOY: &str = r#"#!/bin/sh -e
 # Stands for your deployment tool. A build whose ID begins with `broken` refuses every checkout.
 curl -sSf ADDRESS -H 'content-type: application/json' -d "{\"deploy\": {\"slot\": \"$OMBRE_SLOT\", \"build\": \"$OMBRE_BUILD\"}}"
-sleep 2
 "#;
-/// Continues the `degrade` block of [`RELEASE`].
-const PROTECTION: &str = "  rescue: {}\nlocal_breaker: true\n";
-/// The build of v2 in the demo's policy.
-const BUILD: &str = "bld-b71c004";
+/// The output of all jobs.
+const LOG: &str = "releases.log";
 
 /// The running page.
 pub(super) struct Tour {
     pub(super) address: SocketAddr,
-    pressed: mpsc::Receiver<Button>,
-    /// Whether the policy has a sync log.
-    pub(super) has_stores: bool,
+    dir: PathBuf,
+    /// Each with the request that waits for its effect.
+    pressed: mpsc::Receiver<(Button, oneshot::Sender<()>)>,
+    jobs: Vec<Process>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Button {
     Release,
-    ProtectedRelease,
-    BrokenCheckout,
+    Broken,
+    Hotfix,
     Slow,
     Failing,
     Dead,
     Healthy,
     Restart,
-    Pipeline,
     TwoStores,
     /// The demo's deploy script presses this one.
     Deploy {
@@ -63,107 +59,101 @@ enum Button {
 }
 
 impl Tour {
-    /// Serves the page, which links to the console at this address.
-    pub(super) async fn start(console: SocketAddr) -> Result<Self> {
+    /// Writes the deploy script and serves the page, which links to the console at this address.
+    pub(super) async fn start(dir: &Path, console: SocketAddr) -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
+        let script = dir.join("deploy");
+        fs::write(&script, DEPLOY.replace("ADDRESS", &address.to_string()))?;
+        fs::set_permissions(script, Permissions::from_mode(0o755))?;
+        let log = dir.join(LOG);
+        fs::write(&log, "")?;
+
         let (sender, pressed) = mpsc::channel(16);
-        let press = async move |Json(button): Json<Button>| match sender.send(button).await {
-            Ok(()) => StatusCode::NO_CONTENT,
-            Err(_) => StatusCode::GONE,
+        let press = async move |Json(button): Json<Button>| {
+            let (done, effect) = oneshot::channel();
+            if sender.send((button, done)).await.is_ok() && effect.await.is_ok() {
+                StatusCode::NO_CONTENT
+            } else {
+                StatusCode::GONE
+            }
         };
         let page = Html(PAGE.replace("CONSOLE", &console.to_string()));
-        let router = Router::new().route("/", get(page).post(press));
+        let router = Router::new().route("/", get(page).post(press)).route(
+            "/log",
+            get(async move || fs::read_to_string(&log).unwrap_or_default()),
+        );
         tokio::spawn(axum::serve(listener, router).into_future());
         Ok(Self {
             address,
+            dir: dir.to_owned(),
             pressed,
-            has_stores: false,
+            jobs: Vec::new(),
         })
     }
 
     /// Does what the buttons have asked for since the last call.
     pub(super) fn follow(
         &mut self,
-        policy: &Path,
-        [v1, v2]: [&Upstream; 2],
+        upstreams: &Upstreams,
         controller: &mut Controller,
     ) -> Result<()> {
-        let faults = |fail, delay_ms| {
-            v2.set_forbidden(None);
-            v2.set_faults(Faults {
-                fail,
-                delay_ms,
-                ..Faults::default()
-            })
+        let faults = |fail, delay_ms| Faults {
+            fail,
+            delay_ms,
+            ..Faults::default()
         };
-        while let Ok(button) = self.pressed.try_recv() {
-            if matches!(
-                button,
-                Button::Release | Button::ProtectedRelease | Button::Pipeline | Button::TwoStores
-            ) {
-                self.has_stores = matches!(button, Button::TwoStores);
-            }
+        let candidate = upstreams.candidate();
+        while let Ok((button, done)) = self.pressed.try_recv() {
             match button {
-                Button::Release => std::fs::write(policy, new_release("")?)?,
-                Button::ProtectedRelease => {
-                    faults(0.0, 0);
-                    std::fs::write(policy, new_release(PROTECTION)?)?;
-                }
-                Button::BrokenCheckout => {
-                    faults(0.0, 0);
-                    v2.set_forbidden(Some(shoppers::CHECKOUT));
-                }
-                Button::Slow => faults(0.0, 600),
-                Button::Failing => faults(0.3, 0),
-                Button::Dead => faults(1.0, 0),
-                Button::Healthy => faults(0.0, 0),
+                Button::Release => self.release(controller, "good", &[])?,
+                Button::Broken => self.release(controller, "broken", &[])?,
+                Button::Hotfix => self.release(controller, "hotfix", &["--urgent"])?,
+                Button::Slow => candidate.set_faults(faults(0.0, 600)),
+                Button::Failing => candidate.set_faults(faults(0.3, 0)),
+                Button::Dead => candidate.set_faults(faults(1.0, 0)),
+                Button::Healthy => candidate.set_faults(Faults::default()),
                 Button::Restart => controller.restart()?,
-                Button::Pipeline => self.prepare_pipeline(policy, PIPELINE)?,
-                Button::TwoStores => {
-                    let log = orders::sync_log(v1.address(), v2.address());
-                    self.prepare_pipeline(
-                        policy,
-                        &PIPELINE.replace("degrade: {}", &format!("degrade: {{ {log} }}")),
-                    )?;
-                    if v1.orders().is_none() {
-                        v1.set_orders(Orders::new("v1", "v2", controller)?);
-                        v2.set_orders(Orders::new("v2", "v1", controller)?);
-                    }
-                }
+                Button::TwoStores => self.separate_stores(upstreams, controller)?,
                 Button::Deploy { slot, build } => {
-                    let upstream = if slot == v1.version() { v1 } else { v2 };
+                    let upstream = if slot == "home" {
+                        &upstreams.home
+                    } else {
+                        candidate
+                    };
                     upstream.set_faults(Faults::default());
                     upstream
                         .set_forbidden(build.starts_with("broken").then_some(shoppers::CHECKOUT));
                 }
             }
+            // The page may have been closed.
+            done.send(()).ok();
         }
         Ok(())
     }
 
-    /// Writes the policy with a home slot, and a deploy script beside it.
-    fn prepare_pipeline(&self, policy: &Path, text: &str) -> Result<()> {
-        let script = policy.with_file_name("deploy");
-        std::fs::write(
-            &script,
-            DEPLOY.replace("ADDRESS", &self.address.to_string()),
-        )?;
-        std::fs::set_permissions(script, Permissions::from_mode(0o755))?;
-        Ok(std::fs::write(policy, text)?)
+    fn separate_stores(&self, upstreams: &Upstreams, controller: &Controller) -> Result<()> {
+        let Upstreams { home, canary, .. } = upstreams;
+        if home.orders().is_none() {
+            home.set_orders(Orders::new("home", "canary", controller)?);
+            canary.set_orders(Orders::new("canary", "home", controller)?);
+        }
+        let policy = STORES
+            .replace("127.0.0.1:9001", &home.address().to_string())
+            .replace("127.0.0.1:9003", &canary.address().to_string());
+        Ok(fs::write(self.dir.join("policy.yaml"), policy)?)
     }
-}
 
-/// The demo's policy with an automatic ramp, and with another build of v2, which begins a new release.
-fn new_release(more: &str) -> Result<String> {
-    let (service, _) = POLICY
-        .split_once("    rollout:")
-        .context("the demo's policy has no `rollout`")?;
-    let build = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    let release: String = RELEASE
-        .lines()
-        .chain(more.lines())
-        .map(|line| format!("    {line}\n"))
-        .collect();
-    Ok(service.replace(BUILD, &format!("bld-{build:x}")) + &release + &shoppers::experiment())
+    fn release(&mut self, controller: &Controller, kind: &str, options: &[&str]) -> Result<()> {
+        let build = format!("{kind}-{}", self.jobs.len() + 1);
+        let mut job = controller.cli(&["release", "shop", "--build", &build])?;
+        job.args(options).arg("--").arg(self.dir.join("deploy"));
+        self.jobs.push(Process::start(
+            "ombre release",
+            job,
+            &self.dir.join(LOG),
+            Group::Shared,
+        )?);
+        Ok(())
+    }
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
+use super::setup::Upstreams;
 use crate::binaries;
 use crate::feed::{self, Feed};
 
@@ -15,18 +16,15 @@ pub(super) struct Xds {
 
 impl Xds {
     /// Writes the clusters and the listener to the directory, with the addresses of this demo.
-    pub(super) fn prepare(
-        dir: &Path,
-        traffic: SocketAddr,
-        [v1, v2]: [SocketAddr; 2],
-    ) -> Result<Self> {
+    pub(super) fn prepare(dir: &Path, traffic: SocketAddr, upstreams: &Upstreams) -> Result<Self> {
         let example = binaries::workspace().join("envoy/demo-xds.yaml");
         let mut text = std::fs::read_to_string(&example)
             .with_context(|| format!("`{}` cannot be read", example.display()))?;
         for (mark, address) in [
             ("\"127.0.0.1:8080\"", traffic),
-            ("\"127.0.0.1:9001\"", v1),
-            ("\"127.0.0.1:9002\"", v2),
+            ("\"127.0.0.1:9001\"", upstreams.home.address()),
+            ("\"127.0.0.1:9002\"", upstreams.v2.address()),
+            ("\"127.0.0.1:9003\"", upstreams.canary.address()),
         ] {
             ensure!(text.contains(mark), "`{}` has no {mark}", example.display());
             // In single quotes, so that no later mark matches it.

@@ -1,7 +1,6 @@
 //! The demo of `make run`, started and stopped like by a user.
 
 use std::io::{BufRead, BufReader};
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -54,67 +53,48 @@ fn checked(more: &[&str]) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn broken_checkout_is_named_and_rolled_back() -> Result<()> {
+/// Presses each button, and waits until the jobs have printed its text.
+async fn tour(steps: &[(&str, &str)]) -> Result<String> {
     let dir = tempfile::tempdir()?;
     let log = dir.path().join("demo.log");
     let mut demo = Process::start("the demo", demo(&dir)?, &log, Group::Shared)?;
-    let result = break_checkout(&demo, dir.path()).await;
+    let result = async {
+        let page = printed_address(&demo, "demo page").await?;
+        let client = http::client()?;
+        for (button, expected) in steps {
+            client
+                .post(&page)
+                .json(button)
+                .send()
+                .await?
+                .error_for_status()?;
+            eventually(Duration::from_secs(240), expected, async || {
+                let log = client
+                    .get(format!("{page}/log"))
+                    .send()
+                    .await?
+                    .text()
+                    .await?;
+                ensure!(log.contains(expected), "{log}");
+                Ok(())
+            })
+            .await?;
+        }
+        Ok(demo.log())
+    }
+    .await;
     // Only SIGTERM lets the demo stop its own processes.
     demo.terminate(SOON).await?;
-    result.with_context(|| demo.log_tail())
+    result
 }
 
-async fn break_checkout(demo: &Process, dir: &Path) -> Result<()> {
-    let page = printed_address(demo, "demo page").await?;
-    for button in ["release", "broken_checkout"] {
-        let press = http::client()?.post(&page).json(button);
-        press.send().await?.error_for_status()?;
-    }
-    eventually(Duration::from_secs(120), "v2 is rolled back", async || {
-        let log = std::fs::read_to_string(dir.join("ombre.log"))?;
-        ensure!(log.contains("to=failed_back"), "{log}");
-        Ok(())
-    })
-    .await?;
-    let controller = printed_address(demo, "controller").await?;
-    let prints = |line: &str, expected| {
-        let mut command = Command::new(binaries::ombre()?);
-        command
-            .args(line.split(' '))
-            .current_dir(dir)
-            .env("OMBRE_CONTROLLER", &controller)
-            .env("OMBRE_STATE_DIR", "state");
-        let output = command.output()?;
-        ensure!(
-            String::from_utf8_lossy(&output.stdout).contains(expected),
-            "{output:?}"
-        );
-        Ok(())
-    };
-    let verdict = "POST /cart/checkout answered 403";
-    prints("why shop", verdict)?;
-    http::client()?.post(&page).json("pipeline").send().await?;
-    eventually(SOON, "the policy has slots", async || {
-        prints("status shop", "v2 is idle")
-    })
-    .await?;
-    prints(
-        "release shop --build broken --timeout 2m -- ./deploy",
-        verdict,
-    )?;
-    http::client()?
-        .post(&page)
-        .json("two_stores")
-        .send()
-        .await?;
-    eventually(SOON, "the idle slot gets the orders", async || {
-        let log = demo.log();
-        let (_, count) = log.rsplit_once(", in v2").context("no orders")?;
-        ensure!(count.trim().parse::<u32>()? >= 10, "{count}");
-        Ok(())
-    })
-    .await
+#[tokio::test]
+async fn broken_checkout_is_rolled_back_and_a_hotfix_follows() -> Result<()> {
+    let steps = [
+        ("broken", "POST /cart/checkout answered 403"),
+        ("hotfix", "hotfix-2 serves all users"),
+    ];
+    tour(&steps).await.map(drop)
 }
 
 async fn printed_address(demo: &Process, label: &str) -> Result<String> {
@@ -128,6 +108,14 @@ async fn printed_address(demo: &Process, label: &str) -> Result<String> {
 
 mod long {
     use super::*;
+
+    #[tokio::test]
+    async fn both_stores_get_the_orders() -> Result<()> {
+        let printed = tour(&[("two_stores", ""), ("release", "25% -> 50%")]).await?;
+        let (_, count) = printed.rsplit_once(", in canary").context("no orders")?;
+        ensure!(count.trim().parse::<u32>()? >= 50, "{printed}");
+        Ok(())
+    }
 
     #[test]
     fn demo_with_several_controllers_loses_no_request() -> Result<()> {
@@ -159,10 +147,7 @@ mod long {
         let policy = dir.path().join("policy.yaml");
         let good = std::fs::read_to_string(&policy)?;
         for (text, expected) in [
-            (
-                good.replace("default: v1", "default: v7"),
-                "services[0].default: `v7`",
-            ),
+            (good.replace("canary-v2: v2", "canary-v2: v7"), "`v7`"),
             (good, "the policy is active again"),
         ] {
             std::fs::write(&policy, text)?;
@@ -185,44 +170,18 @@ mod long {
     }
 
     #[tokio::test]
-    async fn broken_candidate_shows_errors_only_without_protection() -> Result<()> {
-        let dir = tempfile::tempdir()?;
-        let mut child = demo(&dir)?
-            .args(["--seconds", "20"])
-            .stdout(Stdio::piped())
-            .spawn()?;
-        let mut lines = BufReader::new(child.stdout.take().context("no output")?)
+    async fn good_build_comes_home_and_a_dead_canary_is_hardly_noticed() -> Result<()> {
+        let printed = tour(&[
+            ("release", "good-1 is promoted, and stable on home"),
+            ("release", "good-2 started at 10%"),
+            ("dead", "good-2 rolled back"),
+        ])
+        .await?;
+        let errors = printed
             .lines()
-            .map_while(Result::ok);
-        let page = lines
-            .find_map(|line| Some(line.strip_prefix("demo page")?.trim().to_owned()))
-            .context("no page")?;
-        let mut errors =
-            lines.filter_map(|line| line.rsplit_once(" errors ")?.1.trim().parse::<u64>().ok());
-        let mut seen = Vec::new();
-        for (button, seconds) in [
-            ("release", 3),
-            ("failing", 4),
-            ("protected_release", 4),
-            ("dead", 9),
-        ] {
-            let press = ombre_tests::http::client()?
-                .post(&page)
-                .header("content-type", "application/json");
-            press
-                .body(format!("{button:?}"))
-                .send()
-                .await?
-                .error_for_status()?;
-            seen.push(errors.by_ref().take(seconds).sum::<u64>());
-        }
-        ensure!(errors.count() == 0 && child.wait()?.success());
-        ensure!(
-            matches!(seen[..], [0, without, _, with] if without >= 5 && with < 3),
-            "{seen:?}"
-        );
-        let log = std::fs::read_to_string(dir.path().join("ombre.log"))?;
-        ensure!(log.contains("to=failed_back"), "{log}");
+            .filter_map(|line| line.rsplit_once(" errors ")?.1.trim().parse::<u64>().ok());
+        // Only writes fail.
+        ensure!(errors.sum::<u64>() < 5, "{printed}");
         Ok(())
     }
 }

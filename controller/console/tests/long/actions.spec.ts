@@ -30,7 +30,8 @@ test("pause, resume, a blackout, and unlock", async ({ demo, page }) => {
 test("a slow candidate shows in the latency, and is rolled back", async ({ demo, page }) => {
   await demo.start();
   await signIn(page, `${demo.address()}/#/release/shop`, "vera");
-  for (const name of ["release", "slow"]) await demo.press(name);
+  demo.ramp();
+  await demo.press("slow");
   await expect(region(page, "Latency")).toContainText(/v2 [6-9]\d\d ms.*slow 400 ms/);
   await expect(status(page, "Phase")).toHaveText("rolled back");
 });

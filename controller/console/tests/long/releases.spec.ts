@@ -16,7 +16,7 @@ test("a release is shown apart from the earlier ones", async ({ demo, page }) =>
   await demo.start();
   await signIn(page, `${demo.address()}/#/release/shop`, "alice");
   await demo.command("shop", { set_weight: 60 });
-  await demo.press("release");
+  demo.ramp();
   await expect(region(page, "Steps")).toContainText("50% needs approval");
   await button(page, "p50").click();
   await expect(region(page, "Latency")).toContainText(/v1 [\d.]+ ms.*slow 400 ms \(above the chart\)/);

@@ -1,4 +1,4 @@
-// The tour of the demo's page, and then every screen with what it has left behind.
+// A ramp with a fault from the demo's page, and then every screen with what it has left behind.
 
 import { expect } from "@playwright/test";
 import { test } from "../demo";
@@ -19,9 +19,9 @@ test("a ramp, a fault, the rollback, the recovery, and every screen", async ({ d
 
   await test.step("the tour", async () => {
     const begun = Date.now();
-    await button(tour, "Release a new build of v2").click();
+    demo.ramp();
     for (const share of [10, 25, 50]) await expect(region(page, "Now")).toContainText(`${share}% on v2`, RAMP);
-    await button(tour, "Make v2 fail 30%").click();
+    await button(tour, "Make it fail 30%").click();
     await expect(region(page, "Triggers")).toContainText("over threshold");
     const seen = await page.waitForFunction(
       () => document.querySelector("[aria-label=Phase]")?.textContent === "rolled back" && Date.now(),
@@ -30,7 +30,7 @@ test("a ramp, a fault, the rollback, the recovery, and every screen", async ({ d
     );
     const delay = Number(await seen.jsonValue()) - (await demo.api("services/shop")).since;
     if (process.env.OMBRE_BENCH_CONSOLE) expect(delay).toBeLessThan(2000);
-    await button(tour, "Repair v2").click();
+    await button(tour, "Repair it").click();
     await expect(region(page, "Now")).toContainText(/rolled back from 50%/i);
     await expect(region(page, "Steps")).toContainText("50% failed here");
     await inspect(page, "failure");
