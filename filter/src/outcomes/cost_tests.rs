@@ -103,8 +103,10 @@ fn each_kind_of_request_has_its_number_of_crossings() {
         ("a read at the canary", canary, "shop", &[read], 29),
         ("a write at the canary", canary, "shop", &[write], 26),
     ];
-    assert_eq!(
-        kinds.map(|(name, rollout, cluster, sent, _)| (name, crossings(rollout, cluster, sent))),
-        kinds.map(|(name, .., expected)| (name, expected)),
-    );
+    for (name, rollout, cluster, sent, expected) in kinds {
+        let counted = crossings(rollout, cluster, sent);
+        // `bench/run requests --targets` shows these lines.
+        println!("crossings of the VM, {name}: {counted}");
+        assert_eq!(counted, expected, "{name}");
+    }
 }

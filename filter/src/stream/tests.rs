@@ -109,14 +109,14 @@ fn request_without_headers_or_policy_passes() {
 
 proptest! {
     #[test]
-    fn any_bytes_as_headers_are_decided(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+    fn any_bytes_as_headers_cause_no_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         let fake = FakeHost::default();
         fake.request.replace(bytes);
         worker(fake).on_request_headers();
     }
 
     #[test]
-    fn any_header_values_are_decided(headers in proptest::collection::vec((
+    fn any_header_values_cause_no_panic(headers in proptest::collection::vec((
         prop_oneof![
             Just(":path".to_owned()), Just(":method".to_owned()), Just("cookie".to_owned()), Just("accept".to_owned()),
             Just("x-api-version".to_owned()), Just("x-envoy-traffic-color".to_owned()), Just("baggage".to_owned()),
