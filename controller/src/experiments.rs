@@ -1,5 +1,22 @@
 //! Experiments as the controller runs them: it stores what filters and applications send, analyzes it, and watches the
 //! health of groups. Nothing here shares a task, a lock or a connection with the release loop.
+//!
+//! The store keeps each unit's exposures and goals, reported separately from release outcomes. A unit that changes
+//! groups counts toward its first. Stopping an experiment reassigns buckets and publishes a policy.
+//!
+//! Late, repeated and reordered data need no correction, and any controller can write. Outcomes must expire quickly,
+//! but exposures must not. Dropping moved units would bias the shrinking group. Older filters would ignore a new kind
+//! of decision and keep serving a harmful group.
+//!
+//! A full pass is linear in the number of units, which hash sampling bounds. An undo log makes it rare.
+//!
+//! Each write of experiment facts logs what it overwrote. A controller keeps only sums: for each changed person, it
+//! subtracts the old values and adds the new ones. Links between IDs are facts too, resolved on reading.
+//!
+//! Memory does not grow with the units, any controller can write, and a second user on a browser undoes a link without
+//! rewriting data.
+//!
+//! A restart, an edit, a correction or more than 100,000 unread changes cause a full pass.
 
 mod archive;
 mod backlog;

@@ -1,5 +1,7 @@
 //! High availability: a controller follows until it gets the lease, runs the release loop while it has it, and then follows
 //! again. A standalone controller takes the same path, and its only term begins when its store opens.
+//!
+//! One connection carries the lease and the leader's writes. Reads use a pool, so a slow query cannot cost the lease.
 
 mod follower;
 pub(crate) mod peers;

@@ -1,6 +1,9 @@
 //! The marks by which a mesh's routes say that `ombre init` has adopted them. A mark names the cluster, as the policy
 //! calls it, that the route leads to. The filter takes only marked routes for a bound service, because only those can
 //! follow its choice.
+//!
+//! In a mesh, route metadata identifies the service, because Envoy Gateway names clusters by position, and an unpatched
+//! Istio rule would forward the secret.
 
 use ombre_plan::headers::HeaderMap;
 

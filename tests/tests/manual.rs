@@ -27,7 +27,7 @@ const GENERATED: [&str; 3] = [
 ];
 
 /// The most words in all hand-written pages, without code blocks.
-const MOST_WORDS: usize = 36_000;
+const MOST_WORDS: usize = 35_000;
 
 fn pages() -> Result<Vec<PathBuf>> {
     let mut pages = Vec::from(OTHERS.map(|name| workspace().join(name)));
@@ -136,6 +136,8 @@ fn pages_name_the_limits_of_other_programs() -> Result<()> {
     for (page, words) in [
         ("docs/migrating.md", ["`event`", "`metadata.eventMessage`"]),
         ("docs/module.md", ["ABI", &newest]),
+        ("docs/gitops.md", ["`Force=true`", "without a canary"]),
+        ("docs/workloads.md", ["Helm 4.1.1", "Helm 3"]),
         ("README.md", ["requires a token, except", "`/metrics`"]),
     ] {
         let text = prose(&workspace().join(page))?;

@@ -1,5 +1,8 @@
 //! OpenID Connect: the code flow with PKCE for the console, and JWTs of people and workloads for the API. The browser keeps
 //! the state of a flow, so that one controller can begin it and another one finish it.
+//!
+//! ombre parses JWTs itself and verifies them with ring, to avoid a second cryptography library. Supporting more
+//! algorithms would justify one.
 
 mod claims;
 mod discovery;

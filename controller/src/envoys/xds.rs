@@ -1,5 +1,8 @@
 //! The xDS side of the controller: what is offered after each change of policy or decisions, and who learns of the
 //! Envoys' answers. The protocol itself is the crate `ombre_xds`.
+//!
+//! xDS resources have no TTL, because expiry would stop traffic during a controller outage. Over xDS, the module keeps
+//! a snapshot per policy, so it never selects a cluster that Envoy has not received.
 
 mod ack_observer;
 mod catalog;

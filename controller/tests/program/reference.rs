@@ -20,15 +20,8 @@ fn cli_reference_is_current() {
     let shared = status.filter(|arg| arg.get_long().is_some_and(|it| SHARED.contains(&it)));
     let shared = Vec::from_iter(ombre.get_arguments().chain(shared));
     let mut page =
-        "[Pipelines](../pipelines.md) has the exit codes and the JSON output.\n\n".to_owned();
-    page += &head(&["Command", "Description"]);
-    for command in ombre.get_subcommands() {
-        let (name, about) = (command.get_name(), about(command));
-        page += &row(&[
-            &format!("[`ombre {name}`](#ombre-{name})"),
-            about.split(". ").next().unwrap(),
-        ]);
-    }
+        "[Pipelines](../pipelines.md) has the exit codes and the JSON output.\n".to_owned();
+    page += &index();
     page += &format!(
         "\n## Shared options\n\nEvery command has `--output`. The sections below name the others that a command has.\n\n{}",
         table(&shared)
@@ -44,6 +37,23 @@ fn cli_reference_is_current() {
         }
     }
     check("cli.md", "CLI reference", &page).unwrap();
+}
+
+/// The commands in the groups of `--help`.
+fn index() -> String {
+    let mut ombre = std::process::Command::new(env!("CARGO_BIN_EXE_ombre"));
+    let help = String::from_utf8(ombre.arg("--help").output().unwrap().stdout).unwrap();
+    let groups = help.split("\n\n").skip(2);
+    let mut index = String::new();
+    for group in groups.take_while(|it| !it.starts_with("Options")) {
+        let (heading, commands) = group.split_once(":\n").unwrap();
+        index += &format!("\n{}", head(&[heading, "Description"]));
+        for line in commands.lines() {
+            let (name, about) = line.trim().split_once(' ').unwrap();
+            index += &row(&[&format!("[`ombre {name}`](#ombre-{name})"), about.trim()]);
+        }
+    }
+    index
 }
 
 fn section(name: &str, command: &Command, shared: &[&Arg]) -> String {

@@ -1,4 +1,14 @@
 //! The clusters that give a failed read its second attempt at the stable version.
+//!
+//! Rescued and short-circuited requests count as the candidate's failures, so covering them does not delay the
+//! rollback.
+//!
+//! The filter requests retries per read, because a route's retry policy would affect writes too. Workers share one
+//! breaker, or failures would grow with their number.
+//!
+//! A rescue uses a composite cluster, not `refresh_cluster_on_retry`. With that setting, Envoy 1.40 retries none of 20
+//! requests to a candidate without hosts, and the candidate's default `max_retries` allows only 3 of 20 concurrent
+//! rescues. It also needs Envoy 1.39, so both mechanisms would remain.
 
 use ombre_plan::protection::RescuePair;
 use serde_json::{Value, json};

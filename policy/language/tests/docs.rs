@@ -102,13 +102,14 @@ fn degrade_example_shows_the_defaults() {
     let fragments = blocks("yaml service");
     let example = fragments.iter().find(|text| text.contains("\ndegrade:\n"));
     let policy = loaded(&service(example.expect("an example")));
-    let releases = policy.releases();
+    let releases = policy.planned_releases();
     let release = releases.values().next().expect("a release");
-    let expected = Settings {
-        sync_log: release.settings.sync_log.clone(),
-        ..Settings::all_triggers()
-    };
-    assert_eq!(release.settings, expected);
+    assert_eq!(release.settings, Settings::all_triggers());
+    let bare = loaded(&service(
+        "rollout: { slots: [v1, v2], weight: 10 }\ndegrade: {}",
+    ));
+    assert_eq!(releases, bare.planned_releases());
+    assert_eq!(policy.terms_of("checkout"), bare.terms_of("checkout"));
 }
 
 #[test]

@@ -1,4 +1,12 @@
 //! Runs one line of a scenario. Recording and checking both get their facts from here.
+//!
+//! `record` omits and prints the steps that a release does not support. A step is `[! ]ACTION[ ~ TEXT][ | FIELDS]`:
+//!
+//! - `!`: The action is expected to fail.
+//! - `ACTION`: `METHOD PATH [BODY]`, `ombre ARGUMENTS [&]`, or a keyword of this file. Its facts are the status or exit
+//!   code, and the path and type of each JSON field.
+//! - `~ TEXT`: Polls until the answer contains the text.
+//! - `| FIELDS`: Also records the values of these fields, in each object that has the first one.
 
 use std::fs;
 use std::ops::Range;

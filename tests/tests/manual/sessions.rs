@@ -69,6 +69,15 @@ const TASKS: &[Step] = &[
     Page("rollouts.md#Commands"),
 ];
 
+const ROUTING: &[Step] = &[
+    SERVICE,
+    OMBRE,
+    Page("recipes.md#A second API version"),
+    Page("recipes.md#A color for testers"),
+    Page("recipes.md#An A/B test of two versions"),
+    Page("../README.md#How a request picks its version"),
+];
+
 /// The policy stays as `init` wrote it.
 const PIPELINE: &[Step] = &[
     SERVICE,
@@ -193,9 +202,16 @@ async fn compare(terminal: &mut Terminal, example: &Example) -> Result<()> {
 #[test]
 fn every_shown_output_is_compared() -> Result<()> {
     let mut compared = Vec::new();
-    for step in [FIRST_CANARY, FIRST_EXPERIMENT, INCIDENT, TASKS, PIPELINE]
-        .into_iter()
-        .flatten()
+    for step in [
+        FIRST_CANARY,
+        FIRST_EXPERIMENT,
+        INCIDENT,
+        TASKS,
+        ROUTING,
+        PIPELINE,
+    ]
+    .into_iter()
+    .flatten()
     {
         if let Page(place) = step {
             compared.extend(blocks_at(place)?);
@@ -242,6 +258,11 @@ async fn readme_rolls_back_and_an_operator_responds() -> Result<()> {
 #[tokio::test]
 async fn task_pages_show_what_commands_print() -> Result<()> {
     follow(TASKS).await
+}
+
+#[tokio::test]
+async fn recipes_route_by_version_color_and_user() -> Result<()> {
+    follow(ROUTING).await
 }
 
 mod long {

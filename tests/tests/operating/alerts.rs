@@ -55,7 +55,13 @@ const OF_REQUESTS: [(&str, &str); 3] = [
 ];
 
 /// Names that look like metrics: a cookie, clusters and crates.
-const OTHERS: [&str; 4] = ["ombre_controller", "ombre_policy", "ombre_uid", "ombre_xds"];
+const OTHERS: [&str; 5] = [
+    "ombre_controller",
+    "ombre_page_",
+    "ombre_policy",
+    "ombre_uid",
+    "ombre_xds",
+];
 
 /// Every `ombre_..` in a text, but for the bare prefix of tokens.
 fn names(text: &str) -> BTreeSet<String> {

@@ -1,6 +1,9 @@
 //! The secret of a session has two halves: a cookie, which no script can read, and a key, which the page keeps and sends as
 //! a header. Browsers send a cookie to every port of its host, and with requests of other pages there. The key stays in
 //! the console's origin, so the cookie alone is worth nothing.
+//!
+//! The page therefore reads event streams with `fetch`. A session stores an identity, not a role, so that edits of the
+//! access file apply to it. The browser holds the state of an OIDC flow, so that any controller can finish a sign-in.
 
 use axum::http::{HeaderMap, HeaderName, header};
 use ombre_release::duration::Millis;

@@ -1,4 +1,13 @@
 //! Combines a policy with the stored slots. Everything after this sees an ordinary default version and rollout.
+//!
+//! Which build is in which slot is stored in the policy's transaction. Compilation turns it into an ordinary default
+//! version and rollout, so filters, backups and followers need nothing new.
+//!
+//! `--idle` reserves the slot, because a deployment overwrites it before any release begins. The return home is one
+//! more release of the same build.
+//!
+//! The policy document ends with a note on the stable slots, which Envoys repeat in polls and xDS versions. Revisions
+//! alone would show that state was lost, but not which slot serves.
 
 use std::collections::BTreeMap;
 
