@@ -17,11 +17,15 @@ pub(super) fn affected(finding: &Finding, member: &Member) -> Option<String> {
         Scope::Route(name) => name == member.service(),
         _ => return None,
     };
-    let culprits = if is_wide {
-        member.culprits(finding)
-    } else {
-        Vec::new()
-    };
+    let mut culprits = member.culprits(finding);
+    if !is_wide {
+        // One of several broken endpoints may be proven a moment before the others.
+        let is_own = |name: &str| finding.scope.endpoint().is_some_and(|it| it.name() == name);
+        culprits.retain(|it| it.users.candidate.ratio() > 0.5);
+        if finding.level < Level::FailBack || !culprits.iter().any(|it| is_own(&it.endpoint)) {
+            culprits.clear();
+        }
+    }
     if !culprits.is_empty() {
         let clauses = culprits
             .iter()
