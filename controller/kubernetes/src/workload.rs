@@ -12,11 +12,13 @@
 mod capacity;
 mod exposure;
 mod isolation;
+mod pause;
 mod placement;
 pub(crate) mod replica_sets;
 mod report;
 mod request;
 pub(crate) mod resources;
+mod stages;
 mod steps;
 mod survey;
 mod view;
