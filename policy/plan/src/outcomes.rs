@@ -6,6 +6,7 @@
 
 mod batch;
 mod counted;
+mod counting;
 mod ending;
 mod endpoint;
 mod error_rule;
@@ -13,6 +14,7 @@ mod exemplar;
 mod expected;
 mod json_start;
 mod latency;
+mod name_cache;
 mod outcome;
 mod remark;
 mod report;
@@ -24,11 +26,10 @@ mod tally;
 mod users;
 
 pub use batch::Batch;
-pub(crate) use counted::CountingPlan;
-pub use counted::{
-    CountedRequest, CountedService, CountedVersion, CountingOptions, build_tag, diverted_to,
-    elsewhere_of,
-};
+pub(crate) use counted::RequestDetails;
+pub use counted::{CountedRequest, diverted_to, elsewhere_of};
+pub(crate) use counting::CountingPlan;
+pub use counting::{CountedService, CountedVersion, CountingOptions, build_tag};
 pub use ending::Ending;
 pub use endpoint::Endpoint;
 pub(crate) use endpoint::is_chunk;

@@ -75,6 +75,7 @@ fn may_be_shared(response: HeaderMap<'_>) -> bool {
     !is_private && (!is_expired || has_shared_lifetime)
 }
 
+#[inline(never)] // Each copy would add to the wasm.
 fn begins(value: &[u8], start: &str) -> bool {
     value
         .get(..start.len())

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::color::Color;
 use crate::measuring::Visit;
-use crate::outcomes::{CountedRequest, Fingerprint};
+use crate::outcomes::{CountedRequest, Fingerprint, RequestDetails};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan, VersionPlan};
 use crate::protection::Passage;
 use crate::request::RequestView;
@@ -268,7 +268,8 @@ impl<'a> Routed<'a> {
             is_diverted: self.choice.reason == Reason::Diverted,
             decided,
             unit,
-            details: self.plan.counting.details(
+            details: RequestDetails::new(
+                &self.plan.counting,
                 self.route.service,
                 self.choice.is_minted,
                 unit,

@@ -1,11 +1,8 @@
-//! Which services a filter counts, and what it remembers of a request until it ends.
+//! What a filter remembers of a request until it ends.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh64::xxh64;
-
+use super::counting::{CountedService, CountedVersion, CountingOptions, CountingPlan};
 use super::summary::RequestSummary;
 use super::{
     Batch, Ending, ErrorRule, Exemplar, ExpectedChange, Fingerprint, Latency, Outcome,
@@ -14,58 +11,6 @@ use super::{
 use crate::headers::HeaderMap;
 use crate::measuring::Participation;
 use crate::protection::{Passage, Protection};
-
-/// The counted services of a plan.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CountingPlan {
-    /// In the order of the plan's services, up to the last counted one.
-    services: Vec<Option<Arc<CountedService>>>,
-    /// The time between two reports.
-    period: Option<Duration>,
-    /// In the order of `services`. It is a later section of the document: controllers that write it read reports of
-    /// format 2.
-    #[serde(skip)]
-    pub(crate) options: Vec<CountingOptions>,
-    /// In the order of `services`, and a later section too.
-    #[serde(skip)]
-    pub(crate) expected: Vec<Option<Arc<Vec<ExpectedChange>>>>,
-    /// The same.
-    #[serde(skip)]
-    pub(crate) remarks: Vec<Remarks>,
-}
-
-/// How the requests of a service are counted.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CountingOptions {
-    /// Whether reports carry exemplars.
-    pub exemplars: bool,
-    /// What the policy defines as an error.
-    pub errors: Option<Arc<Vec<ErrorRule>>>,
-    /// What the filter itself does about the candidate's failures.
-    pub protection: Option<Arc<Protection>>,
-}
-
-/// A service whose requests are counted. Requests in flight keep it when the policy changes.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CountedService {
-    /// Its name.
-    pub name: String,
-    /// The latency from which a request is slow, in microseconds.
-    pub limit: u64,
-    /// In the order of the plan.
-    pub versions: Vec<CountedVersion>,
-}
-
-/// A version of a counted service.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CountedVersion {
-    /// Its name.
-    pub name: String,
-    /// Its [`build_tag`].
-    pub build: u32,
-    /// The Envoy cluster that serves it.
-    pub cluster: String,
-}
 
 /// A request of a counted service, or in a measured experiment, that has not ended.
 #[derive(Debug)]
@@ -100,11 +45,6 @@ pub(crate) struct RequestDetails {
     expected: Option<Arc<Vec<ExpectedChange>>>,
 }
 
-/// Tells the builds of a version apart, so that the failures of one do not count for the next. A build id may be secret.
-pub fn build_tag(build_id: Option<&str>) -> u32 {
-    build_id.map_or(0, |id| xxh64(id.as_bytes(), 0) as u32)
-}
-
 /// The name under which a report has the requests for a version that Envoy routed outside its service. No version has
 /// such a name, so earlier controllers skip these requests, whereas they reject a report with an unknown [`Ending`].
 pub fn elsewhere_of(version: &str) -> String {
@@ -122,52 +62,30 @@ fn without_port(cluster: &[u8]) -> Option<&[u8]> {
     rest.get(rest.iter().position(|byte| *byte == b'|')?..)
 }
 
-impl CountingPlan {
-    pub(crate) fn add(&mut self, number: usize, service: CountedService, period: Duration) {
-        self.services.resize(number, None);
-        self.services.push(Some(Arc::new(service)));
-        self.report_every(period);
-    }
-
-    pub(crate) fn report_every(&mut self, period: Duration) {
-        self.period = Some(self.period.map_or(period, |other| other.min(period)));
-    }
-
-    pub(crate) fn service(&self, number: u32) -> Option<&Arc<CountedService>> {
-        self.services.get(number as usize)?.as_ref()
-    }
-
-    pub(crate) fn protection(&self, service: u32) -> Option<&Protection> {
-        self.options.get(service as usize)?.protection.as_deref()
-    }
-
-    pub(crate) fn details(
-        &self,
+impl RequestDetails {
+    pub(crate) fn new(
+        plan: &CountingPlan,
         service: u32,
         minted: bool,
         unit: Option<Fingerprint>,
         headers: HeaderMap<'_>,
-    ) -> RequestDetails {
-        let Some(options) = self.options.get(service as usize) else {
-            return RequestDetails::default();
+    ) -> Self {
+        let Some(options) = plan.options.get(service as usize) else {
+            return Self::default();
         };
-        RequestDetails {
+        Self {
             options: Some(options.clone()),
             minted,
             summary: RequestSummary::new(headers, minted || unit.is_none()),
-            remarks: self
+            remarks: plan
                 .remarks
                 .get(service as usize)
                 .copied()
                 .unwrap_or_default(),
             remark: None,
             is_unsampled: false,
-            expected: self.expected.get(service as usize).cloned().flatten(),
+            expected: plan.expected.get(service as usize).cloned().flatten(),
         }
-    }
-
-    pub(crate) const fn period(&self) -> Option<Duration> {
-        self.period
     }
 }
 

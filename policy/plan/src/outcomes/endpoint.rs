@@ -90,11 +90,15 @@ impl<'a> Endpoint<'a> {
     }
 }
 
-/// The segments of a request target, without its query and parameters.
-pub(super) fn segments(target: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
+/// A request target without its query and parameters. Servlet containers put session ids after a semicolon.
+pub(super) fn path_of(target: &[u8]) -> &[u8] {
     let mut parts = target.split(|byte| matches!(byte, b'?' | b'#' | b';'));
-    let path = parts.next().unwrap_or_default();
-    path.split(|byte| *byte == b'/').skip(1)
+    parts.next().unwrap_or_default()
+}
+
+/// The segments of that path.
+pub(super) fn segments(target: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
+    path_of(target).split(|byte| *byte == b'/').skip(1)
 }
 
 /// Whether a target is a script or a style sheet with a content hash, which only one build may have.
@@ -120,31 +124,37 @@ pub(crate) fn is_chunk(target: &[u8]) -> bool {
 }
 
 /// Appends the name of a request's endpoint.
+#[inline(never)] // Most requests find it in the cache.
 pub(super) fn write_name(name: &mut String, method: &[u8], target: &[u8], is_grpc: bool) {
     if is_grpc && segments(target).count() == 2 && segments(target).all(is_identifier) {
-        name.extend([GRPC, " "]);
+        append(name, &[GRPC, " "]);
         for segment in segments(target) {
-            name.extend(["/", text(segment)]);
+            append(name, &["/", text(segment)]);
         }
         return;
     }
     let known = METHODS.into_iter().find(|known| known.as_bytes() == method);
-    name.extend([known.unwrap_or("OTHER"), " "]);
+    append(name, &[known.unwrap_or("OTHER"), " "]);
     let last = segments(target).enumerate().last();
     let file = last.and_then(|(depth, segment)| Some((depth, split_extension(segment)?)));
     if file.is_some_and(|(_, (stem, extension))| is_hashed(stem, extension)) {
-        return name.push_str(HASHED_FILES);
+        return append(name, &[HASHED_FILES]);
     }
     for (depth, segment) in segments(target).enumerate().take(DEEPEST) {
         name.push('/');
         match file {
             Some((last, (_, extension))) if last == depth && !PROGRAMS.contains(&extension) => {
-                name.extend(["*.", text(extension)]);
+                append(name, &["*.", text(extension)]);
             }
             _ if is_word(segment) => name.push_str(text(segment)),
             _ => name.push('*'),
         }
     }
+}
+
+#[inline(never)] // Each copy would add to the wasm.
+pub(super) fn append(text: &mut String, parts: &[&str]) {
+    text.extend(parts.iter().copied());
 }
 
 fn text(ascii: &[u8]) -> &str {
@@ -171,6 +181,7 @@ fn is_word(segment: &[u8]) -> bool {
 }
 
 /// Whether it is the name of a gRPC service or method.
+#[inline(never)]
 fn is_identifier(segment: &[u8]) -> bool {
     segment.first().is_some_and(u8::is_ascii_alphabetic)
         && segment

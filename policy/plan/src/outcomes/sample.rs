@@ -3,7 +3,8 @@
 
 use xxhash_rust::xxh64::xxh64;
 
-use super::endpoint::{Endpoint, write_name};
+use super::endpoint::{Endpoint, append};
+use super::name_cache::NameCache;
 use super::{Ending, Fingerprint, Remark};
 
 /// The most users of one endpoint in a sample.
@@ -30,6 +31,7 @@ pub struct SampleLabel<'a> {
 pub struct Sampler {
     /// A direct-mapped cache of endpoints, by hash.
     slots: Vec<Slot>,
+    names: NameCache,
     name: String,
     label: String,
     strangers: u64,
@@ -67,7 +69,7 @@ impl Sampler {
     /// Derives the endpoint for the next [`Sampler::label`].
     pub fn locate(&mut self, method: &[u8], target: &[u8], is_grpc: bool) {
         self.name.clear();
-        write_name(&mut self.name, method, target, is_grpc);
+        self.name.push_str(self.names.get(method, target, is_grpc));
     }
 
     /// Replaces the words of that endpoint's path by hashes.
@@ -96,9 +98,9 @@ impl Sampler {
                 slot.established = tag;
             }
         }
-        self.label.extend([route, " ", &self.name]);
+        append(&mut self.label, &[route, " ", &self.name]);
         if let Some(remark) = remark {
-            self.label.extend([" ", remark.name()]);
+            append(&mut self.label, &[" ", remark.name()]);
         }
         &self.label
     }

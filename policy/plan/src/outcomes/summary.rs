@@ -1,6 +1,7 @@
 //! What exemplars and samples need of a request. It is copied when the request begins, without a call of the host: Envoy no longer
 //! shows a wasm filter the request when it ends.
 
+use super::endpoint::path_of;
 use super::remark::is_health_path;
 use super::{Ending, Exemplar};
 use crate::headers::HeaderMap;
@@ -26,7 +27,7 @@ impl RequestSummary {
         for (name, value) in headers.iter() {
             match name {
                 b":method" => method = value,
-                b":path" => path = value,
+                b":path" => path = path_of(value),
                 b":authority" => host = value,
                 b"content-type" => kind = value,
                 b"accept" => accept = value,
@@ -38,11 +39,6 @@ impl RequestSummary {
                 _ => {}
             }
         }
-        // Servlet containers put session ids after a semicolon.
-        let path = path
-            .split(|byte| matches!(byte, b'?' | b'#' | b';'))
-            .next()
-            .unwrap_or_default();
         let parts = [
             cut(method, Exemplar::LONGEST_WORD),
             cut(path, Exemplar::LONGEST_PATH),
