@@ -117,10 +117,10 @@ impl ResponseHeaders {
     }
 
     /// The filter's own headers replace those of the next hop. The others join the application's.
-    fn write(&self, host: &impl HttpResponse) {
+    fn write(&self, host: &impl HttpResponse, head: &mut Vec<u8>) {
         for (name, value) in self.iter() {
             match name.starts_with(b"x-ombre-") {
-                true if page::is_pin(name) => write_pin(host, name, value),
+                true if page::is_pin(name) => write_pin(host, head, name, value),
                 true => host.set_response_header(name, value),
                 false => host.add_response_header(name, value),
             }
@@ -129,10 +129,11 @@ impl ResponseHeaders {
 }
 
 #[inline(never)]
-fn write_pin(host: &impl HttpResponse, edit: &[u8], cookie: &[u8]) {
-    let mut head = Vec::new();
-    host.response_headers(&mut head);
-    if page::sets_pin(edit, HeaderMap::new(&head)) {
+fn write_pin(host: &impl HttpResponse, head: &mut Vec<u8>, edit: &[u8], cookie: &[u8]) {
+    if head.is_empty() {
+        host.response_headers(head);
+    }
+    if page::sets_pin(edit, HeaderMap::new(head)) {
         host.add_response_header(b"set-cookie", cookie);
     }
 }
@@ -173,8 +174,18 @@ impl PendingResponses {
 
     /// Adds them to the current response, which is from the upstream or from Envoy.
     pub fn on_response_headers(&mut self, host: &impl HttpResponse, id: u64) {
+        self.on_response_head(host, id, &mut Vec::new());
+    }
+
+    /// The same, with the response's headers in `head` if they have been read.
+    pub(crate) fn on_response_head(
+        &mut self,
+        host: &impl HttpResponse,
+        id: u64,
+        head: &mut Vec<u8>,
+    ) {
         if let Some(headers) = self.take(id) {
-            headers.write(host);
+            headers.write(host, head);
         }
     }
 

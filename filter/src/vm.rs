@@ -26,6 +26,7 @@ thread_local! {
         worker: None,
         heartbeat: None,
         responses: PendingResponses::default(),
+        head: Vec::new(),
         hold: Some(Hold {
             since_ms: WasmHost.now_ms(),
             requests: Vec::new(),
@@ -46,6 +47,8 @@ pub(crate) struct Vm {
     /// While one of the roots is a filter entry.
     heartbeat: Option<Heartbeat>,
     responses: PendingResponses,
+    /// The headers of the current response, which are read at most once.
+    head: Vec<u8>,
     /// Until the first policy, or the end of the wait for it.
     hold: Option<Hold>,
 }
@@ -198,9 +201,11 @@ impl Vm {
     }
 
     pub(crate) fn on_response_headers(&mut self, id: u64) {
-        self.outcomes.recorder.on_response_headers(&WasmHost, id);
-        self.responses.on_response_headers(&WasmHost, id);
-        self.outcomes.recorder.mark_rescued(&WasmHost);
+        let recorder = &mut self.outcomes.recorder;
+        recorder.on_response_head(&WasmHost, id, &mut self.head);
+        self.responses
+            .on_response_head(&WasmHost, id, &mut self.head);
+        recorder.mark_rescued(&WasmHost);
         if !self.backend_roots.is_empty() {
             WasmHost.remove_response_header(BACKEND_HEADER);
         }

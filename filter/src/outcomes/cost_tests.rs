@@ -69,8 +69,9 @@ fn crossings(rollout: &str, cluster: &'static str, sent: &[(&str, &str)]) -> u32
         if let Some(counted) = counted {
             recorder.on_request(host, id, counted);
         }
-        recorder.on_response_headers(host, id);
-        responses.on_response_headers(host, id);
+        let mut head = Vec::new();
+        recorder.on_response_head(host, id, &mut head);
+        responses.on_response_head(host, id, &mut head);
         recorder.mark_rescued(host);
         recorder.on_response_body(host, id, 10, true);
         recorder.on_end(host, id);
@@ -99,7 +100,7 @@ fn each_kind_of_request_has_its_number_of_crossings() {
             &[read, ("origin", "http://a.test")],
             23,
         ),
-        ("a stable page", stable, "shop", &[read, page], 27),
+        ("a stable page", stable, "shop", &[read, page], 25),
         ("a read at the canary", canary, "shop", &[read], 29),
         ("a write at the canary", canary, "shop", &[write], 26),
     ];

@@ -1,6 +1,5 @@
 //! A counted request that has not ended, and what the report, the experiments and the protector learn from it.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use ombre_plan::experiments::Observer;
@@ -73,12 +72,11 @@ impl InFlight {
     pub(super) fn on_head(
         &mut self,
         host: &impl Exchange,
+        head: &mut Vec<u8>,
         buffer: &mut Vec<u8>,
         sinks: &mut Sinks<'_>,
     ) -> Option<String> {
-        thread_local!(static HEAD: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
-        self.response =
-            Some(HEAD.with_borrow_mut(|head| Response::new(host, &self.request, head, buffer)));
+        self.response = Some(Response::new(host, &self.request, head, buffer));
         self.locate(host, buffer, sinks);
         self.is_rescued().then(|| self.request.rescued_decision())?
     }

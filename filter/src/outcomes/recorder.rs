@@ -79,10 +79,16 @@ impl Recorder {
 
     /// The head of a response has come, from the upstream or from Envoy.
     pub fn on_response_headers(&mut self, host: &impl Exchange, id: u64) {
+        self.on_response_head(host, id, &mut Vec::new());
+    }
+
+    /// The same. Leaves the headers in `head` if it has read them all, and otherwise nothing.
+    pub(crate) fn on_response_head(&mut self, host: &impl Exchange, id: u64, head: &mut Vec<u8>) {
+        head.clear();
         let (in_flight, buffer, mut sinks) = self.parts();
         self.rescued = in_flight
             .get_mut(&id)
-            .and_then(|open| open.on_head(host, buffer, &mut sinks));
+            .and_then(|open| open.on_head(host, head, buffer, &mut sinks));
     }
 
     /// Says so if that response is a rescue, and keeps caches from storing it for the candidate's users. Call it after
