@@ -54,36 +54,18 @@ impl ConfigWatch {
 
     /// Admin addresses, each with something there that does not fit this policy.
     pub fn problems_with(&self, policy: &Policy) -> Vec<(String, String)> {
-        self.each(|summary| summary.problems(policy))
+        each(&self.running.lock(), |summary| summary.problems(policy))
     }
 
     /// Outputs of `ombre init`, each with an edit of this policy that it lacks.
     pub(crate) fn outdated_files(&self, policy: &Policy) -> Vec<(String, String)> {
-        let mut found = Vec::new();
-        for (path, summary) in self.written.lock().iter() {
-            found.extend(
-                summary
-                    .outdated(policy)
-                    .into_iter()
-                    .map(|text| (path.clone(), text)),
-            );
-        }
-        found
+        each(&self.written.lock(), |summary| summary.outdated(policy))
     }
 
     pub(crate) fn know_file(&self, path: &Path, summary: Summary) {
         self.written
             .lock()
             .insert(path.display().to_string(), summary);
-    }
-
-    fn each(&self, problems: impl Fn(&Summary) -> Vec<String>) -> Vec<(String, String)> {
-        let summaries = self.running.lock();
-        let problems = summaries.iter().flat_map(|(admin, summary)| {
-            let texts = problems(summary).into_iter();
-            texts.map(|text| (admin.clone(), text))
-        });
-        problems.collect()
     }
 
     async fn follow(self, client: Client, admin: Url) {
@@ -107,6 +89,17 @@ impl ConfigWatch {
             self.running.lock().insert(shown(&admin), summary);
         }
     }
+}
+
+fn each(
+    summaries: &BTreeMap<String, Summary>,
+    problems: impl Fn(&Summary) -> Vec<String>,
+) -> Vec<(String, String)> {
+    let problems = summaries.iter().flat_map(|(place, summary)| {
+        let texts = problems(summary).into_iter();
+        texts.map(|text| (place.clone(), text))
+    });
+    problems.collect()
 }
 
 async fn uptime(client: &Client, admin: &Url) -> Option<Duration> {

@@ -36,7 +36,12 @@ pub(crate) fn is_marked(model: &Model<'_>, route: &Part<'_>) -> bool {
 
 /// Whether the filter has work on every route: to remove a token, or to find a service that has no `bind`.
 pub(crate) fn needs_filter(policy: &Policy, targets: &[Target]) -> bool {
-    policy.has_tokens() || !targets.iter().all(Target::is_bound)
+    policy.token_headers().next().is_some() || !targets.iter().all(Target::is_bound)
+}
+
+/// A header with a token that marked routes do not remove.
+pub(crate) fn forwarded_token(policy: &Policy) -> Option<&str> {
+    policy.token_headers().find(|name| !TOKENS.contains(name))
 }
 
 /// Marks the routes that can skip the filter, if that `is_wanted`, and removes all other marks.

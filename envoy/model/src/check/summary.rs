@@ -66,8 +66,10 @@ impl Summary {
             Some(format!("the routes of {service} cannot reach `{cluster}`, so `{fallback}` serves the requests for {version}: {fix}"))
         });
         let mut found = Vec::from_iter(unreachable);
-        if self.has_marks && policy.has_tokens() {
-            found.push(format!("routes to no service skip the filter, so they would forward a token in a custom header: {fix}"));
+        if self.has_marks
+            && let Some(header) = unmanaged::forwarded_token(policy)
+        {
+            found.push(format!("routes to no service skip the filter, so they forward the token in `{header}`: {fix}"));
         }
         found
     }

@@ -393,3 +393,33 @@ services:
         );
     }
 }
+
+#[test]
+fn status_names_only_a_token_that_marked_routes_forward() {
+    let mark = "routes:
+                        - match: { prefix: /images }
+                          route: { cluster: images }
+                          typed_per_filter_config: { ombre: { disabled: true, config: { value: unmanaged } } }";
+    let marked = edited(SPECIFIER, "routes:", mark);
+    for (configuration, header, expected) in [
+        (SPECIFIER, "x-pass", ""),
+        (&marked, "x-stage-token", ""),
+        (&marked, "x-pass", "forward the token in `x-pass`"),
+    ] {
+        let text = format!(
+            "apiVersion: ombre/v1
+services:
+  - name: shop
+    bind: [demo_v1]
+    versions: [{{ name: v1, cluster: demo_v1 }}]
+    default: v1
+    verification: {{ header: {header}, token: sesame-sesame }}
+"
+        );
+        let summary = Summary::of_dump(&dump(configuration));
+        has(
+            &summary.outdated(&load_text(&text).unwrap().policy),
+            expected,
+        );
+    }
+}

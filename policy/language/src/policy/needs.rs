@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ombre_plan::plan::VerificationPlan;
 use ombre_plan::protection::RescuePair;
 use ombre_plan::targeting::{Condition, Input};
+use ombre_plan::token::TokenPlan;
 use ombre_plan::vocabulary::ColorSource;
 use ombre_release::settings::EvidenceSource;
 
@@ -83,13 +84,16 @@ impl Policy {
         })
     }
 
-    /// Whether the filter removes a token from requests, whatever their route.
-    pub fn has_tokens(&self) -> bool {
-        self.debug.is_some()
-            || self
-                .services
-                .iter()
-                .any(|it| matches!(it.verification, VerificationPlan::Token(_)))
+    /// The headers with a token, which the filter removes from requests whatever their route.
+    pub fn token_headers(&self) -> impl Iterator<Item = &str> {
+        let stages = self
+            .services
+            .iter()
+            .filter_map(|it| match &it.verification {
+                VerificationPlan::Token(token) => Some(token),
+                _ => None,
+            });
+        stages.chain(&self.debug).map(TokenPlan::header)
     }
 
     /// One problem for each service that the filter of this Envoy cannot run, because it is older than audiences.
