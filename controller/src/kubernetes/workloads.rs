@@ -15,7 +15,7 @@ use ombre_kubernetes::workload::{Claims, Inputs, Operator, Pass, Provisional, Tr
 use ombre_plan::document::Revision;
 use ombre_release::duration::Millis;
 use ombre_release::fleet::ReleaseSpec;
-use ombre_release::machine::Phase;
+use ombre_release::machine::{Hold, Phase};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -222,8 +222,9 @@ impl Workloads {
                 _ if watched.contains(&view.service) => Provisional::Promotion,
                 _ if view.state.promoted => return None,
                 _ if unreached.contains(&view.service) => Provisional::NoTraffic,
-                _ if view.state.record.stalled => Provisional::Undecided,
-                _ => return None,
+                _ if !view.state.record.stalled => return None,
+                _ if lacks_evidence(view) => Provisional::NoEvidence,
+                _ => Provisional::Undecided,
             };
             Some((view.service.clone(), provisional))
         });
@@ -281,4 +282,14 @@ fn verdict(view: &ServiceView, spec: &ReleaseSpec, snapshot: &ReleaseSnapshot) -
         }
         _ => Verdict::Open,
     }
+}
+
+fn lacks_evidence(view: &ServiceView) -> bool {
+    [
+        Hold::UnknownEvidence,
+        Hold::UnseenEnvoys,
+        Hold::TooFewEnvoys,
+    ]
+    .into_iter()
+    .any(|hold| view.held_by.contains(&hold.into()))
 }

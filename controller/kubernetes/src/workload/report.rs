@@ -131,7 +131,7 @@ fn state<'v>(
             ),
             Some(_) => match view.provisional? {
                 Provisional::NoTraffic => (Phase::Waiting, Stalled, "NoTraffic", UNREACHED.to_owned()),
-                Provisional::Undecided => (
+                Provisional::NoEvidence | Provisional::Undecided => (
                     Phase::Progressing,
                     Reconciling,
                     UNDECIDED,

@@ -237,8 +237,13 @@ fn releasing(view: &View<'_>, canary: &Canary) -> Option<Transition> {
 /// Ends a candidate whose template was replaced. While no stable pod could take its users, its release goes on, so that
 /// the next commit gets its turn after the promotion, or once it has proved no better.
 fn outdated(view: &View<'_>, canary: &Canary) -> Option<Transition> {
-    let is_no_better = view.provisional == Some(&Provisional::Undecided) && !view.is_approved();
-    if view.may_withdraw() || is_no_better {
+    let is_expendable = match view.provisional {
+        Some(Provisional::Undecided) => true,
+        // It may be the only build that works.
+        Some(Provisional::NoEvidence) => view.record.is_urgent(&view.template.revision),
+        _ => false,
+    };
+    if view.may_withdraw() || is_expendable && !view.is_approved() {
         Some((Stage::Idle, None))
     } else if let Stage::Releasing(_) = view.record.stage {
         grown(view, canary)

@@ -53,7 +53,9 @@ pub enum Provisional {
     FailBack(String),
     /// No request has reached the candidate, or one in its group, by the deadline.
     NoTraffic,
-    /// The release has waited too long for evidence, or for a fault of both versions to end.
+    /// The release has waited too long for the reports of Envoys.
+    NoEvidence,
+    /// The release has waited too long for another reason, such as a fault of both versions.
     Undecided,
 }
 

@@ -1,12 +1,14 @@
 use ombre_plan::share::Share;
+use serde_json::json;
 
 use super::cluster::{CANDIDATE, STABLE};
-use super::simulation::{Event, Simulation};
+use super::simulation::{Event, Simulation, Write};
 use super::{HOLDS, committed, rests_on};
 use crate::record::{Failure, MAX_FAILED, Record};
 use crate::settings::Hold;
 use crate::testing::key;
 use crate::workload::Provisional;
+use crate::workload::request::URGENT;
 use crate::workload::resources::DEPLOYMENT;
 
 fn promoted(hold: Hold) -> Simulation {
@@ -165,5 +167,64 @@ fn scale_from_zero_starts_the_stable_template() {
         }
         run.apply(Event::Kubernetes);
         assert_eq!(run.cluster.pods[STABLE][0].0, "v0");
+    }
+}
+
+fn commit_hotfix(run: &mut Simulation, image: &'static str) {
+    run.apply(Event::Commit(image));
+    let patch = json!({ "metadata": { "annotations": { URGENT: "incident 7" } } });
+    run.cluster.patch(DEPLOYMENT, STABLE, &patch);
+}
+
+#[test]
+fn hotfix_replaces_a_running_candidate() {
+    for hold in HOLDS {
+        let mut run = committed(hold, "v1", "Progressing");
+        commit_hotfix(&mut run, "v2");
+        run.rounds_without(Event::Judge, 20);
+        assert_eq!(run.cluster.pods[CANDIDATE][0].0, "v2");
+        assert!(run.traffic.as_ref().unwrap().0.is_urgent);
+        run.until("Stable Stable");
+        rests_on(&mut run, "v2", hold == Hold::Pause);
+        assert!(!run.promoted.contains("v1"));
+    }
+}
+
+#[test]
+fn commit_ends_the_only_running_build_only_for_a_reason() {
+    for (provisional, is_urgent, ends) in [
+        (None, false, false),
+        (Some(Provisional::NoEvidence), false, false),
+        (Some(Provisional::NoEvidence), true, true),
+        (Some(Provisional::Undecided), false, true),
+    ] {
+        let mut run = committed(Hold::Admission, "v1", "Progressing");
+        run.provisional.clone_from(&provisional);
+        run.may_strand_users = ends;
+        if is_urgent {
+            commit_hotfix(&mut run, "v2");
+        } else {
+            run.apply(Event::Commit("v2"));
+        }
+        run.apply(Event::KillPods(STABLE));
+        for _ in 0..10 {
+            run.apply(Event::Watch);
+            run.apply(Event::Operate(Write::Done));
+        }
+        assert_eq!(
+            run.has_canary(),
+            !ends,
+            "{provisional:?}, urgent: {is_urgent}"
+        );
+    }
+}
+
+#[test]
+fn revert_by_two_builds_passes_a_canary() {
+    let mut run = promoted(Hold::Admission);
+    for image in ["v2", "v0"] {
+        assert!(gets_canary(&mut run, image), "{image}");
+        run.until("Stable Stable");
+        rests_on(&mut run, image, false);
     }
 }

@@ -63,6 +63,8 @@ pub(super) struct Simulation {
     /// The candidate's share in the proxies.
     pub(super) served: Share,
     pub(super) writes: usize,
+    /// Whether a candidate may end while no stable pod is ready.
+    pub(super) may_strand_users: bool,
     pub(super) provisional: Option<Provisional>,
     seen: MeshObjects,
     operator: Operator,
@@ -83,6 +85,7 @@ impl Simulation {
             served: Share::ZERO,
             writes: 0,
             provisional: None,
+            may_strand_users: false,
             seen: MeshObjects::new(),
             operator: operator(hold),
             claims: Claims::default(),
@@ -224,7 +227,10 @@ impl Simulation {
         match (had_canary, self.has_canary()) {
             (false, true) => assert!(candidate >= whole / 4.0, "the first step precedes its pods"),
             (true, false) => assert!(
-                stable > 0.0 || candidate == 0.0 || self.share() == Share::ZERO,
+                stable > 0.0
+                    || candidate == 0.0
+                    || self.share() == Share::ZERO
+                    || self.may_strand_users,
                 "users return to no ready pod"
             ),
             _ => {}
@@ -245,7 +251,7 @@ impl Simulation {
         annotation(self.cluster.get(DEPLOYMENT, CANDIDATE), RECORD)
     }
 
-    fn has_canary(&self) -> bool {
+    pub(super) fn has_canary(&self) -> bool {
         self.record()
             .and_then(crate::record::Record::parse)
             .is_some_and(|record| record.stage.canary().is_some())
