@@ -65,6 +65,7 @@ pub use step_hold::{Outside, StepHold};
 
 use ombre_plan::share::Share;
 
+use crate::duration::Millis;
 use crate::evidence::Sides;
 use crate::finding::Finding;
 use crate::judge::{Assessment, Confidence};
@@ -83,6 +84,8 @@ pub(crate) struct Evidence<'a> {
     pub(crate) test: Option<TestResult>,
     /// Both versions since the share last changed, during a probe.
     pub(crate) since_move: Sides<Sum>,
+    /// The longest time that the recent evidence covers.
+    pub(crate) window: Option<Millis>,
     /// Whether the candidate has been clearly slower since then.
     pub(crate) is_slower: bool,
     pub(crate) course: Course,

@@ -89,6 +89,7 @@ impl Member {
             // Other policies try such a candidate again after a rollback.
             is_unready: self.hosts.is_unready
                 && (self.spec.rules.retry == Retry::Manual || self.terms.within.is_some()),
+            window: Some(self.spec.settings.evidence.window),
             is_slower: is_probed && self.judge.is_slower_since_move(now),
             since_move: if is_probed {
                 self.judge.since_move(now)

@@ -9,7 +9,7 @@ use super::diversion::LONGEST_TEST;
 use super::doubt::Probe;
 use super::phase::Phase;
 use super::receiver::{LONGEST_PROBE, NEARLY_ALL, PROBE_AGAIN};
-use super::trial::{CERTAIN, ENOUGH, Trial, Verdict, WORSE};
+use super::trial::{ANSWERS, CERTAIN, ENOUGH, Trial, Verdict, WORSE};
 use crate::duration::Millis;
 use crate::finding::{Check, Finding, Level, Measure, MeasureKind, deciding};
 use crate::ppm::Ppm;
@@ -131,7 +131,11 @@ impl Step<'_> {
         lasted: Millis,
     ) -> Option<Verdict> {
         let Trial { moved, kept, .. } = *trial;
-        let is_unreached = moved.trials == 0 && kept.trials >= ENOUGH && lasted >= LONGEST_PROBE;
+        // A few good answers are no reason to wait longer than for none.
+        let is_unreached = moved.hits == 0
+            && moved.trials < ANSWERS
+            && kept.trials >= ENOUGH
+            && lasted >= LONGEST_PROBE;
         // Where the trigger has compared both versions, it is enough that the stable one stays well.
         let is_confirmed = share < NEARLY_ALL && moved.hits == 0 && moved.trials >= ENOUGH;
         let is_late = lasted >= LONGEST_TEST;

@@ -171,7 +171,7 @@ impl Step<'_> {
                 since,
                 cause,
                 ..
-            } if is_answered(&stable, now.since(since)) => match fails(&stable) {
+            } if self.is_answered(&stable, now.since(since)) => match fails(&stable) {
                 true => {
                     self.ask_for_stable(cause);
                     self.stable_failed(PROBE_AGAIN);
@@ -204,6 +204,16 @@ impl Step<'_> {
             }
             _ => {}
         }
+    }
+
+    /// Whether a probe has enough answers, or had enough time.
+    fn is_answered(&self, sum: &Sum, lasted: Millis) -> bool {
+        // A short window never holds all of that time.
+        let seen = self
+            .evidence
+            .window
+            .map_or(SEEN, |window| SEEN.min(Millis::new(window.get() / 2)));
+        sum.requests >= ANSWERS || sum.observed >= seen && lasted >= LONGEST_PROBE
     }
 
     /// Takes the next step when clients are no worse off than at the one before, and goes back there when they are.
@@ -364,11 +374,6 @@ pub(super) fn slow_answers(sum: &Sum) -> (u64, u64) {
 fn slow_answers_of_both(recent: &Recent) -> (u64, u64) {
     let [one, other] = [&recent.candidate, &recent.stable].map(slow_answers);
     (one.0.saturating_add(other.0), one.1.saturating_add(other.1))
-}
-
-/// Whether a probe has enough answers, or had enough time.
-fn is_answered(sum: &Sum, lasted: Millis) -> bool {
-    sum.requests >= ANSWERS || sum.observed >= SEEN && lasted >= LONGEST_PROBE
 }
 
 /// Whether most requests fail.

@@ -150,3 +150,36 @@ fn build_that_gets_all_users_by_a_command_is_promoted_only_if_it_serves() {
         assert_eq!(run.site.verdict() == Promoted, is_promoted);
     }
 }
+
+#[test]
+fn dead_build_leaves_its_watch_although_few_callers_reach_the_probe() {
+    for (window, answers) in [(60, 0), (60, 1), (6, 0), (6, 1)] {
+        let site = Site::new(1, |spec, _| {
+            let evidence = &mut spec.settings.evidence;
+            evidence.window = Millis::from_secs(window);
+            evidence.short = evidence.short.min(evidence.window);
+        });
+        let mut run = Run::of(1, site);
+        let callers = Vec::from_iter((0..).filter(|user| run.site.has_candidate(*user)).take(50));
+        run.expect(Promoted, 300, |run| run.browse(20.0, [OK; 2]));
+
+        let mut left = answers;
+        for _ in 0..45 {
+            for user in &callers {
+                run.site
+                    .send(Some(*user), "GET /", [reply(ServerError), OK]);
+            }
+            let moved = (0..1000).find(|user| !run.site.has_candidate(*user));
+            if moved.is_some() && left > 0 {
+                run.site.send(moved, "GET /", [OK; 2]);
+                left -= 1;
+            }
+            run.site.tick();
+        }
+        assert_eq!(
+            run.site.share(),
+            0.0,
+            "a window of {window} s, {answers} answers"
+        );
+    }
+}
