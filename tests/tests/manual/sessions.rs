@@ -97,7 +97,7 @@ sed -i 's/^class App.*/&\n    def do_POST(self): self.send_response(500 if build
 OMBRE_SLOT=home OMBRE_BUILD=r1 ./deploy
 sed 's/^/                          /' mirror.yaml | sed -i -e '/route: {/{r /dev/stdin' -e 'd}' envoy.yaml
 ombre init --envoy-config envoy.yaml --canary checkout=127.0.0.1:9002
-sed -i '/rollout:/,$d' policy.yaml
+sed -i -e '/rollout:/,$d' -e 's/x-user-id/x-request-id/' policy.yaml
 echo '    rollout: { slots: [home, canary], weight: 50, steps: [{ shadow: 50, for: 1m }, 50, 100] }
     degrade: { disable: [test], sustained: { errors: 0.3 } }' >> policy.yaml
 envoy -c ombre-envoy.yaml > envoy.log 2>&1 &"#,
