@@ -81,7 +81,8 @@ test("a ramp, a fault, the rollback, the recovery, and every screen", async ({ d
     await expect(page.getByRole("listitem").filter({ hasText: /^[\d: -]+command/ })).toHaveCount(0);
     const failBack = page.getByRole("listitem").filter({ hasText: "50% -> 25%" });
     await failBack.getByText("Evidence", { exact: true }).click();
-    await expect(failBack.getByRole("row", { name: "Errors" })).toContainText(/\([23]\d.*%\)0 \(0%\)5%/);
+    // The test on users may fire between two judgements, and then no threshold was checked.
+    await expect(failBack.getByRole("row", { name: "Errors" })).toContainText(/\([23]\d.*%\)0 \(0%\)(5%|–)$/);
     await inspect(page, "history");
     const time = failBack.locator("time");
     const at = new Date((await time.getAttribute("datetime"))!);
