@@ -131,6 +131,14 @@ fn state<'v>(
             ),
             Some(_) => match view.provisional? {
                 Provisional::NoTraffic => (Phase::Waiting, Stalled, "NoTraffic", UNREACHED.to_owned()),
+                Provisional::NoEvidence if !view.may_withdraw() => (
+                    Phase::Progressing,
+                    Reconciling,
+                    UNDECIDED,
+                    format!(
+                        "evidence is missing, and `{name}` has no available pod: see `ombre status`, or commit a fix with a new value of `{URGENT}`"
+                    ),
+                ),
                 Provisional::NoEvidence | Provisional::Undecided => (
                     Phase::Progressing,
                     Reconciling,

@@ -235,7 +235,8 @@ fn releasing(view: &View<'_>, canary: &Canary) -> Option<Transition> {
 }
 
 /// Ends a candidate whose template was replaced. While no stable pod could take its users, its release goes on, so that
-/// the next commit gets its turn after the promotion, or once it has proved no better.
+/// the next commit gets its turn after the promotion, or once it has proved no better. Without evidence neither can
+/// happen, so an urgent commit ends it too.
 fn outdated(view: &View<'_>, canary: &Canary) -> Option<Transition> {
     let is_expendable = match view.provisional {
         Some(Provisional::Undecided) => true,

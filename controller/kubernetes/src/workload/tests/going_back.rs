@@ -220,6 +220,28 @@ fn commit_ends_the_only_running_build_only_for_a_reason() {
 }
 
 #[test]
+fn status_asks_for_a_hotfix_where_a_commit_would_wait() {
+    for (provisional, is_stable_down, asks) in [
+        (Provisional::NoEvidence, true, true),
+        (Provisional::NoEvidence, false, false),
+        (Provisional::Undecided, true, false),
+    ] {
+        let mut run = committed(Hold::Admission, "v1", "Progressing");
+        run.provisional = Some(provisional);
+        if is_stable_down {
+            run.apply(Event::KillPods(STABLE));
+        }
+        for _ in 0..10 {
+            run.apply(Event::Watch);
+            run.apply(Event::Operate(Write::Done));
+        }
+        let state = run.state();
+        assert!(state.contains("commit a fix"), "{state}");
+        assert_eq!(state.contains(URGENT), asks, "{state}");
+    }
+}
+
+#[test]
 fn revert_by_two_builds_passes_a_canary() {
     let mut run = promoted(Hold::Admission);
     for image in ["v2", "v0"] {
