@@ -4,6 +4,7 @@
 use wasm_bindgen_test::wasm_bindgen_test as test;
 
 use super::*;
+use crate::builds::{BuildCommand, BuildRequest, Slot, Slots};
 use crate::duration::Millis;
 use crate::machine::{Command, CommandRequest, Expected, MovedBy, PhaseName, Ramp};
 use crate::samples::{Counts, Sample};
@@ -339,4 +340,66 @@ fn samples_survive_a_recording() {
     };
     let line = serde_json::to_string(&samples).unwrap();
     assert_eq!(serde_json::from_str::<Samples>(&line).unwrap(), samples);
+}
+
+fn slots_with_candidate() -> Slots {
+    let slot = |name: &str| Slot {
+        name: name.to_owned(),
+        cluster: format!("shop_{name}"),
+        build: None,
+    };
+    let request = BuildRequest {
+        command: BuildCommand::Release {
+            build: "b1".to_owned(),
+            slot: None,
+        },
+        owner: "ci".to_owned(),
+        retry: false,
+        force: false,
+    };
+    let idle = Slots::new(slot("v1"), slot("v2"));
+    idle.after(&request, None, Moment::default())
+        .unwrap()
+        .unwrap()
+}
+
+#[test]
+fn open_pages_follow_the_steps_only_while_no_request_reaches_the_candidate() {
+    for (case, deadline, [stable, candidate], expected) in [
+        (
+            "nobody navigates",
+            300,
+            [0, 0],
+            &[(30, 25.0), (60, 50.0), (90, 100.0)][..],
+        ),
+        (
+            "other users navigate",
+            300,
+            [9, 0],
+            &[(150, 25.0), (180, 50.0), (210, 100.0)],
+        ),
+        (
+            "a short deadline",
+            10,
+            [0, 0],
+            &[(5, 25.0), (10, 50.0), (15, 100.0)],
+        ),
+        ("the candidate has a request", 300, [0, 1], &[]),
+    ] {
+        let mut slots = slots_with_candidate();
+        let mut spec = spec("v2", 25, Ramp::Automatic);
+        spec.rules.serial = slots.serial();
+        let begun = Moment::default();
+        let mut member = Member::new("shop", Release::begin(&spec.rules, begun), spec, begun);
+        member.has_users_since = Some(begun);
+        member.terms.within = Some(Millis::from_secs(deadline));
+        let traffic = &mut member.stage.table.traffic;
+        (traffic.stable.real, traffic.candidate.real) = (stable, candidate);
+
+        let moves = (0..600).filter_map(|second| {
+            slots = slots.with_more_moved_pages(&member, begun.after(Millis::from_secs(second)))?;
+            Some((second, slots.moved_pages()?.as_percent()))
+        });
+        assert_eq!(Vec::from_iter(moves), expected, "{case}");
+    }
 }

@@ -194,3 +194,21 @@ async fn route_skips_the_filter_only_while_that_is_safe_and_wanted() -> Result<(
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn skipping_route_forwards_tokens_again_when_it_becomes_exempt() -> Result<()> {
+    let site = Site::new(&["shop", "images"]).await?;
+    site.configure(&[listener(site.traffic, routes())])?;
+    site.init("envoy.yaml", &["--service", "shop"])?;
+    ensure!(site.read("ombre-envoy.yaml")?.contains("x-debug-token"));
+
+    let version = "versions:\n      - { name: pinned, cluster: images }\n";
+    site.edit("policy.yaml", "versions:\n", version)?;
+    site.init("ombre-envoy.yaml", &[])?;
+    let output = site.read("ombre-envoy.yaml")?;
+    ensure!(
+        output.contains("disabled: true") && !output.contains("x-debug-token"),
+        "{output}"
+    );
+    Ok(())
+}
