@@ -86,6 +86,8 @@ struct World {
     acknowledged: BTreeMap<String, u64>,
     /// The write that each worker forwarded to the candidate, until the log has it.
     in_progress: [Option<(String, u64)>; 2],
+    /// On an overloaded machine it can exceed [`SETTLE`], and then the rules do not apply.
+    slowest_write: Duration,
     stable: BTreeMap<String, u64>,
     owners: [Owner; 2],
     owners_of_other: [Owner; 2],
@@ -121,6 +123,7 @@ impl World {
             clock: 0,
             acknowledged: BTreeMap::new(),
             in_progress: [const { None }; 2],
+            slowest_write: Duration::ZERO,
             stable: BTreeMap::new(),
             owners: [Owner::Unknown; 2],
             owners_of_other: [Owner::Unknown; 2],
@@ -252,13 +255,16 @@ async fn poll(app: Router, worker: Arc<Mutex<Worker>>, world: Arc<Shared<World>>
 /// A client that writes through one worker.
 async fn write(app: Router, worker: Arc<Mutex<Worker>>, world: Arc<Shared<World>>) {
     let number = worker.lock().await.number;
+    let mut begun = Instant::now();
     loop {
         let forwarded = world.lock().unwrap().in_progress[number].clone();
         if let Some(change) = forwarded {
             // The worker applies decisions meanwhile.
             sleep(WRITE_TIME).await;
             if log(&app, &world, &[change]).await {
-                world.lock().unwrap().in_progress[number] = None;
+                let mut world = world.lock().unwrap();
+                world.in_progress[number] = None;
+                world.slowest_write = world.slowest_write.max(begun.elapsed());
             }
         } else {
             let mut worker = worker.lock().await;
@@ -269,6 +275,7 @@ async fn write(app: Router, worker: Arc<Mutex<Worker>>, world: Arc<Shared<World>
                 Owner::Candidate if world.step < Step::Return => {
                     let ts = world.tick();
                     world.in_progress[number] = Some((key, ts));
+                    begun = Instant::now();
                 }
                 Owner::Stable if world.step < Step::Return => world.write_to_stable(&key),
                 _ => {}
@@ -494,7 +501,12 @@ impl Round {
     /// Checks the result of the script.
     fn check(&self, round: &str) {
         let world = self.world.lock().unwrap();
-        assert!(world.wrong.is_empty(), "{round}: {:?}", world.wrong);
+        assert!(
+            world.wrong.is_empty(),
+            "{round}, with writes of up to {:?} and a `drain.settle` of {SETTLE}: {:?}",
+            world.slowest_write,
+            world.wrong
+        );
         for (key, ts) in &world.acknowledged {
             assert!(world.stable.get(key) >= Some(ts), "{round}: {key} is lost");
         }
