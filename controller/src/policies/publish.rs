@@ -254,6 +254,21 @@ impl Publisher {
             .ok()
     }
 
+    /// Publishes the active decisions under a new revision.
+    pub(crate) fn republish(&self) -> Option<Revision> {
+        let mut state = self.state.lock();
+        let active = self.status().active?;
+        let mut revisions = state.revisions;
+        revisions.decisions = next(&mut revisions);
+        let change = Change {
+            is_policy: false,
+            overrides: None,
+            urgent: false,
+        };
+        self.commit(&mut state, active, revisions, change).ok()?;
+        Some(revisions.decisions)
+    }
+
     /// Publishes which lanes fall back, now that these clusters have no host. If that cannot be stored, nothing changes.
     pub(crate) fn publish_hostless(&self, clusters: BTreeSet<String>) {
         let mut state = self.state.lock();

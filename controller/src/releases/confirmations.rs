@@ -11,6 +11,7 @@ use super::Engine;
 use super::runtime::Runtime;
 use crate::envoys::{Envoy, Envoys, Presence};
 use crate::store::access::StoreAccess;
+use crate::timestamp;
 
 /// The share of the Envoys that run what was published for a release, where it waits for them; `None` also
 /// without any Envoy.
@@ -70,6 +71,30 @@ impl Engine {
     /// The Envoys that have yet to confirm a decision, or why none can.
     pub(super) fn unconfirmed(&self, runtime: &Runtime) -> Vec<String> {
         unconfirmed(&self.envoys, &self.store, runtime)
+    }
+
+    /// Whether an Envoy may have refused a prepared switch on an earlier xDS stream, because its lease had lapsed. Up to
+    /// 1.40, Envoy accepts a refused filter when it gets the same one again, and does not apply it.
+    pub(super) fn may_hide_refusal(&self, service: &str) -> bool {
+        let phase = self.fleet.member(service).map(|it| &it.release.phase);
+        let published = self.runtimes.get(service).and_then(|it| it.published);
+        let (Some(Phase::Preparing { fail_back, .. }), Some(published)) = (phase, published) else {
+            return false;
+        };
+        // No lease lapses before the deadline.
+        if self.now() < fail_back.deadline {
+            return false;
+        }
+        let streams = self
+            .envoys
+            .list()
+            .into_iter()
+            .filter_map(|it| it.xds)
+            .flat_map(|it| it.streams);
+        // A revision is the time of its publication.
+        streams
+            .filter_map(|stream| timestamp::moment(&stream.since))
+            .any(|opened| opened.unix_millis() > published.get())
     }
 
     /// The Envoys whose crashed workers may let writes through to a frozen candidate, each with what to do.

@@ -26,7 +26,7 @@ impl Engine {
                 self.confirm_freeze(&service, decision_id, is_confirmed)
                     .await;
             } else if is_confirmed {
-                self.step(&service, Event::Prepared { decision_id }).await;
+                self.confirm_switch(&service, decision_id).await;
             }
         }
     }
@@ -63,6 +63,17 @@ impl Engine {
                 freeze_seq,
             };
             self.step(service, event).await;
+        }
+    }
+
+    /// Switches, or asks again if a confirmation may be false.
+    async fn confirm_switch(&mut self, service: &str, decision_id: DecisionId) {
+        if !self.may_hide_refusal(service) {
+            self.step(service, Event::Prepared { decision_id }).await;
+        } else if let Some(Some(revision)) = self.publisher.run(|it| it.republish()).await
+            && let Some(runtime) = self.runtimes.get_mut(service)
+        {
+            runtime.published = Some(revision);
         }
     }
 

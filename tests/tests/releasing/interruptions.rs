@@ -52,6 +52,10 @@ enum Step {
     Phase(&'static str),
     /// Waits until the switch is prepared at one Envoy, and the other has not confirmed it.
     OnePrepared,
+    /// Waits until an Envoy has refused a push over xDS.
+    Refused,
+    /// Waits until the leases of a freeze would have lapsed.
+    Outlast,
     /// SIGSTOP.
     Stop(Part),
     /// SIGCONT.
@@ -113,6 +117,15 @@ impl Scene<'_> {
             Apply => self.log.set_faults(Faults::default()),
             Phase(phase) => self.release(phase, |_| true).await?,
             OnePrepared => self.release("preparing", |it| unconfirmed(it) == 1).await?,
+            Step::Refused => {
+                eventually(LONG, "an Envoy refuses a push", async || {
+                    let envoys = self.controller.json("/v1/envoys").await?.to_string();
+                    ensure!(envoys.contains(r#""stage":"held""#), "{envoys}");
+                    Ok(())
+                })
+                .await?;
+            }
+            Step::Outlast => sleep(Duration::from_secs(LEASE)).await,
             Stop(part) => self.process(part).stop()?,
             Continue(part) => self.process(part).go_on()?,
             Kill(part) => self.process(part).kill()?,
@@ -390,6 +403,57 @@ rows! {
 
 mod long {
     use super::*;
+
+    #[tokio::test]
+    async fn refused_switch_is_not_confirmed_on_the_next_stream() -> Result<()> {
+        let row = Row {
+            steps: &[
+                Rollback,
+                Phase("draining"),
+                Cut,
+                Apply,
+                OnePrepared,
+                Kill(Control),
+                Writes(Far, "v2"),
+                Mend,
+                Start,
+                Step::Refused,
+                Kill(Control),
+                Start,
+                Phase("aborted"),
+                Writes(Near, "v2"),
+            ],
+            owners: OLD,
+            refuses: None,
+        };
+        check(Feed::Sotw, &row).await?;
+        check(Feed::Delta, &row).await
+    }
+
+    #[tokio::test]
+    async fn prepared_switch_finishes_on_new_streams_after_the_deadline() -> Result<()> {
+        let row = Row {
+            steps: &[
+                Rollback,
+                Phase("draining"),
+                Stop(Far),
+                Apply,
+                OnePrepared,
+                Stop(Control),
+                Continue(Far),
+                Step::Outlast,
+                Kill(Control),
+                Start,
+                Phase("failed_back"),
+                Writes(Near, "v1"),
+                Writes(Far, "v1"),
+            ],
+            owners: SWITCHED,
+            refuses: None,
+        };
+        check(Feed::Sotw, &row).await?;
+        check(Feed::Delta, &row).await
+    }
 
     rows! {
         envoy_cut_off_before_the_freeze: File, Row {
