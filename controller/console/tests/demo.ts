@@ -1,5 +1,4 @@
 // The demo of `make run` for one test: the real controller, Envoy and both versions, with an access file.
-// Its policy names the candidate, so that a release is always running.
 
 import { test as base, expect } from "@playwright/test";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
@@ -24,10 +23,15 @@ export class Demo {
   output = "";
   private children: ChildProcess[] = [];
 
-  async start(environment: Record<string, string> = {}) {
+  /** Starts with a policy that names the candidate, so that a release is always running. */
+  start(environment: Record<string, string> = {}) {
+    return this.launch(["--policy", this.write("first-policy.yaml", POLICY)], environment);
+  }
+
+  /** Without options, starts with the slots that `init --canary` writes. */
+  async launch(options: string[] = [], environment: Record<string, string> = {}) {
     this.writeAccess();
-    const policy = this.write("first-policy.yaml", POLICY);
-    const child = this.run(`${process.env.OMBRE_BIN}-demo`, ["--dir", this.dir, "--policy", policy], {
+    const child = this.run(`${process.env.OMBRE_BIN}-demo`, ["--dir", this.dir, ...options], {
       OMBRE_ACCESS: join(this.dir, "access.yaml"),
       ...environment,
     });

@@ -1,10 +1,31 @@
-// A ramp with a fault from the demo's page, and then every screen with what it has left behind.
+// Releases and faults from the demo's page, and then every screen with what they have left behind.
 
 import { expect } from "@playwright/test";
 import { test } from "../demo";
 import { act, button, confirm, expectAccessible, inspect, open, region, signIn, status } from "../person";
 
 const RAMP = { timeout: 180_000 };
+
+test("the demo's page releases a broken build, a good one and a hotfix", async ({ demo, page, context }) => {
+  await demo.launch();
+  const tour = await context.newPage();
+  await tour.goto(demo.address("demo page"));
+  await signIn(page, demo.address(), "alice");
+  await open(page, "shop");
+
+  await button(tour, "Release a broken build").click();
+  await expect(tour.getByRole("log")).toContainText(/rolled back.*POST \/cart\/checkout/, RAMP);
+  await expect(status(page, "Phase")).toContainText("rolled back");
+  await expect(region(page, "Endpoints")).toContainText("POST /cart/checkout");
+  await inspect(page, "broken");
+
+  await button(tour, "Release a good build").click();
+  await expect(region(page, "Now")).toContainText("50% on", RAMP);
+  await inspect(page, "release");
+
+  await button(tour, "Ship a hotfix").click();
+  await expect(region(page, "Builds")).toContainText(/hotfix\S* on home is stable/, RAMP);
+});
 
 test("a ramp, a fault, the rollback, the recovery, and every screen", async ({ demo, page, context }) => {
   await demo.start();
@@ -37,7 +58,7 @@ test("a ramp, a fault, the rollback, the recovery, and every screen", async ({ d
     await expect(region(page, "Now")).toContainText("50% on v2", RAMP);
     await expect(page.getByText("Needs attention")).toBeVisible(RAMP);
     console.log(`rollback on the screen after ${delay} ms; the tour took ${Date.now() - begun} ms`);
-    await inspect(page, "release");
+    await inspect(page, "approval");
   });
 
   await test.step("fleet, and the approval", async () => {
