@@ -45,6 +45,10 @@ fn line(exemplar: &Exemplar) -> String {
             None,
         ),
         (Ending::Rescued, _) => ("error, rescued by the stable version".to_owned(), None),
+        // A gRPC call is always a POST.
+        (Ending::NotFound, 200..400) if method != "POST" => {
+            ("404, rescued by the stable version".to_owned(), None)
+        }
         (Ending::Retried, _) => ("error, hidden by a retry".to_owned(), None),
         (Ending::ShortCircuited, _) => {
             ("sent to the stable version by the breaker".to_owned(), None)
@@ -109,6 +113,25 @@ mod tests {
             lines(&exemplars[..2]),
             ["failed: POST /users/ann@example.com/cart -> 500"]
         );
+    }
+
+    #[test]
+    fn rescued_file_is_not_a_grpc_error() {
+        for (method, status, result) in [
+            ("GET", 200, "404, rescued by the stable version"),
+            ("GET", 304, "404, rescued by the stable version"),
+            ("GET", 404, "404 (not_found)"),
+            ("POST", 200, "gRPC error (not_found)"),
+        ] {
+            let exemplar = Exemplar {
+                method: method.to_owned(),
+                ..failed("/cart", status, Ending::NotFound)
+            };
+            assert_eq!(
+                line(&exemplar),
+                format!("failed: {method} /cart -> {result}")
+            );
+        }
     }
 
     #[test]
