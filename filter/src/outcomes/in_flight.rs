@@ -252,9 +252,9 @@ impl InFlight {
         if passage == Passage::Rescuable && !last.is_failure() && self.request.is_chunk() {
             if is_rescued {
                 // An old page has asked for it, unless the candidate has lost all its files.
-                let is_old = last.is_success()
-                    && sinks.serving_chunks.get(&protection.service) == Some(&protection.release);
-                return (!is_old).then_some(Ending::NotFound);
+                let is_old = self.request.is_from_moved_page()
+                    || sinks.serving_chunks.get(&protection.service) == Some(&protection.release);
+                return (!is_old || !last.is_success()).then_some(Ending::NotFound);
             } else if last.is_success() {
                 sinks
                     .serving_chunks

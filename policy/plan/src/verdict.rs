@@ -66,6 +66,8 @@ pub(crate) enum OpenPage {
     Pinned(u8, Reason),
     /// The request is not compared, because pins keep its counterparts from the candidate.
     Uncompared,
+    /// The stable build served the page, and the request goes to the candidate in spite of its pin.
+    Moved,
 }
 
 /// The version that a request goes to, and everything that led to it.
@@ -263,7 +265,7 @@ impl<'a> Routed<'a> {
             route: self.route_name.to_owned(),
             is_bound: self.is_bound,
             passage: self.passage,
-            is_pinned: self.choice.is_pinned() && self.choice.reason == Reason::Default,
+            page: self.choice.page,
             keeps_cluster: false,
             is_diverted: self.choice.reason == Reason::Diverted,
             decided,

@@ -59,9 +59,10 @@ impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
                 && !is_navigation(self.request)
         };
         match reason {
-            Reason::Rollout if keeps(stable, candidate) && !is_moved() => {
-                Some(OpenPage::Pinned(stable, Reason::Default))
-            }
+            Reason::Rollout if keeps(stable, candidate) => Some(match is_moved() {
+                true => OpenPage::Moved,
+                false => OpenPage::Pinned(stable, Reason::Default),
+            }),
             Reason::Default if keeps(candidate, stable) && pin.slot? < below => {
                 Some(OpenPage::Pinned(candidate, Reason::Rollout))
             }

@@ -11,6 +11,7 @@ use super::{
 use crate::headers::HeaderMap;
 use crate::measuring::Participation;
 use crate::protection::{Passage, Protection};
+use crate::verdict::{OpenPage, Reason};
 
 /// A request of a counted service, or in a measured experiment, that has not ended.
 #[derive(Debug)]
@@ -22,8 +23,7 @@ pub struct CountedRequest {
     /// Whether Envoy's route made it a request of its service.
     pub(crate) is_bound: bool,
     pub(crate) is_diverted: bool,
-    /// Whether a pin has kept it from the candidate.
-    pub(crate) is_pinned: bool,
+    pub(crate) page: Option<OpenPage>,
     /// Whether Envoy's route leads to its version without the filter.
     pub keeps_cluster: bool,
     pub(crate) passage: Option<Passage>,
@@ -142,6 +142,11 @@ impl CountedRequest {
     pub fn is_chunk(&self) -> bool {
         let [_, path] = self.details.summary.request_line();
         super::is_chunk(path)
+    }
+
+    /// Whether it comes from a page of the stable build that was moved to the candidate.
+    pub const fn is_from_moved_page(&self) -> bool {
+        matches!(self.page, Some(OpenPage::Moved))
     }
 
     /// Whether the errors in its response are read, because it is a GraphQL call.
@@ -345,7 +350,9 @@ impl CountedRequest {
 
     /// Signals if a pin has kept it from the candidate.
     pub fn note_pinned(&self, batch: &mut Batch) {
-        if let Some(service) = self.service.as_ref().filter(|_| self.is_pinned) {
+        if let (Some(service), Some(OpenPage::Pinned(_, Reason::Default))) =
+            (&self.service, self.page)
+        {
             batch.signal(&service.name, Signal::Pinned);
         }
     }

@@ -138,21 +138,39 @@ async fn cache_keeps_its_hits_and_a_page_its_build() -> Result<()> {
     tab.close()
 }
 
+/// 200 users who repeat these requests from a page of the stable build.
+async fn open_pages(site: &Site, requests: &[Ask]) -> Result<Load> {
+    let page = ask(site.traffic, &navigation("/own")).await?;
+    let pin = page.header("set-cookie").context("no pin")?;
+    let shots = (0..200).flat_map(|user| {
+        requests.iter().map(move |request| {
+            let request = request.clone().header("cookie", pin);
+            Shot::new("tab", request.header("x-user-id", user.to_string()), None)
+        })
+    });
+    Load::start(site.traffic, 2, PACE, shots.collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn old_files_of_moved_pages_do_not_count_against_the_build() -> Result<()> {
+    let (site, canary) = shop("weight: 10, within: 20s, watch: 1m").await?;
+    replace(&canary, application("new")).await?;
+    let requests = [Ask::get("/_nuxt/old.js"), Ask::new("POST", "/call")];
+    let load = open_pages(&site, &requests).await?;
+    site.prints("release shop --build good", 0, "is the candidate")?;
+    eventually(LONG, "the build is promoted", async || {
+        site.prints("why shop", 0, "is being watched")
+    })
+    .await?;
+    let report = load.stop().await?;
+    ensure!(report.statuses == [(200, report.sent)].into(), "{report:?}");
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn build_is_judged_on_a_few_open_pages_when_nobody_navigates() -> Result<()> {
     let (site, canary) = shop("weight: 10, within: 20s, watch: 1s").await?;
-    let page = ask(site.traffic, &navigation("/own")).await?;
-    let pin = page.header("set-cookie").context("no pin")?;
-    let call = |user: u32| {
-        Shot::new(
-            "tab",
-            Ask::new("POST", "/call")
-                .header("cookie", pin)
-                .header("x-user-id", user.to_string()),
-            None,
-        )
-    };
-    let load = Load::start(site.traffic, 2, PACE, (0..200).map(call).collect())?;
+    let load = open_pages(&site, &[Ask::new("POST", "/call")]).await?;
     canary.set_faults(failing());
     site.prints(
         "release shop --build bad --wait",
