@@ -230,6 +230,11 @@ impl Site {
         Ok(Losses::count(self.client_log()?.lines().skip(earlier)))
     }
 
+    /// The address of Envoy's listener.
+    pub fn address(&self) -> SocketAddr {
+        self.envoy.address()
+    }
+
     /// The address of the first slot, for clients that bypass Envoy.
     pub fn home(&self) -> Option<SocketAddr> {
         self.ports.get("home").map(Port::address)

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use ombre_tests::applications::{Application, Shipment, Site, SiteSettings, Traffic, Verdict};
+use ombre_tests::client::{Ask, ask};
 use ombre_tests::poll::eventually;
 use ombre_tests::release::LONG;
 
@@ -91,6 +92,7 @@ async fn open_tabs_outlive_every_step_and_the_watch() -> Result<()> {
     site.deploy("label").await?;
     site.ombre(&["release", "checkout", "--build", "label"])
         .await?;
+    visit_candidate(&site).await?;
     eventually(LONG * 2, "the build is promoted", async || {
         let output = site.ombre(&["why", "checkout"]).await?;
         let text = String::from_utf8(output.stdout)?;
@@ -124,6 +126,20 @@ async fn open_tabs_outlive_every_step_and_the_watch() -> Result<()> {
             "visitor: route=checkout;version=home",
         ],
     )
+    .await
+}
+
+/// Open pages move to a candidate that gets no request, and a busy Chromium may bring no visitor in time.
+async fn visit_candidate(site: &Site) -> Result<()> {
+    let mut user = 0;
+    eventually(LONG, "a visitor reaches the candidate", async || {
+        user += 1;
+        let get = |path| Ask::get(path).header("x-user-id", user.to_string());
+        ask(site.address(), &get("/")).await?;
+        let call = ask(site.address(), &get("/api/products")).await?;
+        ensure!(call.decision("version") == Some("canary"), call.seen());
+        Ok(())
+    })
     .await
 }
 
