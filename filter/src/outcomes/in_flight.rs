@@ -167,7 +167,8 @@ impl InFlight {
         if let (Some((Passage::Rescuable, protection)), Some(protector)) =
             (self.request.protection(), &mut sinks.protector)
         {
-            if destination == Destination::Rescued {
+            // Only the stable build has the files of its open pages, however many ask for them.
+            if destination == Destination::Rescued && !self.request.is_chunk() {
                 protector.on_rescue(protection);
             } else if let Destination::NoRescue | Destination::Unrescued { .. } = destination
                 && protector.on_unrouted(protection, host.now_us())

@@ -153,9 +153,11 @@ async fn open_pages(site: &Site, requests: &[Ask]) -> Result<Load> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn old_files_of_moved_pages_do_not_count_against_the_build() -> Result<()> {
-    let (site, canary) = shop("weight: 10, within: 20s, watch: 1m").await?;
+    let (site, canary) = shop("weight: 50, within: 20s, watch: 1m").await?;
     replace(&canary, application("new")).await?;
-    let requests = [Ask::get("/_nuxt/old.js"), Ask::new("POST", "/call")];
+    // The files exceed the rescue budget.
+    let mut requests = vec![Ask::get("/_nuxt/old.js"); 4];
+    requests.push(Ask::new("POST", "/call"));
     let load = open_pages(&site, &requests).await?;
     site.prints("release shop --build good", 0, "is the candidate")?;
     eventually(LONG, "the build is promoted", async || {
