@@ -117,14 +117,7 @@ impl Scene<'_> {
             Apply => self.log.set_faults(Faults::default()),
             Phase(phase) => self.release(phase, |_| true).await?,
             OnePrepared => self.release("preparing", |it| unconfirmed(it) == 1).await?,
-            Step::Refused => {
-                eventually(LONG, "an Envoy refuses a push", async || {
-                    let envoys = self.controller.json("/v1/envoys").await?.to_string();
-                    ensure!(envoys.contains(r#""stage":"held""#), "{envoys}");
-                    Ok(())
-                })
-                .await?;
-            }
+            Step::Refused => self.envoy(LONG, "stage", "held").await?,
             Step::Outlast => sleep(Duration::from_secs(LEASE)).await,
             Stop(part) => self.process(part).stop()?,
             Continue(part) => self.process(part).go_on()?,
@@ -167,14 +160,7 @@ impl Scene<'_> {
                 })
                 .await?;
             }
-            Silent => {
-                eventually(2 * LONG, "an Envoy is silent", async || {
-                    let envoys = self.controller.json("/v1/envoys").await?.to_string();
-                    ensure!(envoys.contains(r#""presence":"silent""#), "{envoys}");
-                    Ok(())
-                })
-                .await?;
-            }
+            Silent => self.envoy(2 * LONG, "presence", "silent").await?,
         }
         Ok(())
     }
@@ -186,6 +172,18 @@ impl Scene<'_> {
             Near => near.process(),
             Far => far.process(),
         }
+    }
+
+    async fn envoy(&self, deadline: Duration, field: &str, value: &str) -> Result<()> {
+        eventually(deadline, &format!("an Envoy is {value}"), async || {
+            let envoys = self.controller.json("/v1/envoys").await?.to_string();
+            ensure!(
+                envoys.contains(&format!(r#""{field}":"{value}""#)),
+                "{envoys}"
+            );
+            Ok(())
+        })
+        .await
     }
 
     async fn release(&self, phase: &str, holds: impl Fn(&Value) -> bool) -> Result<()> {
