@@ -1,5 +1,6 @@
 # The policy of scenario.txt: a guarded release with an experiment, one that fails, one without guards, an
-# experiment with goals, two services with slots, one with a home for each stage of a release, and one with a sync log.
+# experiment with goals, two services with slots, one with a home for each stage of a release, one with a sync log, and
+# one for each stage of a job that those lack.
 apiVersion: ombre/v1
 services:
   - name: shop
@@ -105,3 +106,38 @@ services:
     rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
     degrade:
       sync_log: { apply_urls: { home: "http://127.0.0.1:9/home", canary: "http://127.0.0.1:9/canary" } }
+  - name: urgent
+    routes: [{ name: urgent, path: "/urgent/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 12h }
+    degrade: {}
+  - name: probed
+    routes: [{ name: probed, path: "/probed/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
+    degrade: { disable: [graphql, probes, loop] }
+  - name: leased
+    routes: [{ name: leased, path: "/leased/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
+    degrade: {}
+  - name: draining
+    routes: [{ name: draining, path: "/draining/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    # Without `degrade`, a drain takes its whole time.
+    rollout: { slots: [home, canary], home: home, weight: 20 }
+  - name: stopping
+    routes: [{ name: stopping, path: "/stopping/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
+    degrade: {}

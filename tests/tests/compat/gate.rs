@@ -39,6 +39,7 @@ macro_rules! replays {
 }
 
 replays! {
+    of_05c0a47: "05c0a47",
     of_2144a06: "2144a06",
     of_2df4c3a: "2df4c3a",
     of_43b4065: "43b4065",
