@@ -5,7 +5,7 @@ use ombre_language::compile::compile;
 use ombre_language::load::{Files, Loaded, SourceFile, load, load_other};
 use ombre_language::policy::SlotTables;
 use ombre_language::problem::{Problem, Problems};
-use ombre_language::raw::RawPolicy;
+use ombre_language::raw::ParsedPolicy;
 use ombre_plan::decisions::DecisionTable;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -83,7 +83,7 @@ pub(crate) fn check(
     let Loaded { policy, warnings } = load(std::slice::from_ref(&file), &NoFiles)?;
     let namespace = &key.namespace;
     // On the types that the policy is loaded from, so that no spelling gets past it.
-    load_other(file, |at, raw: RawPolicy| {
+    load_other(file, |at, raw: ParsedPolicy| {
         for (at, service) in at.key("services").items(&raw.services.unwrap_or_default()) {
             Tenant {
                 settings,

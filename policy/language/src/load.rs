@@ -27,9 +27,7 @@ use crate::policy::service::Included;
 use crate::policy::{Cluster, Listener, Policy, Service};
 use crate::policy::{groups, roles, token};
 use crate::problem::{Problem, Problems};
-use crate::raw::{
-    RawExperimentSource, RawPolicy, RawRemarks, RawService, RawToken, RawVerification,
-};
+use crate::raw::{ParsedPolicy, ParsedService, RawExperimentSource, RawToken, RawVerification};
 use crate::report::{Field, Report};
 pub use crate::source::{Files, SourceFile};
 
@@ -96,7 +94,7 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
     let (mut known, mut matchers) = (KnownNames::default(), KnownMatchers::default());
     let mut debug_file = None;
     let read = policies.iter();
-    for (root, raw) in read.flat_map(|file| yaml::read::<RawPolicy>(&report, file)) {
+    for (root, raw) in read.flat_map(|file| yaml::read::<ParsedPolicy>(&report, file)) {
         check_api_version(&root, &raw.api_version);
         let has_more = !raw.clusters.is_empty() || !raw.listeners.is_empty() || raw.debug.is_some();
         if raw.services.is_none() && !has_more {
@@ -145,26 +143,8 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
     errors.sort_by_key(|problem| problem.column.is_none());
     Problems::none_of(sources.locate(errors))?;
     let warnings = sources.locate(report.warnings.into_inner());
-    policies
-        .iter()
-        .for_each(|file| disable_remarks(&mut policy, file));
     policy.notes = sources.locate(report.notes.into_inner());
     Ok(Loaded { policy, warnings })
-}
-
-/// Applies the rest of `degrade.disable` in a valid file.
-fn disable_remarks(policy: &mut Policy, file: &SourceFile) {
-    if !file.text.contains("disable") {
-        return;
-    }
-    let report = Report::default();
-    let documents = yaml::read::<RawRemarks>(&report, file).into_iter();
-    for (name, remarks) in documents.flat_map(|(_, raw)| raw.services()) {
-        let service = policy.services.iter_mut().find(|it| it.name == name);
-        if let Some(degrade) = service.and_then(|it| it.degrade.as_mut()) {
-            degrade.remarks = remarks;
-        }
-    }
 }
 
 /// Loads a policy from a text, which is `policy.yaml` in problems. It cannot name other files.
@@ -191,7 +171,7 @@ pub fn has_secret(file: &SourceFile) -> bool {
         })
     });
     let report = Report::default();
-    let policies = yaml::read::<RawPolicy>(&report, file);
+    let policies = yaml::read::<ParsedPolicy>(&report, file);
     in_comment
         || !report.errors.borrow().is_empty()
         || policies.iter().any(|(_, it)| secrets::has_inline(it))
@@ -219,7 +199,7 @@ struct Sources<'f> {
 
 impl<'f> Sources<'f> {
     /// Reads the files that a service names: its experiments and its token.
-    fn included<'r>(&mut self, service: &Field<'r>, raw: &RawService) -> Included<'r>
+    fn included<'r>(&mut self, service: &Field<'r>, raw: &ParsedService) -> Included<'r>
     where
         'f: 'r,
     {

@@ -1,9 +1,13 @@
 //! Policy and experiment files, field by field. Parsing checks only names and types of fields, [`crate::policy`]
 //! everything else. The comments are part of the JSON Schema, which editors show.
+//!
+//! A released `Raw*` struct cannot gain a field, because other crates write its literals. To add a key to one, copy it to
+//! `compat.rs`, and continue with a `Parsed*` struct that is private or `#[non_exhaustive]`.
 
 mod audience;
 mod calendar;
 mod cluster;
+mod compat;
 mod degrade;
 mod disable;
 mod error_rule;
@@ -34,11 +38,12 @@ pub use cluster::{
     Health, RawCircuitBreakers, RawCluster, RawEndpoint, RawFullEndpoint, RawHealthCheck,
     RawOutlierDetection, RawOutlierLimits, RawProbe, RawUpstreamTls,
 };
+pub use compat::{RawDegrade, RawPolicy, RawService, RawVersion};
 pub use degrade::{
-    RawDegrade, RawDrain, RawDrift, RawEvidence, RawFailBack, RawGuards, RawOutage, RawRelative,
+    ParsedDegrade, RawDrain, RawDrift, RawEvidence, RawFailBack, RawGuards, RawOutage, RawRelative,
     RawRescue, RawScore, RawScorePart, RawSustained, RawSyncLog, RawVerify,
 };
-pub(crate) use disable::RawRemarks;
+pub(crate) use disable::Disabled;
 pub use error_rule::RawErrorRule;
 pub use experiment::{Feature, OnLogin, RawExperiment, RawExperimentSource, RawGroup};
 pub use gate::{GateAfter, GateBefore, RawGate};
@@ -58,30 +63,32 @@ pub use vocabulary::{Hint, Metadata, Minors, OnNoHosts};
 /// A policy file of ombre.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct RawPolicy {
+#[non_exhaustive]
+pub struct ParsedPolicy {
     /// The format of the file: `ombre/v1`.
     #[serde(rename = "apiVersion")]
     #[schemars(extend("const" = "ombre/v1"))]
-    pub api_version: String,
+    pub(crate) api_version: String,
     /// The services to release. Required unless the file has only `clusters` or `listeners`.
-    pub services: Option<Vec<RawService>>,
+    pub services: Option<Vec<ParsedService>>,
     /// The clusters of Envoys that get their configuration by xDS.
     #[serde(default)]
-    pub clusters: Vec<RawCluster>,
+    pub(crate) clusters: Vec<RawCluster>,
     /// The listeners of Envoys that get their configuration by xDS.
     #[serde(default)]
-    pub listeners: Vec<RawListener>,
+    pub(crate) listeners: Vec<RawListener>,
     /// Requests with this token get a trace of their decision in the response.
     #[serde(default)]
-    pub debug: Option<RawToken>,
+    pub(crate) debug: Option<RawToken>,
 }
 
 /// A service: its routes and versions, and how requests are distributed over the versions.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct RawService {
+#[non_exhaustive]
+pub struct ParsedService {
     /// The name, unique over all policy files.
-    pub name: String,
+    pub(crate) name: String,
     /// The Envoy clusters that routes name for this service. It then takes every request whose route in Envoy leads to
     /// one of them, or to the cluster of one of its versions.
     pub bind: Option<Vec<String>>,
@@ -89,68 +96,68 @@ pub struct RawService {
     #[serde(default)]
     pub routes: Vec<RawRoute>,
     /// The versions that serve them, 1 to 64.
-    pub versions: Vec<RawVersion>,
+    pub(crate) versions: Vec<ParsedVersion>,
     /// The version for requests that nothing else decides.
-    pub default: String,
+    pub(crate) default: String,
     /// Where a request may ask for a version, in this order. Default: accept, path, header, query.
-    pub detect: Option<Vec<RawVersionSource>>,
+    pub(crate) detect: Option<Vec<RawVersionSource>>,
     /// Which version serves a request for a minor that is not there. Default: `compatible`, the next one of its major.
     #[serde(default)]
-    pub minors: Minors,
+    pub(crate) minors: Minors,
     /// Which requests for a major reach the candidate, when no other version has that major. Default: `on_request`, all of them.
     #[serde(default)]
     #[schemars(with = "NewMajorWord")]
-    pub new_major: NewMajor,
+    pub(crate) new_major: NewMajor,
     /// What happens to a request for a version that nothing serves. Default: `default`.
     #[serde(default)]
     #[schemars(with = "OnUnknownWord")]
-    pub on_unknown: OnUnknown,
+    pub(crate) on_unknown: OnUnknown,
     /// Colors, each with the version that serves it.
     #[serde(default)]
-    pub colors: BTreeMap<String, String>,
+    pub(crate) colors: BTreeMap<String, String>,
     /// Where a request may carry its color, in this order. Default: header, baggage, cookie, query.
-    pub color_sources: Option<Vec<RawColorSource>>,
+    pub(crate) color_sources: Option<Vec<RawColorSource>>,
     /// What experiments and the rollout bucket. The first source with a value counts. Default: `mint`.
     #[serde(default)]
     #[schemars(with = "Vec<UnitSourceWord>")]
-    pub unit: Vec<UnitSource>,
+    pub(crate) unit: Vec<UnitSource>,
     /// The cookie of minted units.
     #[serde(default)]
-    pub mint: RawMint,
+    pub(crate) mint: RawMint,
     /// Named conditions on requests, for rules, the rollout and experiments.
     #[serde(default)]
-    pub audiences: BTreeMap<String, RawAudience>,
+    pub(crate) audiences: BTreeMap<String, RawAudience>,
     /// Rules that put an audience on a version, or keep it from one.
     #[serde(default)]
-    pub rules: Vec<RawRule>,
+    pub(crate) rules: Vec<RawRule>,
     /// The release of a candidate.
     pub rollout: Option<RawRollout>,
     /// One experiment.
-    pub experiment: Option<RawExperimentSource>,
+    pub(crate) experiment: Option<RawExperimentSource>,
     /// Several experiments.
     #[serde(default)]
-    pub experiments: Vec<RawExperimentSource>,
+    pub(crate) experiments: Vec<RawExperimentSource>,
     /// How the candidate is judged and moved. Without this block ombre never moves traffic automatically.
-    pub degrade: Option<RawDegrade>,
+    pub degrade: Option<ParsedDegrade>,
     /// With `degrade`: each Envoy serves the stable version during an outage of the candidate, even without the controller.
     #[serde(default)]
-    pub local_breaker: bool,
+    pub(crate) local_breaker: bool,
     /// Whether a request may choose its version by `X-Stage`, also a degraded one. Default: `off`.
     #[serde(default)]
     pub verification: RawVerification,
     /// Metadata of versions that upstreams do not get.
     #[serde(default)]
-    pub secret: Vec<Metadata>,
+    pub(crate) secret: Vec<Metadata>,
     /// The names of headers that upstreams get.
     #[serde(default)]
-    pub headers: RawHeaders,
+    pub(crate) headers: RawHeaders,
     /// How caches are kept from mixing versions while users get different ones. Default: `vary`.
     #[serde(default)]
     #[schemars(with = "CachingWord")]
-    pub caching: Caching,
+    pub(crate) caching: Caching,
     /// Warnings that `ombre validate` leaves out for this service.
     #[serde(default)]
-    pub allow: Vec<Hint>,
+    pub(crate) allow: Vec<Hint>,
 }
 
 /// A route: requests that belong to a service. The most specific route wins.
@@ -225,20 +232,20 @@ pub struct RawHeaders {
 /// A version of a service.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct RawVersion {
+pub(crate) struct ParsedVersion {
     /// The name, like `v2`, `1.4.2` or `blue`.
-    pub name: String,
+    pub(crate) name: String,
     /// The API number by which requests ask for it, like `v2` or `v2.3`, or `none`. Default: the name, if it is such a number.
-    pub api: Option<String>,
+    pub(crate) api: Option<String>,
     /// The Envoy cluster that serves it.
-    pub cluster: String,
+    pub(crate) cluster: String,
     /// The stage, sent as `x-ombre-stage`.
-    pub stage: Option<String>,
+    pub(crate) stage: Option<String>,
     /// The build, sent as `x-ombre-build-id`. Another build is another candidate.
-    pub build_id: Option<String>,
+    pub(crate) build_id: Option<String>,
     /// The path that this version gets. It replaces the route's `rewrite`.
-    pub rewrite: Option<String>,
+    pub(crate) rewrite: Option<String>,
     /// What its requests get while its cluster has no host. Default: `fail`.
     #[serde(default)]
-    pub on_no_hosts: OnNoHosts,
+    pub(crate) on_no_hosts: OnNoHosts,
 }

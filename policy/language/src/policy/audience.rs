@@ -10,7 +10,7 @@ use ombre_plan::vocabulary::UnitSource;
 
 use super::version::find_version;
 use super::{Policy, Service};
-use crate::raw::{RawAudience, RawExperiment, RawRule, RawService};
+use crate::raw::{ParsedService, RawAudience, RawExperiment, RawRule};
 use crate::report::Field;
 use crate::source::Files;
 pub use checks::DEFAULT_PAYLOAD;
@@ -39,7 +39,7 @@ impl Audiences {
     /// Validates the audiences of a service whose other parts are validated.
     pub(crate) fn validate<'r>(
         at: &Field<'r>,
-        raw: &RawService,
+        raw: &ParsedService,
         experiments: &[(Field<'r>, RawExperiment)],
         files: &dyn Files,
         service: &Service,
@@ -151,7 +151,7 @@ fn rule<'r, 'w>(
     at: &Field<'r>,
     number: usize,
     raw: &'w RawRule,
-    service: &RawService,
+    service: &ParsedService,
 ) -> Written<'r, 'w> {
     let find =
         |key, name: &Option<String>| find_version(&at.key(key), &service.versions, name.as_ref()?);
@@ -189,7 +189,7 @@ fn rule<'r, 'w>(
 
 fn limits<'r, 'w>(
     at: &Field<'r>,
-    raw: &'w RawService,
+    raw: &'w ParsedService,
     experiments: &'w [(Field<'r>, RawExperiment)],
     service: &Service,
 ) -> Vec<Written<'r, 'w>> {

@@ -13,7 +13,7 @@ use ombre_release::settings::{Settings, Terms};
 use super::protection::Mechanisms;
 use super::version::find_version;
 use super::{guardrail, sync_log};
-use crate::raw::{RawDegrade, RawService};
+use crate::raw::{Disabled, ParsedDegrade, ParsedService};
 use crate::report::Field;
 
 /// A validated `degrade` block.
@@ -36,8 +36,8 @@ pub(crate) struct Degrade {
 impl Degrade {
     pub(crate) fn validate(
         at: &Field<'_>,
-        raw: &RawDegrade,
-        service: &RawService,
+        raw: &ParsedDegrade,
+        service: &ParsedService,
         candidate: Option<u8>,
         default: Option<u8>,
     ) -> Self {
@@ -62,6 +62,7 @@ impl Degrade {
         terms.lasting = raw.sustained.and_then(|it| it.lasting).unwrap_or_default();
         terms.min_requests = raw.guards.and_then(|it| it.min_requests).unwrap_or(0);
         let stable = raw.fallback.as_ref().unwrap_or(&service.default);
+        let disabled_remarks = raw.disable.iter().filter_map(Disabled::remark);
         Self {
             settings,
             apply_urls: raw
@@ -71,7 +72,7 @@ impl Degrade {
             terms,
             fallback,
             counting: counting::options(at, raw, service),
-            remarks: Remarks::ALL,
+            remarks: disabled_remarks.fold(Remarks::ALL, Remarks::without),
             mechanisms: Mechanisms::validate(at, raw, service),
             guardrails: guardrail::validate(&at.key("guardrails"), &raw.guardrails),
         }

@@ -11,7 +11,7 @@ use super::protocol::Protocol;
 use super::version::find_version;
 use super::{TestedBuild, features, login, mint};
 use crate::interventions::Interventions;
-use crate::raw::{Feature, Hint, OnLogin, RawExperiment, RawGroup, RawService};
+use crate::raw::{Feature, Hint, OnLogin, ParsedService, RawExperiment, RawGroup};
 use crate::report::{Field, Place};
 
 const MAX_SALT: usize = 256;
@@ -103,7 +103,7 @@ impl Experiment {
 
 /// Validates a service's experiments and groups them by layer.
 pub(crate) fn layers(
-    service: &RawService,
+    service: &ParsedService,
     service_unit: &[UnitSource],
     written: &[(Field<'_>, RawExperiment)],
 ) -> Vec<Layer> {
@@ -152,7 +152,7 @@ pub(crate) fn layers(
 fn empty_layer(
     at: &Field<'_>,
     raw: &RawExperiment,
-    service: &RawService,
+    service: &ParsedService,
     service_unit: &[UnitSource],
 ) -> Layer {
     let own = units(&at.key("unit"), raw.unit.as_deref().unwrap_or_default());
@@ -212,7 +212,7 @@ pub(crate) fn units(at: &Field<'_>, raw: &[UnitSource]) -> Vec<UnitSource> {
     sources.collect()
 }
 
-fn experiment(at: &Field<'_>, service: &RawService, raw: &RawExperiment) -> Option<Experiment> {
+fn experiment(at: &Field<'_>, service: &ParsedService, raw: &RawExperiment) -> Option<Experiment> {
     if let Some(other) = raw.version.as_deref().filter(|version| *version != "v1") {
         let at = at.key("version");
         at.error(format!(

@@ -5,12 +5,12 @@ use ombre_plan::vocabulary::{ColorSource, UnitSource, VersionSource};
 
 use super::Service;
 use super::protection::obstacle;
-use crate::raw::{Hint, RawService};
+use crate::raw::{Hint, ParsedService};
 use crate::report::Field;
 use crate::template::{SegmentKind, Template};
 
 /// Reports everything that looks like a mistake in a service.
-pub(super) fn check(at: &Field<'_>, raw: &RawService, service: &Service) {
+pub(super) fn check(at: &Field<'_>, raw: &ParsedService, service: &Service) {
     underscores(at, raw, service);
     unread_units(at, raw, service);
     colors_without_rollout(at, raw, service);
@@ -19,7 +19,7 @@ pub(super) fn check(at: &Field<'_>, raw: &RawService, service: &Service) {
 }
 
 /// Notes the features that load together and do not work together, and returns the same for the status.
-pub(super) fn conflicts(at: &Field<'_>, raw: &RawService, service: &Service) -> Vec<String> {
+pub(super) fn conflicts(at: &Field<'_>, raw: &ParsedService, service: &Service) -> Vec<String> {
     let mut found = Vec::new();
     let mut note = |key, message: &str| {
         at.key(key).note(message);
@@ -52,7 +52,7 @@ pub(super) fn conflicts(at: &Field<'_>, raw: &RawService, service: &Service) -> 
 }
 
 /// Envoy drops headers with a `_` in their name by default, because some servers take them for one with a `-`.
-fn underscores(at: &Field<'_>, raw: &RawService, service: &Service) {
+fn underscores(at: &Field<'_>, raw: &ParsedService, service: &Service) {
     let check = |at: Field<'_>, name: &str| {
         if name.contains('_') {
             at.key("header")
@@ -88,7 +88,7 @@ pub(crate) fn dropped(name: &str) -> String {
 }
 
 /// `mint` always answers, so nothing after it is read.
-fn unread_units(at: &Field<'_>, raw: &RawService, service: &Service) {
+fn unread_units(at: &Field<'_>, raw: &ParsedService, service: &Service) {
     let mut units = service.units.iter();
     let mint = units.position(|unit| *unit == UnitSource::Mint);
     // Experiments with goals link the user id to the minted one.
@@ -108,7 +108,7 @@ fn unread_units(at: &Field<'_>, raw: &RawService, service: &Service) {
 }
 
 /// Who has a color that leads to a version takes no part in the release.
-fn colors_without_rollout(at: &Field<'_>, raw: &RawService, service: &Service) {
+fn colors_without_rollout(at: &Field<'_>, raw: &ParsedService, service: &Service) {
     let is_released = service.rollout.is_some();
     for (color, version) in &service.colors {
         if is_released && *version == service.default {
@@ -121,7 +121,7 @@ fn colors_without_rollout(at: &Field<'_>, raw: &RawService, service: &Service) {
 }
 
 /// `/a/` is another path than `/a`. Only hints at names like `cart`, because clients send `app.js` and ids as they are.
-fn trailing_slashes(at: &Field<'_>, raw: &RawService, service: &Service) {
+fn trailing_slashes(at: &Field<'_>, raw: &ParsedService, service: &Service) {
     // A bound service also takes the requests that match none of its routes.
     let routes = service.routes.iter().filter(|_| service.bind.is_empty());
     let is_missing = |route: &&super::Route| {
@@ -164,7 +164,7 @@ fn takes_slash(template: &Template, other: &Template) -> bool {
     }
 }
 
-fn unreachable_versions(at: &Field<'_>, raw: &RawService, service: &Service) {
+fn unreachable_versions(at: &Field<'_>, raw: &ParsedService, service: &Service) {
     let has_version_segment = |route: &super::Route| route.template.position("version").is_some();
     let is_asked_for = service.detect.iter().any(|source| match source {
         VersionSource::Path => service.routes.iter().any(has_version_segment),

@@ -13,7 +13,7 @@ use super::gate::{GatedStep, gates};
 use super::names::check_name;
 use super::version::find_version;
 use crate::raw::{
-    OnNoTraffic, RampMode, RawRollout, RawStep, RawVersion, RawWaitingStep, StepWait,
+    OnNoTraffic, ParsedVersion, RampMode, RawRollout, RawStep, RawWaitingStep, StepWait,
 };
 use crate::report::Field;
 
@@ -66,7 +66,7 @@ impl Rollout {
     pub(crate) fn validate(
         at: &Field<'_>,
         raw: &RawRollout,
-        versions: &[RawVersion],
+        versions: &[ParsedVersion],
         default: Option<u8>,
     ) -> Option<Self> {
         let name = &raw.candidate;

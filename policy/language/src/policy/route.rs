@@ -6,7 +6,7 @@ use super::critical;
 use super::names::{KnownNames, is_name_byte, is_token_byte};
 use super::rewrite::{PathPart, rewrite};
 use crate::pattern;
-use crate::raw::{Hint, RawRoute, RawService, RawWrites, WritesWord};
+use crate::raw::{Hint, ParsedService, RawRoute, RawWrites, WritesWord};
 use crate::report::{Field, Place};
 use crate::template::{SegmentKind, Template};
 
@@ -42,7 +42,7 @@ impl Route {
     pub(crate) fn validate(
         at: &Field<'_>,
         raw: &RawRoute,
-        service: &RawService,
+        service: &ParsedService,
         known: &mut KnownNames,
     ) -> Option<Self> {
         known.routes.check_name(&at.key("name"), &raw.name);

@@ -20,7 +20,7 @@ use super::route::Route;
 use super::sources::{Headers, color_sources, shared_color, version_sources};
 use super::token::verification;
 use super::version::{Version, check_lanes, find_version, versions};
-use crate::raw::{Hint, Metadata, Minors, RampMode, RawExperiment, RawService};
+use crate::raw::{Hint, Metadata, Minors, ParsedService, RampMode, RawExperiment};
 use crate::report::{Field, Place};
 use crate::source::Files;
 
@@ -120,7 +120,7 @@ impl Service {
 
     pub(crate) fn validate<'r>(
         at: &Field<'r>,
-        raw: &RawService,
+        raw: &ParsedService,
         included: &Included<'r>,
         known: &mut KnownNames,
         matchers: &mut KnownMatchers,
@@ -222,7 +222,7 @@ impl Service {
     }
 }
 
-fn colors(at: &Field<'_>, raw: &RawService) -> Vec<(String, u8)> {
+fn colors(at: &Field<'_>, raw: &ParsedService) -> Vec<(String, u8)> {
     let pairs = raw.colors.iter().filter_map(|(color, name)| {
         let at = at.key(color);
         if Color::parse(color.as_bytes()).is_none() {

@@ -5,7 +5,7 @@ use ombre_plan::vocabulary::{ColorSource, MediaTypes, SentHeaders, VersionSource
 
 use super::names::{check_name, checked_name, header_name};
 use crate::raw::{
-    Metadata, NamedColorSource, NamedVersionSource, RawColorSource, RawMediaTypes, RawService,
+    Metadata, NamedColorSource, NamedVersionSource, ParsedService, RawColorSource, RawMediaTypes,
     RawVersionSource,
 };
 use crate::report::Field;
@@ -33,7 +33,7 @@ pub(crate) struct Headers {
 }
 
 impl Headers {
-    pub(crate) fn validate(at: &Field<'_>, service: &RawService) -> Self {
+    pub(crate) fn validate(at: &Field<'_>, service: &ParsedService) -> Self {
         let raw = &service.headers;
         let mut guarded: Vec<String> = Vec::new();
         let mut own = |key: &str, name: &Option<String>, default: &str| match name {
@@ -77,7 +77,7 @@ impl Headers {
 }
 
 /// Where requests may ask for a version.
-pub(crate) fn version_sources(at: &Field<'_>, service: &RawService) -> Vec<VersionSource> {
+pub(crate) fn version_sources(at: &Field<'_>, service: &ParsedService) -> Vec<VersionSource> {
     let default = [
         RawVersionSource::Accept,
         RawVersionSource::Path,
@@ -130,7 +130,7 @@ pub(crate) fn version_sources(at: &Field<'_>, service: &RawService) -> Vec<Versi
 /// Where requests may carry their color. `header` is the one that ombre writes.
 pub(crate) fn color_sources(
     at: &Field<'_>,
-    service: &RawService,
+    service: &ParsedService,
     header: &str,
 ) -> Vec<ColorSource> {
     let default = [
@@ -163,7 +163,7 @@ pub(crate) fn color_sources(
 
 /// `?color=`, which comes with the plain source `query`. It takes the service's colors, except those that a link such
 /// as `/shirts?color=blue` could contain.
-pub(crate) fn shared_color(service: &RawService) -> Option<SharedColorSource> {
+pub(crate) fn shared_color(service: &ParsedService) -> Option<SharedColorSource> {
     let is_plain_query = |source: &RawColorSource| matches!(source, RawColorSource::Query);
     let sources = service.color_sources.as_ref();
     let reads_query = sources.is_none_or(|sources| sources.iter().any(is_plain_query));

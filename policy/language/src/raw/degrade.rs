@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use ombre_release::duration::Millis;
-use ombre_release::finding::Check;
 use ombre_release::settings::{EvidenceSource, IdleStable};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 
-use super::disable;
+use super::disable::Disabled;
 use super::error_rule::RawErrorRule;
 use super::fraction::{Fraction, fraction};
 use super::guardrail::RawGuardrail;
@@ -17,42 +16,43 @@ use super::percent::Percent;
 /// How the candidate is judged, and what happens when it fails. Every field is optional.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct RawDegrade {
+#[non_exhaustive]
+pub struct ParsedDegrade {
     /// The version that takes over when the candidate fails. Default: the service's default version.
-    pub fallback: Option<String>,
+    pub(crate) fallback: Option<String>,
     /// Rolls back when a weighted score of traffic, latency and errors is too high.
-    pub score: Option<RawScore>,
+    pub(crate) score: Option<RawScore>,
     /// Rolls back when errors or slow requests stay above a limit for some time.
-    pub sustained: Option<RawSustained>,
+    pub(crate) sustained: Option<RawSustained>,
     /// Rolls back at once when most requests fail.
-    pub outage: Option<RawOutage>,
+    pub(crate) outage: Option<RawOutage>,
     /// Rolls back when clients get many more answers of one kind, such as 404, than from the stable version.
-    pub drift: Option<RawDrift>,
+    pub(crate) drift: Option<RawDrift>,
     /// Values of other systems that must keep to their limits.
     #[serde(default)]
     pub guardrails: Vec<RawGuardrail>,
     /// Further responses that count as errors, such as a 200 with `errors` in its body.
     #[serde(default)]
-    pub errors: Vec<RawErrorRule>,
+    pub(crate) errors: Vec<RawErrorRule>,
     /// The checks to turn off: `route`, `user`, `latency`, `errors`, `tail`, `shape`, `volume`, `loop`, `baseline`, `test`,
     /// `graphql`, `probes`, `unreadable`.
-    #[serde(default, deserialize_with = "disable::checks")]
-    #[schemars(with = "Vec<disable::Entry>")]
-    pub disable: Vec<Check>,
+    #[serde(default)]
+    #[schemars(extend("default" = []))]
+    pub(crate) disable: Vec<Disabled>,
     /// The conditions and limits of automatic moves.
-    pub guards: Option<RawGuards>,
+    pub(crate) guards: Option<RawGuards>,
     /// How evidence is collected.
-    pub evidence: Option<RawEvidence>,
+    pub(crate) evidence: Option<RawEvidence>,
     /// The stepwise rollback of a partly failing candidate.
-    pub fail_back: Option<RawFailBack>,
+    pub(crate) fail_back: Option<RawFailBack>,
     /// What the candidate must show on the verification channel after a rollback.
-    pub verify: Option<RawVerify>,
+    pub(crate) verify: Option<RawVerify>,
     /// How long a rollback may refuse writes.
-    pub drain: Option<RawDrain>,
+    pub(crate) drain: Option<RawDrain>,
     /// Where the candidate's writes are replayed in a rollback. Default: the versions share their data.
     pub sync_log: Option<RawSyncLog>,
     /// Lets the stable version answer the reads that the candidate fails. Default: off.
-    pub rescue: Option<RawRescue>,
+    pub(crate) rescue: Option<RawRescue>,
 }
 
 /// Which failed reads get a second attempt at the stable version: those with a 5xx, a reset or no connection.

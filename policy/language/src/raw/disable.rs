@@ -1,9 +1,8 @@
-//! The entries of `degrade.disable`. [`RawDegrade`](super::RawDegrade) is released with a list of checks, so the entries
-//! that turn off a remark are read in a pass of their own.
+//! The entries of `degrade.disable`.
 
 use std::borrow::Cow;
 
-use ombre_plan::outcomes::{Remark, Remarks};
+use ombre_plan::outcomes::Remark;
 use ombre_release::finding::Check;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::IntoDeserializer;
@@ -15,58 +14,30 @@ const REMARKS: [(&str, Remark); 3] = [
     ("unreadable", Remark::Unreadable),
 ];
 
-pub(super) enum Entry {
+/// A check or a remark that a policy turns off.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Disabled {
     Check(Check),
     Remark(Remark),
 }
 
-/// A policy file, as far as it turns off remarks.
-#[derive(Deserialize)]
-pub(crate) struct RawRemarks {
-    services: Option<Vec<Service>>,
-}
+impl Disabled {
+    pub(crate) const fn check(&self) -> Option<Check> {
+        match self {
+            Self::Check(check) => Some(*check),
+            Self::Remark(_) => None,
+        }
+    }
 
-#[derive(Deserialize)]
-struct Service {
-    name: String,
-    degrade: Option<Degrade>,
-}
-
-#[derive(Deserialize)]
-struct Degrade {
-    #[serde(default)]
-    disable: Vec<Entry>,
-}
-
-impl RawRemarks {
-    /// The name of each judged service, with the remarks that stay on.
-    pub(crate) fn services(self) -> impl Iterator<Item = (String, Remarks)> {
-        self.services.into_iter().flatten().filter_map(|service| {
-            let remarks =
-                service
-                    .degrade?
-                    .disable
-                    .iter()
-                    .fold(Remarks::ALL, |on, entry| match entry {
-                        Entry::Remark(remark) => on.without(*remark),
-                        Entry::Check(_) => on,
-                    });
-            Some((service.name, remarks))
-        })
+    pub(crate) const fn remark(&self) -> Option<Remark> {
+        match self {
+            Self::Remark(remark) => Some(*remark),
+            Self::Check(_) => None,
+        }
     }
 }
 
-pub(super) fn checks<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Check>, D::Error> {
-    let checks = Vec::deserialize(from)?
-        .into_iter()
-        .filter_map(|entry| match entry {
-            Entry::Check(check) => Some(check),
-            Entry::Remark(_) => None,
-        });
-    Ok(checks.collect())
-}
-
-impl<'de> Deserialize<'de> for Entry {
+impl<'de> Deserialize<'de> for Disabled {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let word = String::deserialize(from)?;
         match REMARKS.iter().find(|(name, _)| *name == word) {
@@ -76,7 +47,7 @@ impl<'de> Deserialize<'de> for Entry {
     }
 }
 
-impl JsonSchema for Entry {
+impl JsonSchema for Disabled {
     fn schema_name() -> Cow<'static, str> {
         Check::schema_name()
     }

@@ -8,11 +8,15 @@ use ombre_release::settings::EvidenceSource;
 
 use crate::policy::goal;
 use crate::policy::names::header_name;
-use crate::raw::{RawDegrade, RawErrorRule, RawService};
+use crate::raw::{ParsedDegrade, ParsedService, RawErrorRule};
 use crate::report::Field;
 use crate::similar::similar;
 
-pub(super) fn options(at: &Field<'_>, raw: &RawDegrade, service: &RawService) -> CountingOptions {
+pub(super) fn options(
+    at: &Field<'_>,
+    raw: &ParsedDegrade,
+    service: &ParsedService,
+) -> CountingOptions {
     let (at, evidence) = (at.key("errors"), raw.evidence.unwrap_or_default());
     if raw.errors.len() > ErrorRule::MOST {
         at.error(format!(
@@ -34,7 +38,7 @@ pub(super) fn options(at: &Field<'_>, raw: &RawDegrade, service: &RawService) ->
     }
 }
 
-fn rule(at: &Field<'_>, raw: &RawErrorRule, service: &RawService) -> ErrorRule {
+fn rule(at: &Field<'_>, raw: &RawErrorRule, service: &ParsedService) -> ErrorRule {
     match (&raw.header, &raw.json) {
         (Some(_), Some(_)) => at.error("has both `header` and `json`: write an entry for each"),
         (None, None) if raw.status.is_none() => at.error("needs `status`, `header` or `json`"),

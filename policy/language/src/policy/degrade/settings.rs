@@ -11,13 +11,13 @@ use ombre_plan::share::Share;
 
 use crate::policy::check_url;
 use crate::raw::{
-    Percent, RawDegrade, RawDrain, RawDrift, RawEvidence, RawFailBack, RawGuards, RawOutage,
-    RawRelative, RawScore, RawScorePart, RawSustained, RawSyncLog, RawVerify,
+    Disabled, ParsedDegrade, Percent, RawDrain, RawDrift, RawEvidence, RawFailBack, RawGuards,
+    RawOutage, RawRelative, RawScore, RawScorePart, RawSustained, RawSyncLog, RawVerify,
 };
 use crate::report::Field;
 
 /// Fills in the defaults and checks every number.
-pub(super) fn settings(at: &Field<'_>, raw: &RawDegrade) -> Settings {
+pub(super) fn settings(at: &Field<'_>, raw: &ParsedDegrade) -> Settings {
     let evidence = evidence(&at.key("evidence"), raw.evidence.unwrap_or_default());
     let sustained_raw = raw.sustained.unwrap_or_default();
     let (sustained, limits) = sustained(&at.key("sustained"), sustained_raw, &evidence);
@@ -37,8 +37,11 @@ pub(super) fn settings(at: &Field<'_>, raw: &RawDegrade) -> Settings {
     }
 }
 
-fn disabled(at: &Field<'_>, checks: &[Check]) -> Vec<Check> {
-    for (at, check) in at.items(checks) {
+fn disabled(at: &Field<'_>, entries: &[Disabled]) -> Vec<Check> {
+    for (at, entry) in at.items(entries) {
+        let Disabled::Check(check) = entry else {
+            continue;
+        };
         let name: &str = check.into();
         match check {
             _ if check.is_optional() => {}
@@ -49,7 +52,7 @@ fn disabled(at: &Field<'_>, checks: &[Check]) -> Vec<Check> {
             )),
         }
     }
-    checks.to_vec()
+    entries.iter().filter_map(Disabled::check).collect()
 }
 
 fn score(at: &Field<'_>, raw: RawScore) -> Option<Score> {
