@@ -119,6 +119,11 @@ impl Spec {
             }
             Some(Track::Settled(_) | Track::Waiting(_)) => {
                 service.remove("rollout");
+                // The candidate is about to share the stable version's cluster, which `degrade_to` does not allow.
+                let version = candidate.and_then(|at| items(service.get_mut("versions")).nth(at));
+                if let Some(version) = version {
+                    version.remove("degrade_to");
+                }
                 let allowed = service.entry("allow").or_insert(json!([])).as_array_mut();
                 allowed
                     .into_iter()

@@ -57,6 +57,7 @@ pub use sources::{
     NamedColorSource, NamedVersionSource, RawColorSource, RawMediaTypes, RawVersionSource,
 };
 pub use verification::{RawToken, RawVerification, Secret};
+pub(crate) use vocabulary::DegradeTo;
 use vocabulary::{CachingWord, NewMajorWord, OnUnknownWord, SentHeadersWord, UnitSourceWord};
 pub use vocabulary::{Hint, Metadata, Minors, OnNoHosts};
 
@@ -248,4 +249,7 @@ pub(crate) struct ParsedVersion {
     /// What its requests get while its cluster has no host. Default: `fail`.
     #[serde(default)]
     pub(crate) on_no_hosts: OnNoHosts,
+    /// The version that takes over while this one fails. It must be able to answer this one's requests, writes included.
+    /// Needs `degrade`. Default: ombre only alerts.
+    pub(crate) degrade_to: Option<DegradeTo>,
 }

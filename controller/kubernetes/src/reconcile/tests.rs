@@ -275,6 +275,25 @@ fn idle_candidate_is_no_warning() {
 }
 
 #[test]
+fn degrade_to_is_kept_while_a_version_has_its_own_pods() {
+    let versions = "versions: [
+        { name: stable, service: { name: checkout, port: 80 } },
+        { name: candidate, service: { name: checkout-next, port: 80 }, degrade_to: stable },
+        { name: v2, service: { name: checkout-v2, port: 80 }, degrade_to: stable }]";
+    let mut world = World::new("istio");
+    world.apply(&format!("{DEPLOYMENTS}, {versions}"));
+    for (candidate, releases, degradable) in [("a", 0, 1), ("b", 1, 2)] {
+        world.deploy("a", candidate);
+        assert_eq!(problems(&mut world), "");
+        assert_eq!(world.policy().releases().len(), releases);
+        let (_origin, policy) = world.in_force[1].text.split_once('\n').unwrap();
+        assert_eq!(policy.matches("degrade_to").count(), degradable);
+    }
+    world.apply(&format!("degrade: null, {versions}"));
+    assert!(problems(&mut world).contains("spec.versions[2].degrade_to: needs `degrade`"));
+}
+
+#[test]
 fn nothing_is_desired_until_every_kind_is_listed() {
     let mut world = World::new("istio");
     world.apply("");

@@ -904,6 +904,13 @@ spec:
                     build_id:
                       description: The build, sent as `x-ombre-build-id`. Another build is another candidate.
                       type: string
+                    degrade_to:
+                      description: |-
+                        The version that takes over while this one fails. It must be able to answer this one's requests, writes included.
+                        Needs `degrade`. Default: ombre only alerts.
+                      enum:
+                      - stable
+                      type: string
                     name:
                       description: The name, like `v2`, `1.4.2` or `blue`.
                       type: string

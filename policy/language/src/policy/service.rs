@@ -19,7 +19,7 @@ use super::rollout::Rollout;
 use super::route::Route;
 use super::sources::{Headers, color_sources, shared_color, version_sources};
 use super::token::verification;
-use super::version::{Version, check_lanes, find_version, versions};
+use super::version::{Version, check_degrade_to, check_lanes, find_version, versions};
 use crate::raw::{Hint, Metadata, Minors, ParsedService, RampMode, RawExperiment};
 use crate::report::{Field, Place};
 use crate::source::Files;
@@ -216,6 +216,7 @@ impl Service {
         };
         let (experiments, files) = (&included.experiments, included.files);
         service.audiences = Audiences::validate(at, raw, experiments, files, &service, matchers);
+        check_degrade_to(&at.key("versions"), raw, &service);
         hints::check(at, raw, &service);
         service.conflicts = hints::conflicts(at, raw, &service);
         Some(service)

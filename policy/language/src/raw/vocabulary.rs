@@ -88,6 +88,14 @@ pub enum OnNoHosts {
     Default,
 }
 
+/// Which version takes over while another one fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum DegradeTo {
+    /// The stable version.
+    Stable,
+}
+
 /// A kind of warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]

@@ -1,0 +1,12 @@
+apiVersion: ombre/v1
+services:
+  - name: checkout
+    bind: [checkout]
+    versions:
+      - { name: home, cluster: checkout }
+      - { name: canary, cluster: checkout_canary }
+      - { name: v2, cluster: checkout, degrade_to: stable }
+      - { name: v3, cluster: checkout_canary, degrade_to: stable }
+    default: home
+    rollout: { slots: [home, canary], weight: 10 }
+    degrade: {}

@@ -1,0 +1,10 @@
+apiVersion: ombre/v1
+services:
+  - name: checkout
+    bind: [checkout]
+    versions:
+      - { name: home, cluster: checkout, degrade_to: stable }
+      - { name: canary, cluster: checkout_canary, degrade_to: stable }
+    default: home
+    rollout: { slots: [home, canary], weight: 10 }
+    degrade: {}

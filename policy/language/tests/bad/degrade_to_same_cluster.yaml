@@ -1,0 +1,9 @@
+apiVersion: ombre/v1
+services:
+  - name: checkout
+    bind: [checkout]
+    versions:
+      - { name: v1, cluster: checkout }
+      - { name: v2, cluster: checkout, degrade_to: stable }
+    default: v1
+    degrade: {}

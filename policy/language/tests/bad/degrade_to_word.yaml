@@ -1,0 +1,9 @@
+apiVersion: ombre/v1
+services:
+  - name: checkout
+    bind: [checkout]
+    versions:
+      - { name: v1, cluster: checkout }
+      - { name: v2, cluster: checkout_v2, degrade_to: v1 }
+    default: v1
+    degrade: {}
