@@ -1,19 +1,23 @@
 //! What a valid policy probably does not mean is said with its place and a way to silence it.
 #![expect(clippy::panic, reason = "a test that cannot go on must stop")]
 
-use ombre_language::load::load_text;
+use ombre_language::load::{Loaded, load_text};
 use ombre_language::problem::Problem;
 
 const VERSIONS: &str = "versions: [{ name: v1, cluster: a }, { name: v2, cluster: b }]";
 const ALL: &str = "routes: [{ name: all, path: '/{*rest}' }]";
 
 fn warnings(fields: &[&str], more: &str) -> Vec<Problem> {
+    loaded(fields, more).warnings
+}
+
+fn loaded(fields: &[&str], more: &str) -> Loaded {
     let fields = fields.join("\n    ");
     let text = format!(
         "apiVersion: ombre/v1\nservices:\n  - name: shop\n    default: v1\n    {fields}\n{more}"
     );
     match load_text(&text) {
-        Ok(loaded) => loaded.warnings,
+        Ok(loaded) => loaded,
         Err(problems) => panic!("{problems}\n{text}"),
     }
 }
@@ -128,6 +132,45 @@ fn probable_mistakes_are_said_and_can_be_allowed() {
             .iter()
             .any(|it| it.path == "debug.header" && it.message.contains("name it `x-debug`"))
     );
+}
+
+#[test]
+fn detection_that_finds_no_version_is_only_a_note() {
+    let unnumbered = "versions: [{ name: v1, cluster: a, api: none }]";
+    let route = |path: &str| format!("routes: [{{ name: r, path: '{path}' }}]");
+    let shadowed =
+        "routes: [{ name: r, path: '/api/{version}/{*rest}' }, { name: s, path: /api/v2/users }]";
+    let missing = r#"detect[1]: `path` finds no version, because no route has the parameter `{version}`: add `{ name: api, path: "/api/{version}/{*rest}" }` to `routes`"#;
+    let listed = "detect: [accept, path]";
+    let cases: [(&[&str], &str); 11] = [
+        (&[VERSIONS, listed], missing),
+        (&[VERSIONS, listed, ALL], missing),
+        (&[VERSIONS, listed, &route("/api/{v}/{*rest}")], missing),
+        (&[VERSIONS, listed, &route("/api/v1/{*rest}")], missing),
+        (
+            &[VERSIONS, listed, &route("/api/v2/{*rest}")],
+            "routes[0].path: `v2` is plain text",
+        ),
+        (
+            &[VERSIONS, listed, shadowed],
+            "routes[1].path: `v2` is plain text",
+        ),
+        (
+            &[unnumbered, "detect: [header]"],
+            "detect: selects no version",
+        ),
+        (&[VERSIONS, listed, &route("/api/{version}/{*rest}")], ""),
+        (&[VERSIONS, "detect: [accept]"], ""),
+        (&[VERSIONS, &route("/api/v2/{*rest}")], ""),
+        (&[unnumbered, "detect: []"], ""),
+    ];
+    for (fields, expected) in cases {
+        let loaded = loaded(&[fields, &["bind: [a]"]].concat(), "");
+        assert_eq!(loaded.warnings, [], "{fields:?}");
+        let notes = Vec::from_iter(loaded.policy.notes().iter().map(ToString::to_string));
+        assert_eq!(notes.len(), usize::from(!expected.is_empty()), "{notes:?}");
+        assert!(notes.concat().contains(expected), "{notes:?}");
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Warns of what a valid policy probably does not mean.
 
 use ombre_plan::plan::VerificationPlan;
+use ombre_plan::version::VersionNumber;
 use ombre_plan::vocabulary::{ColorSource, UnitSource, VersionSource};
 
 use super::Service;
@@ -16,6 +17,7 @@ pub(super) fn check(at: &Field<'_>, raw: &ParsedService, service: &Service) {
     colors_without_rollout(at, raw, service);
     trailing_slashes(at, raw, service);
     unreachable_versions(at, raw, service);
+    idle_detection(at, raw, service);
 }
 
 /// Notes the features that load together and do not work together, and returns the same for the status.
@@ -165,7 +167,6 @@ fn takes_slash(template: &Template, other: &Template) -> bool {
 }
 
 fn unreachable_versions(at: &Field<'_>, raw: &ParsedService, service: &Service) {
-    let has_version_segment = |route: &super::Route| route.template.position("version").is_some();
     let is_asked_for = service.detect.iter().any(|source| match source {
         VersionSource::Path => service.routes.iter().any(has_version_segment),
         _ => true,
@@ -197,4 +198,50 @@ fn unreachable_versions(at: &Field<'_>, raw: &ParsedService, service: &Service) 
             ));
         }
     }
+}
+
+fn has_version_segment(route: &super::Route) -> bool {
+    route.template.position("version").is_some()
+}
+
+/// Notes the sources that `detect` lists in vain. These are no warnings, which would fail `validate --strict` for a
+/// policy that passed it in 0.3.0.
+fn idle_detection(at: &Field<'_>, raw: &ParsedService, service: &Service) {
+    if raw.detect.as_ref().is_none_or(Vec::is_empty) {
+        return;
+    }
+    let at = at.key("detect");
+    if service.versions.iter().all(|version| version.api.is_none()) {
+        at.note("selects no version, because none has an API number: give each version one, such as `api: v1`");
+    }
+    let mut sources = at.items(&service.detect);
+    let Some((at, _)) = sources.find(|(_, source)| **source == VersionSource::Path) else {
+        return;
+    };
+    let mut has_literal = false;
+    for route in service.routes.iter().filter(|it| !has_version_segment(it)) {
+        if let Some(number) = literal_version(route, service) {
+            has_literal = true;
+            at.report.at(route.place.clone()).key("path").note(format!(
+                "`{number}` is plain text here, so `detect` does not send these requests to that version: write `{{version}}` instead"
+            ));
+        }
+    }
+    if !has_literal && !service.routes.iter().any(has_version_segment) {
+        at.note("`path` finds no version, because no route has the parameter `{version}`: add `{ name: api, path: \"/api/{version}/{*rest}\" }` to `routes`");
+    }
+}
+
+/// A segment such as `v2` in a route's path, if that is the number of another version than the default one.
+fn literal_version<'r>(route: &'r super::Route, service: &Service) -> Option<&'r str> {
+    let major = |version: &super::Version| Some(version.api?.major);
+    let default = service.version(service.default).and_then(major);
+    route.template.segments().iter().find_map(|segment| {
+        let SegmentKind::Static(text) = &segment.kind else {
+            return None;
+        };
+        let named = Some(VersionNumber::parse(text).ok()?.major);
+        let is_served = service.versions.iter().any(|it| major(it) == named);
+        (text.starts_with('v') && is_served && named != default).then_some(text.as_str())
+    })
 }
