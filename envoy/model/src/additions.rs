@@ -1,11 +1,12 @@
-//! Adds what the flags of `ombre init` ask for to a bootstrap, as an operator would before adopting it: canaries, a node,
-//! a remote controller, the statistics sink and the module's poller.
+//! Adds what the flags of `ombre init` ask for to a bootstrap, as an operator would before adopting it: canaries, API
+//! versions, a node, a remote controller, the statistics sink and the module's poller.
 
 use std::collections::BTreeSet;
 
 use ombre_plan::filter_kind::FilterKind;
 use serde_json::{Value, json};
 
+use crate::api_version::ApiVersion;
 use crate::bootstrap::{self, Bootstrap, ControllerAddress, Tls};
 use crate::canary;
 use crate::configuration::Configuration;
@@ -59,10 +60,12 @@ impl<'a> Additions<'a> {
         self.check(&model, node)?;
         let mut edits = Vec::from_iter(new_node.map(|id| Edit::set(root, &["node", "id"], id)));
         for home in BTreeSet::from_iter(self.flags.homes()) {
-            edits.push(put(
-                &model,
-                canary::derive(&model, home, &self.flags.hosts(home)?, notes)?,
-            ));
+            let cluster = canary::cluster(self.flags, home)?;
+            edits.push(put(&model, cluster.derive(&model, notes)?));
+        }
+        for version in ApiVersion::all(self.flags)? {
+            let cluster = version.cluster(self.flags)?;
+            edits.push(put(&model, cluster.derive(&model, notes)?));
         }
         let bootstraps = self.bootstraps(&model, node)?;
         edits.extend(controller(&bootstraps).map(|cluster| put(&model, cluster)));

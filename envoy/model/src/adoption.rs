@@ -89,7 +89,8 @@ impl<'c> Adoption<'c> {
     ) -> Result<Self, Refusal> {
         let model = Model::of(configuration);
         let discovery = Discovery::of(&model, installation.form, versions)?;
-        let text = FirstPolicy::text(&model, &discovery.services, &[]).map_err(Refusal::Policy)?;
+        let text =
+            FirstPolicy::text(&model, &discovery.services, &[], &[]).map_err(Refusal::Policy)?;
         let policy = load_text(&text).map_err(Refusal::Policy)?.policy;
         let files = [SourceFile {
             name: String::new(),

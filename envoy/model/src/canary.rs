@@ -1,13 +1,7 @@
-//! Derives a canary's cluster from the user's: the same settings, with other hosts.
+//! `--canary`: the cluster of the slot that runs new builds.
 
-use std::net::IpAddr;
-
-use serde_json::{Value, json};
-
-use crate::document::Part;
-use crate::edits::{Edit, applied_within};
-use crate::flags::FlagError;
-use crate::model::Model;
+use crate::derived::DerivedCluster;
+use crate::flags::{FlagError, Flags};
 
 /// The name of the canary's cluster.
 pub(crate) fn name_of(home: &str) -> String {
@@ -15,180 +9,21 @@ pub(crate) fn name_of(home: &str) -> String {
 }
 
 pub(crate) fn error(home: &str, problem: impl ToString) -> FlagError {
-    FlagError::new(format!("--canary {home}"), problem)
+    FlagError::new(flag(home), problem)
 }
 
-/// The canary's cluster. `notes` get what could not be carried over.
-pub(crate) fn derive(
-    model: &Model<'_>,
-    home: &str,
-    hosts: &[(String, u16)],
-    notes: &mut Vec<String>,
-) -> Result<Value, FlagError> {
-    let cluster = find(model, home, hosts)?;
+pub(crate) fn cluster<'h>(flags: &Flags, home: &'h str) -> Result<DerivedCluster<'h>, FlagError> {
     let name = name_of(home);
-    let mut note = |text: String| notes.push(format!("cluster `{name}` {text}"));
-    let localities = cluster.items("load_assignment.endpoints");
-    let first = localities
-        .iter()
-        .flat_map(|it| it.items("lb_endpoints"))
-        .next();
-    let endpoints = Vec::from_iter(hosts.iter().map(|host| endpoint(first.as_ref(), host)));
-    let mut edits = vec![
-        Edit::set(cluster, &["name"], name.as_str()),
-        Edit::set(cluster, &["load_assignment", "cluster_name"], name.as_str()),
-        Edit::set(
-            cluster,
-            &["load_assignment", "endpoints"],
-            json!([{ "locality": {}, "load_balancing_weight": 1, "lb_endpoints": endpoints }]),
-        ),
-    ];
-    edits.extend(without(
-        cluster,
-        &["@type", "alt_stat_name", "eds_cluster_config"],
-    ));
-    edits.extend(discovery(cluster, hosts));
-    if first.is_some_and(|first| hosts.iter().any(|(_, port)| checks_home(&first, *port))) {
-        edits.extend(without(cluster, &["health_checks"]));
-        note("has no health checks, because their port in `health_check_config` is not known for the canary".to_owned());
-    } else {
-        edits.extend(
-            cluster
-                .items("health_checks")
-                .iter()
-                .flat_map(|check| health_check(check, home)),
-        );
-    }
-    if cluster.has("eds_cluster_config") {
-        note(format!(
-            "has only the hosts of --canary, without the EDS metadata and weights of `{home}`"
-        ));
-    }
-    for part in cluster.descendants() {
-        for field in ["sni", "hostname", "http_health_check.host", "matcher.exact"] {
-            if let Some(value) = part.text(field)
-                && hosts.iter().any(|(host, _)| host != value)
-            {
-                note(format!(
-                    "keeps `{field}: {value}`, so the canary must serve that name. If it cannot, define its cluster yourself and use --versions"
-                ));
-            }
-        }
-    }
-    Ok(applied_within(cluster, &edits))
+    Ok(DerivedCluster {
+        home,
+        hosts: flags.hosts(home)?,
+        flag: flag(home),
+        subject: "the canary",
+        alternative: format!("use `--versions {home},{name}`"),
+        name,
+    })
 }
 
-/// The user's cluster, if it can have such a canary.
-fn find<'m, 'v>(
-    model: &'m Model<'v>,
-    home: &str,
-    hosts: &[(String, u16)],
-) -> Result<&'m Part<'v>, FlagError> {
-    let Some(cluster) = model.clusters.get(home) else {
-        let known = Vec::from_iter(model.clusters.keys().copied()).join("`, `");
-        return Err(error(
-            home,
-            format!(
-                "the configuration has no such cluster: name one of `{known}`, also in `ombre-init.yaml` if that has the old name"
-            ),
-        ));
-    };
-    let name = name_of(home);
-    let is_home = |part: &Part<'_>| {
-        hosts.iter().any(|(host, port)| {
-            let address = part
-                .text("address")
-                .map(|it| it.replace("localhost", "127.0.0.1"));
-            address == Some(host.replace("localhost", "127.0.0.1"))
-                && part.number("port_value") == Some((*port).into())
-        })
-    };
-    let kind = kind(cluster);
-    let problem = if model.clusters.contains_key(name.as_str()) && !model.has_filter() {
-        format!(
-            "the configuration has a cluster `{name}` already: remove it, or use `--versions {home},{name}`"
-        )
-    } else if !["static", "eds"].contains(&kind.as_str()) && !kind.ends_with("dns") {
-        format!(
-            "a cluster of type `{kind}` has no hosts to replace: define the canary's cluster yourself, and use --versions"
-        )
-    } else if cluster.descendants().iter().any(is_home) {
-        "that is an address of the cluster itself: give the canary its own host or port".to_owned()
-    } else {
-        return Ok(cluster);
-    };
-    Err(error(home, problem))
-}
-
-fn kind(cluster: &Part<'_>) -> String {
-    let kind = cluster.text("cluster_type.name").or(cluster.text("type"));
-    kind.unwrap_or("static").to_ascii_lowercase()
-}
-
-fn discovery(cluster: &Part<'_>, hosts: &[(String, u16)]) -> Vec<Edit> {
-    let was_dns = kind(cluster).ends_with("dns");
-    if !was_dns && hosts.iter().all(|(host, _)| host.parse::<IpAddr>().is_ok()) {
-        return vec![Edit::set(cluster, &["type"], "STATIC")];
-    }
-    // The canary's name may not resolve before its first deployment, which must not delay Envoy's start.
-    let mut edits = vec![Edit::set(cluster, &["wait_for_warm_on_init"], false)];
-    if !was_dns || hosts.len() > 1 && kind(cluster).ends_with("logical_dns") {
-        edits.extend(without(cluster, &["cluster_type"]));
-        edits.push(Edit::set(cluster, &["type"], "STRICT_DNS"));
-    } else if hosts.len() > 1 {
-        // With this option, a `DnsCluster` is a logical one, which takes a single host.
-        edits.extend(without(
-            cluster,
-            &["cluster_type.typed_config.all_addresses_in_single_endpoint"],
-        ));
-    }
-    if !was_dns || hosts.iter().any(|(host, _)| host.contains(':')) {
-        edits.push(Edit::set(cluster, &["dns_lookup_family"], "V4_PREFERRED"));
-    }
-    edits
-}
-
-/// Like home's first endpoint, whose metadata may select a transport socket or a subset.
-fn endpoint(first: Option<&Part<'_>>, (host, port): &(String, u16)) -> Value {
-    let address = json!({ "socket_address": { "address": host, "port_value": port } });
-    let Some(first) = first else {
-        return json!({ "endpoint": { "address": address } });
-    };
-    let mut edits = without(first, &["health_status", "endpoint.additional_addresses"]);
-    edits.push(Edit::set(first, &["endpoint", "address"], address));
-
-    applied_within(first, &edits)
-}
-
-/// Whether an endpoint is checked at a separate address, which does not carry over to a canary with this port.
-fn checks_home(endpoint: &Part<'_>, port: u16) -> bool {
-    let is_same_port =
-        endpoint.number("endpoint.address.socket_address.port_value") == Some(port.into());
-    let check = endpoint.get("endpoint.health_check_config");
-    check.is_some_and(|it| it.has("address") || it.has("port_value") && !is_same_port)
-}
-
-fn health_check(check: &Part<'_>, home: &str) -> Vec<Edit> {
-    // Envoy checks a cluster without traffic only once a minute, and would miss the canary's start.
-    let interval = check.get("interval");
-    let mut edits = Vec::from_iter(
-        interval.map(|it| Edit::set(check, &["no_traffic_interval"], it.value.clone())),
-    );
-    // These default to the cluster's name, which the application may check.
-    for path @ [kind, field] in [
-        ["http_health_check", "host"],
-        ["grpc_health_check", "authority"],
-    ] {
-        if check.get(kind).is_some_and(|it| !it.has(field)) {
-            edits.push(Edit::set(check, &path, home));
-        }
-    }
-    edits
-}
-
-fn without(part: &Part<'_>, fields: &[&str]) -> Vec<Edit> {
-    fields
-        .iter()
-        .filter_map(|field| Some(Edit::remove(&part.get(field)?)))
-        .collect()
+fn flag(home: &str) -> String {
+    format!("--canary {home}")
 }

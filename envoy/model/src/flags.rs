@@ -1,5 +1,6 @@
 //! The flags of `ombre init` that shape its output, as they were typed. Later runs remember them.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -18,6 +19,10 @@ pub struct Flags {
     /// several hosts of one canary.
     #[arg(long, value_name = "CLUSTER=HOST:PORT")]
     pub canary: Vec<String>,
+    /// Add an API version beside a cluster, such as `shop:v2=127.0.0.1:9005`. Clients ask for it with
+    /// `Accept: application/vnd.api+v2` or `/api/v2/...`. May be repeated, also for several hosts of one version.
+    #[arg(long, value_name = "CLUSTER:VERSION=HOST:PORT")]
+    pub api_version: Vec<String>,
     /// The path under which Envoy sees the output directory, such as `/etc/envoy` in a container.
     #[arg(long, value_name = "DIRECTORY")]
     pub envoy_dir: Option<PathBuf>,
@@ -108,18 +113,13 @@ impl Flags {
         fields
     }
 
-    /// These flags, and the remembered ones that they do not replace. Canaries are replaced by cluster.
+    /// These flags, and the remembered ones that they do not replace. Canaries and API versions are replaced one by one.
     #[must_use]
     pub fn over(&self, remembered: &Self) -> Self {
         let fields = remembered.fields().into_iter().chain(self.fields());
         let mut merged: Self = serde_json::from_value(fields.collect()).unwrap_or_default();
-        let kept = remembered
-            .canary
-            .iter()
-            .filter(|flag| self.homes().all(|home| home != split(flag).0));
-        merged.canary = kept.chain(&self.canary).cloned().collect();
-        merged.canary.sort();
-        merged.canary.dedup();
+        merged.canary = addresses_over(&self.canary, &remembered.canary);
+        merged.api_version = addresses_over(&self.api_version, &remembered.api_version);
         merged
     }
 
@@ -139,8 +139,16 @@ impl Flags {
     }
 }
 
-fn split(canary: &str) -> (&str, &str) {
-    canary.rsplit_once('=').unwrap_or((canary, ""))
+/// The typed values of a flag such as `--canary`, and the remembered ones for other clusters.
+fn addresses_over(typed: &[String], remembered: &[String]) -> Vec<String> {
+    let is_kept = |old: &&String| typed.iter().all(|new| split(new).0 != split(old).0);
+    let merged = BTreeSet::from_iter(remembered.iter().filter(is_kept).chain(typed));
+    merged.into_iter().cloned().collect()
+}
+
+/// Separates the address from the rest of a flag's value.
+pub(crate) fn split(value: &str) -> (&str, &str) {
+    value.rsplit_once('=').unwrap_or((value, ""))
 }
 
 /// Reads an IP address or a DNS name, with a port.

@@ -6,12 +6,14 @@
 
 pub mod additions;
 pub mod adoption;
+pub mod api_version;
 mod binding;
 pub mod bootstrap;
 mod canary;
 pub mod changes;
 pub mod check;
 pub mod configuration;
+mod derived;
 pub mod document;
 mod edits;
 pub mod filters;

@@ -27,6 +27,7 @@ const EXAMPLE: &str = "  # This Envoy has no route that a policy can take over: 
     versions: [{ name: v1, cluster: my_service }]
     default: v1
 ";
+const OFFERED_CANARY: &str = "    # To release each build with `ombre release`, run `ombre init --canary CLUSTER=HOST:PORT`.\n";
 /// The header that identifies users where the configuration names none.
 pub const USER_HEADER: &str = "x-user-id";
 /// The claims that identify a user, the best first.
@@ -57,6 +58,8 @@ pub(crate) struct FirstPolicy<'p, 'v> {
     services: &'p [Service<'v>],
     /// The clusters that have a canary.
     homes: &'p [Home<'p>],
+    /// The clusters that get an API version.
+    versioned: &'p [&'p str],
     /// The warnings that it would have. They are about Envoy's own routes, and so they are silenced.
     warnings: &'p [Problem],
 }
@@ -182,6 +185,10 @@ impl fmt::Display for FirstPolicy<'_, '_> {
             }
             if let Some(home) = home {
                 f.write_str(&home.slots("home"))?;
+            } else if service.others.is_empty() && self.versioned.contains(&service.stable.cluster)
+            {
+                // The usual advice would release the API version as a candidate.
+                write!(f, "{OFFERED_CANARY}{DEGRADE}")?;
             } else {
                 f.write_str(&release(service))?;
             }
@@ -195,11 +202,13 @@ impl<'v> FirstPolicy<'_, 'v> {
         model: &Model<'v>,
         services: &[Service<'v>],
         homes: &[Home<'_>],
+        versioned: &[&str],
     ) -> Result<String, Problems> {
         let policy = FirstPolicy {
             model,
             services,
             homes,
+            versioned,
             warnings: &[],
         };
         let warnings = &load_text(&policy.to_string())?.warnings;

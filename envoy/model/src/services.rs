@@ -1,6 +1,6 @@
 //! Finds the services of an Envoy that has no policy yet: which clusters are versions of each other, and with which shares.
 
-mod names;
+pub(crate) mod names;
 
 use std::collections::BTreeSet;
 

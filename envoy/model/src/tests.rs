@@ -1,6 +1,7 @@
 //! Whole runs of `ombre init`, from text to text.
 
 mod adopting;
+mod api_versions;
 mod deriving;
 mod maintaining;
 mod placing;

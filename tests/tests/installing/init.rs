@@ -5,6 +5,7 @@
     reason = "a test that cannot go on must stop"
 )]
 
+mod api_version;
 mod canary;
 mod container;
 mod conversion;

@@ -7,6 +7,7 @@ use std::path::{PathBuf, absolute};
 use anyhow::{Context, bail, ensure};
 use ombre_envoy::additions::Additions;
 use ombre_envoy::adoption::{Adoption, Existing, Selection};
+use ombre_envoy::api_version;
 use ombre_envoy::configuration::Configuration;
 use ombre_envoy::flags::Flags;
 use ombre_envoy::installation::{Form, Installation};
@@ -160,7 +161,7 @@ impl<'g> Generator<'g> {
         self.draft(source, adoption, installation, Task::Remove)
     }
 
-    /// The policy files with the named services. Remembered flags do not bring back what an operator has removed.
+    /// The policy files with the named services and versions. Remembered flags do not bring back what an operator has removed.
     fn policy(
         &self,
         configuration: &Configuration,
@@ -178,15 +179,16 @@ impl<'g> Generator<'g> {
                 .join("policy.yaml")
                 .display()
                 .to_string();
-            let text = select(&self.directory.flags).first_policy(notes)?;
-            return Ok(vec![SourceFile { name, text }]);
+            let flags = &self.directory.flags;
+            let text = select(flags).first_policy(notes)?;
+            let files = vec![SourceFile { name, text }];
+            return Ok(api_version::add_to_policy(flags, files, notes)?);
         }
         let policy = load(&self.files, &Reader::default())?.policy;
         let existing = Existing::new(&policy, &self.files, "", None);
-        Ok(replaced(
-            &self.files,
-            &select(&self.options.flags).extend(&existing, notes)?,
-        ))
+        let typed = &self.options.flags;
+        let files = replaced(&self.files, &select(typed).extend(&existing, notes)?);
+        Ok(api_version::add_to_policy(typed, files, notes)?)
     }
 
     /// What the configuration has already takes precedence, and must not contradict the flags.

@@ -215,8 +215,13 @@ impl Previous {
                 draft.others.push(backup);
             }
         }
-        // A canary follows its cluster, whose file may have no copy.
-        if !is_in_place && !directory.flags.canary.is_empty() {
+        // A canary or an API version follows its cluster, whose file may have no copy.
+        let Flags {
+            canary,
+            api_version,
+            ..
+        } = &directory.flags;
+        if !is_in_place && (!canary.is_empty() || !api_version.is_empty()) {
             draft.copies.originals.clone_from(&source.files);
         }
         for path in &draft.copies.originals {

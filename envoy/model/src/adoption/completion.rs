@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Adoption, Existing};
 use crate::additions::LOCAL_NODE;
+use crate::api_version::ApiVersion;
 use crate::configuration::Configuration;
 use crate::edits::Edit;
 use crate::flags::{Flags, Unmanaged};
@@ -65,7 +66,7 @@ impl<'c> Adoption<'c> {
         }
     }
 
-    /// After [`Self::remove`], removes what `--canary` has added, except for a cluster with the promoted build.
+    /// After [`Self::remove`], removes what `--canary` and `--api-version` have added, except for a cluster with the promoted build.
     pub fn remove_canaries(&mut self, flags: &Flags) {
         let model = Model::of(&self.after);
         let node = model
@@ -73,14 +74,22 @@ impl<'c> Adoption<'c> {
             .get("node.id")
             .filter(|id| id.value == LOCAL_NODE);
         let mut edits = Edit::remove_from(&model.bootstrap, "node", node.as_slice());
+        let versions = ApiVersion::all(flags).unwrap_or_default();
+        let canaries = flags
+            .homes()
+            .map(|home| (canary::name_of(home), "the canary"));
+        let versions = versions
+            .iter()
+            .map(|it| (it.cluster_name(), "that version"));
+        let added = BTreeMap::from_iter(canaries.chain(versions));
         for (name, cluster) in &model.clusters {
             let mut routes = model.tables.iter().flat_map(|table| table.routes());
-            if flags.homes().all(|home| canary::name_of(home) != *name) {
+            let Some(subject) = added.get(*name) else {
                 continue;
-            }
+            };
             if routes.any(|(_, route)| route.action.split().contains_key(name)) {
                 self.notes.push(format!(
-                    "routes lead to `{name}`, so keep the canary running"
+                    "routes lead to `{name}`, so keep {subject} running"
                 ));
             } else {
                 edits.push(Edit::remove(cluster));

@@ -2,9 +2,10 @@
 
 use ombre_language::load::SourceFile;
 use ombre_plan::protection::RescuePair;
-use serde_json::json;
+use serde_json::Map;
 
 use super::existing::Existing;
+use crate::api_version::ApiVersion;
 use crate::canary;
 use crate::changes::adoptable;
 use crate::configuration::Configuration;
@@ -17,11 +18,13 @@ use crate::policy::{FirstPolicy, Home};
 use crate::rescue_safety::default_obstacle;
 use crate::services::{Discovery, Service};
 
-/// `--canary`, `--service` and `--versions`. Without the first two, a first policy gets all services.
+/// `--canary`, `--api-version`, `--service` and `--versions`. Without the first three, a first policy gets all services.
 pub struct Selection<'s> {
     model: Model<'s>,
     form: Form,
     homes: Vec<&'s str>,
+    /// They only select their services here. [`crate::api_version`] adds them to the policy.
+    api_versions: Vec<ApiVersion<'s>>,
     services: Vec<&'s str>,
     versions: Vec<Vec<String>>,
 }
@@ -39,10 +42,16 @@ impl<'s> Selection<'s> {
         let mut homes = Vec::from_iter(flags.homes());
         homes.sort_unstable();
         homes.dedup();
+        let api_versions = ApiVersion::all(flags).unwrap_or_default();
+        let mut model = Model::of(configuration);
+        for version in &api_versions {
+            model.clusters.remove(version.cluster_name().as_str());
+        }
         Self {
-            model: Model::of(configuration),
+            model,
             form,
             homes,
+            api_versions,
             services: services.iter().map(String::as_str).collect(),
             versions: versions.iter().map(clusters).collect(),
         }
@@ -84,6 +93,20 @@ impl<'s> Selection<'s> {
                 ),
             ));
         }
+        for version in &self.api_versions {
+            let Some(service) = found
+                .services
+                .iter_mut()
+                .find(|it| it.versions().any(|it| it.cluster == version.home))
+            else {
+                return Err(version.error("no route that ombre can adopt leads to this cluster: name the one that serves the API today"));
+            };
+            // The specifiers of an earlier output list its cluster.
+            service
+                .others
+                .retain(|it| it.cluster != version.cluster_name());
+        }
+        let versioned = Vec::from_iter(self.api_versions.iter().map(|it| it.home));
         if self.is_empty() {
             notes.extend(found.notes(&self.model));
         } else {
@@ -91,13 +114,13 @@ impl<'s> Selection<'s> {
                 .iter()
                 .flatten()
                 .map(String::as_str)
-                .chain(self.services.iter().copied());
+                .chain(self.services.iter().chain(&versioned).copied());
             found
                 .services
                 .retain(|service| named.clone().any(|name| has(service, name)));
         }
         let homes = Vec::from_iter(self.homes.iter().map(|home| self.home(home, notes)));
-        FirstPolicy::text(&self.model, &found.services, &homes).map_err(|problems| {
+        FirstPolicy::text(&self.model, &found.services, &homes, &versioned).map_err(|problems| {
             FlagError::new(
                 "these routes exceed what one policy can have, so choose some with --service",
                 problems,
@@ -144,6 +167,7 @@ impl<'s> Selection<'s> {
             }
         }
         self.homes.retain(|home| owner(home).is_none());
+        self.api_versions.retain(|it| owner(it.home).is_none());
         self.services.retain(|name| {
             owner(name).is_none() && services.iter().all(|it| it.text("name") != Some(name))
         });
@@ -179,7 +203,7 @@ impl<'s> Selection<'s> {
     }
 
     const fn is_empty(&self) -> bool {
-        self.homes.is_empty() && self.services.is_empty()
+        self.homes.is_empty() && self.api_versions.is_empty() && self.services.is_empty()
     }
 }
 
@@ -201,13 +225,20 @@ fn add_canary(service: &Part<'_>, prepared: &Home<'_>) -> Result<Vec<Edit>, Flag
             "its service has a `rollout` or another `default`: finish that release, make this cluster the `default`, and remove the `rollout`",
         ));
     }
-    let canary = json!({ "name": "canary", "cluster": canary::name_of(home) });
+    let mut canary = Map::new();
+    canary.insert("name".to_owned(), "canary".into());
+    canary.insert("cluster".to_owned(), canary::name_of(home).into());
+    // Both slots must have the same API number.
+    let versions = service.items("versions");
+    let stable = versions.iter().find(|it| it.text("name") == Some(default));
+    let api = stable.and_then(|it| it.get("api"));
+    canary.extend(api.map(|api| ("api".to_owned(), api.value.clone())));
     let keys = parse(&prepared.slots(default)).unwrap_or_default();
     let missing = Part::root(&keys)
         .fields()
         .filter(|(key, _)| !service.has(key));
     let edits = missing.map(|(key, value)| Edit::set(service, &[key], value.clone()));
     Ok(edits
-        .chain([Edit::append(service, "versions", canary)])
+        .chain([Edit::append(service, "versions", canary.into())])
         .collect())
 }

@@ -32,7 +32,7 @@ pub(super) fn stem(cluster: &str) -> Vec<String> {
 }
 
 /// `checkout_v2` is number 2 of `checkout`. A mesh has the number in the middle: `outbound|80|v2|checkout`.
-pub(super) fn numbered(cluster: &str) -> Option<(String, u16)> {
+pub(crate) fn numbered(cluster: &str) -> Option<(String, u16)> {
     let mut words = Vec::from_iter(cluster.split_inclusive(is_separator));
     let number = |word: &str| {
         word.trim_end_matches(is_separator)
