@@ -122,8 +122,25 @@ impl ResponseHeaders {
             match name.starts_with(b"x-ombre-") {
                 true if page::is_pin(name) => write_pin(host, head, name, value),
                 true => host.set_response_header(name, value),
+                false if (name, value) == (b"cache-control", b"no-store") => {
+                    forbid_storing(host, head)
+                }
                 false => host.add_response_header(name, value),
             }
+        }
+    }
+}
+
+/// Keeps the current response out of every cache. CDNs prefer their own headers to `Cache-Control`.
+#[inline(never)]
+pub(crate) fn forbid_storing(host: &impl HttpResponse, head: &mut Vec<u8>) {
+    if head.is_empty() {
+        host.response_headers(head);
+    }
+    host.set_response_header(b"cache-control", b"no-store");
+    for name in [&b"cdn-cache-control"[..], b"surrogate-control"] {
+        if HeaderMap::new(head).all(name).next().is_some() {
+            host.set_response_header(name, b"no-store");
         }
     }
 }

@@ -7,6 +7,7 @@ mod ending;
 mod in_flight;
 mod prober;
 mod recorder;
+mod recording;
 mod reporter;
 mod response;
 mod shared;
@@ -20,6 +21,9 @@ use std::time::Duration;
 pub use destination::ClusterNaming;
 pub use prober::Prober;
 pub use recorder::Recorder;
+#[cfg(any(test, target_arch = "wasm32"))]
+pub(crate) use recording::Recording;
+pub use recording::ThreadState;
 pub use reporter::Reporter;
 pub use shared::SharedOutcomes;
 pub use uplink::Uplink;
@@ -28,8 +32,17 @@ pub use uploader::Uploader;
 /// The time between two looks at what was counted. A burst of failures waits twice this at most.
 pub const TICK: Duration = Duration::from_millis(50);
 
+/// The time between two looks under a plan with this report period. Ticks are most of what an idle Envoy spends, so a plan
+/// that only monitors needs fewer.
+#[cfg(target_arch = "wasm32")]
+pub(crate) fn tick_for(period: Duration) -> Duration {
+    TICK.max(period / 20)
+}
+
 #[cfg(test)]
 mod cost_tests;
+#[cfg(test)]
+mod monitoring_tests;
 #[cfg(test)]
 mod rescue_tests;
 #[cfg(test)]

@@ -48,8 +48,11 @@ impl Root {
 
     /// Worker and poller each set the one timer of this root. The shorter period must win.
     fn set_timer(&self) {
-        let is_busy = with_vm(|vm| vm.report_period().is_some() || vm.is_holding());
-        let counting = (is_busy == Some(true)).then_some(outcomes::TICK);
+        let counting = with_vm(|vm| match vm.is_holding() {
+            true => Some(outcomes::TICK),
+            false => vm.report_period().map(outcomes::tick_for),
+        });
+        let counting = counting.flatten();
         let polling = match &self.role {
             Role::Entry(candidate) => Some(candidate.period()),
             Role::Worker => None,

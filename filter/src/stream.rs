@@ -6,6 +6,7 @@ mod graphql;
 
 use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
+use ombre_plan::monitoring::FlowId;
 use ombre_plan::outcomes::CountedRequest;
 use ombre_plan::page;
 use ombre_plan::protection::{Passage, Protection};
@@ -19,6 +20,7 @@ use crate::entry::{Form, ResponseHeaders};
 use crate::host::{Counters, Entropy, HttpStream};
 use crate::mark::{self, MarkedRule};
 use crate::metrics::{FilterEvent, FilterMetrics};
+use crate::outcomes::ThreadState;
 #[expect(deprecated, reason = "keeps the released path")]
 pub use compat::{decide, decide_in};
 
@@ -51,6 +53,20 @@ pub struct Protecting<'p> {
     pub has_xds: bool,
     /// As [`Recorder::admit`](crate::outcomes::Recorder::admit).
     pub admit: &'p mut dyn FnMut(&Protection, Passage) -> Option<Passage>,
+}
+
+impl ThreadState for Protecting<'_> {
+    fn has_xds(&self) -> bool {
+        self.has_xds
+    }
+
+    fn admit(&mut self, protection: &Protection, allowed: Passage) -> Option<Passage> {
+        (self.admit)(protection, allowed)
+    }
+
+    fn count(&mut self, _: FlowId<'_>) -> bool {
+        false
+    }
 }
 
 /// The memory that the requests of one thread reuse, so that none allocates.
@@ -114,9 +130,20 @@ impl RequestBuffers {
     }
 }
 
-/// Decides the current request of the host.
+/// [`decide_recorded`] without a census.
 pub fn decide_protected(
-    (form, protecting): (&Form, Protecting<'_>),
+    protected: (&Form, Protecting<'_>),
+    host: &(impl HttpStream + Counters + Entropy),
+    plan: &PlanSnapshot,
+    metrics: &FilterMetrics,
+    buffers: &mut RequestBuffers,
+) -> Flow {
+    decide_recorded(protected, host, plan, metrics, buffers)
+}
+
+/// Decides the current request of the host.
+pub fn decide_recorded(
+    (form, mut thread): (&Form, impl ThreadState),
     host: &(impl HttpStream + Counters + Entropy),
     plan: &PlanSnapshot,
     metrics: &FilterMetrics,
@@ -166,8 +193,9 @@ pub fn decide_protected(
     );
     if let Verdict::Route(routed) = &mut verdict {
         // The route of an unbound service may be one of Envoy's own, which must not get retries.
-        let can_rescue = protecting.has_xds || has_specifier && routed.is_bound();
-        if routed.protect(can_rescue, protecting.admit) == Some(Passage::ShortCircuited) {
+        let can_rescue = thread.has_xds() || has_specifier && routed.is_bound();
+        let admit = |protection: &Protection, allowed| thread.admit(protection, allowed);
+        if routed.protect(can_rescue, admit) == Some(Passage::ShortCircuited) {
             meter.event(FilterEvent::ShortCircuited);
         }
     }
@@ -186,7 +214,7 @@ pub fn decide_protected(
     let written = match verdict {
         Verdict::Pass => remove_tokens(host, plan, headers),
         Verdict::Route(ref mut routed) => {
-            buffers.counted = routed.counted();
+            buffers.counted = routed.followed(|flow| thread.count(flow));
             if let Some(call) = &mut buffers.counted
                 && routed.informs_upstream()
             {
@@ -281,6 +309,10 @@ impl<H: HttpStream> Writer<'_, H> {
     fn set(&mut self, service: &str, name: &str, value: &[u8]) {
         match (self.form, name.strip_prefix("x-ombre-")) {
             _ if page::is_pin(name.as_bytes()) => self.response.push(name, value),
+            // A route can add to the application's cache headers, but not replace them.
+            (_, Some(name @ "cache-control")) if value == b"no-store" => {
+                self.response.push(name, value);
+            }
             (Form::Listener, _) => self.host.set_request_header(name, value),
             (Form::Match(Token(secret)), Some("cluster")) => {
                 let rule = str::from_utf8(self.rule)

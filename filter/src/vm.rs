@@ -132,6 +132,7 @@ impl Vm {
             heartbeat.beat(&WasmHost);
         }
         self.outcomes.probe(&WasmHost, worker.probes());
+        self.outcomes.set_monitoring(worker.is_monitoring());
         let period = self.report_period();
         self.outcomes.on_tick(&WasmHost, period);
         true

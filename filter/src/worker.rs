@@ -145,20 +145,21 @@ impl<H: EnvoyHost> Worker<H> {
         )
     }
 
-    /// The same with the rescues and local breakers of this recorder.
+    /// The same with the rescues, the local breakers and the census of this recorder.
     #[cfg(any(test, target_arch = "wasm32"))]
     pub(crate) fn on_protected_request(
         &mut self,
         form: &Form,
         recorder: &mut crate::outcomes::Recorder,
     ) -> Flow {
-        let protecting = stream::Protecting {
+        let recording = crate::outcomes::Recording {
             has_xds: self.source == DocumentSource::Configuration,
-            admit: &mut |protection, allowed| recorder.admit(&self.host, protection, allowed),
+            clock: &self.host,
+            recorder,
         };
         let plan = self.documents.active().snapshot();
-        stream::decide_protected(
-            (form, protecting),
+        stream::decide_recorded(
+            (form, recording),
             &self.host,
             plan,
             &self.metrics,
@@ -197,6 +198,11 @@ impl<H: EnvoyHost> Worker<H> {
     /// The time between two reports of outcomes; `None` when the policy counts no service.
     pub fn report_period(&self) -> Option<Duration> {
         self.documents.active().snapshot().report_period()
+    }
+
+    /// Whether the versions of any service have a health.
+    pub fn is_monitoring(&self) -> bool {
+        self.documents.active().snapshot().is_monitoring()
     }
 
     /// The slots to probe.

@@ -180,6 +180,7 @@ impl<H: BootstrapHost> Running<H> {
         if let Some(period) = period {
             self.prober
                 .on_tick(host, &process::probes(), self.reporter.open());
+            self.reporter.set_monitoring(process::is_monitoring());
             self.reporter.on_tick(host, &self.uplink, period);
         }
         if self.uploader.is_due(host.now_ms(), period.is_some()) {

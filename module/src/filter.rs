@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use ombre_filter::entry::{Form, PendingResponses};
 use ombre_filter::host::Counters;
 use ombre_filter::metrics::FilterMetrics;
-use ombre_filter::stream::{self, DESTINATION, Edited, Flow, Protecting, RequestBuffers};
+use ombre_filter::stream::{self, DESTINATION, Edited, Flow, RequestBuffers};
 use ombre_plan::active::PlanSnapshot;
 use ombre_plan::document::{Revision, open, split};
 use ombre_plan::headers::HeaderMap;
@@ -81,11 +81,9 @@ impl ModuleFilter {
         MATCHED.load(Ordering::Relaxed) > 0
     }
 
-    /// Calls the responses that this thread waits for, if any filter adds their headers itself.
+    /// Calls the responses that this thread waits for.
     pub(crate) fn with_responses(call: impl FnOnce(&mut PendingResponses)) {
-        if Self::is_any_matched() {
-            RESPONSES.with_borrow_mut(call);
-        }
+        RESPONSES.with_borrow_mut(call);
     }
 
     fn decide(
@@ -94,15 +92,11 @@ impl ModuleFilter {
         plan: &PlanSnapshot,
         buffers: &mut RequestBuffers,
     ) -> Flow {
-        let protecting = Protecting {
+        let thread = outcomes::OwnRecorder {
             has_xds: self.source != PlanSource::Poller,
-            admit: &mut |protection, allowed| {
-                let mut passage = None;
-                outcomes::record(|recorder| passage = recorder.admit(host, protection, allowed));
-                passage
-            },
+            clock: host,
         };
-        stream::decide_protected((&self.form, protecting), host, plan, &self.metrics, buffers)
+        stream::decide_recorded((&self.form, thread), host, plan, &self.metrics, buffers)
     }
 
     /// Decides the current request of the host. After a panic the request goes to the default cluster.

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use ombre_filter::outcomes::Recorder;
+use ombre_filter::host::Clock;
+use ombre_filter::outcomes::{Recorder, ThreadState};
 use ombre_plan::experiments::Observations;
+use ombre_plan::monitoring::FlowId;
 use ombre_plan::outcomes::Batch;
-use ombre_plan::protection::{SharedState, StateStore};
+use ombre_plan::protection::{Passage, Protection, SharedState, StateStore};
 
 static RECORDERS: Mutex<Vec<Arc<Mutex<Recorder>>>> = Mutex::new(Vec::new());
 /// Without a reporter nothing is counted.
@@ -30,6 +32,30 @@ impl StateStore for ProcessBreakers {
     fn update(&self, service: u64, change: &mut dyn FnMut(&mut SharedState)) {
         static STATES: Mutex<BTreeMap<u64, SharedState>> = Mutex::new(BTreeMap::new());
         change(lock(&STATES).entry(service).or_default());
+    }
+}
+
+/// The recorder of this thread, during the decision of a request.
+pub(crate) struct OwnRecorder<'c, C> {
+    pub(crate) has_xds: bool,
+    pub(crate) clock: &'c C,
+}
+
+impl<C: Clock> ThreadState for OwnRecorder<'_, C> {
+    fn has_xds(&self) -> bool {
+        self.has_xds
+    }
+
+    fn admit(&mut self, protection: &Protection, allowed: Passage) -> Option<Passage> {
+        let mut passage = None;
+        record(|recorder| passage = recorder.admit(self.clock, protection, allowed));
+        passage
+    }
+
+    fn count(&mut self, flow: FlowId<'_>) -> bool {
+        let mut is_followed = false;
+        record(|recorder| is_followed = recorder.census.count(flow));
+        is_followed
     }
 }
 

@@ -82,6 +82,13 @@ pub(crate) fn report_period() -> Option<Duration> {
         .min()
 }
 
+/// Whether any plan monitors a service.
+pub(crate) fn is_monitoring() -> bool {
+    let plans = plans();
+    let mut plans = plans.by_source.values().filter_map(Weak::upgrade);
+    plans.any(|plan| plan.read(PlanSnapshot::is_monitoring))
+}
+
 /// The slots that any plan wants probed.
 pub(crate) fn probes() -> Vec<Probe> {
     let plans = plans();

@@ -28,8 +28,12 @@ services:
     local_breaker: true
 ";
 
-/// The crossings of a worker's second request, which succeeds.
-fn crossings(rollout: &str, cluster: &'static str, sent: &[(&str, &str)]) -> u32 {
+/// A worker samples its first hundred requests in a second, and few of the later ones.
+const SAMPLED: u64 = 2;
+const UNSAMPLED: u64 = 1000;
+
+/// The crossings of a worker's request with this number, which succeeds.
+fn crossings(rollout: &str, cluster: &'static str, sent: &[(&str, &str)], number: u64) -> u32 {
     let request = [
         &[
             (":path", "/cart"),
@@ -47,7 +51,7 @@ fn crossings(rollout: &str, cluster: &'static str, sent: &[(&str, &str)]) -> u32
         .replace(policy, Revision::new(1), DecisionTable::default());
     let mut recorder = Recorder::protecting(Forgetful);
     let mut responses = PendingResponses::default();
-    for id in [1, 2] {
+    for id in 1..=number {
         worker.host.crossings.set(CALLBACKS);
         worker.host.texts.replace(vec![(Cluster, cluster)]);
         worker.on_protected_request(&Form::Specifier(Token("secret".to_owned())), &mut recorder);
@@ -105,9 +109,12 @@ fn each_kind_of_request_has_its_number_of_crossings() {
         ("a write at the canary", canary, "shop", &[write], 26),
     ];
     for (name, rollout, cluster, sent, expected) in kinds {
-        let counted = crossings(rollout, cluster, sent);
+        let counted = crossings(rollout, cluster, sent, UNSAMPLED);
         // `bench/run requests --targets` shows these lines.
         println!("crossings of the VM, {name}: {counted}");
         assert_eq!(counted, expected, "{name}");
     }
+    // A release follows every request anyway.
+    let sampled = [idle, stable].map(|rollout| crossings(rollout, "shop", &[read], SAMPLED));
+    assert_eq!(sampled, [22, 23]);
 }

@@ -199,6 +199,14 @@ impl InFlight {
         if may_be_distorted && sinks.stalls.has_delayed(self.started_us, now_us) {
             return;
         }
+        // Bodies are read only during a release, which must not look like a change of health.
+        let in_head = match response.is_some_and(|it| it.has_ending_in_body(&self.request, ending))
+        {
+            true => Ending::Ok,
+            false => ending,
+        };
+        self.request
+            .sample_health(sinks.batch, in_head, latency, self.is_rescued());
         let Some(ending) = self.covered(sinks, ending, latency, now_us) else {
             return;
         };
@@ -225,9 +233,11 @@ impl InFlight {
                     defect.map_or_else(|| flag_names(flags), |it| it.name().to_owned())
                 });
         }
-        sinks
-            .observer
-            .on_end(self.request.experiments(), ending, latency, now_us / 1000);
+        if let Some(ending) = self.request.ending_for_groups(ending) {
+            sinks
+                .observer
+                .on_end(self.request.experiments(), ending, latency, now_us / 1000);
+        }
     }
 
     /// The builds serve different amounts of hashed files: browsers have cached the old ones, and the stable version

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use ombre_plan::experiments::Observer;
-use ombre_plan::outcomes::{Batch, CountedRequest, Sampler};
+use ombre_plan::monitoring::Census;
+use ombre_plan::outcomes::{Batch, CountedRequest, Sampler, Traffic};
 use ombre_plan::protection::{Passage, Protection, Protector, StateStore};
 
 use super::destination::ClusterNaming;
 use super::in_flight::{InFlight, Sinks};
 use super::stall::StallWatch;
+use crate::entry::forbid_storing;
 use crate::host::{Clock, Exchange, ExchangeText, HttpResponse};
 use crate::request_table::RequestTable;
 
@@ -21,6 +23,8 @@ const LOOK_US: u64 = 250_000;
 pub struct Recorder {
     /// What it has seen of experiments.
     pub observer: Observer,
+    /// Counts the requests of monitored services, and picks their sample.
+    pub census: Census,
     protector: Option<Protector>,
     in_flight: RequestTable<InFlight>,
     ended: Batch,
@@ -97,18 +101,12 @@ impl Recorder {
         let Some(decision) = self.rescued.take() else {
             return;
         };
-        host.set_response_header(b"cache-control", b"no-store");
-        let replaced = [
-            ("x-ombre-decision", decision.as_str()),
-            ("cdn-cache-control", "no-store"),
-            ("surrogate-control", "no-store"),
-        ];
-        for (name, value) in replaced {
-            host.text(ExchangeText::Header(name), &mut self.buffer);
-            if !self.buffer.is_empty() {
-                host.set_response_header(name.as_bytes(), value.as_bytes());
-            }
+        host.text(ExchangeText::Header("x-ombre-decision"), &mut self.buffer);
+        if !self.buffer.is_empty() {
+            host.set_response_header(b"x-ombre-decision", decision.as_bytes());
         }
+        self.buffer.clear();
+        forbid_storing(host, &mut self.buffer);
     }
 
     /// So many bytes of a response's body have come. A response that ends with its head has a last part without any.
@@ -154,6 +152,11 @@ impl Recorder {
             for open in in_flight.values_mut() {
                 open.sweep(&mut sinks, now_us);
             }
+        }
+        let mut counted = Traffic::default();
+        self.census.take(&mut counted, now_us);
+        if !counted.is_empty() {
+            self.ended.traffic_mut().merge(&counted);
         }
         std::mem::take(&mut self.ended)
     }

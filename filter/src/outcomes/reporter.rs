@@ -14,8 +14,10 @@ const LOST_MS: u64 = 4000;
 const RETRY_MS: u64 = 250;
 /// The pause after a refusal, which the next report would meet too.
 const REFUSED_MS: u64 = 10_000;
-/// Reports have no details for this long after a controller refused them.
+/// Reports leave out what a controller has refused for this long.
 const PLAIN_MS: u64 = 60_000;
+/// The time between two reports while monitored services have requests.
+const TRAFFIC_MS: u64 = 500;
 
 /// The sender of reports.
 #[derive(Debug)]
@@ -27,6 +29,8 @@ pub struct Reporter {
     opened_ms: Option<u64>,
     delivery: Delivery,
     zone: String,
+    pub(super) is_monitoring: bool,
+    traffic_refused_ms: Option<u64>,
     details_refused_ms: Option<u64>,
 }
 
@@ -58,6 +62,8 @@ impl Reporter {
             opened_ms: None,
             delivery: Delivery::Idle,
             zone: String::new(),
+            is_monitoring: false,
+            traffic_refused_ms: None,
             details_refused_ms: None,
         }
     }
@@ -67,12 +73,17 @@ impl Reporter {
         zone.clone_into(&mut self.zone);
     }
 
+    /// Says whether the plan monitors any service. Reports then tell the controller so, also without a request.
+    pub const fn set_monitoring(&mut self, is_monitoring: bool) {
+        self.is_monitoring = is_monitoring;
+    }
+
     /// The requests of the next report.
     pub const fn open(&mut self) -> &mut Batch {
         &mut self.open
     }
 
-    /// Sends a report if one is due: every `period`, and at once after a burst of failures.
+    /// Sends a report if one is due: every `period`, sooner with traffic, and at once after a burst of failures.
     pub fn on_tick(&mut self, host: &impl Uploads, uplink: &Uplink, period: Duration) {
         let now = host.now_ms();
         let is_over = match &self.delivery {
@@ -81,7 +92,10 @@ impl Reporter {
             Delivery::Pending(pending) => now.abs_diff(pending.sealed_ms) >= OLDEST_MS,
         };
         let age = self.opened_ms.map(|opened| now.abs_diff(opened));
-        let is_due = age.is_none_or(|age| u128::from(age) >= period.as_millis());
+        let has_traffic = self.open.traffic().is_some_and(|it| !it.is_empty());
+        let is_due = age.is_none_or(|age| {
+            u128::from(age) >= period.as_millis() || has_traffic && age >= TRAFFIC_MS
+        });
         if is_over && (is_due || self.open.has_burst()) {
             self.seal(uplink, now);
         }
@@ -105,11 +119,16 @@ impl Reporter {
             // The policy came from a controller that reads details, but one of an earlier release got the report.
             b"400" if pending.detailed.is_some() => {
                 if let Some(mut report) = pending.detailed.take() {
-                    report.batch.make_plain();
+                    if report.batch.take_traffic().is_some() {
+                        self.traffic_refused_ms = Some(host.now_ms());
+                    } else {
+                        report.batch.make_plain();
+                        self.details_refused_ms = Some(host.now_ms());
+                    }
+                    pending.detailed = (!report.batch.is_plain()).then(|| report.clone());
                     pending.report = report.encode();
                 }
                 (pending.call, pending.sent_ms) = (None, 0);
-                self.details_refused_ms = Some(host.now_ms());
             }
             [b'4', ..] => {
                 let status = String::from_utf8_lossy(status);
@@ -142,10 +161,14 @@ impl Reporter {
         if opened.is_some_and(|opened| now.abs_diff(opened) >= OLDEST_MS) {
             batch = Batch::default();
         }
-        if self
-            .details_refused_ms
-            .is_some_and(|refused| now.abs_diff(refused) < PLAIN_MS)
-        {
+        let is_recent =
+            |refused: Option<u64>| refused.is_some_and(|at| now.abs_diff(at) < PLAIN_MS);
+        if self.is_monitoring && !is_recent(self.traffic_refused_ms) {
+            batch.traffic_mut();
+        } else {
+            batch.take_traffic();
+        }
+        if is_recent(self.details_refused_ms) {
             batch.make_plain();
         }
         let has_details = !batch.is_plain();

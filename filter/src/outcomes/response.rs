@@ -48,7 +48,9 @@ impl Response {
             buffer.make_ascii_lowercase();
         }
         let (head, content) = (Head::new(status, buffer), Content::of(buffer));
-        let last_frame = (head.body == Body::Framed).then(|| Box::new(StatusFrame::new(buffer)));
+        let reads_body = !request.is_only_sampled();
+        let last_frame =
+            (head.body == Body::Framed && reads_body).then(|| Box::new(StatusFrame::new(buffer)));
         let is_encoded = is_described && head.body == Body::Whole && {
             read("content-encoding", buffer);
             !buffer.is_empty() && !buffer.eq_ignore_ascii_case(b"identity")
@@ -72,7 +74,7 @@ impl Response {
             rules: 0,
             start: Vec::new(),
             last_frame,
-            wanted: if head.body == Body::Grpc {
+            wanted: if head.body == Body::Grpc && reads_body {
                 GRPC_PREFIX
             } else if is_graphql && !is_encoded {
                 ErrorRule::BODY_BYTES
@@ -127,13 +129,8 @@ impl Response {
 
     /// Its head, with the policy's own errors.
     pub(super) fn head(&self, request: &CountedRequest) -> Head {
-        let mut rules = request.error_rules().iter().zip(0..u16::BITS);
-        let is_error = !self.head.status.is_failure()
-            && rules.any(|(rule, bit)| {
-                self.rules >> bit & 1 == 1
-                    && rule.has_status(self.head.code)
-                    && rule.matches_body(&self.start)
-            });
+        let is_error =
+            !self.head.status.is_failure() && self.broken_rules(request).next().is_some();
         let status = if is_error {
             Ending::PolicyError
         } else {
@@ -143,6 +140,24 @@ impl Response {
             status,
             ..self.head
         }
+    }
+
+    /// Whether only its body gives it this ending, or would give it another.
+    pub(super) fn has_ending_in_body(&self, request: &CountedRequest, ending: Ending) -> bool {
+        if ending == Ending::PolicyError {
+            return self.broken_rules(request).all(|rule| !rule.json.is_empty());
+        }
+        self.head.body == Body::Framed && self.head.has_data && self.head.is_complete
+    }
+
+    fn broken_rules<'r>(&self, request: &'r CountedRequest) -> impl Iterator<Item = &'r ErrorRule> {
+        let rules = request.error_rules().iter().zip(0..u16::BITS);
+        let broken = rules.filter(|(rule, bit)| {
+            self.rules >> bit & 1 == 1
+                && rule.has_status(self.head.code)
+                && rule.matches_body(&self.start)
+        });
+        broken.map(|(rule, _)| rule)
     }
 
     /// What its ending does not say.

@@ -16,6 +16,7 @@ const OUTBOX: &str = "ombre/outcomes/2";
 const LEASE: &str = "ombre/reporter/2";
 /// The VMs of an earlier release hand in their last counts here when they end.
 const PLAIN_OUTBOX: &str = "ombre/outcomes/1";
+const TRAFFIC_OUTBOX: &str = "ombre/traffic/1";
 const ZONE: &str = "ombre/zone/1";
 const UPLINK: &str = "ombre/uplink/1";
 
@@ -54,6 +55,7 @@ impl SharedOutcomes {
             None,
         );
         memory.create(OUTBOX);
+        memory.create(TRAFFIC_OUTBOX);
         memory.create(LEASE);
     }
 
@@ -93,6 +95,10 @@ impl SharedOutcomes {
         open.merge(&counted);
         open.merge_encoded(&drain(host, OUTBOX));
         open.merge_encoded_plain(&drain(host, PLAIN_OUTBOX));
+        if self.reporter.is_monitoring {
+            let handed_in = drain(host, TRAFFIC_OUTBOX);
+            self.reporter.open().traffic_mut().merge_encoded(&handed_in);
+        }
         if self.uplink.is_none() {
             let zone = host.read(ZONE).0.unwrap_or_default();
             self.reporter.set_zone(&String::from_utf8_lossy(&zone));
@@ -101,6 +107,11 @@ impl SharedOutcomes {
         if let Some(uplink) = &self.uplink {
             self.reporter.on_tick(host, uplink, period);
         }
+    }
+
+    /// As [`Reporter::set_monitoring`].
+    pub const fn set_monitoring(&mut self, is_monitoring: bool) {
+        self.reporter.set_monitoring(is_monitoring);
     }
 
     /// Runs the plan's probes, if this VM reports.
@@ -126,18 +137,24 @@ impl SharedOutcomes {
     fn hand_in(&mut self, memory: &impl SharedMemory, mut counted: Batch) {
         self.uplink = None;
         counted.merge(&self.reporter.resign());
-        if counted.is_empty() {
-            return;
+        if let Some(traffic) = counted.traffic().filter(|it| !it.is_empty()) {
+            append(memory, TRAFFIC_OUTBOX, &|bytes| traffic.encode_into(bytes));
         }
-        counted.trim(NamedUnits::OPEN);
-        memory.update(OUTBOX, |before| {
-            let mut after = before.to_vec();
-            if after.len() < Report::LARGEST {
-                counted.encode_into(&mut after);
-            }
-            (after, ())
-        });
+        if !counted.is_empty() {
+            counted.trim(NamedUnits::OPEN);
+            append(memory, OUTBOX, &|bytes| counted.encode_into(bytes));
+        }
     }
+}
+
+fn append(memory: &impl SharedMemory, outbox: &str, encode: &dyn Fn(&mut Vec<u8>)) {
+    memory.update(outbox, |before| {
+        let mut after = before.to_vec();
+        if after.len() < Report::LARGEST {
+            encode(&mut after);
+        }
+        (after, ())
+    });
 }
 
 fn drain(memory: &impl SharedMemory, outbox: &str) -> Vec<u8> {

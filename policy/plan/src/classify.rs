@@ -8,6 +8,8 @@ mod disabled;
 mod diversion;
 mod evaluation;
 mod ranking;
+mod sampling;
+mod takeover;
 mod unit;
 mod visit;
 mod wish;
@@ -16,6 +18,7 @@ use std::cell::OnceCell;
 
 use crate::decisions::ServiceDecision;
 use crate::headers::{HeaderMap, Single};
+use crate::monitoring::UsedQuotas;
 use crate::path::{self, Segments};
 use crate::plan::{Binding, Plan, RoutePlan, ServicePlan};
 use crate::request::{Field, RequestView};
@@ -39,6 +42,7 @@ pub struct Scratch {
     route_name: Vec<u8>,
     cohorts: Cohorts,
     admitter: Admitter,
+    quotas: UsedQuotas,
 }
 
 impl PlanSnapshot {
@@ -119,7 +123,7 @@ impl PlanSnapshot {
             minted: OnceCell::new(),
             rollout: OnceCell::new(),
         };
-        match chooser.choose(cohorts) {
+        match chooser.choose(cohorts, &mut scratch.quotas) {
             Ok(choice) => Verdict::Route(Routed {
                 plan,
                 switches,
@@ -178,7 +182,11 @@ struct Chooser<'a, 's, E> {
 }
 
 impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
-    fn choose(&self, cohorts: &mut Cohorts) -> Result<Choice<'a>, Refusal<'a>> {
+    fn choose(
+        &self,
+        cohorts: &mut Cohorts,
+        quotas: &mut UsedQuotas,
+    ) -> Result<Choice<'a>, Refusal<'a>> {
         let color = self.color();
         let stage = self.stage();
         let verified = stage.and_then(|stage| self.verified(stage));
@@ -210,12 +218,15 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             version = to;
             reason = why;
         }
-        let mut degraded = None;
-        if reason != Reason::Verification
-            && let Some(fallback) = self.decision.fallback(version)
-        {
-            degraded = self.service.version(version);
-            version = fallback;
+        let (mut degraded, mut moved_from) = (None, None);
+        if reason != Reason::Verification {
+            if let Some(fallback) = self.decision.fallback(version) {
+                degraded = self.service.version(version);
+                version = fallback;
+            } else if let Some(stable) = self.taken_over(version, quotas) {
+                (degraded, moved_from) = (self.service.version(version), Some(version));
+                version = stable;
+            }
         }
         let counted = self.counted_unit();
         let fingerprint = self.fingerprint(counted);
@@ -246,6 +257,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             serving: serving.ok_or_else(|| self.unknown(404))?,
             reason,
             degraded,
+            moved_from,
             color,
             request,
             unit: bucketed.unit,
@@ -255,7 +267,9 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             is_unserved,
             is_split: self.is_split(),
             page,
-            allowed: self.passage(version, degraded.is_none().then_some(reason), request),
+            allowed: self
+                .passage(version, degraded.is_none().then_some(reason), request)
+                .filter(|_| moved_from.is_none()),
             is_staged: stage.is_some(),
             recolored_by: self.recolored_by(&color),
             shadow: shadow.and_then(|version| self.service.version(version)),

@@ -16,6 +16,7 @@ pub mod filter_kind;
 pub mod hash;
 pub mod headers;
 mod measuring;
+pub mod monitoring;
 pub mod outcomes;
 pub mod page;
 mod path;

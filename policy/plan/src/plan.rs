@@ -9,10 +9,13 @@ mod records;
 mod service;
 pub(crate) mod table;
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::headers::{HeaderMap, Single};
 use crate::measuring::MeasuringPlan;
+use crate::monitoring::{MonitoredService, MonitoringPlan};
 use crate::outcomes::CountingPlan;
 use crate::pins::PinPlan;
 use crate::probe::Probe;
@@ -50,6 +53,8 @@ pub struct Plan {
     pub(crate) counting: CountingPlan,
     #[serde(skip)]
     pub(crate) measuring: MeasuringPlan,
+    #[serde(skip)]
+    pub(crate) monitoring: MonitoringPlan,
     #[serde(skip)]
     bindings: Bindings,
     /// In the order of the services, up to the last one that pins pages.
@@ -113,6 +118,10 @@ pub enum RewritePart {
 }
 
 impl Plan {
+    pub(crate) fn monitored(&self, service: u32) -> Option<&Arc<MonitoredService>> {
+        self.monitoring.get(service as usize)?.as_ref()
+    }
+
     pub(crate) fn pins(&self, service: u32) -> Option<&PinPlan> {
         self.pins.get(service as usize)?.as_ref()
     }

@@ -12,6 +12,9 @@ use crate::switches::Switches;
 use crate::token::{DEBUG_HEADER, STAGE_HEADER, SentToken};
 use crate::vocabulary::is_unsafe_method;
 
+/// The time between two reports of an Envoy that only monitors, and has no requests.
+const IDLE_PERIOD: Duration = Duration::from_secs(5);
+
 /// A plan with the decisions that belong to it. Clones share the plan, and threads may share a snapshot.
 #[derive(Clone, Debug, Default)]
 pub struct PlanSnapshot {
@@ -54,11 +57,19 @@ impl PlanSnapshot {
         self.decisions.has_freezes() && is_unsafe_method(method)
     }
 
-    /// The time between two reports of outcomes; `None` when no service is counted and no experiment is measured.
+    /// The longest time between two reports of outcomes; `None` when no service is counted or monitored, and no experiment
+    /// is measured.
     pub fn report_period(&self) -> Option<Duration> {
         let plan = self.plan.as_ref()?;
         let measuring = (!plan.measuring.is_empty()).then_some(Duration::from_secs(1));
-        plan.counting.period().or(measuring)
+        let monitoring = self.is_monitoring().then_some(IDLE_PERIOD);
+        plan.counting.period().or(measuring).or(monitoring)
+    }
+
+    /// Whether the versions of any service have a health.
+    pub fn is_monitoring(&self) -> bool {
+        let plan = self.plan.as_deref();
+        plan.is_some_and(|plan| !plan.monitoring.is_empty())
     }
 
     /// The slots to probe.

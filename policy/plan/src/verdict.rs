@@ -78,6 +78,8 @@ pub(crate) struct Choice<'a> {
     pub(crate) reason: Reason,
     /// The degraded version that this one replaces.
     pub(crate) degraded: Option<&'a VersionPlan>,
+    /// The number of that version, if a takeover has moved the request.
+    pub(crate) moved_from: Option<u8>,
     pub(crate) color: ResolvedColor<'a>,
     pub(crate) request: Option<VersionRequest>,
     pub(crate) unit: ResolvedUnit<'a>,
@@ -238,12 +240,14 @@ impl<'a> Routed<'a> {
 
     /// What to remember until the request ends, if its service is counted or it takes part in a measured experiment.
     pub fn counted(&self) -> Option<CountedRequest> {
+        let is_counted = self.plan.counting.service(self.route.service).is_some();
+        (is_counted || !self.visits.is_empty()).then(|| self.remembered())
+    }
+
+    pub(crate) fn remembered(&self) -> CountedRequest {
         let service = self.plan.counting.service(self.route.service);
-        let visits = self.visits;
-        if service.is_none() && visits.is_empty() {
-            return None;
-        }
-        let experiments = visits
+        let experiments = self
+            .visits
             .iter()
             .filter_map(|(position, visit)| self.plan.measuring.participation(*position, *visit));
         let unit = self.choice.fingerprint;
@@ -258,7 +262,11 @@ impl<'a> Routed<'a> {
             }
             _ => false,
         };
-        Some(CountedRequest {
+        CountedRequest {
+            health: None,
+            moved_from: self.choice.moved_from,
+            is_group_displaced: self.choice.degraded.is_some()
+                && self.choice.reason == Reason::Experiment,
             service: service.cloned(),
             experiments: experiments.collect(),
             version: self.choice.version,
@@ -277,7 +285,7 @@ impl<'a> Routed<'a> {
                 unit,
                 self.request.headers,
             ),
-        })
+        }
     }
 
     /// The groups of the request, each as `experiment=group`.

@@ -184,7 +184,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         self.units().first(sources, || self.mint())
     }
 
-    fn units(&self) -> UnitReader<'a, '_> {
+    pub(super) fn units(&self) -> UnitReader<'a, '_> {
         UnitReader {
             request: self.request,
             service: self.service,

@@ -1,10 +1,12 @@
 //! Reads the unit that a request carries.
 
-use crate::hash::is_unit;
+use crate::hash::{Seed, is_unit};
+use crate::outcomes::{Fingerprint, is_health_path};
 use crate::plan::ServicePlan;
 use crate::plan::paths::bare_host;
 use crate::query;
-use crate::request::RequestView;
+use crate::request::{Field, RequestView};
+use crate::robots::is_probe;
 use crate::targeting::client_address;
 use crate::verdict::ResolvedUnit;
 use crate::vocabulary::UnitSource;
@@ -69,6 +71,29 @@ impl<'a> UnitReader<'a, '_> {
             UnitSource::Host => self.in_url(source).map(ResolvedUnit::Host),
         });
         found.unwrap_or(ResolvedUnit::Missing)
+    }
+
+    /// Tells clients apart without minting a unit. One that has none is known by its forwarded address and its agent.
+    #[inline(never)]
+    pub(super) fn client(self, seed: Seed) -> Fingerprint {
+        if let Some(unit) = self.first(&self.service.units, || None).bytes() {
+            return seed.fingerprint(unit);
+        }
+        let mut hops = self.header(b"x-forwarded-for").split(|byte| *byte == b',');
+        let address = hops.next().unwrap_or_default();
+        seed.fingerprint(&[address, b" ", self.header(b"user-agent")].concat())
+    }
+
+    /// Whether the request is a health check, a monitor's or a preflight.
+    #[inline(never)]
+    pub(super) fn is_probe(self) -> bool {
+        self.request.first(Field::Method) == b"OPTIONS"
+            || is_health_path(self.request.path)
+            || is_probe(self.header(b"user-agent"))
+    }
+
+    fn header(self, name: &'static [u8]) -> &'a [u8] {
+        self.request.headers.all(name).next().unwrap_or_default()
     }
 
     #[inline(never)]

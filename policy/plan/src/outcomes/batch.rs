@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::sample::is_sample;
-use super::{NamedUnits, Outcome, OutcomeDetails, Tally};
+use super::{NamedUnits, Outcome, OutcomeDetails, Tally, Traffic};
 
 const LONGEST_ZONE: usize = 128;
 
@@ -13,15 +13,19 @@ pub struct Batch {
     /// Sorted by their ids, each once.
     pub(super) versions: Vec<VersionTally>,
     pub(super) zone: String,
+    /// `None` if no filter that monitors has counted it.
+    pub(super) traffic: Option<Traffic>,
 }
 
 /// The encodings of a batch, by the number that a report gives them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Format {
     /// What every controller reads.
     Plain = 1,
     /// Adds the zone, minted units, two endings, and after each tally its details.
     Detailed = 2,
+    /// Adds the traffic of monitored services, after the zone.
+    Monitored = 3,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +43,7 @@ impl VersionTally {
     /// Reads one from the start of the bytes.
     pub(super) fn take(format: Format, bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (mut version, mut rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
-        if format == Format::Detailed {
+        if format >= Format::Detailed {
             (version.tally.details, rest) = postcard::take_from_bytes(rest).ok()?;
         }
         version.tally.is_sample = is_sample(&version.version);
@@ -82,14 +86,32 @@ impl Batch {
         self.zone = shown.take(LONGEST_ZONE).collect();
     }
 
+    /// The traffic of monitored services. `None` unless a filter that monitors has counted it.
+    pub const fn traffic(&self) -> Option<&Traffic> {
+        self.traffic.as_ref()
+    }
+
+    /// The same, to add to. From now on the batch says that its filter monitors, also without a request.
+    pub fn traffic_mut(&mut self) -> &mut Traffic {
+        self.traffic.get_or_insert_default()
+    }
+
+    /// Removes that traffic, which controllers before 0.4.0 refuse.
+    pub const fn take_traffic(&mut self) -> Option<Traffic> {
+        self.traffic.take()
+    }
+
     /// Whether it has nothing that controllers of earlier releases refuse.
     pub fn is_plain(&self) -> bool {
-        self.zone.is_empty() && self.versions.iter().all(|version| version.tally.is_plain())
+        self.zone.is_empty()
+            && self.traffic.is_none()
+            && self.versions.iter().all(|version| version.tally.is_plain())
     }
 
     /// Forgets what those controllers refuse. It keeps every request.
     pub fn make_plain(&mut self) {
         self.zone.clear();
+        self.traffic = None;
         self.drop_samples();
         self.versions
             .iter_mut()
@@ -112,6 +134,9 @@ impl Batch {
     /// Adds all requests of another batch.
     pub fn merge(&mut self, other: &Self) {
         other.versions.iter().for_each(|it| self.merge_version(it));
+        if let Some(traffic) = &other.traffic {
+            self.traffic_mut().merge(traffic);
+        }
     }
 
     /// The versions of one service, each with its build and its requests.
@@ -125,9 +150,12 @@ impl Batch {
     /// Forgets the services whose name `is_kept` refuses.
     pub fn retain_services(&mut self, is_kept: impl Fn(&str) -> bool) {
         self.versions.retain(|version| is_kept(&version.service));
+        if let Some(traffic) = &mut self.traffic {
+            traffic.retain_services(is_kept);
+        }
     }
 
-    /// Whether no request is counted.
+    /// Whether no request is counted, apart from its [traffic](Self::traffic).
     pub const fn is_empty(&self) -> bool {
         self.versions.is_empty()
     }
@@ -142,7 +170,7 @@ impl Batch {
         self.versions.iter_mut().for_each(|it| it.tally.trim(named));
     }
 
-    /// Appends its bytes. The bytes of several batches in a row are those of their sum.
+    /// Appends its bytes, without its traffic. The bytes of several batches in a row are those of their sum.
     pub fn encode_into(&self, bytes: &mut Vec<u8>) {
         self.encode_as(Format::Detailed, bytes);
     }
@@ -161,7 +189,7 @@ impl Batch {
         for version in &self.versions {
             // Writing plain data to memory cannot fail.
             bytes.extend(postcard::to_allocvec(version).unwrap_or_default());
-            if format == Format::Detailed {
+            if format >= Format::Detailed {
                 bytes.extend(postcard::to_allocvec(&version.tally.details).unwrap_or_default());
             }
         }

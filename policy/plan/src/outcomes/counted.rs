@@ -5,15 +5,16 @@ use std::sync::Arc;
 use super::counting::{CountedService, CountedVersion, CountingOptions, CountingPlan};
 use super::summary::RequestSummary;
 use super::{
-    Batch, Ending, ErrorRule, Exemplar, ExpectedChange, Fingerprint, Latency, Outcome,
-    OutcomeDetails, Remark, Remarks, Sampler, Shape, Signal, sample_of,
+    Batch, Ending, ErrorRule, Exemplar, ExpectedChange, Fingerprint, FlowName, Latency, Outcome,
+    OutcomeDetails, Remark, Remarks, SampledRequest, Sampler, Shape, Signal, sample_of,
 };
 use crate::headers::HeaderMap;
 use crate::measuring::Participation;
+use crate::monitoring::MonitoredService;
 use crate::protection::{Passage, Protection};
 use crate::verdict::{OpenPage, Reason};
 
-/// A request of a counted service, or in a measured experiment, that has not ended.
+/// A request that has not ended: of a counted service, in a measured experiment, or in the sample of its version.
 #[derive(Debug)]
 pub struct CountedRequest {
     pub(crate) service: Option<Arc<CountedService>>,
@@ -23,6 +24,11 @@ pub struct CountedRequest {
     /// Whether Envoy's route made it a request of its service.
     pub(crate) is_bound: bool,
     pub(crate) is_diverted: bool,
+    pub(crate) health: Option<HealthSample>,
+    /// The version that its own has taken it over from.
+    pub(crate) moved_from: Option<u8>,
+    /// Whether its group has a version, and another one serves it.
+    pub(crate) is_group_displaced: bool,
     pub(crate) page: Option<OpenPage>,
     /// Whether Envoy's route leads to its version without the filter.
     pub keeps_cluster: bool,
@@ -30,6 +36,14 @@ pub struct CountedRequest {
     pub(crate) decided: bool,
     pub(crate) unit: Option<Fingerprint>,
     pub(crate) details: RequestDetails,
+}
+
+/// What the health of its version needs of a sampled request.
+#[derive(Debug)]
+pub(crate) struct HealthSample {
+    pub(crate) service: Arc<MonitoredService>,
+    pub(crate) client: Fingerprint,
+    pub(crate) is_probe: bool,
 }
 
 /// What only reports of format 2 need of a request.
@@ -182,19 +196,19 @@ impl CountedRequest {
 
     /// Whether its own version is served by this cluster; `None` when Envoy may have a route of its own for it.
     pub fn is_served_by(&self, cluster: &[u8]) -> Option<bool> {
-        let Some(service) = &self.service else {
+        let monitored = self.health.as_ref().map(|it| &it.service.counted);
+        let Some(service) = self.service.as_deref().or(monitored) else {
             return Some(true);
         };
+        let own = service.versions.get(usize::from(self.version));
         let serves = |version: &CountedVersion| version.cluster.as_bytes() == cluster;
-        if self.version().is_some_and(serves) {
+        if own.is_some_and(serves) {
             return Some(true);
         }
         if service.versions.iter().any(serves) {
             return Some(false);
         }
-        let own = self
-            .version()
-            .and_then(|own| without_port(own.cluster.as_bytes()));
+        let own = own.and_then(|own| without_port(own.cluster.as_bytes()));
         (self.is_bound).then(|| own.is_some() && own == without_port(cluster))
     }
 
@@ -203,8 +217,57 @@ impl CountedRequest {
         self.count_shaped(batch, ending, micros, None);
     }
 
+    /// Adds it to the sample of the version that served it, if it was picked. After a rescue that is the stable version, and
+    /// the candidate gets a failure.
+    pub fn sample_health(&self, batch: &mut Batch, last: Ending, micros: u64, is_rescued: bool) {
+        let Some(health) = &self.health else {
+            return;
+        };
+        let service = &health.service.counted;
+        let mut add = |version, ending| {
+            let latency = Latency::new(micros, service.limit);
+            let mut request = SampledRequest::new(health.client, ending, latency);
+            request.is_probe = health.is_probe;
+            if let Some(name) = FlowName::of(service, version, self.moved_from) {
+                batch.traffic_mut().sample(name, request);
+            }
+        };
+        match self.protection().filter(|_| is_rescued) {
+            Some((_, protection)) => {
+                add(protection.stable, last);
+                // Only the stable build has the hashed files of its open pages.
+                if !self.is_chunk() {
+                    add(self.version, Ending::Rescued);
+                }
+            }
+            None => add(self.version, last),
+        }
+    }
+
+    /// Whether it is followed only for the health of its version, for which no body is read.
+    pub const fn is_only_sampled(&self) -> bool {
+        self.service.is_none() && self.experiments.is_empty()
+    }
+
+    /// How it counts for the health of its groups. A group gets no credit for what another version has served, and a
+    /// takeover counts against it as a rescue does.
+    pub const fn ending_for_groups(&self, ending: Ending) -> Option<Ending> {
+        match (self.is_group_displaced, self.moved_from) {
+            // Only the sample is checked for the policy's errors, which would skew the groups.
+            (false, _) if self.service.is_none() && matches!(ending, Ending::PolicyError) => {
+                Some(Ending::Ok)
+            }
+            (false, _) => Some(ending),
+            (true, Some(_)) => Some(Ending::Rescued),
+            (true, None) => None,
+        }
+    }
+
     /// What its policy defines as an error.
     pub fn error_rules(&self) -> &[ErrorRule] {
+        if let (None, Some(health)) = (&self.service, &self.health) {
+            return &health.service.errors;
+        }
         let options = self.details.options.as_ref();
         options
             .and_then(|options| options.errors.as_deref())
@@ -221,6 +284,7 @@ impl CountedRequest {
     ) {
         if Exemplar::rank(ending).is_some()
             && !self.is_diverted
+            && self.moved_from.is_none()
             && self.may_report_path()
             && let Some((service, version)) = self.service.as_ref().zip(self.version())
             && let Some(tally) = batch.tally((&service.name, &version.name, version.build))
@@ -267,6 +331,7 @@ impl CountedRequest {
         };
         if !self.decided
             || self.is_diverted
+            || self.moved_from.is_some()
             || self.details.options.is_none()
             || self.details.is_unsampled
             || ending == Ending::Misrouted
@@ -357,9 +422,10 @@ impl CountedRequest {
         }
     }
 
-    /// The version for which it counts.
+    /// The version for which it counts in a release. A moved request was meant for another API, so it counts for none.
     fn blamed(&self) -> Option<&CountedVersion> {
         match self.protection() {
+            _ if self.moved_from.is_some() => None,
             Some((Passage::ShortCircuited, protection)) => self
                 .service
                 .as_ref()?

@@ -100,7 +100,7 @@ impl Remarks {
 }
 
 /// Whether a request target is that of a health check, such as `/actuator/health/liveness` or `/__heartbeat__`.
-pub(super) fn is_health_path(target: &[u8]) -> bool {
+pub(crate) fn is_health_path(target: &[u8]) -> bool {
     let is_among = |names: &[&str], segment| {
         str::from_utf8(segment).is_ok_and(|it| names.contains(&it.trim_matches('_')))
     };

@@ -1,15 +1,17 @@
-//! The body of `POST /v1/delivery/outcomes`: `OMBO`, the format (u8), then in postcard the head, in format 2
-//! the zone, and each version. A report has the earliest format that can hold it, so a follower forwards what it got.
+//! The body of `POST /v1/delivery/outcomes`: `OMBO`, the format (u8), then in postcard the head, from format 2 on
+//! the zone, in format 3 the traffic of monitored services, and each version. A report has the earliest format that can hold it, so a follower forwards what it got.
 
 use serde::{Deserialize, Serialize};
 
-use super::Batch;
 use super::batch::{Format, VersionTally};
+use super::{Batch, Traffic};
 
 const MAGIC: &[u8] = b"OMBO";
-const FORMAT: u8 = Format::Detailed as u8;
+const FORMAT: u8 = Format::Monitored as u8;
 const MOST_VERSIONS: usize = 10_000;
 const LONGEST_NAME: usize = 1024;
+/// Samples beyond this many bytes are thinned out, which leaves room for the releases.
+const LARGEST_TRAFFIC: usize = Report::LARGEST / 4;
 
 /// What one Envoy counted since its last report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,16 +71,25 @@ impl Report {
             .versions
             .iter_mut()
             .for_each(|version| version.tally.seal());
-        let format = if self.batch.is_plain() {
-            Format::Plain
-        } else {
-            Format::Detailed
+        let format = match self.batch.traffic {
+            Some(_) => Format::Monitored,
+            None if self.batch.is_plain() => Format::Plain,
+            None => Format::Detailed,
         };
         let mut bytes = [MAGIC, &[format as u8]].concat();
         // Writing plain data to memory cannot fail.
         bytes.extend(postcard::to_allocvec(&self.head).unwrap_or_default());
-        if format == Format::Detailed {
+        if format >= Format::Detailed {
             bytes.extend(postcard::to_allocvec(&self.batch.zone).unwrap_or_default());
+        }
+        if let Some(traffic) = &mut self.batch.traffic {
+            let before = bytes.len();
+            traffic.encode_into(&mut bytes);
+            if bytes.len() > LARGEST_TRAFFIC {
+                traffic.thin(bytes.len().div_ceil(LARGEST_TRAFFIC));
+                bytes.truncate(before);
+                traffic.encode_into(&mut bytes);
+            }
         }
         let head = bytes.len();
         self.batch.encode_as(format, &mut bytes);
@@ -103,6 +114,7 @@ impl Report {
         let (format, body) = match bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first) {
             Some((1, body)) => (Format::Plain, body),
             Some((2, body)) => (Format::Detailed, body),
+            Some((3, body)) => (Format::Monitored, body),
             Some((&format, _)) => return Err(ReportError::Format(format)),
             None => return Err(ReportError::Magic),
         };
@@ -111,11 +123,18 @@ impl Report {
         let head = head.filter(|(head, _)| is_name(&head.node));
         let (head, mut rest) = head.ok_or(damaged(body))?;
         let mut zone = String::new();
-        if format == Format::Detailed {
+        if format >= Format::Detailed {
             let read = postcard::take_from_bytes::<String>(rest).ok();
             (zone, rest) = read
                 .filter(|(zone, _)| is_name(zone))
                 .ok_or(damaged(rest))?;
+        }
+        let mut traffic = None;
+        if format == Format::Monitored {
+            let read = postcard::take_from_bytes::<Traffic>(rest).ok();
+            let read = read.filter(|(read, _)| read.is_valid(is_name));
+            let (read, after) = read.ok_or(damaged(rest))?;
+            (traffic, rest) = (Some(read), after);
         }
         let mut versions: Vec<VersionTally> = Vec::new();
         while !rest.is_empty() {
@@ -133,7 +152,11 @@ impl Report {
             versions.push(next);
             rest = after;
         }
-        let batch = Batch { versions, zone };
+        let batch = Batch {
+            versions,
+            zone,
+            traffic,
+        };
         Ok(Self { head, batch })
     }
 }

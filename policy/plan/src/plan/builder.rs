@@ -9,6 +9,7 @@ use super::paths::{End, FOLDED, PatternEdge, Tree};
 use super::table::{LabelTable, TextSpan};
 use super::{Plan, RouteOptions, RoutePlan, ServicePlan};
 use crate::measuring::{MeasuredExperiment, Tracking};
+use crate::monitoring::MonitoredService;
 use crate::outcomes::{CountedService, CountingOptions, ExpectedChange, Remarks};
 use crate::path::folded;
 use crate::pattern::Pattern;
@@ -106,6 +107,13 @@ impl PlanBuilder {
     pub fn count(&mut self, service: CountedService, period: Duration) {
         let number = self.plan.services.len();
         self.plan.counting.add(number, service, period);
+    }
+
+    /// Gives a health to the versions of the service that is added next.
+    pub fn monitor(&mut self, service: MonitoredService) {
+        let all = &mut self.plan.monitoring;
+        all.resize(self.plan.services.len(), None);
+        all.push(Some(Arc::new(service)));
     }
 
     /// Lets filters report the details of the counted service that is added next.

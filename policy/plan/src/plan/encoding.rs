@@ -97,6 +97,7 @@ impl Plan {
             ),
             (!self.moved_pages.is_empty(), encoded(&self.moved_pages)),
             (!self.earlier_pins.is_empty(), encoded(&self.earlier_pins)),
+            (!self.monitoring.is_empty(), encoded(&self.monitoring)),
             // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
@@ -171,7 +172,10 @@ impl Plan {
                 (plan.moved_pages, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                (plan.earlier_pins, _) = postcard::take_from_bytes(rest)?;
+                (plan.earlier_pins, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.monitoring, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

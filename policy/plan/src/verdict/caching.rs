@@ -6,6 +6,13 @@ use crate::targeting::Effect;
 use crate::vocabulary::{ColorSource, Detector, UnitSource, VersionSource};
 
 impl Choice<'_> {
+    /// Whether another API answers than the one that the request was meant for. A cache would serve that answer under the
+    /// same URL after the version is back.
+    pub(super) fn has_other_api(&self) -> bool {
+        self.degraded
+            .is_some_and(|meant| meant.number != self.serving.number)
+    }
+
     /// Whether no shared cache may store the response. `Vary` is not enough for a new cookie, a token, a tag that is set
     /// behind the cache, an address, a pin or a diversion, which end
     /// unannounced, or a tester's color, which must not leak through a CDN that

@@ -178,12 +178,15 @@ impl Routed<'_> {
     fn write_caching(&mut self, sets_pin: bool, edit: &mut impl FnMut(Edit<'_>)) {
         let caching = self.route.options.caching;
         let method = self.request.first(Field::Method);
-        if caching == Caching::Untouched || !matches!(method, b"GET" | b"HEAD") {
+        let is_moved = self.choice.moved_from.is_some();
+        if caching == Caching::Untouched && !is_moved || !matches!(method, b"GET" | b"HEAD") {
             return;
         }
         self.choice.list_deciding_headers(self.service, self.buffer);
         let varies = !self.buffer.is_empty();
-        if sets_pin
+        if is_moved || self.choice.has_other_api() {
+            edit(Edit::Set("x-ombre-cache-control", b"no-store"));
+        } else if sets_pin
             || self.choice.is_personal(self.service)
             || caching == Caching::Private && varies
         {
@@ -239,7 +242,9 @@ impl Routed<'_> {
             return None;
         }
         let choice = &self.choice;
-        let tag = pins.tag(choice.version)?;
+        let tag = pins
+            .tag(choice.version)
+            .filter(|_| choice.moved_from.is_none())?;
         let has_users =
             choice.is_split || choice.reason == Reason::Rollout && choice.degraded.is_none();
         let rollout = self.service.rollout.as_ref().filter(|_| has_users);

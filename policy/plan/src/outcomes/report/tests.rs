@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::outcomes::{Ending, Fingerprint, Latency, Outcome};
+use crate::outcomes::{Ending, Fingerprint, FlowName, Latency, Outcome, SampledRequest};
 
 const V2: (&str, &str, u32) = ("shop", "v2", 7);
 
@@ -49,6 +49,47 @@ fn heavy_users_keep_their_name_among_many() {
 }
 
 #[test]
+fn traffic_keeps_every_request_and_a_bounded_sample() {
+    let mut batch = Batch::default();
+    batch.add(V2, &outcome("all", 1, Ending::Ok, 5_000));
+    let (traffic, versions) = (batch.traffic_mut(), (0..64).map(|it| format!("v{it}")));
+    for version in versions {
+        let name = FlowName::new("shop", &version, 0).moved_from("old");
+        traffic.count(name, 70_000);
+        for client in 0..7000 {
+            let ending = [Ending::Ok, Ending::ServerError][usize::from(client % 7 == 0)];
+            let (client, latency) = (Fingerprint::new(client << 50), Latency::new(5_000, 800_000));
+            traffic.sample(name, SampledRequest::new(client, ending, latency));
+        }
+    }
+    let bytes = sent(batch);
+    assert!(
+        bytes.len() <= LARGEST_TRAFFIC + 100,
+        "{} bytes",
+        bytes.len()
+    );
+    let read = Report::decode(&bytes).unwrap().batch;
+    assert_eq!(count(&read, |_| true), 1);
+    assert_eq!(read.traffic().unwrap().of("shop").count(), 64);
+    for flow in read.traffic().unwrap().of("shop") {
+        let failed = flow
+            .samples
+            .iter()
+            .filter(|it| it.ending != Ending::Ok)
+            .count();
+        assert_eq!(
+            (flow.requests, flow.moved_from.as_deref()),
+            (70_000, Some("old"))
+        );
+        assert_eq!(100 * failed / flow.samples.len(), 14);
+    }
+    assert!(matches!(
+        Report::decode(&bytes[..500]),
+        Err(ReportError::Damaged(_))
+    ));
+}
+
+#[test]
 fn too_much_variety_loses_details_and_no_request() {
     let mut batch = Batch::default();
     let routes: Vec<String> = (0..300).map(|number| format!("route-{number}")).collect();
@@ -72,7 +113,7 @@ fn bad_reports_are_refused_with_the_cause() {
     for (name, bytes, error) in [
         ("empty", vec![], ReportError::Magic),
         ("json", b"{\"after\":0}".to_vec(), ReportError::Magic),
-        ("later", b"OMBO\x03".to_vec(), ReportError::Format(3)),
+        ("later", b"OMBO\x04".to_vec(), ReportError::Format(4)),
         ("no head", good[..6].to_vec(), damaged(5)),
         ("cut off", good[..good.len() - 1].to_vec(), damaged(9)),
         ("twice", [&good, &good[9..]].concat(), damaged(good.len())),
