@@ -12,6 +12,7 @@ pub mod evidence;
 pub mod finding;
 pub mod fleet;
 pub mod guardrail;
+pub mod health;
 mod jitter;
 pub mod judge;
 pub mod machine;

@@ -49,6 +49,14 @@ impl Histogram {
         self.bins.retain(|(_, count)| *count > 0);
     }
 
+    /// Half of each bin.
+    pub(crate) fn halved(&self) -> Self {
+        self.bins
+            .iter()
+            .map(|(bin, count)| (*bin, count / 2))
+            .collect()
+    }
+
     /// What was added since `earlier`. `None` if a bin lost counts, which means a restart.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Option<Self> {

@@ -1,0 +1,142 @@
+//! What is stored of a version, so that a restart or a failover neither moves a request nor repeats an alert.
+
+use serde::{Deserialize, Serialize};
+
+use super::background::Background;
+use super::episode::{Episode, Stage};
+use super::fault::Fault;
+use super::monitor::Monitor;
+use super::moves::{Pair, Setback};
+use crate::duration::{Millis, Moment};
+use crate::finding::Count;
+use crate::settings::Settings;
+
+/// The newest periods are kept.
+const PERIODS: usize = 8;
+/// A fault within this time after another is a relapse, and makes the guard and the alerts more patient.
+const RELAPSE: Millis = Millis::from_secs(1800);
+/// A version has recovered when it has not failed for this long. The time doubles with each relapse, up to the second.
+const RECOVERED: [Millis; 2] = [Millis::from_secs(10), Millis::from_secs(600)];
+
+/// The stored state of a version.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct VersionRecord {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    episode: Option<Episode>,
+    /// Whether an alert has said that it fails, and none that it has recovered.
+    is_alerted: bool,
+    /// When it last recovered, and how many relapses there were in a row before that.
+    recovered: (Moment, u32),
+    /// The episodes that are over, oldest first.
+    periods: Vec<Period>,
+    pub(super) background: Background,
+}
+
+/// A time in which the stable version served another version's requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Period {
+    /// Its beginning.
+    pub began: Moment,
+    /// Its end. `None` while it lasts.
+    pub ended: Option<Moment>,
+}
+
+/// What operators are told about a version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Notice {
+    /// Its requests begin to move. This is no alert, because a restart does that too.
+    Moved(Fault),
+    /// It has all its requests back. This is no alert either.
+    Returned,
+    /// It keeps failing, and keeps its requests.
+    Failing(Count),
+    /// It keeps failing, and the stable version has its requests.
+    Degraded(Fault),
+    /// The move was taken back.
+    Reverted(Setback),
+    /// It serves again after one of those three.
+    Recovered,
+}
+
+impl VersionRecord {
+    /// Its present episode.
+    #[must_use]
+    pub const fn episode(&self) -> Option<&Episode> {
+        self.episode.as_ref()
+    }
+
+    /// Its newest episodes, oldest first.
+    pub fn periods(&self) -> impl Iterator<Item = Period> {
+        let present = self.episode.map(|episode| Period {
+            began: episode.began,
+            ended: None,
+        });
+        self.periods.iter().copied().chain(present)
+    }
+
+    /// Runs its guard. Without a pair it has none, or an operator has taken over.
+    pub(super) fn guard(&mut self, pair: Option<Pair<'_>>, now: Moment) -> Option<Notice> {
+        let Some(before) = self.episode else {
+            let ended = self.periods.iter().filter_map(|period| period.ended);
+            let relapses = ended.filter(|at| now.since(*at) < RELAPSE).count();
+            self.episode = Episode::begin(pair?, relapses as u32, now);
+            return self.episode.map(|episode| Notice::Moved(episode.fault));
+        };
+        self.episode = pair.and_then(|pair| before.step(pair, now));
+        if let Some(episode) = &self.episode {
+            let setback = episode.first_setback(&before)?;
+            self.is_alerted = true;
+            return Some(Notice::Reverted(setback));
+        }
+        self.periods.push(Period {
+            began: before.began,
+            ended: Some(now),
+        });
+        self.periods
+            .drain(..self.periods.len().saturating_sub(PERIODS));
+        let has_returned = pair.is_some() && matches!(before.stage, Stage::Returning(_));
+        has_returned.then_some(Notice::Returned)
+    }
+
+    /// Raises one alert for a fault that lasts, and another at its end.
+    pub(super) fn alert(
+        &mut self,
+        monitor: &Monitor,
+        settings: &Settings,
+        may_alert: bool,
+        now: Moment,
+    ) -> Option<Notice> {
+        let (recovered_at, relapses) = self.recovered;
+        if self.is_alerted {
+            let calm = RECOVERED[0].doubled(relapses as usize).min(RECOVERED[1]);
+            let has_recovered =
+                self.episode.is_none() && monitor.has_served_for(calm, settings, now);
+            if has_recovered {
+                (self.is_alerted, self.recovered) = (false, (now, relapses));
+            }
+            return has_recovered.then_some(Notice::Recovered);
+        }
+        let notice = match self.episode {
+            _ if !may_alert => None,
+            Some(episode) => episode
+                .is_lasting(now)
+                .then_some(Notice::Degraded(episode.fault)),
+            None => monitor
+                .health()
+                .failing()
+                .filter(|_| monitor.is_lasting)
+                .map(Notice::Failing),
+        }?;
+        let is_relapse = now.since(recovered_at) < RELAPSE;
+        self.recovered.1 = if is_relapse {
+            relapses.saturating_add(1)
+        } else {
+            0
+        };
+        self.is_alerted = true;
+        Some(notice)
+    }
+}
