@@ -60,6 +60,7 @@ use crate::evidence::outcomes::OutcomeInbox;
 use crate::experiments::Experiments;
 use crate::metrics::Metrics;
 use crate::policies::publish::{ActivePolicy, Publisher};
+use crate::releases::Detail;
 use crate::releases::Handle;
 use crate::store::StoreKind;
 use crate::store::access::StoreAccess;
@@ -67,6 +68,7 @@ use auth::guard::Guard;
 use auth::proof;
 pub use auth::proof::SignIn;
 use errors::ApiError;
+use ombre_api::health::ServiceHealth;
 use routes::Routes;
 
 /// What the handlers share.
@@ -107,6 +109,14 @@ pub struct App {
 }
 
 impl App {
+    /// The health of the versions of the services that `is_shown` accepts.
+    fn health(&self, detail: Detail, is_shown: impl Fn(&str) -> bool) -> Vec<ServiceHealth> {
+        let active = self.publisher.status().active;
+        active.map_or_else(Vec::new, |it| {
+            self.releases.health(&it.compiled, detail, is_shown)
+        })
+    }
+
     /// The active policy, for a handler that cannot answer without one.
     fn active(&self) -> Result<ActivePolicy, ApiError> {
         let active = self.publisher.status().active;

@@ -10,6 +10,7 @@ mod envoys;
 mod fail_back;
 pub mod gates;
 mod handle;
+mod health;
 mod hosts;
 mod lanes;
 mod preview;
@@ -63,6 +64,7 @@ pub(crate) use commands::ForeignPeer;
 use gates::{GateAnswered, GateClient, Gates};
 pub use handle::Handle;
 pub(crate) use handle::Inbox;
+pub(crate) use health::Detail;
 pub(crate) use preview::trial_request;
 pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
@@ -207,6 +209,7 @@ impl Engine {
         }
         self.publisher.know_hosts(|hosts| hosts.envoys.clear());
         self.metrics.stable_builds_failing.set(0);
+        *self.handle.monitors.write() = health::Monitors::default();
         self.handle.late_stores.write().clear();
         for runtime in self.runtimes.values_mut() {
             runtime.stop_applier().await;

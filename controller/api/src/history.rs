@@ -19,6 +19,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 use strum::{EnumDiscriminants, IntoStaticStr, VariantArray};
 
+/// The name of the alert that says that a failing version serves again.
+pub const VERSION_RECOVERED: &str = "version_recovered";
+
 /// What happened. The variant is the entry's `kind`, and the fields are its `detail`.
 ///
 /// A field that is added to a variant must be an `Option` or [`Recorded`], because earlier entries lack it.

@@ -3,6 +3,7 @@
 pub mod builds;
 pub mod error;
 pub mod experiments;
+pub mod health;
 pub mod history;
 pub mod messages;
 pub mod records;

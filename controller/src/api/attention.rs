@@ -37,12 +37,12 @@ pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec
         .iter()
         .flat_map(|it| &it.compiled.slots.builds);
     for (service, slots) in slots.filter(|(service, _)| principal.services.contain(service)) {
-        let watch = app.releases.stable_watch(service);
+        let trial = app.releases.stable_trial(service);
         let need = slots_need(
             service,
             slots,
             snapshot.release(service),
-            watch,
+            trial,
             app.releases.now(),
         );
         found.extend(of_service(service, need.as_slice()));

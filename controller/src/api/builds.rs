@@ -133,7 +133,7 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsStat
         idle: None,
         failed_peers: failed_peers(&snapshot, principal, name),
     });
-    let watch = app.releases.stable_watch(name);
+    let trial = app.releases.stable_trial(name);
     let now = app.releases.now();
     status.home = slots.home_state(release);
     status.previous = slots.previous().map(str::to_owned);
@@ -143,10 +143,10 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsStat
     if let Some(probing) = &slots.probing {
         status.readiness = app.releases.signals(name).readiness(probing, &slots.spare);
     }
-    status.on_trial = slots.is_on_trial(now) && watch.is_some_and(|it| !it.is_proven());
+    status.on_trial = slots.is_on_trial(now) && trial.is_some_and(|it| !it.is_proven());
     status
         .warnings
-        .extend(slots_need(name, &slots, release, watch, now));
+        .extend(slots_need(name, &slots, release, trial, now));
     status.warnings.extend(behind(&envoys, slots.swapped, &[Presence::Left]).map(|names| format!("these Envoys have disconnected, and may send users to {} if they still run: {names}", slots.spare.name)));
     Ok(status)
 }

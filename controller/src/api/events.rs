@@ -44,7 +44,7 @@ pub struct EventsQuery {
 /// `GET /v1/events`.
 #[utoipa::path(get, path = "/v1/events", operation_id = "events", tag = "releases",
     params(EventsQuery),
-    responses((status = 200, description = "streams the server-sent events `begun`, `transition`, `promoted`, `gate`, `alert`, `command` (followed by the deprecated `order`), `refused`, `edit`, `breaker` and `recording`; `missed` counts the events that a slow client lost, which `GET /v1/history` still has", body = String, content_type = "text/event-stream"), Invalid))]
+    responses((status = 200, description = "streams the server-sent events `begun`, `transition`, `promoted`, `gate`, `alert`, `command` (followed by the deprecated `order`), `refused`, `edit`, `breaker`, `takeover` and `recording`; `missed` counts the events that a slow client lost, which `GET /v1/history` still has", body = String, content_type = "text/event-stream"), Invalid))]
 pub async fn stream(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,

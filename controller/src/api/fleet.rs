@@ -6,6 +6,7 @@ use axum::extract::State;
 use axum::{Extension, Json};
 use ombre_api::builds::SlotsView;
 use ombre_api::experiments::Experiment;
+use ombre_api::health::ServiceHealth;
 use ombre_release::machine::PhaseName;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -14,7 +15,7 @@ use super::attention::{self, Attention};
 use super::envoy_views::EnvoyView;
 use super::{App, builds};
 use crate::access::Principal;
-use crate::releases::{HoldView, ServiceView};
+use crate::releases::{Detail, HoldView, ServiceView};
 use crate::schemas;
 
 /// All releases, and what needs a person.
@@ -29,6 +30,10 @@ pub(super) struct FleetView {
     /// The services with `rollout.slots`.
     #[schema(required = false)]
     slots: Vec<SlotsView>,
+    /// The versions of the services with `degrade`, with their last five minutes. What needs attention among them is in
+    /// `needs_person` too.
+    #[schema(required = false)]
+    health: Vec<ServiceHealth>,
 }
 
 /// Some fields of `ServiceView`.
@@ -78,10 +83,18 @@ pub(super) async fn get(
         }
         summary
     };
+    let health = app.health(Detail::WithHistory, |it| principal.services.contain(it));
+    let mut needs_person = Vec::from_iter(health.iter().flat_map(ServiceHealth::attention));
+    needs_person.extend(attention::all(
+        &app,
+        &principal,
+        &EnvoyView::all(&app, &principal),
+    ));
     Json(FleetView {
+        health,
         slots: slots.collect(),
         has_begun: snapshot.has_begun,
-        needs_person: attention::all(&app, &principal, &EnvoyView::all(&app, &principal)),
+        needs_person,
         experiments: app.experiments_of(&principal),
         releases: own.map(summary).collect(),
     })

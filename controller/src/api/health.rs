@@ -17,6 +17,7 @@ use super::{App, deprecated};
 use crate::access::Principal;
 use crate::envoys::EnvoyCounts;
 use crate::policies::publish::PublisherStatus;
+use crate::releases::Detail;
 use crate::store::{Freshness, Role, StoreKind};
 #[expect(deprecated, reason = "keeps the released path")]
 pub use compat::ready;
@@ -86,7 +87,8 @@ pub async fn metrics(State(app): State<App>) -> Response {
             .watched(status.active.iter().flat_map(|it| &it.compiled.experiments)),
     };
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    let text = deprecated::metrics::added_to(&page.text(&app.metrics));
+    let health = app.health(Detail::Current, |_| true);
+    let text = deprecated::metrics::added_to(&page.text_with(&app.metrics, health));
     ([(header::CONTENT_TYPE, kind)], text).into_response()
 }
 

@@ -4,12 +4,14 @@
 mod encoder;
 mod experiments;
 mod outcomes;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use ombre_api::experiments::Experiment;
+use ombre_api::health::ServiceHealth;
 use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
 use ombre_release::guardrail::GuardrailState;
@@ -25,6 +27,7 @@ use crate::envoys::EnvoyCounts;
 use crate::metrics::Metrics;
 use crate::releases::{ALERTS, HOLDS, ReleaseSnapshot, ServiceView};
 use encoder::SampleEncoder;
+use versions::VersionMetrics;
 
 /// The values that are read at each request.
 #[derive(Debug)]
@@ -68,8 +71,14 @@ impl MetricsPage {
 
     /// The page as Prometheus reads it: these values, and all counters of `metrics`.
     pub fn text(self, metrics: &Metrics) -> String {
+        self.text_with(metrics, Vec::new())
+    }
+
+    /// The same with the health of these services.
+    pub(crate) fn text_with(self, metrics: &Metrics, health: Vec<ServiceHealth>) -> String {
         let mut current = Registry::with_prefix("ombre");
         current.register_collector(Box::new(self));
+        current.register_collector(Box::new(VersionMetrics(health)));
         let mut text = String::new();
         let written = encode_registry(&mut text, &metrics.registry)
             .and_then(|()| encode_registry(&mut text, &current))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::{Extension, Json};
+use ombre_api::health::ServiceHealth;
 use ombre_api::messages::{Controller, PolicyStatus, Service, Traffic};
 use ombre_language::problem::Problem;
 use ombre_plan::document::Revision;
@@ -20,7 +21,7 @@ use crate::envoys::route_versions::RouteVersions;
 use crate::evidence::source::SourceKind;
 use crate::policies::overrides;
 use crate::policies::publish::{ActivePolicy, RejectedFile};
-use crate::releases::ReleaseSnapshot;
+use crate::releases::{Detail, ReleaseSnapshot};
 use crate::schemas;
 use crate::timestamp;
 use crate::version;
@@ -37,6 +38,10 @@ pub struct Status {
     /// What needs a person, the most urgent first. Empty while all is well.
     needs_person: Vec<Attention>,
     policy: Option<PolicyStatus>,
+    /// The versions of the services with `degrade`. A failing one needs attention there, and not in `needs_person`, for
+    /// which `ombre doctor` fails.
+    #[schema(required = false)]
+    health: Vec<ServiceHealth>,
     /// What the active policy says otherwise than its authors probably expect. No check fails because of a note.
     #[schema(value_type = Vec<schemas::Problem>)]
     notes: Vec<Problem>,
@@ -101,6 +106,9 @@ pub async fn status(
             .active
             .as_ref()
             .map(|active| policy_status(&app, active, &snapshot, &principal)),
+        health: app.health(Detail::Current, |service| {
+            principal.services.contain(service)
+        }),
         decisions: status.active.as_ref().map(|active| DecisionsStatus {
             revision: active.decisions_revision,
             without_effect: principal.without_effect(&active.decided),

@@ -57,7 +57,7 @@ pub struct SendArgs {
     /// The version to take out of service.
     #[arg(id = "of", value_name = "VERSION")]
     pub version: String,
-    /// The version that receives its requests.
+    /// The version that receives its requests. VERSION itself keeps a version with `degrade_to` serving.
     #[arg(long)]
     pub to: String,
     /// Who decides, and why.

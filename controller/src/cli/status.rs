@@ -1,5 +1,6 @@
 //! `ombre status`: what needs a person, and a line for each service; or one service in full.
 
+mod health;
 mod overview;
 pub(super) mod service;
 #[cfg(test)]
@@ -7,6 +8,7 @@ mod tests;
 
 use std::time::Duration;
 
+use ombre_api::health::ServiceHealth;
 use ombre_api::messages::{Attention, Running, Traffic};
 use ombre_api::views::Status;
 use ombre_language::problem::Problem;
@@ -62,13 +64,16 @@ fn status(
     verbose: bool,
     client: &ControllerClient,
 ) -> anyhow::Result<(Value, String)> {
-    let controller = client.status()?;
+    let mut controller = client.status()?;
+    let health = health::read(&controller.json);
+    let failing = health.iter().flat_map(ServiceHealth::attention);
+    controller.view.needs_person.splice(..0, failing);
     let notes = notes(&controller, args.service.as_deref());
     let (mut answer, mut text) = match &args.service {
-        Some(service) => of_service(service, verbose, &controller, client)?,
+        Some(service) => of_service(service, verbose, (&controller, &health), client)?,
         None => {
             let mut releases = client.services()?;
-            let text = overview::text(&controller, &releases, verbose, wall());
+            let text = overview::text(&controller, &releases, &health, verbose, wall());
             releases.json.extend(controller.json);
             (releases.json.into(), text)
         }
@@ -100,7 +105,7 @@ fn notes(controller: &Status, service: Option<&str>) -> Vec<Problem> {
 fn of_service(
     name: &str,
     verbose: bool,
-    controller: &Status,
+    (controller, health): (&Status, &[ServiceHealth]),
     client: &ControllerClient,
 ) -> anyhow::Result<(Value, String)> {
     let mut services = controller.policy.iter().flat_map(|it| &it.services);
@@ -121,6 +126,7 @@ fn of_service(
         versions: service.map(|it| &*it.versions),
         traffic: service.map(|it| &*it.traffic),
         overrides: service.map(|it| &*it.overrides),
+        health: health.iter().find(|it| it.service == name),
         audiences: service.map(|it| &*it.audiences),
         lanes: service.map(|it| &*it.lanes),
         slots: service.and_then(|service| service.slots.as_ref()),

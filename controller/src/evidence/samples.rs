@@ -101,7 +101,8 @@ impl ReleaseCounters {
             .extend(outcomes.map(|outcomes| (service.to_owned(), outcomes)));
     }
 
-    /// What the stable version has done since the last call, for a service without a running release.
+    /// What the stable version has done since the last call, for a service without a running release whose
+    /// filters report no sample.
     pub(crate) fn of_stable(
         &mut self,
         service: &str,

@@ -19,6 +19,7 @@ pub(super) fn of(
     let mut notes: Vec<_> = data(study, results)
         .into_iter()
         .chain(people(results, switch_cause(study, ledger)))
+        .chain(takeovers(study))
         .collect();
     let is_for_all = ledger.scheme().coverage == Some(1.0);
     for (at, (goal, dropped)) in results.goals.iter().zip(dropped).enumerate() {
@@ -57,6 +58,18 @@ fn data(study: &Study<'_>, results: &ExperimentResults) -> [Option<String>; 7] {
         (rejected > 0).then(|| format!("posted events that were rejected as invalid: {rejected}")),
         (sample > 1).then(|| format!("units are a sample of 1 in {sample}, in every group")),
     ]
+}
+
+/// The times since the start in which a group did not get its own version.
+fn takeovers<'s>(study: &'s Study<'_>) -> impl Iterator<Item = Option<String>> + 's {
+    study.spec.takeovers().iter().map(|(version, period)| {
+        let since = study.since()?;
+        let until = period.ended.map_or_else(|| "on".to_owned(), |at| format!("to {}", short(at)));
+        period.ended.is_none_or(|at| at > since).then(|| format!(
+            "{version} was degraded from {} {until}: the stable version served its groups, and those requests count as failures of the groups",
+            short(period.began)
+        ))
+    })
 }
 
 fn people(results: &ExperimentResults, switch_cause: &str) -> [Option<String>; 4] {

@@ -12,7 +12,7 @@ const CAPACITY: usize = 1024;
 /// Something that happened.
 #[derive(Clone, Debug)]
 pub struct BusEvent {
-    /// The kind: `breaker`, `recording`, or that of a history entry.
+    /// The kind: `breaker`, `takeover`, `recording`, or that of a history entry.
     pub kind: String,
     /// What happened. It contains the kind too, for receivers of webhooks; a recording does not.
     pub data: Value,

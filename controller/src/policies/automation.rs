@@ -12,7 +12,7 @@ pub const NOTHING: &str = "manual promotion and rollback, because there is no `d
 pub fn by_itself_now(member: &Member) -> String {
     let (release, ramp) = (&member.release, member.spec.rules.ramp);
     let is_partial = |share| share > Share::ZERO && share < Share::FULL;
-    match release.phase {
+    let sentence = match release.phase {
         Phase::Stable { share }
             if is_partial(share)
                 && ramp == Ramp::Automatic
@@ -24,6 +24,22 @@ pub fn by_itself_now(member: &Member) -> String {
             parked(&member.spec)
         }
         _ => once_begun(&member.spec) + &deadline(member.terms),
+    };
+    match release.is_unused() {
+        true => sentence + &without_share(&member.spec, member.terms),
+        false => sentence,
+    }
+}
+
+/// What a share of 0 % adds to the sentence: clients that ask for the candidate still reach it.
+pub(crate) fn without_share(spec: &ReleaseSpec, terms: Terms) -> String {
+    let is_rolled_back = terms.candidate_degrades || terms.group_has_candidate;
+    match is_rolled_back || spec.rules.ramp == Ramp::Unguarded || !terms.is_requestable {
+        true => String::new(),
+        false => format!(
+            "; at 0%, a failing {} only raises an alert, unless it has `degrade_to`",
+            spec.attempt.candidate
+        ),
     }
 }
 

@@ -151,6 +151,7 @@ pub fn sentence_of(field: &str, name: &str, value: &Value) -> String {
     let end = end.unwrap_or_default();
     match (field, value) {
         ("degraded", Value::Null) => format!("requests to {name} are no longer rerouted"),
+        ("degraded", to) if to == name => format!("{name} keeps its requests, even if it fails"),
         ("degraded", to) => {
             let to = to.as_str().unwrap_or_default();
             format!("requests to {name} are rerouted to {to}")

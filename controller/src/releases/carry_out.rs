@@ -309,7 +309,7 @@ impl Engine {
         }
     }
 
-    fn send_events(&self, entries: Vec<HistoryEntry>) {
+    pub(super) fn send_events(&self, entries: Vec<HistoryEntry>) {
         for entry in entries {
             if let Ok(data) = serde_json::to_value(&entry) {
                 self.handle.events.send(BusEvent::event(&entry.kind, data));

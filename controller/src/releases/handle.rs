@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ombre_language::policy::SyncTarget;
-use ombre_release::builds::{Signals, StableWatch};
+use ombre_release::builds::{Signals, StableTrial};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::evidence::EndpointTable;
 use ombre_release::machine::CommandRequest;
@@ -12,6 +12,7 @@ use ombre_release::samples::Sum;
 use parking_lot::RwLock;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
+use super::health::Monitors;
 use super::recording::{Input, Line, RecordedRelease};
 use super::series::SeriesRecorder;
 use super::{CommandError, ForeignPeer, Message, ReleaseSnapshot, Reply};
@@ -39,7 +40,8 @@ pub struct Handle {
     pub(crate) harmful_groups: HarmfulGroups,
     /// The stores that do not keep up with their sync logs.
     pub(crate) late_stores: Arc<RwLock<Vec<SyncTarget>>>,
-    pub(super) stable_watches: Arc<RwLock<BTreeMap<String, StableWatch>>>,
+    pub(super) monitors: Arc<RwLock<Monitors>>,
+    pub(super) stable_trials: Arc<RwLock<BTreeMap<String, StableTrial>>>,
     pub(super) signals: Arc<RwLock<BTreeMap<String, Signals>>>,
     /// The services whose promoted build is still in its watch. It is never older than the snapshot.
     pub(crate) watched: Arc<RwLock<BTreeSet<String>>>,
@@ -59,7 +61,8 @@ impl Handle {
             events: EventBus::default(),
             series: Arc::default(),
             harmful_groups: Arc::default(),
-            stable_watches: Arc::default(),
+            monitors: Arc::default(),
+            stable_trials: Arc::default(),
             signals: Arc::default(),
             late_stores: Arc::default(),
             watched: Arc::default(),

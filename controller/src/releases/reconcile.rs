@@ -51,6 +51,8 @@ impl Engine {
         let builds = &active.compiled.slots.builds;
         self.fleet
             .know_names(|service| Some(builds.get(service)?.names()));
+        let now = self.now();
+        self.handle.monitors.write().follow(&active.compiled, now);
         self.follow_stable_slots(&active.compiled);
         self.forget_runtimes().await;
         for proposal in &reconciled.proposals {

@@ -8,6 +8,7 @@ mod details;
 mod evidence;
 mod findings;
 mod guardrails;
+pub(super) mod health;
 pub(super) mod history_entries;
 mod holds;
 mod hosts;

@@ -14,6 +14,7 @@ use tracing::info;
 
 use super::{BusEvent, Engine, confirmations};
 use crate::clock::wall;
+use crate::envoys::Envoy;
 use crate::evidence::collector::Collected;
 use crate::evidence::samples::by_cluster;
 use crate::evidence::source::SourceKind;
@@ -62,8 +63,10 @@ impl Engine {
         }
         self.carry_out(ticked.proposals).await;
         self.hear_signals(reported);
-        self.watch_stable_slots(&collected).await;
+        self.observe_health(&collected, &envoys);
+        self.follow_trials().await;
         if !is_early {
+            self.guard_versions().await;
             self.handle.series.add(&self.fleet, &samples, now);
             self.expire_jobs().await;
             self.act_on_signals().await;
@@ -84,6 +87,18 @@ impl Engine {
                 .plan(suspects_outage, reported.is_some(), collected.pushed);
         }
         self.sampler.pause(self.period())
+    }
+
+    /// Adds the requests of a tick to the health of their versions.
+    fn observe_health(&mut self, collected: &Collected, envoys: &[Envoy]) {
+        let (reported, now, grace) = (collected.reported.as_ref(), self.now(), self.period());
+        let mut monitors = self.handle.monitors.write();
+        let serving = envoys.iter().filter(|envoy| envoy.is_served(grace));
+        monitors.follow_envoys(serving, reported, now);
+        for (service, slot) in &mut self.stable_slots {
+            slot.add_totals(service, &mut monitors, collected, now);
+        }
+        monitors.observe(reported, now);
     }
 
     /// Asks for the counters of all clusters. Without any it returns when to look again.

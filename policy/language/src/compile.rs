@@ -44,7 +44,7 @@ pub fn compile_part(
     plan.methods(&policy.methods);
     for (number, item) in policy.services.iter().enumerate() {
         if !is_included(&item.name) {
-            counting::add_period(&mut plan, item);
+            counting::add_period(&mut plan, item, slots);
             plan.hidden_service(item.routes.len());
             continue;
         }

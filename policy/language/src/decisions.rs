@@ -10,6 +10,7 @@
 //! | v2 degraded to v1 | v2 degraded to v3 | v3 takes v2's requests: a person chose it |
 //! | v2 frozen | v2 frozen | writes to v2 are refused until both end; clients wait the longer time |
 //! | v2 has no hosts, and `on_no_hosts: default` | | the default version takes v2's requests, unless a decision above says otherwise |
+//! | | v2 degraded to v2 | v2 keeps its requests, whatever its `degrade_to` says |
 //! | a slot without a release | | the stable slot takes its requests |
 //! | a lower share in its release group | | that share |
 //! | | route disabled | requests to the route get 404 |
@@ -328,6 +329,11 @@ fn override_with(
         let at = at.key("degraded").key(version);
         if !service.has_version(version) || !service.has_version(to) {
             at.warning(NO_VERSION);
+        } else if version == to {
+            // It keeps the version serving, which only its guard needs to know.
+            if !service.can_be_kept(version) {
+                at.warning("keeps a version serving that has no `degrade_to`");
+            }
         } else if service.rollout.is_none()
             && service.spare().is_some_and(|spare| spare.name == *to)
         {

@@ -10,6 +10,7 @@ use ombre_plan::share::Share;
 use ombre_plan::targeting::Effect;
 use ombre_plan::vocabulary::UnitSource;
 use ombre_release::duration::{Millis, Moment};
+use ombre_release::health::Period;
 
 use crate::interventions::Interventions;
 use crate::policy::experiment::{Experiment, Layer};
@@ -54,6 +55,7 @@ pub struct ExperimentSpec {
     pub tested: Option<TestedBuild>,
     pub(crate) tracking: Option<Arc<Tracking>>,
     pub(crate) key: String,
+    takeovers: Vec<(String, Period)>,
 }
 
 /// A group of an experiment.
@@ -68,6 +70,11 @@ pub struct GroupSpec {
 }
 
 impl ExperimentSpec {
+    /// When the stable version served the requests of a version that one of its groups has.
+    pub fn takeovers(&self) -> &[(String, Period)] {
+        &self.takeovers
+    }
+
     /// The names of its groups.
     pub fn group_names(&self) -> Vec<&str> {
         self.groups.iter().map(|it| it.name.as_str()).collect()
@@ -169,7 +176,13 @@ fn spec(
                 .clone(),
         )
     });
+    let versions: Vec<_> = versions.collect();
+    let records = slots.health.get(&service.name).into_iter().flatten();
+    let takeovers = records
+        .filter(|(version, _)| versions.iter().flatten().any(|it| it == *version))
+        .flat_map(|(version, record)| record.periods().map(|period| (version.clone(), period)));
     ExperimentSpec {
+        takeovers: takeovers.collect(),
         service: service.name.clone(),
         name: written.name.clone(),
         position,
@@ -183,7 +196,7 @@ fn spec(
         },
         share: written.share,
         audience: audience(service, position),
-        versions: versions.collect(),
+        versions,
         tested: written.tested.clone(),
         tracking: (!written.evaluation.goals.is_empty()).then(|| tracking(layer, written)),
         measured: secret.map(|it| measured(it.derive(&key), service, written, &interventions)),

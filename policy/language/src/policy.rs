@@ -15,6 +15,7 @@ mod gate;
 mod goal;
 pub(crate) mod groups;
 mod guardrail;
+mod health;
 pub(crate) mod hints;
 mod imported;
 pub(crate) mod listener;
@@ -58,6 +59,7 @@ pub use cohorts::CohortLabel;
 pub use critical::RouteStatistic;
 pub(crate) use experiment::Layer;
 pub use goal::{Evaluation, Goal, GoalTrigger};
+pub use health::HealthRecords;
 pub use imported::ImportedRollouts;
 pub use listener::{DownstreamTls, Listener, Nodes};
 pub use names::{AddressError, host_and_port, is_name, socket_address};
@@ -116,6 +118,9 @@ pub struct SlotTables {
     /// The salt of each release group.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) groups: BTreeMap<String, groups::GroupSalt>,
+    /// The takeovers, alerts and backgrounds of versions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub health: HealthRecords,
 }
 
 impl Policy {
@@ -238,6 +243,7 @@ impl Policy {
             tested,
             secret: previous.secret,
             builds: self.builds(previous),
+            health: self.health_records(previous),
             groups: groups::salts(&self.services, previous),
         }
     }

@@ -16,6 +16,7 @@ mod pages;
 mod probing;
 mod request;
 mod slot;
+mod stable_trial;
 mod stable_watch;
 mod way_back;
 
@@ -32,6 +33,8 @@ pub use note::SlotNote;
 pub use probing::{Probing, Readiness, Signals};
 pub use request::{BuildCommand, BuildRefusal, BuildRequest};
 pub use slot::{Build, BuildState, Reservation, Slot, Usage};
+pub use stable_trial::StableTrial;
+#[expect(deprecated, reason = "keeps the released path")]
 pub use stable_watch::StableWatch;
 
 /// How long a pipeline has to deploy its build.

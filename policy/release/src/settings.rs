@@ -79,6 +79,10 @@ pub struct Terms {
     pub groups_have_versions: bool,
     /// Whether it gives some of them to the candidate, whatever its share.
     pub group_has_candidate: bool,
+    /// Whether the candidate has `degrade_to`, so that it is rolled back for the clients who ask for it too.
+    pub candidate_degrades: bool,
+    /// Whether it is a named candidate that clients can ask for by its API number or a color, whatever its share.
+    pub is_requestable: bool,
 }
 
 /// The weighted score. Each part is `min(value / full, 1) * weight`.

@@ -3,20 +3,28 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use ombre_api::health::ServiceHealth;
 use ombre_api::messages::Service;
 use ombre_api::views::{Presence, Release, Services, Status};
 use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
 
-use super::{not_running, traffic, urgent};
+use super::{health, not_running, traffic, urgent};
 use crate::cli::table::{age, optional, table};
 use crate::terminal::escaped;
 
 /// What needs a person comes first: at night an operator needs nothing else.
-pub(super) fn text(status: &Status, all: &Services, verbose: bool, now: Moment) -> String {
+pub(super) fn text(
+    status: &Status,
+    all: &Services,
+    health: &[ServiceHealth],
+    verbose: bool,
+    now: Moment,
+) -> String {
     let parts = [
         urgent(status.needs_person.iter().map(|it| &it.text)),
-        services(status, all, verbose, now),
+        services(status, all, health, verbose, now),
+        health::versions(health),
         breakers(all),
         envoys(status),
         controllers(status).unwrap_or_default(),
@@ -26,18 +34,28 @@ pub(super) fn text(status: &Status, all: &Services, verbose: bool, now: Moment) 
     parts.collect::<Vec<_>>().join("\n\n")
 }
 
-fn services(status: &Status, all: &Services, verbose: bool, now: Moment) -> String {
+fn services(
+    status: &Status,
+    all: &Services,
+    health: &[ServiceHealth],
+    verbose: bool,
+    now: Moment,
+) -> String {
     let Some(policy) = &status.policy else {
         return "there is no policy yet: all requests go to Envoy's default cluster".to_owned();
     };
     let heads = ["SERVICE", "TRAFFIC", "FOR", "PHASE", "MESSAGE"];
     let mut rows = vec![heads.map(str::to_owned)];
     let releases: BTreeMap<_, _> = all.services.iter().map(|it| (&it.service, it)).collect();
+    let health: BTreeMap<_, _> = health.iter().map(|it| (&it.service, it)).collect();
     for service in &policy.services {
+        let measured = health
+            .get(&service.name)
+            .and_then(|it| health::split(it, &service.traffic));
         let release = releases.get(&service.name).copied();
         rows.push([
             service.name.clone(),
-            traffic(&service.traffic),
+            measured.unwrap_or_else(|| traffic(&service.traffic)),
             age(release.map(|it| it.since), now),
             optional(release.map(|it| <&str>::from(it.phase))),
             line(service, release),

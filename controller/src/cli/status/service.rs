@@ -8,9 +8,11 @@ use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
 use serde::Serialize;
 
+use super::health;
 use super::{not_running, traffic, urgent};
 use crate::cli::table::{age, plain, table};
 use crate::timestamp::{rounded_span, short};
+use ombre_api::health::ServiceHealth;
 
 /// The parts of a judgement that only `--verbose` shows.
 const INTERNALS: [&str; 8] = [
@@ -33,6 +35,8 @@ pub(super) struct Report<'a> {
     pub(super) versions: Option<&'a [String]>,
     pub(super) traffic: Option<&'a [Traffic]>,
     pub(super) overrides: Option<&'a [String]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) health: Option<&'a ServiceHealth>,
     pub(super) audiences: Option<&'a [String]>,
     pub(super) lanes: Option<&'a [String]>,
     pub(super) experiments: Option<&'a [Experiment]>,
@@ -46,6 +50,8 @@ pub(super) struct Report<'a> {
 /// What needs a person, then where the traffic is and why, then what that is based on.
 pub(super) fn text(report: &Report<'_>, verbose: bool, now: Moment) -> String {
     let text = urgent(report.needs_person.iter()) + &table(&rows(report, verbose, now));
+    let versions = report.health.map(std::slice::from_ref).unwrap_or_default();
+    let text = format!("{}\n\n{}", text.trim_end(), health::versions(versions));
     text.trim_end().to_owned()
 }
 
@@ -54,7 +60,8 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
     let mut row = |name: &str, value: &str| rows.push([name, value].map(str::to_owned));
     let parts = report.traffic.unwrap_or_default();
     row("service", report.service);
-    row("traffic", &traffic(parts));
+    let measured = report.health.and_then(|it| health::split(it, parts));
+    row("traffic", &measured.unwrap_or_else(|| traffic(parts)));
     for Traffic { version, by, .. } in parts.iter().filter(|it| !it.by.is_empty()) {
         row(&format!("  {version}"), &format!("by {}", by.join(" and ")));
     }

@@ -208,6 +208,7 @@ fn shown(story: &Story, change: impl FnOnce(&mut Release), in_full: bool) -> Str
     let line = overview::text(
         &from_value(status).unwrap(),
         &from_value(all).unwrap(),
+        &[],
         false,
         NOW,
     );

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use ombre_plan::outcomes::{Batch, NamedUnits, Report, Signal};
+use ombre_plan::outcomes::{Batch, Flow, NamedUnits, Report, Signal};
 use ombre_release::duration::{Millis, Moment};
 
 use super::OutcomeInbox;
@@ -28,6 +28,8 @@ pub(in crate::evidence) struct Reporters {
 #[derive(Debug, Default)]
 struct Reporter {
     heard: Moment,
+    /// Whether its filter counts between releases too.
+    is_monitoring: bool,
     /// The epoch and the sequence number of its last reports.
     recent: VecDeque<(u64, u64)>,
 }
@@ -41,6 +43,8 @@ pub(crate) struct Reported {
     pub(super) envoys: ByEnvoy<Batch>,
     /// The Envoys that report.
     pub(crate) fresh: SeenEnvoys,
+    /// The `node.id`s of those that count between releases too. An idle one reports too rarely to stay fresh.
+    pub(crate) monitoring: BTreeSet<String>,
     /// The number of those that serve, and have stopped reporting a moment ago.
     pub(in crate::evidence) silent: usize,
     /// The `node.id`s of the fresh and the silent ones. No other source may count their requests.
@@ -52,6 +56,14 @@ pub(crate) struct Reported {
 impl Reported {
     pub(crate) fn signals(&self, service: &str) -> impl Iterator<Item = Signal> {
         self.batch.signals(service)
+    }
+
+    /// The traffic of a monitored service.
+    pub(crate) fn flows(&self, service: &str) -> impl Iterator<Item = &Flow> {
+        self.batch
+            .traffic()
+            .into_iter()
+            .flat_map(move |it| it.of(service))
     }
 
     /// Whether some Envoy reports, and none has just stopped.
@@ -88,6 +100,7 @@ impl Reporters {
                 fresh.add(Some(node));
             }
         }
+        let monitoring = self.known.iter().filter(|(_, it)| it.is_monitoring);
         let serving = serving();
         let serving = serving.iter().map(|node| is_fresh.get(node.as_str()));
         Some(Reported {
@@ -98,6 +111,7 @@ impl Reporters {
                 ByEnvoy::default()
             },
             fresh,
+            monitoring: monitoring.map(|((node, _), _)| node.clone()).collect(),
             is_complete: serving.clone().all(|known| known.is_some()),
             silent: serving.filter(|it| *it == Some(&false)).count(),
             nodes: is_fresh.keys().map(|node| (*node).to_owned()).collect(),
@@ -116,6 +130,7 @@ impl Reporters {
             }
             let reporter = self.known.entry(envoy).or_default();
             reporter.heard = now;
+            reporter.is_monitoring = batch.traffic().is_some();
             if !reporter.recent.contains(&id) {
                 reporter.recent.truncate(RECENT_REPORTS - 1);
                 reporter.recent.push_front(id);

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ombre_api::history::HistoryEvent;
+use ombre_api::history::{AlertEvent, HistoryEvent, VERSION_RECOVERED};
 use ombre_api::records::HistoryEntry;
 use ombre_release::machine::PhaseName;
 use reqwest::Url;
@@ -83,6 +83,11 @@ impl Topic {
             HistoryEvent::Begun { .. } | HistoryEvent::Experiment { .. } => Some(Self::Progress),
             HistoryEvent::Promoted { .. } => Some(Self::Promoted),
             HistoryEvent::Build { command, .. } if command == "undo" => Some(Self::FailingBack),
+            HistoryEvent::Alert(AlertEvent::Release { alert, .. })
+                if alert.view::<String>().as_deref() == Some(VERSION_RECOVERED) =>
+            {
+                Some(Self::Promoted)
+            }
             HistoryEvent::Alert(_) => Some(Self::Alert),
             // A command or an edit that moves users is told by the move.
             HistoryEvent::Transition { transition, .. } => {

@@ -1,4 +1,4 @@
-//! Changes who owns the slots of an experiment, or which build is where, without an edit of the policy. Filters get that
+//! Changes who owns the slots of an experiment, which build is where, or which version has taken over, without an edit of the policy. Filters get that
 //! as a new policy, so those of earlier releases follow it too.
 
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::interventions::{Intervention, InterventionError, Signature};
-use ombre_language::policy::SlotTables;
+use ombre_language::policy::{HealthRecords, SlotTables};
 use ombre_plan::experiments::UnitKey;
 use ombre_release::builds::Slots;
 use tracing::error;
@@ -14,8 +14,8 @@ use tracing::error;
 use super::commit::{Change, OverridesChange};
 use super::{ActivePolicy, Publisher, State};
 use crate::policies::compiled::Compiled;
-use crate::store::NewEntry;
 use crate::store::access::StoreUnavailable;
+use crate::store::{EntryKind, HistoryEntry, HistoryQuery, NewEntry};
 
 /// Why an experiment stays as it is.
 #[derive(Debug, thiserror::Error)]
@@ -68,11 +68,7 @@ impl Publisher {
         changes: BTreeMap<String, (Slots, Option<NewEntry>)>,
     ) -> Result<(), BuildsError> {
         let mut state = self.state.lock();
-        let active = self
-            .status()
-            .active
-            .filter(|active| Arc::ptr_eq(&active.compiled, seen));
-        let active = active.ok_or(BuildsError::Outdated)?;
+        let active = self.still_active(seen)?;
         let (mut tables, mut history) = (seen.slots.clone(), BTreeMap::new());
         for (service, (mut slots, entry)) in changes {
             let before = seen.policy.slots_of(&service, &seen.slots);
@@ -86,6 +82,36 @@ impl Publisher {
             history.insert(service, Vec::from_iter(entry));
         }
         Ok(self.replan(&mut state, &active, &tables, history)?)
+    }
+
+    /// Stores the next health records with their alerts, and publishes the takeovers. They were made under `seen`. Returns
+    /// the alerts as the history has them.
+    pub(crate) fn publish_health(
+        &self,
+        seen: &Arc<Compiled>,
+        records: HealthRecords,
+        alerts: BTreeMap<String, Vec<NewEntry>>,
+    ) -> Result<Vec<HistoryEntry>, BuildsError> {
+        let mut state = self.state.lock();
+        let active = self.still_active(seen)?;
+        let queries = Vec::from_iter(alerts.iter().map(|(service, own)| HistoryQuery {
+            service: Some(service.clone()),
+            kind: Some(EntryKind::Alert.name().to_owned()),
+            before: None,
+            limit: u32::try_from(own.len()).unwrap_or(u32::MAX),
+        }));
+        let mut tables = seen.slots.clone();
+        tables.health = records;
+        self.replan(&mut state, &active, &tables, alerts)?;
+        let stored = |query| self.store.read(|store| store.history(query));
+        let stored = queries.iter().filter_map(|query| stored(query).ok());
+        Ok(stored.flat_map(|newest| newest.into_iter().rev()).collect())
+    }
+
+    fn still_active(&self, seen: &Arc<Compiled>) -> Result<ActivePolicy, BuildsError> {
+        let active = self.status().active;
+        let active = active.filter(|active| Arc::ptr_eq(&active.compiled, seen));
+        active.ok_or(BuildsError::Outdated)
     }
 
     fn replan(

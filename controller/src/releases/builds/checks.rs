@@ -90,13 +90,13 @@ impl Engine {
         if is_stop {
             self.check_peers_deployed(service)?;
         }
-        let watch = self.handle.stable_watch(service).unwrap_or_default();
+        let trial = self.handle.stable_trial(service).unwrap_or_default();
         let unserved = if slots.is_on_trial(self.now()) {
-            watch.unserved()
+            trial.unserved()
         } else {
             None
         };
-        if let Some(count) = watch.failing().or(unserved) {
+        if let Some(count) = trial.failing().or(unserved) {
             if is_stop {
                 return Err(BuildError::NeedsOperator(sentences::failed(slots, count)));
             } else if is_stable && slots.can_undo() {
@@ -107,7 +107,7 @@ impl Engine {
             }
         }
         let is_going_back = !is_new && !is_stable;
-        match slots.kept_until(self.release(service), watch.is_proven()) {
+        match slots.kept_until(self.release(service), trial.is_proven()) {
             Some(until) if until > self.now() && !is_going_back && !is_urgent => {
                 Err(BuildError::Kept(slots.spare.name.clone(), until))
             }

@@ -74,7 +74,7 @@ impl Engine {
             Usage::Reserved(reservation) => now < reservation.until,
             _ => false,
         };
-        let failing = self.handle.stable_watch(service)?.failing();
+        let failing = self.handle.stable_trial(service)?.failing();
         let is_due = slots.may_evacuate()
             && !is_deploying
             && failing.is_some_and(|count| count.ratio() > 0.5)

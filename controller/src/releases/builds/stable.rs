@@ -1,42 +1,58 @@
-//! Watches stable slots between releases. A failing one raises an alert, and an undo or a return that made things worse is
-//! reverted.
+//! Follows the trial of each new stable slot. An undo or a return that made things worse is reverted.
 
 use std::collections::BTreeMap;
 
-use ombre_release::builds::StableWatch;
-use ombre_release::duration::{Millis, Moment};
+use ombre_release::builds::{Slots, StableTrial};
+use ombre_release::duration::Moment;
+use ombre_release::finding::Count;
 use ombre_release::fleet::ReleaseSpec;
 use ombre_release::machine::{Ramp, Release};
-use tracing::warn;
 
 use crate::evidence::collector::Collected;
 use crate::evidence::samples::ReleaseCounters;
 use crate::policies::compiled::Compiled;
+use crate::releases::health::Monitors;
 use crate::releases::sentences::builds as sentences;
 use crate::releases::{Engine, Handle};
+use crate::store::NewEntry;
 
-/// The shortest time between two alerts for one build.
-const REPEAT: Millis = Millis::from_secs(1800);
-
-/// The stable slot of a service with `degrade`.
+/// The stable slot of a service with `degrade`, while its build is new.
 pub(in crate::releases) struct StableSlot {
     spec: ReleaseSpec,
+    /// For Envoys that report no sample.
     counters: ReleaseCounters,
-    watch: StableWatch,
-    alerted: Moment,
+    trial: StableTrial,
 }
 
 impl Handle {
-    /// How the stable slot of a service is doing, if it is watched.
-    pub(crate) fn stable_watch(&self, service: &str) -> Option<StableWatch> {
-        self.stable_watches.read().get(service).copied()
+    /// How the stable slot of a service is doing, if its build is new.
+    pub(crate) fn stable_trial(&self, service: &str) -> Option<StableTrial> {
+        self.stable_trials.read().get(service).copied()
+    }
+}
+
+impl StableSlot {
+    /// Gives the slot a health where no filter reports a sample, from what older filters and Envoy's statistics count.
+    pub(in crate::releases) fn add_totals(
+        &mut self,
+        service: &str,
+        monitors: &mut Monitors,
+        collected: &Collected,
+        now: Moment,
+    ) {
+        if monitors.is_counting() {
+            self.counters = ReleaseCounters::default();
+        } else if let Some(monitor) = monitors.stable_mut(service) {
+            let totals = self.counters.of_stable(service, &self.spec, collected);
+            monitor.observe_totals(&totals, now);
+        }
     }
 }
 
 impl Engine {
     /// Follows a new policy, or new slots.
     pub(in crate::releases) fn follow_stable_slots(&mut self, compiled: &Compiled) {
-        let mut known = std::mem::take(&mut self.stable_slots);
+        let (mut known, now) = (std::mem::take(&mut self.stable_slots), self.now());
         for (service, _) in compiled
             .slots
             .builds
@@ -51,99 +67,84 @@ impl Engine {
                 Some(slot) if slot.spec.attempt.stable == spec.attempt.stable => {
                     StableSlot { spec, ..slot }
                 }
-                other => StableSlot {
-                    spec,
-                    counters: ReleaseCounters::default(),
-                    watch: other
-                        .map(|it| it.watch)
-                        .unwrap_or_default()
-                        .switched(self.now()),
-                    alerted: Moment::default(),
-                },
+                other => {
+                    if let Some(monitor) = self.handle.monitors.write().stable_mut(service) {
+                        monitor.judge_from(now);
+                    }
+                    StableSlot {
+                        spec,
+                        counters: ReleaseCounters::default(),
+                        trial: other.map(|it| it.trial).unwrap_or_default().switched(now),
+                    }
+                }
             };
             self.stable_slots.insert(service.clone(), slot);
         }
-        self.share_watches();
+        self.share_trials();
     }
 
-    /// Adds a tick, or an early look between two ticks.
-    pub(in crate::releases) async fn watch_stable_slots(&mut self, collected: &Collected) {
+    /// Acts on the health of the stable slots, after a tick or an early look between two ticks.
+    pub(in crate::releases) async fn follow_trials(&mut self) {
         let Some(compiled) = self.compiled() else {
             return;
         };
         let now = self.now();
         let mut changes = BTreeMap::new();
-        for (service, slot) in &mut self.stable_slots {
+        for (service, StableSlot { spec, trial, .. }) in &mut self.stable_slots {
             let Some(slots) = compiled.slots.builds.get(service) else {
                 continue;
             };
             let release = self.fleet.member(service).map(|member| &member.release);
             if !release.is_none_or(Release::is_out) && !slots.is_return() {
-                // The release watches both slots.
-                slot.watch = StableWatch::default();
-                slot.counters = ReleaseCounters::default();
+                // The release judges both slots.
+                *trial = StableTrial::new(now);
                 continue;
             }
-            let sample = slot.counters.of_stable(service, &slot.spec, collected);
-            slot.watch
-                .observe(&sample, slot.spec.settings.limits.errors, now);
+            if let Some(monitor) = self.handle.monitors.write().stable_mut(service) {
+                trial.observe(monitor);
+            }
             let is_undo = slots.is_on_trial(now) && slots.can_undo();
-            let refusing = if is_undo { slot.watch.refusing() } else { None };
-            let Some(count) = slot.watch.failing().or(refusing) else {
-                changes.extend(
-                    slots
-                        .settled(now)
-                        .map(|slots| (service.clone(), (slots, None))),
-                );
-                continue;
-            };
-            let may_revert = slots.is_on_trial(now) && !slot.spec.rules.sync_log;
-            if may_revert && (slot.watch.is_worse() || refusing.is_some()) {
-                for name in moved_with(&compiled, service)
-                    .into_iter()
-                    .chain([service.as_str()])
-                {
-                    let Some(own) = compiled.slots.builds.get(name) else {
-                        continue;
-                    };
-                    if own.is_on_trial(now) && own.changed_at() == slots.changed_at() {
-                        let text = format!(
-                            "users are back on {}: {}",
-                            own.spare,
-                            sentences::failed(slots, count)
-                        );
-                        changes.insert(
-                            name.to_owned(),
-                            (
-                                own.reverted(now),
-                                Some(sentences::alert("taken_back", &text, now)),
-                            ),
-                        );
-                    }
+            let refusing = trial.refusing().filter(|_| is_undo);
+            let may_revert = slots.is_on_trial(now) && !spec.rules.sync_log;
+            match trial.failing().or(refusing) {
+                None => changes.extend(slots.settled(now).map(|it| (service.clone(), (it, None)))),
+                Some(count) if may_revert && (trial.is_worse() || refusing.is_some()) => {
+                    changes.extend(reverts(&compiled, (service, slots), count, now));
                 }
-            } else if now.since(slot.alerted) >= REPEAT {
-                slot.alerted = now;
-                let text = sentences::failing(service, slots, count);
-                warn!(service, "{text}");
-                changes.entry(service.clone()).or_insert((
-                    slots.clone(),
-                    Some(sentences::alert("stable_failing", &text, now)),
-                ));
+                Some(_) => {}
             }
         }
-        self.share_watches();
+        self.share_trials();
         self.update_builds(compiled, changes).await;
     }
 
-    fn share_watches(&self) {
+    fn share_trials(&self) {
         let slots = self.stable_slots.iter();
-        let failing = slots.clone().filter(|(_, it)| it.watch.failing().is_some());
+        let failing = slots.clone().filter(|(_, it)| it.trial.failing().is_some());
         self.metrics
             .stable_builds_failing
             .set(failing.count() as u64);
-        *self.handle.stable_watches.write() =
-            slots.map(|(name, it)| (name.clone(), it.watch)).collect();
+        *self.handle.stable_trials.write() =
+            slots.map(|(name, it)| (name.clone(), it.trial)).collect();
     }
+}
+
+/// Takes back the switch of a service whose stable slot has failed so many requests, and of those that switched with it.
+fn reverts<'c>(
+    compiled: &'c Compiled,
+    (service, slots): (&'c str, &'c Slots),
+    count: Count,
+    now: Moment,
+) -> impl Iterator<Item = (String, (Slots, Option<NewEntry>))> {
+    let names = moved_with(compiled, service).into_iter().chain([service]);
+    names.filter_map(move |name| {
+        let own = compiled.slots.builds.get(name)?;
+        let is_together = own.is_on_trial(now) && own.changed_at() == slots.changed_at();
+        let failed = sentences::failed(slots, count);
+        let text = format!("users are back on {}: {failed}", own.spare);
+        let alert = sentences::alert("taken_back", &text, now);
+        is_together.then(|| (name.to_owned(), (own.reverted(now), Some(alert))))
+    })
 }
 
 /// The members of a service's group whose stable builds took over together with its own.

@@ -2,7 +2,7 @@
 
 use ombre_api::builds::{SlotUsage, SlotsView};
 use ombre_api::history::{AlertEvent, HistoryEvent, Recorded};
-use ombre_release::builds::{Attendance, HomeState, Slot, Slots, StableWatch, Usage};
+use ombre_release::builds::{Attendance, HomeState, Slot, Slots, StableTrial, Usage};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::finding::Count;
 use ombre_release::machine::Release;
@@ -67,13 +67,13 @@ pub(crate) fn slots_need(
     service: &str,
     slots: &Slots,
     release: Option<&Release>,
-    watch: Option<StableWatch>,
+    trial: Option<StableTrial>,
     now: Moment,
 ) -> Option<String> {
     if slots.is_recovered() {
         return Some(recovered(service, slots));
     }
-    if let Some(count) = watch.and_then(|watch| watch.failing()) {
+    if let Some(count) = trial.and_then(|trial| trial.failing()) {
         return Some(failing(service, slots, count));
     }
     let is_stranded = match &slots.usage {

@@ -472,7 +472,7 @@ async fn stable_build_is_monitored_for_an_hour() {
     for is_monitored in [true, false] {
         fixture.pass(Millis::from_secs(1800));
         fixture.tick().await;
-        assert_eq!(fixture.handle.stable_watch("api").is_some(), is_monitored);
+        assert_eq!(fixture.handle.stable_trial("api").is_some(), is_monitored);
     }
 }
 

@@ -1,9 +1,10 @@
-//! Which services the filter counts: those that are judged. Where statistics are the evidence, only the filter can tell
-//! that Envoy does not route to the candidate.
+//! Which services the filter counts. It monitors all that have `degrade`, and follows every request of those that are
+//! judged. Where statistics are the evidence, only the filter can tell that Envoy does not route to the candidate.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use ombre_plan::monitoring::MonitoredService;
 use ombre_plan::outcomes::{CountedService, CountedVersion, CountingOptions, build_tag};
 use ombre_plan::plan::PlanBuilder;
 use ombre_release::settings::EvidenceSource;
@@ -14,23 +15,21 @@ use crate::policy::{Service, SlotTables};
 /// The longest time between two reports, in milliseconds.
 const RAREST: u64 = 500;
 
-/// Lets filters count this service, if it is judged. Call it before the service is added.
+/// Lets filters count this service. Call it before the service is added.
 pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
+    if let Some(degrade) = &service.degrade {
+        let errors = degrade.counting.errors.as_deref();
+        plan.monitor(MonitoredService::new(
+            counted(service, degrade),
+            errors.map_or(&[], Vec::as_slice),
+            service.takeovers.clone(),
+        ));
+    }
     let Some(degrade) = judged(service) else {
         return;
     };
     let settings = &degrade.settings;
-    let versions = service.versions.iter().map(|version| CountedVersion {
-        name: version.name.clone(),
-        build: build_tag(version.build_id.as_deref()),
-        cluster: version.cluster.clone(),
-    });
-    let counted = CountedService {
-        name: service.name.clone(),
-        limit: settings.limits.latency.get().saturating_mul(1000),
-        versions: versions.collect(),
-    };
-    plan.count(counted, period(degrade));
+    plan.count(counted(service, degrade), period(degrade));
     plan.expect_changes(service.rollout.as_ref().map_or(&[], |it| &it.expected));
     if service.rollout.is_some() && settings.evidence.source == EvidenceSource::Filter {
         plan.remark(degrade.remarks);
@@ -63,14 +62,32 @@ pub(super) fn add_probes(plan: &mut PlanBuilder, service: &Service, stored: &Slo
     }
 }
 
-/// Lets filters that lack this service report as often as it needs: an Envoy that is silent holds its ramp.
-pub(super) fn add_period(plan: &mut PlanBuilder, service: &Service) {
+/// Lets filters that lack this service report as often as it needs: an Envoy that is silent holds its ramp and its
+/// probes.
+pub(super) fn add_period(plan: &mut PlanBuilder, service: &Service, stored: &SlotTables) {
+    let slots = stored.builds.get(&service.name);
+    if slots.is_some_and(|it| it.probing.is_some()) {
+        plan.report_every(Duration::from_millis(RAREST));
+    }
     if let Some(degrade) = judged(service) {
         plan.report_every(period(degrade));
     }
 }
 
-/// Between releases `degrade` has nothing to judge, except for a new stable build.
+fn counted(service: &Service, degrade: &Degrade) -> CountedService {
+    let versions = service.versions.iter().map(|version| CountedVersion {
+        name: version.name.clone(),
+        build: build_tag(version.build_id.as_deref()),
+        cluster: version.cluster.clone(),
+    });
+    CountedService {
+        name: service.name.clone(),
+        limit: degrade.settings.limits.latency.get().saturating_mul(1000),
+        versions: versions.collect(),
+    }
+}
+
+/// Between releases a sample is enough, unless the stable build is new.
 fn judged(service: &Service) -> Option<&Degrade> {
     if service.rollout.is_none() && !service.is_monitored {
         return None;

@@ -259,8 +259,10 @@ impl ServiceOverrides {
         }
         for (version, to) in &self.degraded {
             if version == to {
-                degraded(version).error("the version cannot take its own requests");
-            } else if all.degraded.contains_key(to) {
+                if !service.can_be_kept(version) {
+                    degraded(version).error("the version cannot take its own requests");
+                }
+            } else if all.degraded.get(to).is_some_and(|next| next != to) {
                 degraded(version).error(format!("`{to}` is degraded itself"));
             } else if service.rollout.is_none()
                 && service.spare().is_some_and(|spare| spare.name == *to)

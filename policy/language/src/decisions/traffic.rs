@@ -91,6 +91,9 @@ fn of_service(
         {
             part.by = format!("override of {version}");
             part.version = to;
+        } else if let Some(stable) = taken_over(service, part.version) {
+            part.by = format!("takeover of {}", part.version);
+            part.version = stable;
         }
     }
     let candidate = service.candidate().map(|version| &version.name);
@@ -118,6 +121,15 @@ fn of_service(
         })
     });
     versions.collect()
+}
+
+/// The version that has taken over all the users of this one, apart from a try.
+fn taken_over<'s>(service: &'s Service, version: &str) -> Option<&'s str> {
+    let name = |number| service.version(number).map(|it| it.name.as_str());
+    let mut takeovers = service.takeovers.iter();
+    let takeover = takeovers.find(|it| name(it.from) == Some(version))?;
+    let is_whole = takeover.kept.clients == Share::ZERO || takeover.kept.quota.is_some();
+    name(takeover.to).filter(|_| is_whole)
 }
 
 /// Groups with a version of their own come first, then the rollout, then the default version.

@@ -26,6 +26,7 @@ impl Policy {
             if let Some(slots) = service.slots(stored) {
                 service.assign(&slots);
             }
+            service.follow_guards(stored);
             service.resolve_experiments(stored);
         }
         self

@@ -88,6 +88,10 @@ impl Service {
         terms.has_moved_pages = rollout.moved_pages.is_some();
         terms.groups_have_versions = self.tested_versions().next().is_some();
         terms.group_has_candidate = self.tested_versions().any(|it| it == rollout.candidate);
+        terms.candidate_degrades = self.candidate().is_some_and(|it| it.degrade_to.is_some());
+        terms.is_requestable = self.slot_rollout.is_none()
+            && (self.candidate().is_some_and(|it| it.api.is_some())
+                || self.colors.iter().any(|(_, it)| *it == rollout.candidate));
         terms.promotes_unreached = rollout.on_no_traffic == Some(OnNoTraffic::Promote);
         terms.awaits_traffic = rollout.is_scaled;
         terms.needs_users =

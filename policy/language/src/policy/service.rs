@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ombre_plan::color::Color;
+use ombre_plan::monitoring::Takeover;
 use ombre_plan::plan::{SharedColorSource, VerificationPlan};
 use ombre_plan::vocabulary::{
     Caching, ColorSource, NewMajor, OnUnknown, SentHeaders, UnitSource, VersionSource,
@@ -12,6 +13,7 @@ use super::audience::{Audiences, KnownMatchers};
 use super::binding;
 use super::degrade::Degrade;
 use super::experiment::{Experiment, Layer, check_features_size, layers, units};
+use super::health::check_degrade_to;
 use super::hints;
 use super::mint::Mint;
 use super::names::KnownNames;
@@ -19,7 +21,7 @@ use super::rollout::Rollout;
 use super::route::Route;
 use super::sources::{Headers, color_sources, shared_color, version_sources};
 use super::token::verification;
-use super::version::{Version, check_degrade_to, check_lanes, find_version, versions};
+use super::version::{Version, check_lanes, find_version, versions};
 use crate::raw::{Hint, Metadata, Minors, ParsedService, RampMode, RawExperiment};
 use crate::report::{Field, Place};
 use crate::source::Files;
@@ -53,8 +55,10 @@ pub(crate) struct Service {
     pub(crate) rollout: Option<Rollout>,
     /// The rollout of every build, if it has slots. `default` and the candidate's number stay, and the versions swap.
     pub(crate) slot_rollout: Option<Rollout>,
-    /// Whether its requests are counted without a release, because its stable build is new.
+    /// Whether all its requests are followed without a release, because its stable build is new.
     pub(crate) is_monitored: bool,
+    /// The versions whose requests the default version has taken over.
+    pub(crate) takeovers: Vec<Takeover>,
     /// How the candidate is judged and moved; without it nothing moves by itself.
     pub(crate) degrade: Option<Degrade>,
     pub(crate) layers: Vec<Layer>,
@@ -206,6 +210,7 @@ impl Service {
             rollout,
             slot_rollout: None,
             is_monitored: false,
+            takeovers: Vec::new(),
             degrade,
             layers,
             audiences: Audiences::default(),

@@ -7,7 +7,6 @@ use ombre_plan::version::VersionNumber;
 use super::names::{Unique, check_cluster, check_header_text, check_name};
 use super::rewrite::{PathPart, rewrite};
 use super::route::Route;
-use super::service::Service;
 use crate::raw::{DegradeTo, OnNoHosts, ParsedService, ParsedVersion};
 use crate::report::{Field, Place};
 
@@ -119,43 +118,6 @@ pub(crate) fn check_lanes(at: &Field<'_>, service: &ParsedService) {
             at.error("would move the candidate's users without a rollback: remove it, and let `degrade` decide");
         } else if is_default_kept {
             at.error("could send an audience to the default version, which a rule keeps it from: remove one of the two");
-        }
-    }
-}
-
-/// Checks that another version can take over from each one with `degrade_to`.
-pub(crate) fn check_degrade_to(at: &Field<'_>, raw: &ParsedService, service: &Service) {
-    let has_slots = raw.rollout.as_ref().is_some_and(|it| it.slots.is_some());
-    let candidate = service.rollout.as_ref().map(|rollout| rollout.candidate);
-    let fallback = service.degrade.as_ref().and_then(|it| it.fallback);
-    let has_sync_log = raw.degrade.as_ref().is_some_and(|it| it.sync_log.is_some());
-    // During validation, the two slots are the default version and the candidate.
-    let stable = [
-        Some(service.default),
-        fallback,
-        candidate.filter(|_| has_slots),
-    ];
-    let stable_clusters = stable.map(|number| Some(&service.version(number?)?.cluster));
-    for (number, (at, version)) in (0..=u8::MAX).zip(at.items(&service.versions)) {
-        if version.degrade_to.is_none() {
-            continue;
-        }
-        let at = at.key("degrade_to");
-        let Version { name, cluster, .. } = version;
-        if has_slots && stable.contains(&Some(number)) {
-            at.error("cannot be used in a slot, whose failing builds are rolled back: remove it");
-        } else if number == service.default {
-            at.error(
-                "cannot be used on the default version, from which no other takes over: remove it",
-            );
-        } else if Some(number) == fallback {
-            at.error("cannot be used on `degrade.fallback`, from which no other version takes over: remove it");
-        } else if service.degrade.is_none() {
-            at.error(format!("needs `degrade`, without which nothing judges `{name}`: add `degrade: {{}}` to the service"));
-        } else if stable_clusters.contains(&Some(cluster)) {
-            at.error(format!("needs another cluster than `{cluster}`, which the stable version or a slot has too: give `{name}` its own cluster, or remove this field"));
-        } else if has_sync_log && Some(number) != candidate {
-            at.error(format!("with `degrade.sync_log`, it is allowed only on the rollout's `candidate`, whose rollback applies the log: write `rollout: {{ candidate: {name}, weight: 0 }}`, or remove this field"));
         }
     }
 }

@@ -1,4 +1,6 @@
-//! Watches the stable slot between releases, when there is no other version to compare it with.
+//! How releases before 0.4.0 watched the stable slot. Nothing in ombre uses it.
+
+#![expect(deprecated, reason = "implements the deprecated type")]
 
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
@@ -13,6 +15,7 @@ const LEAST_FAILURES: u64 = 5;
 const MARGIN: f64 = 0.04;
 
 /// The errors of the stable slot.
+#[deprecated(note = "use `health::Monitor` and `builds::StableTrial`")]
 #[derive(Debug, Clone, Copy, Default)]
 pub struct StableWatch {
     since: Moment,

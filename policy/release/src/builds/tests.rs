@@ -233,6 +233,7 @@ fn cut_or_malformed_notes_are_left_out() {
 }
 
 #[test]
+#[expect(deprecated, reason = "the released type keeps its behaviour")]
 fn stable_slot_fails_by_its_recent_errors() {
     let after = |mut watch: StableWatch, ticks: &[(u64, u64)]| {
         for (tick, &(errors, requests)) in (1..).zip(ticks) {

@@ -8,11 +8,11 @@ use crate::machine::{Phase, Release};
 const KEPT: Millis = Millis::from_secs(60);
 /// A switch can be reverted for this long, until requests have proven it.
 const TRIAL: Millis = Millis::from_secs(300);
-/// Counting costs Envoy CPU, so it ends this long after a release.
+/// Following every request costs Envoy CPU, so only a sample is followed from this long after a release.
 const MONITORED: Millis = Millis::from_secs(3600);
 
 impl Slots {
-    /// Whether the stable build is new enough to raise an alert when it fails.
+    /// Whether the stable build is so new that all its requests are followed, for an undo to wait for.
     #[must_use]
     pub const fn is_monitored(&self) -> bool {
         self.is_monitored

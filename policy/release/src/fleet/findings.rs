@@ -85,7 +85,7 @@ impl Member {
             course: self.course,
             has_deadline: self.terms.within.is_some(),
             is_unproven: self.is_unproven(now),
-            has_group: self.terms.group_has_candidate,
+            has_group: self.terms.group_has_candidate || self.terms.candidate_degrades,
             // Other policies try such a candidate again after a rollback.
             is_unready: self.hosts.is_unready
                 && (self.spec.rules.retry == Retry::Manual || self.terms.within.is_some()),

@@ -47,7 +47,7 @@ pub struct BuildRecord {
     #[schemars(skip)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) promoted: Option<Moment>,
-    /// Whether an experiment gives it users.
+    /// Whether it has users without a share: those of an experiment, or with `degrade_to` those who ask for it.
     #[schemars(skip)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_group: bool,

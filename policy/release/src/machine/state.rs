@@ -326,8 +326,9 @@ impl Release {
         self.phase == Phase::Stable { share: Share::ZERO }
     }
 
-    /// Whether users get the candidate by chance: through its share, or through an experiment.
-    pub(crate) fn has_users(&self) -> bool {
+    /// Whether the candidate has users that a rollback would move: through its share, an experiment or `degrade_to`.
+    #[must_use]
+    pub fn has_users(&self) -> bool {
         self.phase.share() > Share::ZERO || self.record.has_group && !self.decision().degraded
     }
 

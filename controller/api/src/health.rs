@@ -1,0 +1,79 @@
+//! The health and the live traffic of versions, in `GET /v1/status` and `GET /v1/fleet`.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::messages::Attention;
+
+/// The versions of a service with `degrade`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ServiceHealth {
+    /// The service.
+    pub service: String,
+    /// In the order of the policy.
+    pub versions: Vec<VersionHealth>,
+    /// What an operator should know of failing versions, and what to do.
+    pub needs_person: Vec<String>,
+    /// The Envoys whose filter is too old to count requests between releases, or to move them.
+    pub uncounted_envoys: Vec<String>,
+}
+
+/// One version. The figures are those of the last 10 seconds, or of the last minute if the service is quiet.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct VersionHealth {
+    /// Its name.
+    pub version: String,
+    /// `serving`, `failing`, `unknown` without recent requests, or `not_counted` if no Envoy's filter counts them.
+    pub health: String,
+    /// For a version with `degrade_to`: `serving`, `degraded`, `recovering`, `reverted` after a move that was taken back, or
+    /// `kept` while an operator keeps it serving.
+    pub guard: Option<String>,
+    /// Where its requests are and what comes next, unless it simply serves them.
+    pub message: Option<String>,
+    /// The percentage of the service's requests that it serves. `null` while the service has none.
+    pub share: Option<f64>,
+    /// Its current figures.
+    pub traffic: VersionTraffic,
+    /// When the stable version served its requests, oldest first.
+    pub takeovers: Vec<TakeoverPeriod>,
+    /// The figures of each 10 seconds in the last five minutes, oldest first. Only `GET /v1/fleet` has them, and only for
+    /// a version that had requests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub history: Vec<VersionTraffic>,
+}
+
+/// The requests of a version in a span of time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct VersionTraffic {
+    /// The end of the span, in Unix milliseconds.
+    pub at: u64,
+    /// The requests that it serves in a second, including those that it has taken over.
+    pub requests_per_second: f64,
+    /// Its requests that the stable version serves in a second.
+    pub moved_per_second: f64,
+    /// The percentage of its own users' requests that failed, in the sample. `null` without any.
+    pub errors: Option<f64>,
+    /// The 95th percentile of their latencies in milliseconds. `null` without an answer.
+    pub p95_ms: Option<f64>,
+}
+
+/// A time in which the stable version served another version's requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct TakeoverPeriod {
+    /// Its beginning, in Unix milliseconds.
+    pub began: u64,
+    /// Its end. `null` while it lasts.
+    pub ended: Option<u64>,
+}
+
+impl ServiceHealth {
+    /// Its `needs_person`, in the form of the controller's own list.
+    pub fn attention(&self) -> impl Iterator<Item = Attention> {
+        let (service, needs) = (&self.service, self.needs_person.iter());
+        needs.map(move |text| Attention::new(service, format!("{service}: {text}")))
+    }
+}

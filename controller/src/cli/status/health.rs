@@ -1,0 +1,77 @@
+//! The health and the live traffic of versions. Controllers before 0.4.0 send none.
+
+use ombre_api::health::{ServiceHealth, VersionHealth};
+use ombre_api::messages::Traffic;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use crate::cli::table::{NOTHING, optional, table};
+use crate::terminal::escaped;
+
+/// The `health` of a status.
+pub(super) fn read(status: &Map<String, Value>) -> Vec<ServiceHealth> {
+    let health = status.get("health").map(Vec::deserialize);
+    health.and_then(Result::ok).unwrap_or_default()
+}
+
+/// The measured split, if clients reach a version that the shares of users do not name.
+pub(super) fn split(health: &ServiceHealth, planned: &[Traffic]) -> Option<String> {
+    let versions = health.versions.iter();
+    let served = versions.filter_map(|it| Some((&it.version, it.share.filter(|it| *it >= 0.5)?)));
+    let is_planned = |version: &String| planned.iter().any(|it| it.version == *version);
+    let parts = served
+        .clone()
+        .map(|(version, share)| format!("{version} {share:.0}%"));
+    let is_other = served.clone().any(|(version, _)| !is_planned(version));
+    is_other.then(|| format!("{} of requests", Vec::from_iter(parts).join(", ")))
+}
+
+/// A row for each version of the services that have requests, or a fault.
+pub(super) fn versions(all: &[ServiceHealth]) -> String {
+    let heads = [
+        "SERVICE", "VERSION", "HEALTH", "SHARE", "REQ/S", "ERRORS", "P95",
+    ];
+    let mut rows = vec![heads.map(str::to_owned)];
+    let is_active = |it: &VersionHealth| it.share.is_some() || it.message.is_some();
+    for service in all.iter().filter(|it| it.versions.iter().any(is_active)) {
+        rows.extend(service.versions.iter().map(|it| row(&service.service, it)));
+    }
+    let figures = if rows.len() > 1 {
+        table(&rows)
+    } else {
+        String::new()
+    };
+    let uncounted = all.first().map(|it| &*it.uncounted_envoys);
+    figures + &not_counted(uncounted.unwrap_or_default())
+}
+
+fn row(service: &str, version: &VersionHealth) -> [String; 7] {
+    let traffic = &version.traffic;
+    let health = match version.guard.as_deref() {
+        Some(guard @ ("degraded" | "recovering")) => guard.to_owned(),
+        _ => version.health.replace('_', " "),
+    };
+    [
+        service.to_owned(),
+        version.version.clone(),
+        health,
+        optional(version.share.map(|share| format!("{share:.0}%"))),
+        match version.share {
+            Some(_) => format!("{:.1}", traffic.requests_per_second),
+            None => NOTHING.to_owned(),
+        },
+        optional(traffic.errors.map(|errors| format!("{errors:.1}%"))),
+        optional(traffic.p95_ms.map(|p95| format!("{p95:.0}ms"))),
+    ]
+}
+
+fn not_counted(envoys: &[String]) -> String {
+    let which = match envoys {
+        [] => return String::new(),
+        [one] => format!("the Envoy {}", escaped(one)),
+        [first, others @ ..] => format!("{} and {} more Envoys", escaped(first), others.len()),
+    };
+    format!(
+        "not counted: the requests at {which}, which are not moved by `degrade_to` either; the filter there is older than 0.4.0, or its reports do not arrive\n"
+    )
+}

@@ -1,0 +1,165 @@
+//! The health of all versions, in the release loop. Reports go to the monitors at every tick. What the guards and alerts
+//! decide is stored with the slots, and reaches the filters as part of the next plan.
+
+mod monitors;
+mod view;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ombre_release::duration::Moment;
+use ombre_release::health::{Notice, Oversight, VersionRecord};
+use serde_json::json;
+use tracing::{debug, info, warn};
+
+use super::sentences::health::{self as sentences, Subject};
+use super::{BusEvent, Engine};
+use crate::policies::publish::ActivePolicy;
+use crate::store::NewEntry;
+pub(super) use monitors::Monitors;
+pub(crate) use view::Detail;
+
+/// The next record of a version.
+struct Change {
+    service: String,
+    version: String,
+    record: VersionRecord,
+    notices: Vec<Notice>,
+}
+
+impl Engine {
+    /// Runs the guards and the alerts.
+    pub(super) async fn guard_versions(&mut self) {
+        let active = self.publisher.status().active;
+        let followed = self.compiled();
+        let is_followed =
+            |it: &ActivePolicy| followed.is_some_and(|own| Arc::ptr_eq(&own, &it.compiled));
+        let Some(active) = active.filter(is_followed) else {
+            return;
+        };
+        let changes = self.next_records(&active);
+        if changes.is_empty() {
+            return;
+        }
+        let (alerts, events) = self.notices(&active, &changes);
+        let mut records = active.compiled.slots.health.clone();
+        for change in changes {
+            let own = records.entry(change.service).or_default();
+            own.insert(change.version, change.record);
+        }
+        let published = self
+            .publisher
+            .run(move |it| it.publish_health(&active.compiled, records, alerts));
+        match published.await {
+            Some(Ok(alerts)) => {
+                self.send_events(alerts);
+                events
+                    .into_iter()
+                    .for_each(|it| self.handle.events.send(it));
+                self.reconcile().await;
+            }
+            // The next tick proposes the same.
+            Some(Err(error)) => debug!(%error, "cannot store the health of versions yet; retrying"),
+            None => {}
+        }
+    }
+
+    fn next_records(&self, active: &ActivePolicy) -> Vec<Change> {
+        let (now, none) = (self.now(), VersionRecord::default());
+        let mut changes = Vec::new();
+        let mut monitors = self.handle.monitors.write();
+        for (service, monitored) in &mut monitors.services {
+            let records = active.compiled.slots.health.get(service);
+            for version in monitored.health.spec().versions.clone() {
+                let (version, stable) = (version.name, &monitored.health.spec().stable);
+                let oversight = self.oversight(active, service, &version, stable);
+                let stored = records.and_then(|it| it.get(&version)).unwrap_or(&none);
+                let next = monitored.health.step(&version, stored, oversight, now);
+                monitored.oversight.insert(version.clone(), oversight);
+                changes.extend(next.map(|(record, notices)| Change {
+                    service: service.clone(),
+                    version,
+                    record,
+                    notices,
+                }));
+            }
+        }
+        changes
+    }
+
+    fn oversight(
+        &self,
+        active: &ActivePolicy,
+        service: &str,
+        version: &str,
+        stable: &str,
+    ) -> Oversight {
+        let decided = active.decided.decisions.services.get(service);
+        let is_rerouted = |version| decided.is_some_and(|it| it.degraded.contains_key(version));
+        let overrides = active.deciders.overrides.services.get(service);
+        let is_kept =
+            overrides.is_some_and(|it| it.degraded.get(version).is_some_and(|to| to == version));
+        let member = self
+            .fleet
+            .member(service)
+            .filter(|it| it.release.has_users());
+        let is_judged = member.is_some_and(|member| {
+            // A release without a deadline looks at its stable version only when the candidate fails too.
+            let judges_stable = member.terms.within.is_some()
+                || member.release.shared_fault.is_some()
+                || member.release.stable_failed.is_some();
+            member.attempt.candidate == version || member.attempt.stable == version && judges_stable
+        });
+        if is_judged || is_rerouted(version) {
+            Oversight::Other
+        } else if is_kept || is_rerouted(stable) {
+            Oversight::Kept
+        } else {
+            Oversight::Own
+        }
+    }
+
+    /// The alerts for the history by service, and the events of the moves that are no alert.
+    fn notices(
+        &self,
+        active: &ActivePolicy,
+        changes: &[Change],
+    ) -> (BTreeMap<String, Vec<NewEntry>>, Vec<BusEvent>) {
+        let (mut alerts, mut events) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let (monitors, now) = (self.handle.monitors.read(), self.now());
+        for Change {
+            service,
+            version,
+            notices,
+            ..
+        } in changes
+        {
+            let Some(monitored) = monitors.services.get(service) else {
+                continue;
+            };
+            let subject = Subject::new(&active.compiled, service, monitored.health.spec(), version);
+            for notice in notices {
+                let text = sentences::notice(&subject, *notice);
+                if let Some(alert) = sentences::alert(&subject, *notice, &text, now) {
+                    warn!(service, version, "{text}");
+                    alerts.entry(service.clone()).or_default().push(alert);
+                } else {
+                    info!(service, version, "{text}");
+                    events.push(takeover_event(&subject, *notice, &text, now));
+                }
+            }
+        }
+        (alerts, events)
+    }
+}
+
+fn takeover_event(subject: &Subject<'_>, notice: Notice, text: &str, at: Moment) -> BusEvent {
+    let data = json!({
+        "at": at,
+        "service": subject.service,
+        "version": subject.version,
+        "is_moved": notice != Notice::Returned,
+        "detail": { "text": text },
+    });
+    BusEvent::event("takeover", data)
+}

@@ -1,0 +1,101 @@
+//! The monitors of all services with `degrade`. The release loop feeds them, and the API reads them.
+
+use std::collections::BTreeMap;
+
+use ombre_release::duration::{Millis, Moment};
+use ombre_release::health::{Monitor, Oversight, ServiceHealth};
+
+use crate::envoys::Envoy;
+use crate::evidence::outcomes::Reported;
+use crate::policies::compiled::Compiled;
+
+/// An idle filter that counts has reported within this time.
+const REPORTED: Millis = Millis::from_secs(8);
+
+/// The evidence of all versions.
+#[derive(Debug, Default)]
+pub(in crate::releases) struct Monitors {
+    pub(super) services: BTreeMap<String, Monitored>,
+    /// Whether the filter of any Envoy counts.
+    is_counting: bool,
+    /// The serving Envoys that have not said that they count, each since when.
+    silent: BTreeMap<String, Moment>,
+    /// The last tick. Figures end there, because later requests are not known yet.
+    pub(super) observed_at: Moment,
+}
+
+#[derive(Debug)]
+pub(super) struct Monitored {
+    pub(super) health: ServiceHealth,
+    /// As of the last tick, by version.
+    pub(super) oversight: BTreeMap<String, Oversight>,
+    /// Since when its requests are known.
+    pub(super) since: Moment,
+}
+
+impl Monitors {
+    /// Follows a new policy, or new slots.
+    pub(in crate::releases) fn follow(&mut self, compiled: &Compiled, now: Moment) {
+        let (mut known, no_records) = (std::mem::take(&mut self.services), BTreeMap::new());
+        for (service, spec) in compiled.policy.health() {
+            let (before, oversight, since) = match known.remove(service) {
+                Some(it) => (Some(it.health), it.oversight, it.since),
+                None => (None, BTreeMap::new(), now),
+            };
+            let records = compiled.slots.health.get(service).unwrap_or(&no_records);
+            let monitored = Monitored {
+                health: ServiceHealth::new(spec, before, records),
+                oversight,
+                since,
+            };
+            self.services.insert(service.to_owned(), monitored);
+        }
+    }
+
+    /// Notes which of the serving Envoys count. Call it before the evidence of a tick is added.
+    pub(in crate::releases) fn follow_envoys<'e>(
+        &mut self,
+        serving: impl Iterator<Item = &'e Envoy>,
+        reported: Option<&Reported>,
+        now: Moment,
+    ) {
+        self.is_counting = reported.is_some_and(|it| !it.monitoring.is_empty());
+        let counts =
+            |envoy: &Envoy| reported.is_some_and(|it| it.monitoring.contains(&envoy.id.name));
+        let silent = serving.filter(|envoy| !self.services.is_empty() && !counts(envoy));
+        let silent = silent.map(|envoy| {
+            let name = envoy.id.to_string();
+            let since = self.silent.get(&name).copied().unwrap_or(now);
+            (name, since)
+        });
+        self.silent = silent.collect();
+    }
+
+    /// Adds the reports of a tick, and judges every version.
+    pub(in crate::releases) fn observe(&mut self, reported: Option<&Reported>, now: Moment) {
+        self.observed_at = now;
+        for (service, monitored) in &mut self.services {
+            let flows = reported.into_iter().flat_map(|it| it.flows(service));
+            monitored.health.observe(flows, now);
+        }
+    }
+
+    /// Whether the filter of any Envoy counts.
+    pub(in crate::releases) const fn is_counting(&self) -> bool {
+        self.is_counting
+    }
+
+    /// The monitor of a service's stable version.
+    pub(in crate::releases) fn stable_mut(&mut self, service: &str) -> Option<&mut Monitor> {
+        self.services.get_mut(service)?.health.stable_mut()
+    }
+
+    /// The serving Envoys whose filter does not count.
+    pub(super) fn uncounted(&self, now: Moment) -> Vec<String> {
+        let overdue = self
+            .silent
+            .iter()
+            .filter(|(_, since)| now.since(**since) >= REPORTED);
+        overdue.map(|(name, _)| name.clone()).collect()
+    }
+}

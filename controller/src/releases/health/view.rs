@@ -1,0 +1,178 @@
+//! The health of versions as the API shows it. It is computed on request, because most ticks have no reader.
+
+use ombre_api::health::{ServiceHealth, TakeoverPeriod, VersionHealth, VersionTraffic};
+use ombre_release::duration::{Millis, Moment};
+use ombre_release::health::{Health, Monitor, Oversight, Stage, VersionRecord, VersionSpec};
+
+use super::monitors::Monitored;
+use crate::policies::compiled::Compiled;
+use crate::releases::Handle;
+use crate::releases::sentences::health::{self as sentences, Subject};
+
+/// The figures cover the first span, or the second if the service had fewer requests than this in the first.
+const SPANS: [Millis; 2] = [Millis::from_secs(10), Millis::from_secs(60)];
+const BUSY: u64 = 20;
+/// The points of a history, and the time that each covers.
+const POINTS: u64 = 30;
+const POINT: Millis = Millis::from_secs(10);
+
+/// How much of the past a view has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Detail {
+    Current,
+    WithHistory,
+}
+
+/// One service at one moment.
+struct Viewer<'v> {
+    compiled: &'v Compiled,
+    service: &'v str,
+    monitored: &'v Monitored,
+    is_counted: bool,
+    now: Moment,
+}
+
+impl Handle {
+    /// The health of the services that `is_shown` accepts.
+    pub(crate) fn health(
+        &self,
+        compiled: &Compiled,
+        detail: Detail,
+        is_shown: impl Fn(&str) -> bool,
+    ) -> Vec<ServiceHealth> {
+        let monitors = self.monitors.read();
+        let now = monitors.observed_at;
+        let uncounted = monitors.uncounted(now);
+        let shown = monitors.services.iter().filter(|(name, _)| is_shown(name));
+        let views = shown.map(|(service, monitored)| {
+            let viewer = Viewer {
+                compiled,
+                service,
+                monitored,
+                is_counted: monitors.is_counting() || uncounted.is_empty(),
+                now,
+            };
+            let mut view = viewer.service(detail);
+            view.uncounted_envoys.clone_from(&uncounted);
+            view
+        });
+        views.collect()
+    }
+}
+
+impl Viewer<'_> {
+    fn service(&self, detail: Detail) -> ServiceHealth {
+        let [short, long] = SPANS;
+        let span = if self.requests(short) >= BUSY {
+            short
+        } else {
+            long
+        };
+        let (all, none) = (self.requests(span), VersionRecord::default());
+        let records = self.compiled.slots.health.get(self.service);
+        let mut view = ServiceHealth::default();
+        view.service = self.service.to_owned();
+        for (spec, monitor) in self.versions() {
+            let record = records.and_then(|it| it.get(&spec.name)).unwrap_or(&none);
+            let (mut version, need) = self.version(spec, monitor, record);
+            let own = monitor.figures(self.now.before(span), self.now).requests;
+            version.share = (all > 0).then(|| 100.0 * own as f64 / all as f64);
+            version.traffic = self.traffic(monitor, self.now.before(span), self.now);
+            if detail == Detail::WithHistory {
+                version.history = self.history(monitor);
+            }
+            view.versions.push(version);
+            view.needs_person.extend(need);
+        }
+        view
+    }
+
+    /// A version without its figures, and what an operator should know of it.
+    fn version(
+        &self,
+        spec: &VersionSpec,
+        monitor: &Monitor,
+        record: &VersionRecord,
+    ) -> (VersionHealth, Option<String>) {
+        let of_service = self.monitored.health.spec();
+        let subject = Subject::new(self.compiled, self.service, of_service, &spec.name);
+        let oversight = self.monitored.oversight.get(&spec.name).copied();
+        let episode = record.episode().filter(|_| spec.is_guarded);
+        let mut view = VersionHealth::default();
+        view.version.clone_from(&spec.name);
+        view.health = match monitor.health() {
+            Health::Unknown if !self.is_counted => "not_counted",
+            health => health.name(),
+        }
+        .to_owned();
+        let guard = match episode.map(|it| it.stage) {
+            None if oversight == Some(Oversight::Kept) => "kept",
+            None => "serving",
+            Some(Stage::Trying { .. } | Stage::Returning(_)) => "recovering",
+            Some(Stage::Reverted(_)) => "reverted",
+            Some(_) => "degraded",
+        };
+        view.guard = spec.is_guarded.then(|| guard.to_owned());
+        view.message = episode.map(|it| sentences::stage(&subject, it, self.now));
+        let periods = record.periods().map(|period| {
+            let mut view = TakeoverPeriod::default();
+            view.began = period.began.unix_millis();
+            view.ended = period.ended.map(Moment::unix_millis);
+            view
+        });
+        view.takeovers = periods.collect();
+        let need = match (episode, monitor.health().failing()) {
+            // The slots say what to do about a new stable build.
+            _ if oversight == Some(Oversight::Other) || spec.is_new => None,
+            (Some(episode), _) => Some(sentences::episode(&subject, episode, self.now)),
+            (None, Some(count)) => Some(sentences::failing(&subject, count)),
+            (None, None) => monitor
+                .usual_excess(&of_service.settings)
+                .filter(|_| spec.is_guarded && monitor.health() == Health::Serving)
+                .map(|usual| sentences::beyond_limits(&subject, usual)),
+        };
+        (view, need)
+    }
+
+    /// The complete points, which begin at multiples of their length as the monitor's old buckets do. An idle version
+    /// has none.
+    fn history(&self, monitor: &Monitor) -> Vec<VersionTraffic> {
+        let present = self.now.unix_millis() / POINT.get();
+        let ends = (present.saturating_sub(POINTS - 1)..=present)
+            .map(|point| Moment::from_unix_millis(point * POINT.get()).before(Millis::new(1)));
+        let whole = monitor.figures(self.now.before(POINT.saturating_mul(POINTS + 1)), self.now);
+        let is_idle = whole.requests == 0 && whole.moved == 0;
+        ends.filter(|end| !is_idle && *end > self.monitored.since)
+            .map(|end| self.traffic(monitor, end.before(POINT), end))
+            .collect()
+    }
+
+    fn traffic(&self, monitor: &Monitor, begin: Moment, end: Moment) -> VersionTraffic {
+        let figures = monitor.figures(begin, end);
+        let seconds = end
+            .since(begin.max(self.monitored.since))
+            .as_secs_f64()
+            .max(1.0);
+        let mut view = VersionTraffic::default();
+        view.at = end.unix_millis();
+        view.requests_per_second = figures.requests as f64 / seconds;
+        view.moved_per_second = figures.moved as f64 / seconds;
+        view.errors = (figures.errors.trials > 0).then(|| 100.0 * figures.errors.ratio());
+        view.p95_ms = figures.p95_ms;
+        view
+    }
+
+    fn requests(&self, span: Millis) -> u64 {
+        let begin = self.now.before(span);
+        let each = self
+            .versions()
+            .map(|(_, it)| it.figures(begin, self.now).requests);
+        each.sum()
+    }
+
+    fn versions(&self) -> impl Iterator<Item = (&VersionSpec, &Monitor)> {
+        let health = &self.monitored.health;
+        let specs = health.spec().versions.iter();
+        specs.filter_map(|spec| Some((spec, health.monitor(&spec.name)?)))
+    }
+}

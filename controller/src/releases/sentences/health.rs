@@ -1,0 +1,202 @@
+//! Sentences about the health of a version.
+
+use ombre_api::history::VERSION_RECOVERED;
+use ombre_plan::share::Share;
+use ombre_release::builds::Slots;
+use ombre_release::duration::{Millis, Moment};
+use ombre_release::finding::Count;
+use ombre_release::health::{Cause, Episode, Fault, HealthSpec, Notice, Setback, Stage};
+
+use super::builds;
+use super::numbers::fraction;
+use crate::policies::compiled::Compiled;
+use crate::store::NewEntry;
+use crate::timestamp::{short, span};
+
+/// The version that a sentence is about.
+pub(in crate::releases) struct Subject<'s> {
+    pub(in crate::releases) service: &'s str,
+    pub(in crate::releases) version: &'s str,
+    spec: &'s HealthSpec,
+    /// The slots of its service, if it is their new stable build.
+    slots: Option<&'s Slots>,
+    is_guarded: bool,
+}
+
+impl<'s> Subject<'s> {
+    pub(in crate::releases) fn new(
+        compiled: &'s Compiled,
+        service: &'s str,
+        spec: &'s HealthSpec,
+        version: &'s str,
+    ) -> Self {
+        let own = spec.versions.iter().find(|it| it.name == version);
+        let slots = compiled.slots.builds.get(service);
+        Self {
+            service,
+            version,
+            spec,
+            slots: slots.filter(|_| own.is_some_and(|it| it.is_new)),
+            is_guarded: own.is_some_and(|it| it.is_guarded),
+        }
+    }
+
+    fn send_to(&self, to: &str) -> String {
+        let Self {
+            service, version, ..
+        } = self;
+        format!("`ombre override send {service} {version} --to {to} --reason WHY`")
+    }
+}
+
+/// What a notice says.
+pub(in crate::releases) fn notice(subject: &Subject<'_>, notice: Notice) -> String {
+    let (version, stable) = (subject.version, &subject.spec.stable);
+    match notice {
+        Notice::Moved(found) => format!(
+            "{}, so {stable} takes over its requests",
+            fault(subject, &found)
+        ),
+        Notice::Returned => format!("{version} has all its requests back"),
+        Notice::Failing(count) => failing(subject, count),
+        Notice::Degraded(found) => format!(
+            "{}; {stable} serves its requests until it recovers",
+            fault(subject, &found)
+        ),
+        Notice::Reverted(why) => format!(
+            "{version} is failing, and has its requests back, because {}: fix {version}",
+            setback(subject, why)
+        ),
+        _ => format!("{version} has recovered, and serves its requests"),
+    }
+}
+
+/// The history entry of a notice that is an alert.
+pub(in crate::releases) fn alert(
+    subject: &Subject<'_>,
+    notice: Notice,
+    text: &str,
+    now: Moment,
+) -> Option<NewEntry> {
+    let name = match notice {
+        Notice::Failing(_) if subject.slots.is_some() => "stable_failing",
+        Notice::Failing(_) => "version_failing",
+        Notice::Degraded(_) => "version_degraded",
+        Notice::Reverted(_) => "takeover_reverted",
+        Notice::Recovered => VERSION_RECOVERED,
+        _ => return None,
+    };
+    let mut entry = builds::alert(name, text, now);
+    if let Some(detail) = entry.detail.as_object_mut() {
+        detail.insert("version".to_owned(), subject.version.into());
+    }
+    Some(entry)
+}
+
+/// A version that fails and keeps its requests, and what an operator can do.
+pub(in crate::releases) fn failing(subject: &Subject<'_>, count: Count) -> String {
+    let (version, stable) = (subject.version, &subject.spec.stable);
+    if let Some(slots) = subject.slots {
+        return builds::failing(subject.service, slots, count);
+    }
+    let failed = failed(version, count);
+    let send = subject.send_to(stable);
+    if version == stable {
+        format!("{failed}, and no other version takes over for it: fix it, or release a fix")
+    } else if subject.is_guarded {
+        format!("{failed}, and its guard has not moved them: fix it, or move them with {send}")
+    } else {
+        format!("{failed}: fix it, or if {stable} can answer them, run {send}")
+    }
+}
+
+/// A version whose guard has acted.
+pub(in crate::releases) fn episode(
+    subject: &Subject<'_>,
+    episode: &Episode,
+    now: Moment,
+) -> String {
+    let found = fault(subject, &episode.fault);
+    let (since, stage) = (short(episode.began), stage(subject, episode, now));
+    let keep = subject.send_to(subject.version);
+    match episode.stage {
+        Stage::Reverted(_) => format!("{found} at {since}; {stage}: fix {}", subject.version),
+        Stage::Returning(_) => format!("{found} at {since}; {stage}"),
+        _ => format!("{found} at {since}; {stage}. To keep it serving, run {keep}"),
+    }
+}
+
+/// Where the requests of a version are, and what comes next.
+pub(in crate::releases) fn stage(subject: &Subject<'_>, episode: &Episode, now: Moment) -> String {
+    let (version, stable) = (subject.version, &subject.spec.stable);
+    match episode.stage {
+        Stage::Moving(_) => format!("{stable} takes over a few of its clients first"),
+        Stage::Trying { .. } => {
+            format!("{stable} serves its requests, apart from a few that try {version}")
+        }
+        Stage::Returning(Share::FULL) => {
+            "it has all its clients back, and is being watched".to_owned()
+        }
+        Stage::Returning(clients) => format!("it has {clients} of its clients back"),
+        Stage::Reverted(why) => {
+            format!("the move was taken back, because {}", setback(subject, why))
+        }
+        _ => {
+            let wait = episode.next_try().map_or(Millis::ZERO, |at| at.since(now));
+            let wait = Millis::from_secs(wait.get().div_ceil(1000).max(1));
+            format!(
+                "{stable} serves its requests, and the next try is in {}",
+                span(wait)
+            )
+        }
+    }
+}
+
+/// A version with `degrade_to` whose usual errors or slow requests are above the policy's limits.
+pub(in crate::releases) fn beyond_limits(
+    subject: &Subject<'_>,
+    [errors, slow]: [Count; 2],
+) -> String {
+    format!(
+        "{} is usually beyond the limits of `degrade.sustained`, with {} errors and {} of its requests over {}, so only a further rise degrades it: fix it, or raise the limits",
+        subject.version,
+        fraction(errors.ratio()),
+        fraction(slow.ratio()),
+        subject.spec.settings.limits.latency,
+    )
+}
+
+fn fault(subject: &Subject<'_>, fault: &Fault) -> String {
+    let (version, limit) = (subject.version, subject.spec.settings.limits.latency);
+    let Count { hits, trials } = fault.slow;
+    match fault.cause {
+        Cause::Slowness => {
+            format!("{version} took over {limit} for {hits} of its last {trials} requests")
+        }
+        Cause::Score => format!(
+            "{version} exceeded the score, with {} failed and {hits} slow among its last {trials} requests",
+            fault.errors.hits
+        ),
+        _ => failed(version, fault.errors),
+    }
+}
+
+fn failed(version: &str, Count { hits, trials }: Count) -> String {
+    format!("{version} failed {hits} of its last {trials} requests")
+}
+
+fn setback(subject: &Subject<'_>, setback: Setback) -> String {
+    let stable = &subject.spec.stable;
+    match setback {
+        Setback::Refused(Count { hits, trials }) => {
+            format!("{stable} failed or refused {hits} of {trials} moved requests")
+        }
+        Setback::Slow(Count { hits, trials }) => {
+            format!("{stable} was slow for {hits} of {trials} moved requests")
+        }
+        Setback::StableHarmed(Count { hits, trials }) => {
+            format!("{hits} of {trials} requests of {stable}'s own users then failed or were slow")
+        }
+        _ => format!("{stable} did no better"),
+    }
+}

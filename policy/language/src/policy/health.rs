@@ -1,0 +1,112 @@
+//! What a policy says about the health of versions, and the takeovers that their stored records ask for.
+
+use std::collections::BTreeMap;
+
+use ombre_plan::monitoring::Takeover;
+use ombre_plan::outcomes::build_tag;
+use ombre_release::health::{HealthSpec, VersionRecord, VersionSpec};
+
+use super::{Policy, Service, SlotTables, Version};
+use crate::raw::ParsedService;
+use crate::report::Field;
+
+/// By service and version, what is stored of their health.
+pub type HealthRecords = BTreeMap<String, BTreeMap<String, VersionRecord>>;
+
+impl Policy {
+    /// The services with `degrade`, whose versions have a health.
+    pub fn health(&self) -> impl Iterator<Item = (&str, HealthSpec)> {
+        let services = self.services.iter();
+        services.filter_map(|service| Some((service.name.as_str(), service.health()?)))
+    }
+
+    /// The stored records of the versions that still have a health.
+    pub(super) fn health_records(&self, stored: &SlotTables) -> HealthRecords {
+        let records = stored.health.iter().filter_map(|(name, records)| {
+            let service = self.service(name).filter(|it| it.degrade.is_some())?;
+            let mut records = records.clone();
+            records.retain(|version, _| service.has_version(version));
+            Some((name.clone(), records))
+        });
+        records.collect()
+    }
+}
+
+impl Service {
+    /// Whether a version has a guard. A candidate has none: its release rolls it back.
+    pub(crate) fn is_guarded(&self, version: &Version) -> bool {
+        version.degrade_to.is_some() && self.candidate().is_none_or(|it| it.name != version.name)
+    }
+
+    /// Whether an override may send a version's requests to itself, which keeps its guard from moving them.
+    pub(crate) fn can_be_kept(&self, version: &str) -> bool {
+        let mut versions = self.versions.iter();
+        versions.any(|it| it.name == version && self.is_guarded(it))
+    }
+
+    /// Takes up what the guards have decided. Call it once the stable slot is the default version.
+    pub(super) fn follow_guards(&mut self, stored: &SlotTables) {
+        let records = stored.health.get(&self.name);
+        let takeovers = (0..).zip(&self.versions).filter_map(|(number, version)| {
+            let record = records?.get(&version.name)?;
+            let kept = record.episode()?.kept()?;
+            self.is_guarded(version)
+                .then(|| Takeover::new(number, self.default, kept))
+        });
+        self.takeovers = takeovers.collect();
+    }
+
+    fn health(&self) -> Option<HealthSpec> {
+        let settings = self.degrade.as_ref()?.settings.clone();
+        let stable = &self.version(self.default)?.name;
+        let versions = self.versions.iter().map(|version| {
+            let build = build_tag(version.build_id.as_deref());
+            let mut spec = VersionSpec::new(version.name.clone(), build);
+            spec.is_guarded = self.is_guarded(version);
+            spec.is_new = self.is_monitored && version.name == *stable;
+            spec
+        });
+        Some(HealthSpec::new(
+            settings,
+            stable.clone(),
+            versions.collect(),
+        ))
+    }
+}
+
+/// Checks that another version can take over from each one with `degrade_to`.
+pub(super) fn check_degrade_to(at: &Field<'_>, raw: &ParsedService, service: &Service) {
+    let has_slots = raw.rollout.as_ref().is_some_and(|it| it.slots.is_some());
+    let candidate = service.rollout.as_ref().map(|rollout| rollout.candidate);
+    let fallback = service.degrade.as_ref().and_then(|it| it.fallback);
+    let has_sync_log = raw.degrade.as_ref().is_some_and(|it| it.sync_log.is_some());
+    // During validation, the two slots are the default version and the candidate.
+    let stable = [
+        Some(service.default),
+        fallback,
+        candidate.filter(|_| has_slots),
+    ];
+    let stable_clusters = stable.map(|number| Some(&service.version(number?)?.cluster));
+    for (number, (at, version)) in (0..=u8::MAX).zip(at.items(&service.versions)) {
+        if version.degrade_to.is_none() {
+            continue;
+        }
+        let at = at.key("degrade_to");
+        let Version { name, cluster, .. } = version;
+        if has_slots && stable.contains(&Some(number)) {
+            at.error("cannot be used in a slot, whose failing builds are rolled back: remove it");
+        } else if number == service.default {
+            at.error(
+                "cannot be used on the default version, from which no other takes over: remove it",
+            );
+        } else if Some(number) == fallback {
+            at.error("cannot be used on `degrade.fallback`, from which no other version takes over: remove it");
+        } else if service.degrade.is_none() {
+            at.error(format!("needs `degrade`, without which nothing judges `{name}`: add `degrade: {{}}` to the service"));
+        } else if stable_clusters.contains(&Some(cluster)) {
+            at.error(format!("needs another cluster than `{cluster}`, which the stable version or a slot has too: give `{name}` its own cluster, or remove this field"));
+        } else if has_sync_log && Some(number) != candidate {
+            at.error(format!("with `degrade.sync_log`, it is allowed only on the rollout's `candidate`, whose rollback applies the log: write `rollout: {{ candidate: {name}, weight: 0 }}`, or remove this field"));
+        }
+    }
+}
