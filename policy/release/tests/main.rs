@@ -5,4 +5,5 @@ mod random;
 mod realistic_worlds;
 mod release_simulation;
 mod release_worlds;
+mod standing_worlds;
 mod user_worlds;
