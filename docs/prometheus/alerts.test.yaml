@@ -249,6 +249,28 @@ tests:
               summary: group green of shop/button has significantly more failed or slow requests
               action: "`ombre status` shows the numbers and the command that stops it."
 
+  - name: one version fails, and another is degraded
+    interval: 15s
+    input_series:
+      - { series: 'ombre_version_health{service="shop",version="v2",health="failing"}', values: "1x30" }
+      - { series: 'ombre_version_health{service="shop",version="v1",health="serving"}', values: "1x30" }
+      - { series: 'ombre_version_degraded{service="shop",version="v3"}', values: "1x30" }
+    alert_rule_test:
+      - alertname: OmbreVersionFailing
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: page, service: shop, version: v2, health: failing }
+            exp_annotations:
+              summary: v2 of shop is failing
+              action: "`ombre status` shows its errors, and what can take over."
+      - alertname: OmbreVersionDegraded
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: ticket, service: shop, version: v3 }
+            exp_annotations:
+              summary: the stable version of shop serves the requests of v3
+              action: "Fix that version. It gets its requests back once it passes a try."
+
   - name: a stable build fails
     interval: 15s
     input_series:

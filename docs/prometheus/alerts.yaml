@@ -61,6 +61,22 @@ groups:
           summary: a promoted build is failing, and is no longer rolled back automatically
           action: "`ombre status` names the service and the command that goes back."
 
+      - alert: OmbreVersionFailing
+        expr: ombre_version_health{health="failing"} == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.version }} of {{ $labels.service }} is failing"
+          action: "`ombre status` shows its errors, and what can take over."
+
+      - alert: OmbreVersionDegraded
+        expr: ombre_version_degraded == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the stable version of {{ $labels.service }} serves the requests of {{ $labels.version }}"
+          action: "Fix that version. It gets its requests back once it passes a try."
+
       - alert: OmbreReleaseAborted
         expr: ombre_release_phase{phase="aborted"} == 1
         labels: { severity: page }

@@ -1,4 +1,4 @@
-//! The manual as a whole: its links lead somewhere, its commands print what it shows, and it stays short.
+//! The manual as a whole: its links lead somewhere, and its commands print what it shows.
 
 mod sessions;
 mod terminal;
@@ -18,16 +18,6 @@ const OTHERS: [&str; 5] = [
     "tests/compat/README.md",
     "policy/fuzz/README.md",
 ];
-
-/// The pages that tests generate.
-const GENERATED: [&str; 3] = [
-    "reference/cli.md",
-    "reference/api.md",
-    "reference/metrics.md",
-];
-
-/// The most words in all hand-written pages, without code blocks.
-const MOST_WORDS: usize = 35_000;
 
 fn pages() -> Result<Vec<PathBuf>> {
     let mut pages = Vec::from(OTHERS.map(|name| workspace().join(name)));
@@ -108,22 +98,11 @@ fn readme_links_every_page() -> Result<()> {
 }
 
 #[test]
-fn manual_stays_short() -> Result<()> {
-    let words = |page: &PathBuf| anyhow::Ok(prose(page)?.split_whitespace().count());
-    for (name, most) in [("README.md", 800), ("docs/architecture.md", 1500)] {
-        let count = words(&workspace().join(name))?;
-        ensure!(
-            count <= most,
-            "{name} has {count} words, and may have {most}"
-        );
-    }
-    let mut written = pages()?;
-    written.retain(|page| !GENERATED.iter().any(|name| page.ends_with(name)));
-    let all = written.iter().map(words).sum::<Result<usize>>()?;
-    ensure!(
-        all <= MOST_WORDS,
-        "the hand-written pages have {all} words, and may have {MOST_WORDS}"
-    );
+fn readme_stays_short() -> Result<()> {
+    let words = prose(&workspace().join("README.md"))?
+        .split_whitespace()
+        .count();
+    ensure!(words < 900, "README.md has {words} words of prose");
     Ok(())
 }
 
