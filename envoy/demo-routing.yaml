@@ -1,10 +1,12 @@
-# The demo adds these lines, and the version v2, to the policy that `ombre init --canary` writes.
+# The demo adds these lines, and the version v2 with `degrade_to: stable`, to the policy that `ombre init --canary` writes.
 routes:
   - { name: shop-api, path: "/api/{version}/{*rest}" }
   - { name: shop-pages, path: "/shop/{*rest}" }
 detect: [accept, path, header, query]
 colors: { canary-v2: v2 }
 headers: { version: x-api-version, stage: x-env-stage }
+# `X-Stage: v2` reaches v2 even while it is degraded. In production, require a token.
+verification: open
 # A hash of the user selects the group. Shoppers buy more often with the green button of v2.
 experiment:
   experiment: button

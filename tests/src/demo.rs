@@ -7,14 +7,15 @@ mod policy_file;
 mod setup;
 mod several;
 mod shoppers;
+mod takeover;
 mod tour;
+mod v2_clients;
 mod xds;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
 use tokio::time::{Instant, interval};
 
 use crate::client::{Ask, ask};
@@ -28,9 +29,10 @@ use crate::{binaries, client, orders};
 
 pub use args::Args;
 use lines::LINES;
-use policy_file::place;
+use policy_file::print_refused;
 use setup::Upstreams;
 use several::Several;
+use takeover::Guard;
 use tour::Tour;
 use xds::Xds;
 
@@ -138,7 +140,7 @@ impl Demo {
         };
         let envoy = Envoy::start(settings, listeners, dir)?;
         Ok(Self {
-            tour: Tour::start(dir, controller.address()).await?,
+            tour: Tour::start(dir, controller.address(), traffic).await?,
             envoy,
             controller,
             upstreams,
@@ -160,6 +162,9 @@ impl Demo {
         let _load = (rate > 0).then(|| self.traffic(rate)).transpose()?;
         if rate > 0 {
             shoppers::start(self.envoy.address(), &self.controller)?;
+        }
+        if rate > 0 && self.upstreams.has_canary {
+            self.tour.v2_clients.start(self.envoy.address(), USERS);
         }
         let several = self.several.as_ref().filter(|_| rate > 0);
         let pace = Duration::from_secs(1) / rate.max(1);
@@ -229,8 +234,11 @@ impl Demo {
                 line.effect()
             );
         }
+        if self.upstreams.has_canary {
+            takeover::print(address, self.tour.address);
+        }
         println!(
-            "\nThe demo page starts a good release, a broken one and a hotfix.\n\nTo use the CLI with this demo:\n  export PATH={}:$PATH OMBRE_CONTROLLER=http://{} OMBRE_STATE_DIR={}\n  ombre release shop --build mine -- {}\n  ombre status shop\n  ombre experiment results shop button\n\nPress Ctrl-C to stop the demo.\n",
+            "\nThe demo page breaks, slows and repairs v2. It also starts a good release, a broken one and a hotfix.\n\nTo use the CLI with this demo:\n  export PATH={}:$PATH OMBRE_CONTROLLER=http://{} OMBRE_STATE_DIR={}\n  ombre release shop --build mine -- {}\n  ombre status shop\n  ombre experiment results shop button\n\nPress Ctrl-C to stop the demo.\n",
             binaries::ombre().map_or_else(
                 |_| "target/debug".to_owned(),
                 |ombre| ombre.with_file_name("").display().to_string()
@@ -279,7 +287,11 @@ impl Demo {
                 orders.unwrap_or_default(),
             );
             before = now;
-            refused = self.print_refused(refused).await;
+            // A controller that is busy is asked again in a second.
+            if let Ok(status) = self.controller.json("/v1/status").await {
+                refused = print_refused(refused, &status);
+                self.tour.show_guard(Guard::of_v2(&status));
+            }
         }
         Ok(())
     }
@@ -297,30 +309,6 @@ impl Demo {
         Some(format!(
             "   orders in home {home:>5}, in canary {canary:>5}"
         ))
-    }
-
-    /// Prints why an edited policy file is refused, once for each reason, and when none is any more.
-    async fn print_refused(&self, before: Vec<Value>) -> Vec<Value> {
-        // A controller that is busy is asked again in a second.
-        let Ok(now) = self.controller.refused_files().await else {
-            return before;
-        };
-        if now == before {
-            return now;
-        }
-        for file in &now {
-            let problems = file.get("problems").and_then(Value::as_array);
-            for problem in problems.into_iter().flatten() {
-                println!(
-                    "policy rejected, keeping the last good version: {}",
-                    place(problem)
-                );
-            }
-        }
-        if now.is_empty() {
-            println!("the policy is active again");
-        }
-        now
     }
 
     async fn totals(&self) -> Result<Totals> {

@@ -16,7 +16,7 @@ pub struct Args {
     /// Start with a copy of this policy instead, for a service `shop` on the clusters demo_v1 and demo_v2
     #[arg(long, value_name = "FILE")]
     pub(super) policy: Option<PathBuf>,
-    /// Requests per second that the demo itself sends for different users; 0 for none
+    /// Requests per second that the demo itself sends for different users, apart from its shoppers and the clients of v2; 0 for none at all
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(0..=1000))]
     pub(super) rate: u32,
     /// End after this many seconds

@@ -19,7 +19,7 @@ const EDITS: [(&str, &str); 6] = [
     ("cluster: demo_v1 }", "cluster: demo_v1, api: v1 }"),
     (
         "_canary }",
-        "_canary, api: v1 }\n      - { name: v2, cluster: demo_v2 }",
+        "_canary, api: v1 }\n      - { name: v2, cluster: demo_v2, degrade_to: stable }",
     ),
     (
         "    # Where a request can ask for a version, such as `[header]`.\n    detect: []\n",
@@ -34,7 +34,8 @@ pub(super) struct Upstreams {
     pub(super) home: Upstream,
     pub(super) canary: Upstream,
     pub(super) v2: Upstream,
-    has_canary: bool,
+    /// Otherwise v2 is the candidate of a policy that the user has given.
+    pub(super) has_canary: bool,
 }
 
 impl Upstreams {

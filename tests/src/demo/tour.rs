@@ -1,4 +1,4 @@
-//! The demo's own page, whose buttons run `ombre release` and inject faults.
+//! The demo's own page, whose buttons run `ombre release` and inject faults. It shows who answers the clients of v2.
 
 use std::fs::{self, Permissions};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -11,11 +11,14 @@ use axum::response::Html;
 use axum::routing::get;
 use axum::{Json, Router};
 use serde::Deserialize;
+use serde_json::json;
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::setup::Upstreams;
 use super::shoppers;
+use super::takeover::{self, Guard};
+use super::v2_clients::V2Clients;
 use crate::controller::Controller;
 use crate::orders::Orders;
 use crate::process::{Group, Process};
@@ -33,6 +36,8 @@ const LOG: &str = "releases.log";
 /// The running page.
 pub(super) struct Tour {
     pub(super) address: SocketAddr,
+    pub(super) v2_clients: V2Clients,
+    guard: watch::Sender<Option<Guard>>,
     dir: PathBuf,
     /// Each with the request that waits for its effect.
     pressed: mpsc::Receiver<(Button, oneshot::Sender<()>)>,
@@ -42,6 +47,9 @@ pub(super) struct Tour {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Button {
+    BreakV2,
+    SlowV2,
+    RepairV2,
     Release,
     Broken,
     Hotfix,
@@ -59,8 +67,8 @@ enum Button {
 }
 
 impl Tour {
-    /// Writes the deploy script and serves the page, which links to the console at this address.
-    pub(super) async fn start(dir: &Path, console: SocketAddr) -> Result<Self> {
+    /// Writes the deploy script and serves the page, which links to the console and sends requests to this Envoy.
+    pub(super) async fn start(dir: &Path, console: SocketAddr, envoy: SocketAddr) -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
         let script = dir.join("deploy");
@@ -79,17 +87,38 @@ impl Tour {
             }
         };
         let page = Html(PAGE.replace("CONSOLE", &console.to_string()));
-        let router = Router::new().route("/", get(page).post(press)).route(
-            "/log",
-            get(async move || fs::read_to_string(&log).unwrap_or_default()),
-        );
+        let jobs = async move || fs::read_to_string(&log).unwrap_or_default();
+        let v2_clients = V2Clients::default();
+        let (guard, newest) = watch::channel(None::<Guard>);
+        let clients = v2_clients.clone();
+        let v2 = async move || {
+            let guard = newest.borrow().clone();
+            Json(json!({ "seconds": clients.record(), "guard": guard }))
+        };
+        let router = Router::new()
+            .route("/", get(page).post(press))
+            .route("/log", get(jobs))
+            .route("/v2", get(v2))
+            .route("/v2/check", get(async move || takeover::check(envoy).await));
         tokio::spawn(axum::serve(listener, router).into_future());
         Ok(Self {
             address,
+            v2_clients,
+            guard,
             dir: dir.to_owned(),
             pressed,
             jobs: Vec::new(),
         })
+    }
+
+    /// Shows the guard on the page, and prints it when its state has changed.
+    pub(super) fn show_guard(&self, guard: Option<Guard>) {
+        let before = self.guard.send_replace(guard.clone());
+        if let Some((before, now)) = before.zip(guard)
+            && before.state != now.state
+        {
+            println!("{}", now.sentence);
+        }
     }
 
     /// Does what the buttons have asked for since the last call.
@@ -106,6 +135,9 @@ impl Tour {
         let candidate = upstreams.candidate();
         while let Ok((button, done)) = self.pressed.try_recv() {
             match button {
+                Button::BreakV2 => upstreams.v2.set_faults(faults(1.0, 0)),
+                Button::SlowV2 => upstreams.v2.set_faults(faults(0.0, 1000)),
+                Button::RepairV2 => upstreams.v2.set_faults(Faults::default()),
                 Button::Release => self.release(controller, "good", &[])?,
                 Button::Broken => self.release(controller, "broken", &[])?,
                 Button::Hotfix => self.release(controller, "hotfix", &["--urgent"])?,

@@ -40,7 +40,7 @@ fn checked(more: &[&str]) -> Result<()> {
     let printed = String::from_utf8_lossy(&output.stdout);
     let complaints = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{printed}{complaints}");
-    ensure!(printed.matches("curl -si ").count() == 5, "{printed}");
+    ensure!(commands(&printed, "Try:").len() == 5, "{printed}");
     let seconds: Vec<&str> = printed
         .lines()
         .filter(|line| line.contains(" s   v1 "))
@@ -51,6 +51,75 @@ fn checked(more: &[&str]) -> Result<()> {
         "{printed}"
     );
     Ok(())
+}
+
+/// The commands that the demo has printed under this heading.
+fn commands<'p>(printed: &'p str, heading: &str) -> Vec<&'p str> {
+    let lines = printed
+        .lines()
+        .skip_while(|line| !line.starts_with(heading));
+    let section = lines.take_while(|line| !line.is_empty()).map(str::trim);
+    section.filter(|line| line.starts_with("curl ")).collect()
+}
+
+#[tokio::test]
+async fn v1_answers_for_a_broken_v2_until_it_is_repaired() -> Result<()> {
+    takeover(&[]).await
+}
+
+/// Runs the printed lines that break and repair v2.
+async fn takeover(options: &[&str]) -> Result<()> {
+    const FROM_V2: &str = r#""version":"v2""#;
+    // What each line prints.
+    let story: [&[&str]; 7] = [
+        &["200 OK", FROM_V2],
+        &[],
+        &["200 OK", r#""version":"v1""#, "degraded=v2"],
+        &["500 Internal Server Error", FROM_V2],
+        &[],
+        &["200 OK", FROM_V2, "reason=verification"],
+        &["200 OK", FROM_V2, "reason=path"],
+    ];
+    let dir = tempfile::tempdir()?;
+    let mut command = demo(&dir)?;
+    command.args(options);
+    let log = dir.path().join("demo.log");
+    let mut demo = Process::start("the demo", command, &log, Group::Shared)?;
+    let result = async {
+        printed_line(&demo, "Press Ctrl-C").await?;
+        let printed = demo.log();
+        let commands = commands(&printed, "Break v2");
+        ensure!(commands.len() == story.len(), "{printed}");
+        for (command, expected) in commands.into_iter().zip(story) {
+            shows(command, expected).await?;
+        }
+        printed_line(&demo, "v2 is degraded: home serves its requests").await?;
+        printed_line(&demo, "v2 serves its requests").await
+    }
+    .await;
+    demo.terminate(SOON).await?;
+    result.with_context(|| demo.log())
+}
+
+/// Repeats a command until it prints all these texts.
+async fn shows(command: &str, expected: &[&str]) -> Result<()> {
+    eventually(3 * SOON, command, async || {
+        let output = Command::new("sh").args(["-c", command]).output()?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        ensure!(output.status.success(), "{output:?}");
+        ensure!(expected.iter().all(|it| text.contains(it)), "{text}");
+        Ok(())
+    })
+    .await
+}
+
+async fn printed_line(demo: &Process, start: &str) -> Result<()> {
+    eventually(3 * SOON, start, async || {
+        let is_printed = demo.log().lines().any(|line| line.starts_with(start));
+        ensure!(is_printed, "the demo has not printed it");
+        Ok(())
+    })
+    .await
 }
 
 /// Presses each button, and waits until the jobs have printed its text.
@@ -108,6 +177,21 @@ async fn printed_address(demo: &Process, label: &str) -> Result<String> {
 
 mod long {
     use super::*;
+
+    #[tokio::test]
+    async fn v1_takes_over_with_the_module() -> Result<()> {
+        takeover(&["--native"]).await
+    }
+
+    #[tokio::test]
+    async fn v1_takes_over_with_xds() -> Result<()> {
+        takeover(&["--xds"]).await
+    }
+
+    #[tokio::test]
+    async fn v1_takes_over_with_several_controllers() -> Result<()> {
+        takeover(&["--controllers", "3"]).await
+    }
 
     #[tokio::test]
     async fn both_stores_get_the_orders() -> Result<()> {
