@@ -12,6 +12,7 @@ import "./styles/screens.css";
 import "./styles/logs.css";
 import "./styles/ladder.css";
 import "./styles/experiments.css";
+import "./styles/traffic.css";
 
 function show() {
   const state = signInState.value;

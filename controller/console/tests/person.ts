@@ -6,13 +6,17 @@ import { writeFileSync } from "node:fs";
 import { type Person, tokenOf } from "./demo";
 
 /** The pictures that the documentation shows. */
-const PICTURES = ["fleet-light", "release-light", "experiment-light", "history-dark"];
+const PICTURES = ["traffic-light", "fleet-light", "release-light", "experiment-light", "history-dark"];
 
 export const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
 export const region = (page: Page, name: string) => page.getByRole("region", { name, exact: true });
 export const status = (page: Page, name: "Phase" | "State" | "Connection" | "Outcome") =>
   page.getByRole("status", { name });
 export const commands = (page: Page) => page.locator(".commands button");
+export const versionRow = (page: Page, name: string) =>
+  region(page, "Live traffic")
+    .getByRole("row")
+    .filter({ has: page.getByRole("rowheader", { name, exact: true }) });
 export const open = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).first().click();
 
 export async function signIn(page: Page, url: string, name: Person) {

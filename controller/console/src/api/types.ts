@@ -12,6 +12,8 @@ export type Body<O extends Operation> = operations[O] extends { requestBody: Jso
 export type Release = Schema["ReleaseSummary"];
 export type Experiment = Schema["Experiment"];
 export type HistoryEntry = Schema["HistoryEntry"];
+export type ServiceHealth = Schema["ServiceHealth"];
+export type VersionHealth = Schema["VersionHealth"];
 export type Session = Schema["SessionView"];
 
 /** The fields of a release's `state.phase`, which the document leaves open. */
@@ -26,6 +28,7 @@ export interface PhaseState {
 export interface Detail {
   text?: string;
   experiment?: string;
+  alert?: unknown;
   command?: Schema["Command"];
   because?: string | null;
   file?: string;

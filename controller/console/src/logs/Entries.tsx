@@ -11,6 +11,14 @@ import { type Action, entriesOf, textsOf } from "./actions";
 import { Evidence, Exemplars, Fields } from "./EntryDetails";
 
 const TONES: Record<string, Tone> = { alert: "warn", refused: "warn", promoted: "good" };
+/** The alerts about a version's health have their own badges, because one of them is good news. */
+const HEALTH_ALERTS = new Map<unknown, [Tone, string]>([
+  ["version_failing", ["bad", "version failing"]],
+  ["stable_failing", ["bad", "stable failing"]],
+  ["version_degraded", ["warn", "version degraded"]],
+  ["takeover_reverted", ["bad", "takeover reverted"]],
+  ["version_recovered", ["good", "version recovered"]],
+]);
 
 /** `named` adds the service to each row. */
 export function Entries({ actions, named }: { actions: Action[]; named?: boolean }) {
@@ -26,7 +34,8 @@ export function Entries({ actions, named }: { actions: Action[]; named?: boolean
 
 function Row({ action, named }: { action: Action; named?: boolean }) {
   const { cause } = action;
-  const { change, experiment } = detailOf(cause);
+  const { change, experiment, alert } = detailOf(cause);
+  const [tone, label] = HEALTH_ALERTS.get(alert) ?? [TONES[cause.kind] ?? "plain", words(cause.kind)];
   const move = entriesOf(action).findLast((it) => it.kind === "transition");
   const { transition, judgement, guardrails, exemplars } = move ? detailOf(move) : detailOf(cause);
   // The later moves of a rollback repeat the cause of its first, but store the figures of a later window.
@@ -41,7 +50,7 @@ function Row({ action, named }: { action: Action; named?: boolean }) {
         {transition && (move === cause || transition.to !== transition.from) ? (
           <Phase phase={transition.to} />
         ) : (
-          <Badge tone={TONES[cause.kind] ?? "plain"}>{words(cause.kind)}</Badge>
+          <Badge tone={tone}>{label}</Badge>
         )}
       </span>
       <div>

@@ -84,13 +84,14 @@ export function commandOf(entry: HistoryEntry) {
 /** Everything by which a search finds an action. */
 export function searchTextOf(action: Action) {
   const parts = entriesOf(action).flatMap((entry) => {
-    const { text, transition, change, commit } = detailOf(entry);
+    const { text, transition, change, commit, alert } = detailOf(entry);
     const fields = change?.fields.flatMap(Object.values) ?? [];
     return [
       entry.service,
       entry.kind,
       entry.actor,
       commandOf(entry),
+      typeof alert === "string" ? alert : "",
       text,
       transition?.to,
       words(transition?.to ?? entry.kind),

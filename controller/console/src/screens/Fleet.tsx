@@ -1,11 +1,11 @@
-// All releases: first what needs a person, then what fails, what moves, and what rests. Then the experiments.
+// The first page: what needs a person, the live traffic, the releases with the failed ones first, and the experiments.
 
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { BlackoutDialog } from "../actions/BlackoutDialog";
 import { CommandDialog, type Intent } from "../actions/CommandDialog";
 import { hasUsers } from "../actions/commands";
 import { useResource } from "../api/resource";
-import type { Experiment, Release, Schema, Session } from "../api/types";
+import type { Experiment, Release, Schema, ServiceHealth, Session } from "../api/types";
 import { plural, words } from "../format";
 import { matcher } from "../logs/search";
 import { Badge, PHASE_TONES, type Tone, toneOf } from "../parts/Badge";
@@ -14,6 +14,7 @@ import { useKeys } from "../parts/keys";
 import { Card, Empty, Heading, PAGE, Pending, Search } from "../parts/Layout";
 import { Sentence, Time, Verbatim } from "../parts/Text";
 import { IdleSlots } from "../release/Builds";
+import { FleetTraffic, LIVE } from "../traffic/LiveTraffic";
 import { FleetExperiments } from "./FleetExperiments";
 import { FleetRow } from "./FleetRow";
 
@@ -25,6 +26,8 @@ const GROUPS: [Tone, string][] = [
 ];
 const PHASES = Object.keys(PHASE_TONES);
 const MOST_NEEDS = 5;
+/** The number of services whose traffic is shown at first. It must not push releases out of sight. */
+const FIRST_SERVICES = { aboveReleases: 3, alone: 10 };
 
 const rank = (release: Release) =>
   PHASES.indexOf(release.phase) - (release.needs_person.length > 0 ? PHASES.length : 0);
@@ -32,7 +35,7 @@ const searchable = ({ service, phase, holds }: Release) =>
   [service, words(phase), ...holds.map((hold) => words(hold.by))].join(" ");
 
 export function Fleet({ session }: { session: Session }) {
-  const fleet = useResource<"fleet">("fleet", { every: 3000 });
+  const fleet = useResource<"fleet">("fleet", { every: LIVE });
   const overrides = useResource<"overrides">("overrides", { events: "*" });
   const [group, setGroup] = useState<Tone>();
   const [search, setSearch] = useState("");
@@ -42,6 +45,7 @@ export function Fleet({ session }: { session: Session }) {
   const inGroup = (tone?: Tone) => releases.filter((it) => !tone || toneOf(it) === tone);
   const found = inGroup(group).filter((it) => matcher(search)(searchable(it)));
   const experiments = fleet.data?.experiments ?? [];
+  const health = fleet.data?.health ?? [];
   const resting = fleet.data?.slots?.filter(({ usage }) => usage !== "candidate" && usage !== "failed") ?? [];
   const count = (tone: Tone) => inGroup(tone).length + (tone === "good" ? resting.length : 0);
   // Warnings may stand for weeks, and would teach people to overlook the rest.
@@ -53,7 +57,7 @@ export function Fleet({ session }: { session: Session }) {
     <>
       <Heading title="Fleet" tab={needs.length > 0 ? `(${needs.length}) Fleet` : "Fleet"}>
         {fleet.data?.has_begun && !fleet.error && (
-          <Summary {...{ releases, experiments }} hasNeeds={needs.length > 0} />
+          <Summary {...{ releases, experiments, health }} hasNeeds={needs.length > 0} />
         )}
         {attention.length > needs.length && (
           <a href="#/policy">{plural(attention.length - needs.length, "policy warning")}</a>
@@ -77,8 +81,15 @@ export function Fleet({ session }: { session: Session }) {
           <Verbatim text={`${blackout.actor}: ${blackout.reason}`} />
         </p>
       )}
-      {needs.length > 0 && <Needs needs={needs} releases={releases} experiments={experiments} />}
-      {fleet.data && (releases.length > 0 || experiments.length + resting.length === 0) && (
+      {needs.length > 0 && <Needs needs={needs} services={[...releases, ...health]} experiments={experiments} />}
+      {health.length > 0 && (
+        <FleetTraffic
+          all={health}
+          search={search}
+          first={FIRST_SERVICES[releases.length > 0 ? "aboveReleases" : "alone"]}
+        />
+      )}
+      {fleet.data && (releases.length > 0 || experiments.length + resting.length + health.length === 0) && (
         <>
           <div class="tiles" role="group" aria-label="Phases">
             {GROUPS.map(([tone, label]) => (
@@ -103,17 +114,24 @@ export function Fleet({ session }: { session: Session }) {
 function Summary({
   releases,
   experiments,
+  health,
   hasNeeds,
 }: {
   releases: Release[];
   experiments: Experiment[];
+  health: ServiceHealth[];
   hasNeeds: boolean;
 }) {
   const withTone = (tone: Tone) => releases.filter((it) => toneOf(it) === tone).length;
   const troubled = experiments.filter(
     ({ verdict, groups }) => verdict?.kind === "not_trustworthy" || groups.some(({ harm }) => harm),
   );
+  const versions = health.flatMap((it) => it.versions);
+  const degraded = versions.filter(({ guard }) => guard === "degraded" || guard === "recovering");
+  const failing = versions.filter((it) => it.health === "failing" && !degraded.includes(it));
   const counts: [Tone, number, string][] = [
+    ["bad", failing.length, "failing version"],
+    ["warn", degraded.length, "degraded version"],
     ["bad", withTone("bad"), "failed release"],
     ["warn", withTone("warn"), "suspect release"],
     ["bad", troubled.length, "unhealthy experiment"],
@@ -126,11 +144,12 @@ function Summary({
 
 function Needs({
   needs,
-  releases,
+  services,
   experiments,
 }: {
   needs: Schema["Attention"][];
-  releases: Release[];
+  /** Those that have a page. */
+  services: { service: string }[];
   experiments: Experiment[];
 }) {
   const [most, setMost] = useState(MOST_NEEDS);
@@ -139,9 +158,9 @@ function Needs({
       <h2>Needs attention</h2>
       <ul>
         {needs.slice(0, most).map(({ about, text }) => {
-          const isRelease = text.startsWith(`${about}:`) && releases.some((it) => it.service === about);
+          const hasPage = text.startsWith(`${about}:`) && services.some((it) => it.service === about);
           const experiment = experiments.find((it) => it.needs_person.some((own) => text === `${it.service}: ${own}`));
-          const address = experiment ? addressOf(experiment) : isRelease && `#/release/${about}`;
+          const address = experiment ? addressOf(experiment) : hasPage && `#/release/${about}`;
           return (
             <li>
               {address && <a href={address}>{about}</a>}

@@ -1,4 +1,4 @@
-// One release: where it stands, what it waits for, its evidence, and the commands for it.
+// One service: its versions, and of its release where it stands, what it waits for, its evidence and its commands.
 
 import { useState } from "preact/hooks";
 import { CommandDialog, type Intent } from "../actions/CommandDialog";
@@ -21,6 +21,7 @@ import { Endpoints } from "../release/Endpoints";
 import { Ladder } from "../release/Ladder";
 import { Details, Experiments, SyncLog, Triggers } from "../release/SideCards";
 import { Standing } from "../release/Standing";
+import { LIVE, TrafficCard } from "../traffic/LiveTraffic";
 
 const LOOKS: Partial<Record<CommandName, string>> = {
   approve: "primary",
@@ -35,10 +36,15 @@ export function Release({ session, service }: { session: Session; service: strin
   const begun = useResource<"history">(`history?service=${service}&kind=begun`, { every: 30_000, events: service });
   const builds = useResource<"builds">(`services/${service}/builds`, { every: 10_000, events: service }).data;
   const listed = useResource<"commands">(`services/${service}/commands`, { every: 2000, events: service }).data;
+  const fleet = useResource<"fleet">("fleet", { every: LIVE, events: service });
   const [intent, setIntent] = useState<Intent>();
   const [release, entries] = [detail.data, history.data?.entries ?? []];
   const commands = release && listed ? offered(listed.commands, release.phase, !!builds) : [];
-  const warnings = builds?.warnings?.map((text) => <Attention text={text} />);
+  const health = fleet.data?.health?.find((it) => it.service === service);
+  const traffic = health && <TrafficCard services={[health]} />;
+  const warnings = [...(health?.needs_person ?? []), ...(builds?.warnings ?? [])].map((text) => (
+    <Attention text={text} />
+  ));
   useKeys({
     r: () =>
       release && session.may_operate && commands.includes("rollback") && setIntent({ name: "rollback", release }),
@@ -58,16 +64,23 @@ export function Release({ session, service }: { session: Session; service: strin
       </Card>
     </>
   );
-  if (!release)
+  if (!release) {
+    const hasNoRelease = detail.error?.status === 404;
+    const isKnown = !!(builds || health);
+    // Until the fleet has answered, a service without a release may still have versions to show.
+    const awaited = hasNoRelease && !fleet.data ? fleet : detail;
     return (
       <>
         <Heading title={service} />
         {warnings}
-        {!(builds && detail.error?.status === 404) && <Pending of={detail} />}
+        {!(hasNoRelease && isKnown) && <Pending of={awaited} />}
+        {hasNoRelease && <Overrides service={service} />}
+        {traffic}
         {detail.error && <Experiments service={service} />}
-        {detail.error?.status === 404 && (builds || entries.length > 0) && past}
+        {hasNoRelease && (isKnown || entries.length > 0) && past}
       </>
     );
+  }
 
   return (
     <>
@@ -99,6 +112,7 @@ export function Release({ session, service }: { session: Session; service: strin
       <Standing release={release} />
       {slotsFirst && slots}
       <Ladder release={release} history={entries} />
+      {traffic}
       <Endpoints service={service} />
       <div class="columns">
         <ReleaseCharts release={release} attempts={attempts} history={entries} />
