@@ -11,6 +11,16 @@ use crate::{binaries, module};
 
 /// Adopts a configuration in `dir`, where the controller runs too.
 pub(crate) fn adopt(plain: &str, dir: &Path, options: &[&str]) -> Result<String> {
+    adopt_with(module::default_filter(), plain, dir, options)
+}
+
+/// The same with this filter.
+pub(crate) fn adopt_with(
+    filter: FilterKind,
+    plain: &str,
+    dir: &Path,
+    options: &[&str],
+) -> Result<String> {
     fs::write(dir.join("plain.yaml"), plain)?;
     let mut init = Command::new(binaries::ombre()?);
     init.args([
@@ -20,7 +30,7 @@ pub(crate) fn adopt(plain: &str, dir: &Path, options: &[&str]) -> Result<String>
         "--local-socket",
         "run/delivery.sock",
     ]);
-    if module::default_filter() == FilterKind::Module {
+    if filter == FilterKind::Module {
         init.args(["--filter", "module", "--node", "envoy-1"]);
     }
     let output = init.args(options).current_dir(dir).output()?;

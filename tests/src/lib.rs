@@ -37,6 +37,7 @@ pub mod several;
 pub mod silent;
 pub mod simulated;
 pub mod stack;
+pub mod standing;
 pub mod statistics;
 pub mod tagging;
 pub mod test_ca;

@@ -66,6 +66,15 @@ impl SimulatedEnvoy {
         )))
     }
 
+    /// Starts one whose filter monitors the health of versions, and has no requests to report.
+    pub fn idle(socket: &Path, node: &str) -> Self {
+        Self(tokio::spawn(run(
+            socket.to_owned(),
+            node.to_owned(),
+            report_nothing,
+        )))
+    }
+
     /// Whether it still runs. It ends by itself only when something is wrong.
     ///
     /// # Errors
@@ -141,17 +150,39 @@ async fn report(
             }
         }
         let head = head.clone();
-        let body = axum::body::Body::from(Report { head, batch }.encode());
-        let request = Request::post(format!("http://controller{}", Report::PATH))
-            .header("content-type", Report::MEDIA_TYPE);
-        poll_fn(|cx| channel.poll_ready(cx)).await?;
-        let answer = channel.call(request.body(Body::new(body))?).await?;
-        ensure!(
-            answer.status().is_success(),
-            "a report got {}",
-            answer.status()
-        );
+        upload(&mut channel, Report { head, batch }).await?;
     }
+}
+
+/// Sends an empty report every five seconds.
+async fn report_nothing(mut channel: Channel, node: String) -> Result<()> {
+    let mut reports = interval(Duration::from_secs(5));
+    let mut head = ReportHead {
+        node,
+        ..ReportHead::default()
+    };
+    loop {
+        reports.tick().await;
+        head.sequence += 1;
+        let (head, mut batch) = (head.clone(), Batch::default());
+        // Even empty traffic tells the controller that the filter monitors.
+        batch.traffic_mut();
+        upload(&mut channel, Report { head, batch }).await?;
+    }
+}
+
+async fn upload(channel: &mut Channel, report: Report) -> Result<()> {
+    let body = axum::body::Body::from(report.encode());
+    let request = Request::post(format!("http://controller{}", Report::PATH))
+        .header("content-type", Report::MEDIA_TYPE);
+    poll_fn(|cx| channel.poll_ready(cx)).await?;
+    let answer = channel.call(request.body(Body::new(body))?).await?;
+    ensure!(
+        answer.status().is_success(),
+        "a report got {}",
+        answer.status()
+    );
+    Ok(())
 }
 
 async fn push(channel: Channel, node: String, simulation: Simulation) -> Result<()> {

@@ -2,6 +2,7 @@
 //! requests. Over HTTP it can be set to fail, delay or hang a share of them. Several run in one process.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -56,6 +57,9 @@ pub struct Faults {
     pub hang: f64,
     /// Whether all GET requests are well.
     pub only_writes: bool,
+    /// With a seed, the failing requests are drawn at random instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seed: Option<u64>,
 }
 
 /// A call that an upstream makes for each request to one of its paths. It answers with what it is answered.
@@ -123,10 +127,10 @@ struct Serving {
     faults: Faults,
     relay: Option<Relay>,
     orders: Option<Arc<Orders>>,
-    /// The value of `cache-control` in its answers.
-    caching: Option<&'static str>,
-    /// The path that it answers with 403.
-    forbidden: Option<&'static str>,
+    /// Further headers of its answers.
+    headers: HeaderMap,
+    /// The path that it refuses, and the status of the refusal.
+    refused: Option<(&'static str, StatusCode)>,
     /// Requests since the faults were set.
     since: u64,
     counts: Counts,
@@ -207,7 +211,12 @@ impl Upstream {
 
     /// Answers this path with 403, from the next request on.
     pub fn set_forbidden(&self, path: Option<&'static str>) {
-        self.shared.serving().forbidden = path;
+        self.shared.serving().refused = path.map(|path| (path, StatusCode::FORBIDDEN));
+    }
+
+    /// Answers this path with 404 instead, from the next request on.
+    pub fn set_missing(&self, path: &'static str) {
+        self.shared.serving().refused = Some((path, StatusCode::NOT_FOUND));
     }
 
     /// Sets the address that it calls, from the next request on.
@@ -227,7 +236,13 @@ impl Upstream {
 
     /// Lets caches store its answers, as `cache-control` says.
     pub fn set_caching(&self, control: &'static str) {
-        self.shared.serving().caching = Some(control);
+        self.set_header("cache-control", control);
+    }
+
+    /// Gives its answers a header, whose name is in lower case.
+    pub fn set_header(&self, name: &'static str, value: &'static str) {
+        let value = HeaderValue::from_static(value);
+        self.shared.serving().headers.insert(name, value);
     }
 
     /// Takes no requests from now on; connections to it are closed or refused.
@@ -272,10 +287,10 @@ impl Serving {
                 &String::from_utf8_lossy(value.as_bytes()),
             );
         }
-        if self.forbidden == Some(path) {
+        if let Some((_, status)) = self.refused.filter(|(refused, _)| *refused == path) {
             return Treatment {
                 fail: true,
-                status: StatusCode::FORBIDDEN,
+                status,
                 ..Treatment::default()
             };
         }
@@ -293,9 +308,13 @@ impl Faults {
     fn treatment(&self, nth: u64) -> Treatment {
         let hang = falls(self.hang, nth);
         let delayed = self.delay_ms > 0 && falls(self.delay.unwrap_or(1.0), nth);
+        let fails = match self.seed {
+            Some(seed) => draw(seed, nth) < self.fail,
+            None => falls(self.fail, nth),
+        };
         Treatment {
             hang,
-            fail: !hang && falls(self.fail, nth),
+            fail: !hang && fails,
             status: match StatusCode::from_u16(self.status) {
                 Ok(status) => status,
                 Err(_) => StatusCode::INTERNAL_SERVER_ERROR,
@@ -316,6 +335,13 @@ impl Faults {
 fn falls(share: f64, nth: u64) -> bool {
     let sum = |n: u64| (n as f64 * share + 1e-9).floor();
     nth > 0 && sum(nth) > sum(nth - 1)
+}
+
+/// A number from 0 to below 1 that looks random, and is the same in every run.
+fn draw(seed: u64, nth: u64) -> f64 {
+    let mut hasher = DefaultHasher::new();
+    (seed, nth).hash(&mut hasher);
+    (hasher.finish() >> 11) as f64 / (1_u64 << 53) as f64
 }
 
 fn raise(counts: &mut BTreeMap<String, u64>, key: &str) {
@@ -396,14 +422,8 @@ async fn echo(State(shared): State<Arc<Shared>>, request: Request) -> Response {
         path: request.uri().to_string(),
         headers: received(request.headers()),
     };
-    let mut response = (status, Json(answer)).into_response();
-    if let Some(control) = shared.serving().caching {
-        let control = HeaderValue::from_static(control);
-        response
-            .headers_mut()
-            .insert(header::CACHE_CONTROL, control);
-    }
-    response
+    let headers = shared.serving().headers.clone();
+    (status, headers, Json(answer)).into_response()
 }
 
 async fn relayed(relay: &Relay, headers: &HeaderMap) -> Response {
