@@ -83,6 +83,14 @@ pub(crate) enum Part {
     Failback,
     /// Failed requests that clients see during a fault, with and without rescue and the local breaker.
     Harm,
+    /// Time until v1 takes over from a failing v2 with `degrade_to`, and until v2 is back. It takes 16 minutes.
+    Degrade,
+    /// CPU time of Envoy at 20 requests/s, and of the controller with 100 idle Envoys.
+    Quiet {
+        /// Other builds to compare with, as for `requests`.
+        #[arg(long, value_parser = build)]
+        build: Vec<Build>,
+    },
     /// Verdicts on good and broken builds of real applications, their time, and what clients lost.
     Releases(releases::Options),
     /// What Envoys that report outcomes or push statistics cost the controller.

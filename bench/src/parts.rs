@@ -13,8 +13,8 @@ use crate::requests::{self, Effort};
 use crate::table::Table;
 use crate::xds::pushes::What as Pushed;
 use crate::{
-    changes, counts, edits, evidence, experiments, failback, fanout, harm, kubernetes, plans,
-    releases, report, takeover, workloads, xds,
+    changes, counts, degrade, edits, evidence, experiments, failback, fanout, harm, kubernetes,
+    plans, quiet, releases, report, takeover, workloads, xds,
 };
 
 /// Numbers of clients, and of routes in their policy.
@@ -58,6 +58,8 @@ impl Part {
             ("takeover", Self::Takeover),
             ("failback", Self::Failback),
             ("harm", Self::Harm),
+            ("degrade", Self::Degrade),
+            ("quiet", Self::Quiet { build: Vec::new() }),
             ("releases", Self::Releases(releases::Options::default())),
             ("evidence", Self::Evidence),
             ("experiments", Self::Experiments { import: None }),
@@ -76,7 +78,9 @@ impl Part {
         vec![
             ("releases", Self::Releases(releases::Options::default())),
             ("harm", Self::Harm),
+            ("degrade", Self::Degrade),
             ("requests", requests),
+            ("quiet", Self::Quiet { build: Vec::new() }),
             ("memory", Self::Memory),
             ("takeover", Self::Takeover),
             ("plans", Self::Plans),
@@ -109,6 +113,8 @@ impl Part {
             Self::Takeover => takeover::measure(effort.of(20, 5) as u64).await,
             Self::Failback => failback(effort).await,
             Self::Harm => harm::measure(effort).await,
+            Self::Degrade => degrade::measure(effort).await,
+            Self::Quiet { build } => quiet::measure(effort, &build).await,
             Self::Releases(options) => releases::measure(effort, &options).await,
             Self::Evidence => {
                 evidence::measure(Duration::from_secs(effort.of(30, 10) as u64)).await

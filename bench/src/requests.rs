@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 
 use crate::statistics::{Estimate, median};
 use crate::{cpu, machine, plot, report};
-use cases::{Build, Case, Kind};
+use cases::{Build, Case, Kind, Policy};
 use load::Connections;
 use setup::{Answers, Setup};
 use targets::{Cost, TARGETS, Target};
@@ -278,6 +278,14 @@ fn compared<'m>(measured: &'m [Measured<'_>]) -> Vec<(&'m str, &'m str)> {
     let builds = all.filter(|case| case.name.starts_with(cases::BUILD));
     let builds = builds.map(|build| {
         let own = match (&build.kind, build.frame.has_specifier()) {
+            (
+                Kind::Module {
+                    policy: Policy::Idle,
+                    ..
+                },
+                _,
+            ) => targets::MODULE_IDLE,
+            (Kind::Ombre(Policy::Idle, _), _) => targets::IDLE,
             (Kind::Module { .. }, true) => targets::MODULE_RELEASING,
             (Kind::Module { .. }, false) => cases::MODULE,
             (_, true) => targets::RELEASING,

@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use ombre_plan::filter_kind::FilterKind;
 use serde_json::{Value, json};
 
 pub(crate) const NONE: &str = "no filter, static route";
@@ -224,13 +225,16 @@ pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
 }
 
 impl Build {
+    pub(crate) fn kind(&self) -> FilterKind {
+        match self.filter.extension().is_some_and(|it| it == "so") {
+            true => FilterKind::Module,
+            false => FilterKind::Wasm,
+        }
+    }
+
     /// The name and the kind of its case.
     pub(crate) fn case(&self, policy: Policy) -> (String, Kind) {
-        let kind = if self
-            .filter
-            .extension()
-            .is_some_and(|extension| extension == "so")
-        {
+        let kind = if self.kind() == FilterKind::Module {
             Kind::Module {
                 policy,
                 routes_by_cluster_only: true,
@@ -239,7 +243,11 @@ impl Build {
         } else {
             Kind::Ombre(policy, Some(self.clone()))
         };
-        (format!("{BUILD}{}", self.name), kind)
+        let phase = match policy {
+            Policy::Idle => ", between releases",
+            _ => "",
+        };
+        (format!("{BUILD}{}{phase}", self.name), kind)
     }
 }
 

@@ -94,13 +94,15 @@ pub(super) fn cases(builds: &[Build]) -> Vec<Case> {
         kind,
         frame,
     });
-    let builds = builds.iter().map(|build| {
-        let (name, kind) = build.case(Policy::Releasing);
-        Case {
-            name,
-            kind,
-            frame: Frame::Specifier(3),
-        }
+    let builds = builds.iter().flat_map(|build| {
+        [Policy::Releasing, Policy::Idle].map(|policy| {
+            let (name, kind) = build.case(policy);
+            Case {
+                name,
+                kind,
+                frame: Frame::Specifier(3),
+            }
+        })
     });
     fixed.into_iter().chain(builds).collect()
 }

@@ -27,7 +27,7 @@ pub(super) fn of(
     let ombre = binaries::wasm()?;
     let sdk_noop = binaries::workspace().join("target/noop.wasm");
     ensure!(
-        sdk_noop.is_file(),
+        sdk_noop.is_file() || cases.iter().all(|case| case.kind != Kind::SdkNoop),
         "`{}` is not built: run bench/build-noop",
         sdk_noop.display()
     );
