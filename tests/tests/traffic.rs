@@ -6,6 +6,7 @@ mod bound;
 mod caches;
 mod cohorts;
 mod conformance;
+mod degrading;
 mod explain_in_band;
 mod hops;
 mod hostile;
