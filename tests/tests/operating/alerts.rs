@@ -38,8 +38,8 @@ services:
 /// What a store with Prometheus' query API answers to any query.
 const ONE: &str = r#"{"status":"success","data":{"resultType":"scalar","result":[1,"1"]}}"#;
 
-/// These describe requests, and have no sample without them. Each is listed with its labels.
-const OF_REQUESTS: [(&str, &str); 3] = [
+/// These describe requests or a version with `degrade_to`, and have no sample without one. Each is listed with its labels.
+const OF_REQUESTS: [(&str, &str); 7] = [
     (
         "ombre_release_requests_total",
         "`ending`, `service`, `side`",
@@ -52,6 +52,10 @@ const OF_REQUESTS: [(&str, &str); 3] = [
         "ombre_release_route_affected_ratio",
         "`route`, `service`, `side`, `symptom`",
     ),
+    ("ombre_version_degraded", "`service`, `version`"),
+    ("ombre_version_error_ratio", "`service`, `version`"),
+    ("ombre_version_latency_p95_seconds", "`service`, `version`"),
+    ("ombre_version_request_share_ratio", "`service`, `version`"),
 ];
 
 /// Names that look like metrics: a cookie, clusters and crates.
