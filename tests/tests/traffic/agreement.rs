@@ -276,7 +276,10 @@ fn compare(active: &mut ActivePlan, question: &Question, answer: &Answer) -> Res
         echo.path
     );
     for (name, value) in &due {
-        if *name != ":path" {
+        if (*name, *value) == ("x-ombre-cache-control", Some("no-store")) {
+            // The filter sets this on the response itself, to replace what the application allows.
+            ensure!(answer.header("cache-control") == *value);
+        } else if *name != ":path" {
             ensure!(
                 echo.header(name) == *value,
                 "{name}: {:?}",
