@@ -32,6 +32,22 @@ async fn change(stack: &mut Stack, rollout: &str, disabled: &str) -> Result<()> 
     stack.change_policy(&policy).await
 }
 
+/// Waits until the controller has read another second of reports. A retry has the same build, so it would count the last
+/// requests of the attempt before it.
+async fn reports_are_read(stack: &Stack) -> Result<()> {
+    let read_until = async || {
+        let status = stack.controller.json("/v1/status").await?;
+        let at = status.pointer("/health/0/versions/0/traffic/at");
+        at.and_then(|at| at.as_u64()).context("no health")
+    };
+    let begun = read_until().await?;
+    eventually(LONG, "the reports are read", async || {
+        ensure!(read_until().await? >= begun + 1000);
+        Ok(())
+    })
+    .await
+}
+
 /// A server that uses the encoding that it is offered.
 fn graphql(body: &'static str) -> Router {
     Router::new().fallback(async move |sent: HeaderMap| {
@@ -78,6 +94,7 @@ async fn graphql_errors_roll_back_unless_disabled() -> Result<()> {
             "{release}"
         );
         change(stack, "within: 4s", "graphql").await?;
+        reports_are_read(stack).await?;
         run(
             stack,
             &format!("{RELEASE} --retry"),
