@@ -146,7 +146,10 @@ impl Context for Root {
             body.ok().flatten().unwrap_or_default()
         };
         with_vm(|vm| vm.outcomes.on_response(&WasmHost, token, &status));
-        with_vm(|vm| vm.outcomes.prober.on_response(token, &status, &body));
+        with_vm(|vm| {
+            vm.outcomes.prober.on_response(token, &status, &body);
+            vm.outcomes.prober.continue_runs(&WasmHost);
+        });
         match &mut self.role {
             Role::Poller(poller) => poller.on_response(token, &status, body),
             Role::Entry(candidate) => {

@@ -67,6 +67,10 @@ impl ThreadState for Protecting<'_> {
     fn count(&mut self, _: FlowId<'_>) -> bool {
         false
     }
+
+    fn now_ms(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// The memory that the requests of one thread reuse, so that none allocates.
@@ -179,6 +183,7 @@ pub fn decide_recorded(
     let (client, entropy) = (
         HostClient {
             host,
+            thread: &thread,
             cluster,
             rule,
         },
@@ -242,13 +247,14 @@ pub fn decide_recorded(
 }
 
 /// The client of the host's current request.
-struct HostClient<'h, H> {
+struct HostClient<'h, H, T> {
     host: &'h H,
+    thread: &'h T,
     cluster: &'h [u8],
     rule: &'h [u8],
 }
 
-impl<H: HttpStream> Client for HostClient<'_, H> {
+impl<H: HttpStream, T: ThreadState> Client for HostClient<'_, H, T> {
     fn address(&self, buffer: &mut Vec<u8>) {
         self.host.client_address(buffer);
     }
@@ -268,6 +274,10 @@ impl<H: HttpStream> Client for HostClient<'_, H> {
             // Envoy Gateway's own names change with the position of a rule.
             self.rule.clone_into(buffer);
         }
+    }
+
+    fn now_ms(&self) -> Option<u64> {
+        self.thread.now_ms()
     }
 }
 

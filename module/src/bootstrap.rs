@@ -131,6 +131,7 @@ impl<H: BootstrapHost> Bootstrap<H> {
         self.with_running(|running| {
             let host = running.role.host();
             running.prober.on_response(token, status, &body);
+            running.prober.continue_runs(host);
             running.uploader.on_response(host, token, status);
             running.reporter.on_response(host, token, status);
             if let Role::Poller(poller) = &mut running.role {

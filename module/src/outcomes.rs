@@ -57,6 +57,10 @@ impl<C: Clock> ThreadState for OwnRecorder<'_, C> {
         record(|recorder| is_followed = recorder.census.count(flow));
         is_followed
     }
+
+    fn now_ms(&self) -> Option<u64> {
+        Some(self.clock.now_ms())
+    }
 }
 
 /// Starts or stops counting.

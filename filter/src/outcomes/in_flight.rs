@@ -191,6 +191,7 @@ impl InFlight {
 
     /// `ending` is that of the last attempt. The latency runs to the first data of a stream, and to the end of any other response.
     fn count(&mut self, sinks: &mut Sinks<'_>, ending: Ending, flags: u64, now_us: u64) {
+        self.request.note_smoke_test(sinks.batch, ending);
         let response = self.response.as_ref();
         let until = response.and_then(Response::answered_us).unwrap_or(now_us);
         let latency = until.saturating_sub(self.started_us);

@@ -14,6 +14,9 @@ pub trait ThreadState {
 
     /// As [`Census::count`](ombre_plan::monitoring::Census::count).
     fn count(&mut self, flow: FlowId<'_>) -> bool;
+
+    /// As [`Client::now_ms`](ombre_plan::targeting::Client::now_ms).
+    fn now_ms(&self) -> Option<u64>;
 }
 
 /// The state of a wasm VM, which needs no lock.
@@ -36,5 +39,9 @@ impl<C: crate::host::Clock> ThreadState for Recording<'_, C> {
 
     fn count(&mut self, flow: FlowId<'_>) -> bool {
         self.recorder.census.count(flow)
+    }
+
+    fn now_ms(&self) -> Option<u64> {
+        Some(self.clock.now_ms())
     }
 }

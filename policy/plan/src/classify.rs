@@ -15,6 +15,7 @@ mod visit;
 mod wish;
 
 use std::cell::OnceCell;
+use std::sync::Arc;
 
 use crate::decisions::ServiceDecision;
 use crate::headers::{HeaderMap, Single};
@@ -23,6 +24,7 @@ use crate::path::{self, Segments};
 use crate::plan::{Binding, Plan, RoutePlan, ServicePlan};
 use crate::request::{Field, RequestView};
 use crate::routing::Routing;
+use crate::smoke::SmokeRoute;
 use crate::snapshot::PlanSnapshot;
 use crate::switches::Switches;
 use crate::targeting::{Admission, Client, EVERYONE, KnownClient, Versions};
@@ -119,6 +121,7 @@ impl PlanSnapshot {
             service,
             decision,
             switches,
+            smoke: plan.smoke_route(route.service, headers, client),
             entropy,
             minted: OnceCell::new(),
             rollout: OnceCell::new(),
@@ -173,6 +176,7 @@ struct Chooser<'a, 's, E> {
     decision: &'s ServiceDecision,
     switches: &'a Switches,
     admission: &'a Admission,
+    smoke: Option<&'a Arc<SmokeRoute>>,
     /// Random bytes for a new unit.
     entropy: E,
     /// A request gets one new unit at most.
@@ -189,7 +193,10 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     ) -> Result<Choice<'a>, Refusal<'a>> {
         let color = self.color();
         let stage = self.stage();
-        let verified = stage.and_then(|stage| self.verified(stage));
+        let verified = match self.smoke {
+            Some(smoke) => Some(smoke.version),
+            None => stage.and_then(|stage| self.verified(stage)),
+        };
         let request = match verified {
             Some(_) => None,
             None => self.version_request(),
@@ -270,7 +277,8 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             allowed: self
                 .passage(version, degraded.is_none().then_some(reason), request)
                 .filter(|_| moved_from.is_none()),
-            is_staged: stage.is_some(),
+            is_staged: stage.is_some() || self.smoke.is_some(),
+            smoke: self.smoke,
             recolored_by: self.recolored_by(&color),
             shadow: shadow.and_then(|version| self.service.version(version)),
             admission: self.admission,

@@ -32,6 +32,7 @@ mod roles;
 pub mod routing;
 pub mod share;
 pub mod slots;
+pub mod smoke;
 mod snapshot;
 pub mod switches;
 pub mod targeting;

@@ -44,7 +44,7 @@ pub use remark::{Remark, Remarks};
 pub use report::{Report, ReportError, ReportHead};
 pub use sample::{SAMPLED_USERS, SampleLabel, Sampler, sample_of};
 pub use shape::{Content, Shape};
-pub use signal::Signal;
+pub use signal::{Signal, SmokeAnswer};
 pub use tally::{NamedUnits, Tally};
 pub use traffic::{Flow, FlowName, SampledRequest, Traffic};
 pub use users::UserSketch;

@@ -21,7 +21,9 @@ use crate::pins::PinPlan;
 use crate::probe::Probe;
 use crate::request::{Field, RequestView};
 use crate::roles::RolePlan;
-use crate::token::TokenPlan;
+use crate::smoke::SmokeRoute;
+use crate::targeting::Client;
+use crate::token::{STAGE_HEADER, TokenPlan};
 use crate::vocabulary::{Caching, Methods, Writes};
 pub(crate) use bindings::Binding;
 use bindings::Bindings;
@@ -70,6 +72,9 @@ pub struct Plan {
     roles: Vec<Option<RolePlan>>,
     #[serde(skip)]
     pub(crate) probes: Vec<Probe>,
+    /// Each with the number of its service.
+    #[serde(skip)]
+    smoke_routes: Vec<(u32, Arc<SmokeRoute>)>,
     #[serde(skip)]
     slot_note: String,
 }
@@ -136,6 +141,25 @@ impl Plan {
         self.roles.get(service as usize)?.as_ref()
     }
 
+    /// The smoke test that a request of this service belongs to.
+    #[inline]
+    pub(crate) fn smoke_route(
+        &self,
+        service: u32,
+        headers: HeaderMap<'_>,
+        client: &dyn Client,
+    ) -> Option<&Arc<SmokeRoute>> {
+        let (_, route) = self.smoke_routes.iter().find(|(own, _)| *own == service)?;
+        route.admits(headers, client).then_some(route)
+    }
+
+    /// Removes the probes whose URL has a query, so that the plan can be kept in a file. Returns whether there were any.
+    pub fn remove_probes_with_queries(&mut self) -> bool {
+        let before = self.probes.len();
+        self.probes.retain(|probe| !probe.has_query());
+        self.probes.len() < before
+    }
+
     /// The headers of a request that carry a token, of whichever service. None may reach an upstream.
     pub(crate) fn sent_tokens(&self, headers: HeaderMap<'_>) -> impl Iterator<Item = &str> {
         let names = self.token_headers.iter().map(String::as_str);
@@ -156,7 +180,9 @@ impl Plan {
             VerificationPlan::Off | VerificationPlan::Open => None,
         });
         let mut headers: Vec<String> = Vec::new();
-        for header in tokens.chain(&self.debug).map(TokenPlan::header) {
+        let of_smoke_tests = self.smoke_routes.first().map(|_| STAGE_HEADER);
+        let named = tokens.chain(&self.debug).map(TokenPlan::header);
+        for header in named.chain(of_smoke_tests) {
             // Most policies have one or two headers for all services.
             if !headers.iter().any(|known| known == header) {
                 headers.push(header.to_owned());

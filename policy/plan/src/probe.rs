@@ -1,8 +1,12 @@
 //! Readiness probes: the calls by which a filter finds out whether Envoy can reach a slot.
 
+mod check;
+
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+
+pub use check::{Pace, ProbeOptions, ReadyCheck};
 
 const LONGEST_URL: usize = 1024;
 /// How much of a response is searched for the build's ID.
@@ -22,6 +26,9 @@ pub struct Probe {
     pub id: u32,
     /// The call.
     pub request: ProbeRequest,
+    /// These travel in a section of their own, which earlier filters skip.
+    #[serde(skip)]
+    pub options: ProbeOptions,
 }
 
 /// A `GET`, and the response that means ready.
@@ -49,6 +56,20 @@ enum Wanted {
 )]
 #[non_exhaustive]
 pub struct ProbeUrlError;
+
+impl Probe {
+    /// The headers of its call, with the pseudo-headers.
+    pub fn headers(&self) -> Vec<(&str, &str)> {
+        let mut headers = Vec::from(self.request.headers());
+        headers.extend(self.options.forwarded_proto());
+        headers
+    }
+
+    /// Whether its URL has a query, which may be a secret.
+    pub(crate) fn has_query(&self) -> bool {
+        self.request.path.contains('?')
+    }
+}
 
 impl ProbeRequest {
     /// The same call, whose response must also name a build.
@@ -91,7 +112,7 @@ impl Default for ProbeRequest {
     }
 }
 
-/// The scheme is ignored, because the cluster decides about TLS.
+/// The scheme is not part of the call, because the cluster decides about TLS.
 impl FromStr for ProbeRequest {
     type Err = ProbeUrlError;
 

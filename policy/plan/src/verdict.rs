@@ -5,6 +5,8 @@ mod protecting;
 mod refusal;
 mod write;
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::color::Color;
@@ -13,6 +15,7 @@ use crate::outcomes::{CountedRequest, Fingerprint, RequestDetails};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan, VersionPlan};
 use crate::protection::Passage;
 use crate::request::RequestView;
+use crate::smoke::SmokeRoute;
 use crate::switches::Switches;
 use crate::targeting::Admission;
 use crate::version::RequestedVersion;
@@ -95,6 +98,8 @@ pub(crate) struct Choice<'a> {
     pub(crate) page: Option<OpenPage>,
     /// Whether the request uses the verification channel, for a version or for a group.
     pub(crate) is_staged: bool,
+    /// The smoke test whose token it has.
+    pub(crate) smoke: Option<&'a Arc<SmokeRoute>>,
     /// The source of its color, unless the URL alone gives the same color.
     pub(crate) recolored_by: Option<&'a ColorSource>,
     /// The version that gets a copy of the request.
@@ -264,6 +269,7 @@ impl<'a> Routed<'a> {
         };
         CountedRequest {
             health: None,
+            smoke: None,
             moved_from: self.choice.moved_from,
             is_group_displaced: self.choice.degraded.is_some()
                 && self.choice.reason == Reason::Experiment,

@@ -1,18 +1,21 @@
 //! What a filter remembers of a request until it ends.
 
+mod health;
+
 use std::sync::Arc;
 
 use super::counting::{CountedService, CountedVersion, CountingOptions, CountingPlan};
 use super::summary::RequestSummary;
 use super::{
-    Batch, Ending, ErrorRule, Exemplar, ExpectedChange, Fingerprint, FlowName, Latency, Outcome,
-    OutcomeDetails, Remark, Remarks, SampledRequest, Sampler, Shape, Signal, sample_of,
+    Batch, Ending, ErrorRule, Exemplar, ExpectedChange, Fingerprint, Latency, Outcome,
+    OutcomeDetails, Remark, Remarks, Sampler, Shape, Signal, sample_of,
 };
 use crate::headers::HeaderMap;
 use crate::measuring::Participation;
-use crate::monitoring::MonitoredService;
 use crate::protection::{Passage, Protection};
+use crate::smoke::SmokeRequest;
 use crate::verdict::{OpenPage, Reason};
+pub(crate) use health::HealthSample;
 
 /// A request that has not ended: of a counted service, in a measured experiment, or in the sample of its version.
 #[derive(Debug)]
@@ -25,6 +28,7 @@ pub struct CountedRequest {
     pub(crate) is_bound: bool,
     pub(crate) is_diverted: bool,
     pub(crate) health: Option<HealthSample>,
+    pub(crate) smoke: Option<SmokeRequest>,
     /// The version that its own has taken it over from.
     pub(crate) moved_from: Option<u8>,
     /// Whether its group has a version, and another one serves it.
@@ -36,14 +40,6 @@ pub struct CountedRequest {
     pub(crate) decided: bool,
     pub(crate) unit: Option<Fingerprint>,
     pub(crate) details: RequestDetails,
-}
-
-/// What the health of its version needs of a sampled request.
-#[derive(Debug)]
-pub(crate) struct HealthSample {
-    pub(crate) service: Arc<MonitoredService>,
-    pub(crate) client: Fingerprint,
-    pub(crate) is_probe: bool,
 }
 
 /// What only reports of format 2 need of a request.
@@ -196,6 +192,12 @@ impl CountedRequest {
 
     /// Whether its own version is served by this cluster; `None` when Envoy may have a route of its own for it.
     pub fn is_served_by(&self, cluster: &[u8]) -> Option<bool> {
+        if let Some(smoke) = &self.smoke {
+            let own = smoke.route.cluster.as_bytes();
+            let is_own_subset =
+                without_port(own).is_some_and(|it| Some(it) == without_port(cluster));
+            return Some(own == cluster || is_own_subset);
+        }
         let monitored = self.health.as_ref().map(|it| &it.service.counted);
         let Some(service) = self.service.as_deref().or(monitored) else {
             return Some(true);
@@ -215,38 +217,6 @@ impl CountedRequest {
     /// Counts it. `micros` is its latency, which counts only if the version answered without a failure.
     pub fn count(&self, batch: &mut Batch, ending: Ending, micros: u64) {
         self.count_shaped(batch, ending, micros, None);
-    }
-
-    /// Adds it to the sample of the version that served it, if it was picked. After a rescue that is the stable version, and
-    /// the candidate gets a failure.
-    pub fn sample_health(&self, batch: &mut Batch, last: Ending, micros: u64, is_rescued: bool) {
-        let Some(health) = &self.health else {
-            return;
-        };
-        let service = &health.service.counted;
-        let mut add = |version, ending| {
-            let latency = Latency::new(micros, service.limit);
-            let mut request = SampledRequest::new(health.client, ending, latency);
-            request.is_probe = health.is_probe;
-            if let Some(name) = FlowName::of(service, version, self.moved_from) {
-                batch.traffic_mut().sample(name, request);
-            }
-        };
-        match self.protection().filter(|_| is_rescued) {
-            Some((_, protection)) => {
-                add(protection.stable, last);
-                // Only the stable build has the hashed files of its open pages.
-                if !self.is_chunk() {
-                    add(self.version, Ending::Rescued);
-                }
-            }
-            None => add(self.version, last),
-        }
-    }
-
-    /// Whether it is followed only for the health of its version, for which no body is read.
-    pub const fn is_only_sampled(&self) -> bool {
-        self.service.is_none() && self.experiments.is_empty()
     }
 
     /// How it counts for the health of its groups. A group gets no credit for what another version has served, and a

@@ -15,6 +15,22 @@ pub enum Signal {
     Busy(u32),
     /// A pin has kept a request from the candidate.
     Pinned,
+    /// The last call that failed for the probe with this ID got this status.
+    ProbeStatus(u32, u16),
+    /// A request of the smoke test with this ID has ended. Filters do not repeat this one.
+    Smoke(u32, SmokeAnswer),
+}
+
+/// How the canary has answered a request of a smoke test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum SmokeAnswer {
+    /// With a client error, or the request was a health check.
+    Answered,
+    /// With a success.
+    Served,
+    /// With a failure.
+    Failed,
 }
 
 impl Signal {
@@ -27,11 +43,19 @@ impl Signal {
 impl Batch {
     /// Adds a signal.
     pub fn signal(&mut self, service: &str, signal: Signal) {
+        let name;
         self.tally(match signal {
             Signal::Ready(id) => (service, " ready", id),
             Signal::Unready(id) => (service, " unready", id),
             Signal::Busy(tag) => (service, " busy", tag),
             Signal::Pinned => (service, " pinned", 0),
+            Signal::ProbeStatus(id, status) => {
+                name = format!(" status {status}");
+                (service, &name, id)
+            }
+            Signal::Smoke(id, SmokeAnswer::Answered) => (service, " smoke answered", id),
+            Signal::Smoke(id, SmokeAnswer::Served) => (service, " smoke served", id),
+            Signal::Smoke(id, SmokeAnswer::Failed) => (service, " smoke failed", id),
         });
     }
 
@@ -43,7 +67,13 @@ impl Batch {
                 " unready" => Some(Signal::Unready(id)),
                 " busy" => Some(Signal::Busy(id)),
                 " pinned" => Some(Signal::Pinned),
-                _ => None,
+                " smoke answered" => Some(Signal::Smoke(id, SmokeAnswer::Answered)),
+                " smoke served" => Some(Signal::Smoke(id, SmokeAnswer::Served)),
+                " smoke failed" => Some(Signal::Smoke(id, SmokeAnswer::Failed)),
+                _ => {
+                    let status = name.strip_prefix(" status ")?.parse().ok()?;
+                    Some(Signal::ProbeStatus(id, status))
+                }
             })
     }
 }

@@ -14,9 +14,10 @@ use crate::outcomes::{CountedService, CountingOptions, ExpectedChange, Remarks};
 use crate::path::folded;
 use crate::pattern::Pattern;
 use crate::pins::PinPlan;
-use crate::probe::{Probe, ProbeRequest};
+use crate::probe::{Probe, ProbeOptions, ProbeRequest};
 use crate::roles::RolePlan;
 use crate::share::Share;
+use crate::smoke::SmokeRoute;
 use crate::token::TokenPlan;
 use crate::vocabulary::Methods;
 
@@ -116,6 +117,12 @@ impl PlanBuilder {
         all.push(Some(Arc::new(service)));
     }
 
+    /// Lets filters report that they can monitor, even if they do not monitor the service that is added next.
+    pub fn report_monitoring(&mut self) {
+        let services = self.plan.services.len();
+        self.plan.monitoring.resize(services + 1, None);
+    }
+
     /// Lets filters report the details of the counted service that is added next.
     pub fn count_details(&mut self, options: CountingOptions) {
         let all = &mut self.plan.counting.options;
@@ -141,12 +148,30 @@ impl PlanBuilder {
 
     /// Lets filters probe the cluster of a slot.
     pub fn probe(&mut self, service: &str, cluster: &str, id: u32, request: ProbeRequest) {
+        self.probe_with(service, cluster, id, (request, ProbeOptions::default()));
+    }
+
+    /// The same with options.
+    pub fn probe_with(
+        &mut self,
+        service: &str,
+        cluster: &str,
+        id: u32,
+        (request, options): (ProbeRequest, ProbeOptions),
+    ) {
         self.plan.probes.push(Probe {
             service: service.to_owned(),
             cluster: cluster.to_owned(),
             id,
             request,
+            options,
         });
+    }
+
+    /// Routes the requests of a smoke test, for the service that is added next.
+    pub fn route_smoke_test(&mut self, route: SmokeRoute) {
+        let service = count(self.plan.services.len());
+        self.plan.smoke_routes.push((service, Arc::new(route)));
     }
 
     /// Pins the pages of the service that is added next. `builds` identify those of its versions.

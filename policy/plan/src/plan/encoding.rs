@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Bindings, Plan, ServiceExtension};
 use crate::decisions::DecisionTable;
 use crate::document::DocumentError;
+use crate::probe::ProbeOptions;
 use crate::targeting::{Matcher, Targeting};
 use crate::token::TokenPlan;
 use crate::vocabulary::SentHeaders;
@@ -65,6 +66,7 @@ impl Plan {
         let absent = ServiceExtension::default();
         let sent: Vec<SentHeaders> = extensions.iter().map(|it| it.sent).collect();
         let diversions = decisions.diversions();
+        let probe_options = Vec::from_iter(self.probes.iter().map(|it| it.options));
         // Sections have no names, so a document has all of them up to the last one that it needs.
         let sections = [
             (true, encoded(&base)),
@@ -98,6 +100,8 @@ impl Plan {
             (!self.moved_pages.is_empty(), encoded(&self.moved_pages)),
             (!self.earlier_pins.is_empty(), encoded(&self.earlier_pins)),
             (!self.monitoring.is_empty(), encoded(&self.monitoring)),
+            (!probe_options.is_empty(), encoded(&probe_options)),
+            (!self.smoke_routes.is_empty(), encoded(&self.smoke_routes)),
             // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
@@ -175,7 +179,17 @@ impl Plan {
                 (plan.earlier_pins, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                (plan.monitoring, _) = postcard::take_from_bytes(rest)?;
+                (plan.monitoring, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                let options: Vec<ProbeOptions>;
+                (options, rest) = postcard::take_from_bytes(rest)?;
+                for (probe, options) in plan.probes.iter_mut().zip(options) {
+                    probe.options = options;
+                }
+            }
+            if !rest.is_empty() {
+                (plan.smoke_routes, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

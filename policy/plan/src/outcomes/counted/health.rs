@@ -1,0 +1,71 @@
+//! How a request counts outside a release: for the health of its version, or for a smoke test.
+
+use std::sync::Arc;
+
+use super::CountedRequest;
+use crate::monitoring::MonitoredService;
+use crate::outcomes::{
+    Batch, Ending, Fingerprint, FlowName, Latency, SampledRequest, Signal, SmokeAnswer,
+};
+use crate::smoke::SmokeRequest;
+
+/// What the health of its version needs of a sampled request.
+#[derive(Debug)]
+pub(crate) struct HealthSample {
+    pub(crate) service: Arc<MonitoredService>,
+    pub(crate) client: Fingerprint,
+    pub(crate) is_probe: bool,
+}
+
+impl CountedRequest {
+    /// Adds it to the sample of the version that served it, if it was picked. After a rescue that is the stable version, and
+    /// the candidate gets a failure.
+    pub fn sample_health(&self, batch: &mut Batch, last: Ending, micros: u64, is_rescued: bool) {
+        let Some(health) = &self.health else {
+            return;
+        };
+        let service = &health.service.counted;
+        let mut add = |version, ending| {
+            let latency = Latency::new(micros, service.limit);
+            let mut request = SampledRequest::new(health.client, ending, latency);
+            request.is_probe = health.is_probe;
+            if let Some(name) = FlowName::of(service, version, self.moved_from) {
+                batch.traffic_mut().sample(name, request);
+            }
+        };
+        match self.protection().filter(|_| is_rescued) {
+            Some((_, protection)) => {
+                add(protection.stable, last);
+                // Only the stable build has the hashed files of its open pages.
+                if !self.is_chunk() {
+                    add(self.version, Ending::Rescued);
+                }
+            }
+            None => add(self.version, last),
+        }
+    }
+
+    /// Whether it is followed only for the health of its version, for which no body is read.
+    pub const fn is_only_sampled(&self) -> bool {
+        self.service.is_none() && self.experiments.is_empty()
+    }
+
+    /// Signals how it has ended, if it belongs to a smoke test.
+    pub fn note_smoke_test(&self, batch: &mut Batch, ending: Ending) {
+        let Some(SmokeRequest {
+            route,
+            is_health_check,
+        }) = &self.smoke
+        else {
+            return;
+        };
+        let answer = match ending {
+            Ending::Misrouted => return,
+            _ if ending.is_failure() => SmokeAnswer::Failed,
+            _ if ending.is_success() && !is_health_check => SmokeAnswer::Served,
+            _ if ending.is_unfinished() => return,
+            _ => SmokeAnswer::Answered,
+        };
+        batch.signal(&route.service, Signal::Smoke(route.id, answer));
+    }
+}
