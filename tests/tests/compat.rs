@@ -7,6 +7,10 @@ mod facts;
 mod fixtures;
 mod gate;
 mod installation;
+#[expect(
+    deprecated,
+    reason = "a released program keeps calling what was replaced"
+)]
 #[path = "../compat/05c0a47/program/main.rs"]
 mod program_05c0a47;
 #[expect(

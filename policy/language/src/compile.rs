@@ -64,7 +64,7 @@ pub fn compile_part(
             }
         }
         counting::add(&mut plan, item);
-        counting::add_probes(&mut plan, item, slots);
+        counting::add_checks(&mut plan, item, slots);
         roles::add(&mut plan, item, slots);
         pins::add(&mut plan, policy, item);
         plan.service(service(item, slots));

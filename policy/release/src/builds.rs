@@ -10,6 +10,7 @@
 
 mod command;
 mod home;
+mod job_table;
 mod jobs;
 mod note;
 mod pages;
@@ -26,6 +27,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::duration::{Millis, Moment};
 use crate::fleet::{Attempt, Member};
+use crate::jobs::JobTable;
 use crate::machine::{Outside, Release, Serial};
 pub use home::HomeState;
 pub use jobs::{Attendance, Jobs, Place};
@@ -53,12 +55,15 @@ pub struct Slots {
     pub usage: Usage,
     /// Envoys with older decisions than these have missed the last swap of the slots.
     pub swapped: Option<Revision>,
-    /// The running and the waiting jobs.
+    /// A summary of [`Self::job_table`], which controllers before 0.4.0 read.
     #[serde(default)]
     pub jobs: Jobs,
-    /// What filters probe, until the slots change.
+    /// What filters probe beside a job's readiness check, until the slots change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probing: Option<Probing>,
+    /// `None` if a controller before 0.4.0 has stored them last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    job_table: Option<JobTable>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     moved_pages: Option<pages::MovedPages>,
     /// The builds whose release has ended, newest first.
@@ -102,7 +107,7 @@ struct Change {
 enum ChangeKind {
     #[default]
     Other,
-    /// The spare slot was reserved by a pipeline that sends heartbeats.
+    /// A job has the lease on the spare slot. Only controllers before 0.4.0 need to be told that.
     Leased,
     /// The candidate has yet to be let into an experiment.
     Waiting,
@@ -126,6 +131,7 @@ impl Slots {
             swapped: None,
             jobs: Jobs::default(),
             probing: None,
+            job_table: None,
             moved_pages: None,
             ended: Vec::new(),
             serial: Serial::default(),

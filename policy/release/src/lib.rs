@@ -14,6 +14,7 @@ pub mod fleet;
 pub mod guardrail;
 pub mod health;
 mod jitter;
+pub mod jobs;
 pub mod judge;
 pub mod machine;
 pub mod ppm;

@@ -57,6 +57,8 @@ pub struct Terms {
     pub promotes_unreached: bool,
     /// Whether such a build otherwise waits for traffic, because no job would release it again.
     pub awaits_traffic: bool,
+    /// Whether the build has served a smoke test, which stands in for traffic if neither slot has a user by the deadline.
+    pub is_smoke_tested: bool,
     /// Whether probes and unreadable responses count as no traffic.
     pub needs_users: bool,
     /// `sustained.for`, if the policy sets it. Its default does not bind the test on users.

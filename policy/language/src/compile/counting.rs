@@ -7,6 +7,7 @@ use std::time::Duration;
 use ombre_plan::monitoring::MonitoredService;
 use ombre_plan::outcomes::{CountedService, CountedVersion, CountingOptions, build_tag};
 use ombre_plan::plan::PlanBuilder;
+use ombre_release::builds::Slots;
 use ombre_release::settings::EvidenceSource;
 
 use crate::policy::degrade::Degrade;
@@ -44,30 +45,40 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service) {
     });
 }
 
-/// Lets filters probe the slots that the controller waits for.
-pub(super) fn add_probes(plan: &mut PlanBuilder, service: &Service, stored: &SlotTables) {
-    if let Some(slots) = stored.builds.get(&service.name)
-        && let Some(probing) = &slots.probing
-    {
+/// Lets filters probe the slots that the controller waits for, and route the requests of a smoke test.
+pub(super) fn add_checks(plan: &mut PlanBuilder, service: &Service, stored: &SlotTables) {
+    let Some(slots) = stored
+        .builds
+        .get(&service.name)
+        .filter(|it| it.is_checked())
+    else {
+        return;
+    };
+    plan.report_every(Duration::from_millis(RAREST));
+    if let Some((probing, options)) = slots.probe() {
         let stable = probing.includes_stable.then_some(&slots.stable);
         for slot in stable.into_iter().chain([&slots.spare]) {
-            plan.probe(
-                &service.name,
-                &slot.cluster,
-                probing.id(slot),
-                probing.request.clone(),
-            );
+            let call = (probing.request.clone(), options);
+            plan.probe_with(&service.name, &slot.cluster, probing.id(slot), call);
         }
-        plan.report_every(Duration::from_millis(RAREST));
+    }
+    let table = slots.job_table();
+    if let Some((token, rollout)) = table.smoke_token().zip(service.slot_rollout.as_ref()) {
+        let cluster = &slots.spare.cluster;
+        plan.route_smoke_test(token.route(&service.name, rollout.candidate, cluster));
+        plan.report_monitoring();
     }
 }
 
 /// Lets filters that lack this service report as often as it needs: an Envoy that is silent holds its ramp and its
-/// probes.
+/// probes, and one that does not report monitoring looks too old for that and for smoke tests.
 pub(super) fn add_period(plan: &mut PlanBuilder, service: &Service, stored: &SlotTables) {
     let slots = stored.builds.get(&service.name);
-    if slots.is_some_and(|it| it.probing.is_some()) {
+    if slots.is_some_and(Slots::is_checked) {
         plan.report_every(Duration::from_millis(RAREST));
+    }
+    if service.degrade.is_some() || slots.is_some_and(|it| it.job_table().smoke_token().is_some()) {
+        plan.report_monitoring();
     }
     if let Some(degrade) = judged(service) {
         plan.report_every(period(degrade));

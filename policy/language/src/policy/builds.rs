@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 
 use ombre_plan::share::Share;
 use ombre_release::builds::{Slot, Slots, Usage};
+use ombre_release::duration::Millis;
 
 use super::rollout::Rollout;
 use super::{Policy, Service, SlotTables, Version};
@@ -59,6 +60,16 @@ impl Policy {
         rollout.steps.retain(|step| *step > rollout.weight);
         rollout.steps.insert(0, rollout.weight);
         Some((rollout.steps, rollout.watch.is_some()))
+    }
+
+    /// How long a service's build takes until it is stable, without waits: its deadline or its steps, and its watch.
+    #[must_use]
+    pub fn release_time_of(&self, service: &str) -> Option<Millis> {
+        let rollout = self.service(service)?.slot_rollout.as_ref()?;
+        let later_steps = rollout.steps.iter().filter(|step| **step > rollout.weight);
+        let steps = rollout.hold.saturating_mul(later_steps.count() as u64 + 1);
+        let ramp = rollout.within.unwrap_or(steps);
+        Some(ramp.saturating_add(rollout.watch.unwrap_or_default()))
     }
 
     /// The services that have slots, each with its release group.
@@ -163,12 +174,15 @@ impl Service {
         } else {
             rollout.clone()
         };
-        if slots.jobs.is_urgent {
+        if slots.has_hotfix() {
             rollout = rollout.for_hotfix();
         }
+        let build = slots.spare.build.as_deref();
+        let is_smoke_tested = build.is_some_and(|it| slots.job_table().is_smoke_tested(it));
         self.rollout = slots.serial().map(|serial| Rollout {
             serial: Some(serial),
             moved_pages: slots.moved_pages(),
+            is_smoke_tested,
             expected: [&rollout.expected, slots.expected()].concat(),
             ..rollout
         });

@@ -84,6 +84,7 @@ impl Service {
         terms.watch = rollout.watch.unwrap_or_default();
         terms.is_return = rollout.is_return;
         terms.is_urgent = rollout.is_urgent;
+        terms.is_smoke_tested = rollout.is_smoke_tested;
         terms.pins_pages = rollout.pins_pages || rollout.group.is_some();
         terms.has_moved_pages = rollout.moved_pages.is_some();
         terms.groups_have_versions = self.tested_versions().next().is_some();

@@ -57,6 +57,7 @@ pub(crate) struct Rollout {
     pub(crate) watch: Option<Millis>,
     pub(crate) is_return: bool,
     pub(crate) is_urgent: bool,
+    pub(crate) is_smoke_tested: bool,
     /// The users whose open pages follow the share in spite of their pins.
     pub(crate) moved_pages: Option<Share>,
     pub(crate) pins_pages: bool,
@@ -143,6 +144,7 @@ impl Rollout {
             watch: raw.watch.or(watch),
             is_return: false,
             is_urgent: false,
+            is_smoke_tested: false,
             moved_pages: None,
             pins_pages: raw.pin_pages.unwrap_or_default(),
         };

@@ -1,8 +1,11 @@
-//! The jobs of a service's pipelines: the one that ships the present build, and those that wait for their turn.
+//! The jobs of a service as 0.3.0 has them. Its controllers store and read this form, and programs were written against
+//! it. It is translated from and to the [`JobTable`], which decides.
 
 use serde::{Deserialize, Serialize};
 
+use super::Slots;
 use super::slot::Reservation;
+use crate::jobs::{Claim, Job, JobTable, Kind, Outcome, OvertakenBuild, ReleasedBuild, Stage};
 
 /// A job is one run of `ombre release` with a deploy command.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,6 +86,7 @@ impl Jobs {
     }
 
     /// Adds a job unless it waits already, and returns its place, counted from 1. `None` if the queue is full.
+    #[deprecated(since = "0.4.0", note = "use `JobTable::step`")]
     pub fn join(&mut self, owner: &str, build: &str) -> Option<usize> {
         if let Some(place) = self.queue.iter_mut().find(|place| place.owner == owner) {
             place.state = PlaceState::Waiting;
@@ -95,12 +99,14 @@ impl Jobs {
     }
 
     /// Removes a job that no longer asks for the slot.
+    #[deprecated(since = "0.4.0", note = "use `JobTable::step`")]
     pub fn leave(&mut self, owner: &str) {
         self.queue
             .retain(|place| place.owner != owner || !place.is_open());
     }
 
     /// Removes a job that has got the slot. The silent ones before it have missed their turn.
+    #[deprecated(since = "0.4.0", note = "use `JobTable::step`")]
     pub fn start(&mut self, owner: &str, build: &str) {
         for place in self
             .queue
@@ -116,6 +122,7 @@ impl Jobs {
     }
 
     /// Lets a build go before all waiting jobs, and before the one that is deploying.
+    #[deprecated(since = "0.4.0", note = "use `JobTable::step`")]
     pub fn overtake(&mut self, build: &str, deploying: Option<&Reservation>) {
         let state = PlaceState::Overtaken(build.to_owned());
         // Another job for the same build overwrites nothing, so it only moves to the end.
@@ -135,6 +142,7 @@ impl Jobs {
 
     /// The later build that a request would overwrite. `is_retry` lets a new run release an overtaken build.
     #[must_use]
+    #[deprecated(since = "0.4.0", note = "use `JobTable::refusal`")]
     pub fn overtaker(&self, owner: &str, build: &str, is_retry: bool) -> Option<&str> {
         let mut places = self.queue.iter().filter(|place| place.build == build);
         let later = places.find_map(|place| match &place.state {
@@ -146,6 +154,7 @@ impl Jobs {
     }
 
     /// Marks the waiting jobs whose owners have fallen silent.
+    #[deprecated(since = "0.4.0", note = "use `JobTable::step`")]
     pub fn expire(&mut self, is_silent: impl Fn(&str) -> bool) {
         for place in &mut self.queue {
             if place.state == PlaceState::Waiting && is_silent(&place.owner) {
@@ -170,7 +179,112 @@ impl Jobs {
     }
 }
 
+impl Jobs {
+    pub(super) fn of_table(table: &JobTable) -> Self {
+        let places = table.jobs.iter().filter_map(|job| {
+            let build = job.build.clone()?;
+            let state = match &job.stage {
+                Stage::Ended(Outcome::Silent(Claim::Place)) => PlaceState::Silent,
+                Stage::Ending(Outcome::Overtaken(by), _) | Stage::Ended(Outcome::Overtaken(by)) => {
+                    match table.overtaken.iter().any(|it| it.build == build) {
+                        true => PlaceState::Overtaken(by.clone()),
+                        false => PlaceState::Passed(by.clone()),
+                    }
+                }
+                _ if table.queue().any(|it| it.id == job.id) => PlaceState::Waiting,
+                _ => return None,
+            };
+            let owner = job.id.clone();
+            Some(Place {
+                owner,
+                build,
+                state,
+            })
+        });
+        let released = table.released.as_ref();
+        Self {
+            running: match released.filter(|it| it.has_heartbeats) {
+                None => Attendance::Unknown,
+                Some(it) if table.is_abandoned(&it.build) => Attendance::Gone,
+                Some(_) => Attendance::Present,
+            },
+            is_urgent: released.is_some_and(|it| it.kind == Kind::Urgent),
+            queue: places.collect(),
+        }
+    }
+
+    /// The ID of a job that follows its release was not stored, so that job reappears with its next heartbeat.
+    pub(super) fn to_table(&self, slots: &Slots) -> JobTable {
+        let holder = slots.lease().map(|lease| self.holder(lease, slots));
+        let is_holder = |place: &Place| holder.as_ref().is_some_and(|it| it.id == place.owner);
+        let others = self.queue.iter().filter(|place| !is_holder(place));
+        let others = Vec::from_iter(others.map(|place| Job {
+            id: place.owner.clone(),
+            build: Some(place.build.clone()),
+            kind: Kind::Normal,
+            stage: place.stage(),
+            since: slots.changed_at(),
+            deadline: None,
+        }));
+        let overtaken = self.queue.iter().filter_map(|place| match &place.state {
+            PlaceState::Overtaken(by) => Some(OvertakenBuild {
+                build: place.build.clone(),
+                by: by.clone(),
+            }),
+            _ => None,
+        });
+        let newest = slots.serial().map_or(&slots.stable, |_| &slots.spare);
+        JobTable {
+            jobs: holder.into_iter().chain(others).collect(),
+            overtaken: overtaken.collect(),
+            released: newest.build.clone().map(|build| ReleasedBuild {
+                build,
+                kind: self.kind(),
+                has_heartbeats: self.running != Attendance::Unknown,
+                is_smoke_tested: false,
+            }),
+        }
+    }
+
+    fn holder(&self, lease: &Reservation, slots: &Slots) -> Job {
+        let place = self.queue.iter().find(|place| place.owner == lease.owner);
+        let probing = slots.probing.as_ref().filter(|it| !it.includes_stable);
+        let stage = match (place.map(Place::stage), probing) {
+            (Some(Stage::Ended(outcome)), _) => Stage::Ending(outcome, None),
+            _ if lease.build.is_none() => Stage::Stopping(Outcome::Left),
+            (_, Some(probing)) => Stage::AwaitingReady(probing.request.clone().into()),
+            (_, None) => Stage::Deploying,
+        };
+        Job {
+            id: lease.owner.clone(),
+            build: lease.build.clone(),
+            kind: self.kind(),
+            stage,
+            since: probing.map_or(slots.changed_at(), |it| it.since),
+            deadline: None,
+        }
+    }
+
+    const fn kind(&self) -> Kind {
+        if self.is_urgent {
+            Kind::Urgent
+        } else {
+            Kind::Normal
+        }
+    }
+}
+
 impl Place {
+    fn stage(&self) -> Stage {
+        match &self.state {
+            PlaceState::Waiting => Stage::QUEUED,
+            PlaceState::Silent => Stage::Ended(Outcome::Silent(Claim::Place)),
+            PlaceState::Passed(by) | PlaceState::Overtaken(by) => {
+                Stage::Ended(Outcome::Overtaken(by.clone()))
+            }
+        }
+    }
+
     /// Whether its job can still get its turn.
     const fn is_open(&self) -> bool {
         matches!(self.state, PlaceState::Waiting | PlaceState::Silent)

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use ombre_plan::outcomes::{Signal, build_tag};
+use ombre_plan::outcomes::{Signal, SmokeAnswer, build_tag};
 use ombre_plan::probe::ProbeRequest;
+use ombre_plan::smoke::SmokeToken;
 use serde::{Deserialize, Serialize};
 
 use super::slot::Slot;
@@ -107,6 +108,17 @@ impl Signals {
         }
     }
 
+    /// The status of the last call that failed for a slot's probe, if a filter has reported one.
+    #[must_use]
+    pub fn last_status(&self, probing: &Probing, slot: &Slot) -> Option<u16> {
+        let own = probing.id(slot);
+        let statuses = self.heard.iter().filter_map(|(signal, at)| match signal {
+            Signal::ProbeStatus(id, status) if *id == own => Some((at, *status)),
+            _ => None,
+        });
+        statuses.max().map(|(_, status)| status)
+    }
+
     /// Whether no Envoy reaches a slot.
     #[must_use]
     pub fn is_dead(&self, probing: &Probing, slot: &Slot) -> bool {
@@ -126,9 +138,23 @@ impl Signals {
         self.heard.contains_key(&Signal::Pinned)
     }
 
+    pub(super) fn smoke_answers(&self, token: &SmokeToken) -> Vec<SmokeAnswer> {
+        let answers = self.heard.keys().filter_map(|signal| match signal {
+            Signal::Smoke(id, answer) if *id == token.id() => Some(*answer),
+            _ => None,
+        });
+        answers.collect()
+    }
+
+    /// Whether every Envoy has reported what happened until then.
+    pub(super) fn is_complete_since(&self, since: Moment) -> bool {
+        self.incomplete
+            .is_some_and(|last| self.ticked.since(last.max(since)) >= REPEATED)
+    }
+
     fn has_stopped(&self, signal: Signal, since: Moment) -> bool {
-        let last = self.heard.get(&signal).copied().max(self.incomplete);
-        last.is_some_and(|last| self.ticked.since(last.max(since)) >= REPEATED)
+        let last = self.heard.get(&signal).copied().unwrap_or_default();
+        self.is_complete_since(last.max(since))
     }
 }
 

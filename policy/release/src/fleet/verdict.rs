@@ -176,6 +176,9 @@ impl Member {
             (0, _) if self.terms.is_return && self.since_raise(now).0 < SILENT => Standing::Held,
             _ if self.terms.is_return && level == Level::Clear => Standing::Sound,
             (_, 0) if self.terms.promotes_unreached => Standing::Sound,
+            (_, 0) if self.has_only_smoke_test() && self.time_left() == Some(Millis::ZERO) => {
+                Standing::Sound
+            }
             (_, 0) => Standing::Unreached,
             (1.., _) if level == Level::Clear && self.critical.are_proven() => Standing::Sound,
             _ => Standing::Doubtful,
@@ -194,6 +197,14 @@ impl Member {
         let Sides { candidate, stable } = self.stage.table.traffic;
         let has_own_errors = candidate.graphql_errors > 0 && stable.graphql_errors == 0;
         has_time && !self.terms.is_urgent && (has_own_errors || self.open_findings().any(is_own))
+    }
+
+    /// Whether the build's smoke test is the only traffic that either version has had.
+    #[must_use]
+    pub fn has_only_smoke_test(&self) -> bool {
+        self.terms.is_smoke_tested
+            && self.requests(Side::Candidate) == 0
+            && self.requests(Side::Stable) == 0
     }
 
     /// The requests of a version that count as traffic.
