@@ -23,6 +23,7 @@ mod fleet;
 mod goal_events;
 pub mod health;
 pub mod history;
+mod jobs;
 pub mod metrics_page;
 mod observations;
 mod ofrep;

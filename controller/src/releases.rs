@@ -38,6 +38,7 @@ use ombre_language::policy::SyncTarget;
 use ombre_release::duration::Moment;
 use ombre_release::evidence::EndpointTable;
 use ombre_release::fleet::Fleet;
+use ombre_release::jobs::Heartbeats;
 use ombre_release::machine::{CommandRequest, DecisionId};
 use reqwest::Client;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -58,7 +59,9 @@ pub use crate::notify::{BusEvent, EventBus, webhooks};
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EnvoyName, Role, Store, StoreError};
-pub(crate) use builds::{BuildError, Intent, JobOptions, SignedRequest, Wait, behind, moved_with};
+pub(crate) use builds::{
+    AuthorizedCancel, AuthorizedRequest, BuildError, Intent, JobOptions, Wait, behind, moved_with,
+};
 pub use commands::CommandError;
 pub(crate) use commands::ForeignPeer;
 use gates::{GateAnswered, GateClient, Gates};
@@ -69,7 +72,8 @@ pub(crate) use preview::trial_request;
 pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
 use sampler::Sampler;
-pub(crate) use sentences::builds::{slots_need, slots_view, undo_line};
+pub(crate) use sentences::builds::{builds_status, slots_need, slots_view, undo_line};
+pub(crate) use sentences::jobs::job_views;
 pub use sentences::{
     DetailView, GuardrailView, HoldView, TriggerView, add_sentences, details,
     given as command_sentence, state_after,
@@ -98,7 +102,9 @@ pub(crate) enum Message {
     /// The table of a running release.
     Endpoints(String, Reply<Option<EndpointTable>>),
     /// A pipeline's command for the slots of a service.
-    Build(SignedRequest, Reply<Result<Option<String>, BuildError>>),
+    Build(AuthorizedRequest, Reply<Result<Option<String>, BuildError>>),
+    /// An operator ends jobs.
+    Cancel(AuthorizedCancel, Reply<Result<String, BuildError>>),
     /// The counters of all Envoys.
     Sampled(Collected),
     /// A rollback has applied the sync log up to this entry, or cannot.
@@ -125,8 +131,7 @@ pub struct Engine {
     runtimes: BTreeMap<String, Runtime>,
     stable_slots: BTreeMap<String, builds::StableSlot>,
     replicas: BTreeMap<SyncTarget, replication::Replica>,
-    /// By service, when its pipelines were last heard.
-    pipelines: BTreeMap<(String, builds::Speaker), Moment>,
+    heartbeats: Heartbeats,
     started: Moment,
     clusters: ClusterSamples,
     traffic: ClusterTraffic,
@@ -205,6 +210,7 @@ impl Engine {
                     next = self.request_samples().unwrap_or(next);
                 }
             }
+            self.heartbeats.observe(self.now());
             self.publish_snapshot();
         }
         self.publisher.know_hosts(|hosts| hosts.envoys.clear());
@@ -239,6 +245,11 @@ impl Engine {
             }
             Message::Build(request, reply) => {
                 let result = self.build(&request).await;
+                self.publish_snapshot();
+                drop(reply.send(Ok(result)));
+            }
+            Message::Cancel(request, reply) => {
+                let result = self.cancel(&request).await;
                 self.publish_snapshot();
                 drop(reply.send(Ok(result)));
             }

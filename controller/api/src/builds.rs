@@ -4,6 +4,7 @@ use ombre_release::builds::{Build, HomeState, Readiness};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::jobs::JobView;
 use crate::messages::Running;
 use crate::schemas;
 pub use crate::slots::{SlotUsage, SlotsView};
@@ -89,6 +90,15 @@ pub struct BuildsStatus {
     #[serde(default)]
     #[schema(value_type = String)]
     pub readiness: Readiness,
+    /// While the slot is unready, the status of the last probe that failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probe_status: Option<u16>,
+    /// The jobs that have not ended, in order of arrival. Controllers before 0.4.0 send none.
+    #[serde(default)]
+    pub jobs: Option<Vec<JobView>>,
+    /// How long the policy lets a build take until it is stable, without waits.
+    #[serde(default)]
+    pub release_seconds: Option<u64>,
     /// What an operator should know.
     #[serde(default)]
     pub warnings: Vec<String>,
@@ -108,6 +118,9 @@ impl From<BuildsView> for BuildsStatus {
             on_trial: false,
             queue: Vec::new(),
             readiness: Readiness::Unknown,
+            probe_status: None,
+            jobs: None,
+            release_seconds: None,
             warnings: Vec::new(),
             peers: Vec::new(),
         }

@@ -5,6 +5,7 @@ pub mod error;
 pub mod experiments;
 pub mod health;
 pub mod history;
+pub mod jobs;
 pub mod messages;
 pub mod records;
 pub mod schemas;

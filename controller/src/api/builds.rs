@@ -9,8 +9,9 @@ use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use ombre_api::builds::{BuildCommandRequest, BuildsStatus, BuildsView, SlotsView};
+use ombre_api::builds::{BuildCommandRequest, BuildsStatus, SlotsView};
 use ombre_api::error::ErrorCode;
+use ombre_release::jobs::Refusal;
 
 use super::audit::record_unstored;
 use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable};
@@ -20,7 +21,8 @@ use crate::access::Principal;
 use crate::envoys::{AppliedDecisions, Presence};
 use crate::policies::compiled::Compiled;
 use crate::releases::{
-    BuildError, Intent, ReleaseSnapshot, Running, Wait, behind, moved_with, slots_need, slots_view,
+    BuildError, Intent, ReleaseSnapshot, Running, Wait, behind, builds_status, job_views,
+    moved_with, slots_need, slots_view,
 };
 use request::{check_ids, expected, signed};
 
@@ -47,10 +49,13 @@ pub(super) async fn get(
         ("drain" = Option<String>, Query, description = "with `reserve`: answer 423 while the slot has open requests, for at most this duration"),
         ("ready" = Option<String>, Query, description = "with `lease=renew`: filters probe the slot at this URL, or for any answer if it is empty"),
         ("verify_build" = Option<bool>, Query, description = "with `ready`: the response must contain the build's ID"),
+        ("smoke_hash" = Option<String>, Query, description = "with `lease=renew`: requests whose `x-stage-token` has this SHA-256 reach the leased slot; answers 409 until every Envoy has it"),
+        ("smoke_timeout" = Option<String>, Query, description = "with `smoke_hash`: the token expires after this duration"),
+        ("timeout" = Option<String>, Query, description = "with `lease`: the job is ended a minute after this duration"),
         ("stop" = Option<bool>, Query, description = "refuse the command if the service's idle slot must not be stopped"),
-        ("lease" = Option<String>, Query, description = "with `reserve`: `take` makes the reservation exclusive to its `run` for 20 seconds, `stop` does so only for an unused canary, `renew` extends that, and `end` frees the slot")),
+        ("lease" = Option<String>, Query, description = "with `reserve`: `take` makes the reservation exclusive to its `run` for 20 seconds, `stop` does so only for an unused canary, `renew` extends that, and `end` ends the job")),
     request_body = BuildCommandRequest,
-    responses((status = 200, description = "reserves the idle slot, releases a build, or returns to the previous one", body = BuildsStatus), (status = 410, description = "a later build has overtaken this job"), (status = 423, description = "the idle slot is kept until the time in the message"), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
+    responses((status = 200, description = "reserves the idle slot, releases a build, or returns to the previous one", body = BuildsStatus), (status = 410, description = "this job was overtaken or cancelled, or has timed out"), (status = 423, description = "the idle slot is kept until the time in the message"), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
 pub(super) async fn post(
     State(app): State<App>,
     Path(name): Path<String>,
@@ -126,23 +131,19 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsStat
     let envoys = app.envoys.list();
     let (serving, running) =
         AppliedDecisions::of(&envoys).count(slots.swapped.or(Some(active.revision)));
-    let mut status = BuildsStatus::from(BuildsView {
-        slots: slots_view(name, &slots, release),
-        builds: slots.builds(release).collect(),
-        envoys: Running { serving, running },
-        idle: None,
-        failed_peers: failed_peers(&snapshot, principal, name),
-    });
+    let mut status = builds_status(name, &slots, release);
+    status.view.envoys = Running { serving, running };
+    status.view.failed_peers = failed_peers(&snapshot, principal, name);
+    status.jobs = Some(job_views(name, &slots));
+    let release_time = active.compiled.policy.release_time_of(name);
+    status.release_seconds = release_time.map(|it| it.get() / 1000);
+    if let Some((probing, _)) = slots.probe() {
+        let signals = app.releases.signals(name);
+        status.readiness = signals.readiness(&probing, &slots.spare);
+        status.probe_status = signals.last_status(&probing, &slots.spare);
+    }
     let trial = app.releases.stable_trial(name);
     let now = app.releases.now();
-    status.home = slots.home_state(release);
-    status.previous = slots.previous().map(str::to_owned);
-    status.can_undo = slots.can_undo();
-    status.later_attempt = slots.has_later_attempt();
-    status.queue = slots.jobs.waiting().map(|it| it.build.clone()).collect();
-    if let Some(probing) = &slots.probing {
-        status.readiness = app.releases.signals(name).readiness(probing, &slots.spare);
-    }
     status.on_trial = slots.is_on_trial(now) && trial.is_some_and(|it| !it.is_proven());
     status
         .warnings
@@ -169,7 +170,12 @@ impl From<BuildError> for ApiError {
             (BuildError::NoSlots(_), _) => return Self::not_found(error.to_string()),
             (BuildError::Foreign(_), _) => return Self::forbidden(error.to_string()),
             (BuildError::Unavailable(_), _) => return Self::unavailable(error.to_string()),
-            (BuildError::Overtaken(..), _) => (StatusCode::GONE, ErrorCode::Conflict),
+            (
+                BuildError::Job(
+                    Refusal::Overtaken { .. } | Refusal::Cancelled { .. } | Refusal::TimedOut,
+                ),
+                _,
+            ) => (StatusCode::GONE, ErrorCode::Conflict),
             (_, Some(Wait::Busy)) => (StatusCode::CONFLICT, ErrorCode::SlotBusy),
             (_, Some(Wait::NotReady)) => (StatusCode::CONFLICT, ErrorCode::SlotNotReady),
             (_, Some(Wait::Timed)) => (StatusCode::LOCKED, ErrorCode::SlotNotReady),

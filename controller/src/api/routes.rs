@@ -10,9 +10,9 @@ use super::auth::{session, session_start};
 use super::deprecated::answers;
 use super::{
     App, audit, builds, command_preview, commands, console, decisions, delivery, deprecated,
-    endpoints, events, experiments, explain, fleet, goal_events, health, history, observations,
-    ofrep, openapi, outcomes, overrides, policy, preview, recover, series, services, status,
-    sync_log,
+    endpoints, events, experiments, explain, fleet, goal_events, health, history, jobs,
+    observations, ofrep, openapi, outcomes, overrides, policy, preview, recover, series, services,
+    status, sync_log,
 };
 use crate::access::Permission::{
     self, Administer, Deliver, Evaluate, Metrics, Open, Operate, Read, ReadSyncLog, Readiness,
@@ -64,6 +64,7 @@ pub(super) fn all() -> Routes {
         .add_to_leader(Operate, Path, routes!(command_preview::post))
         .add_to_leader(Read, Path, routes!(builds::get))
         .add_to_leader(Operate, Path, routes!(builds::post))
+        .add_to_leader(Operate, Path, routes!(jobs::cancel))
         .add_to_leader(ReadSyncLog, Path, routes!(sync_log::get))
         .add_to_leader(WriteSyncLog, Path, routes!(sync_log::post))
         .add_to_leader(Read, Any, routes!(experiments::list))

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::{Extension, Json};
 use ombre_api::health::ServiceHealth;
+use ombre_api::jobs::JobView;
 use ombre_api::messages::{Controller, PolicyStatus, Service, Traffic};
 use ombre_language::problem::Problem;
 use ombre_plan::document::Revision;
@@ -42,6 +43,9 @@ pub struct Status {
     /// which `ombre doctor` fails.
     #[schema(required = false)]
     health: Vec<ServiceHealth>,
+    /// The runs of `ombre release` that have not ended.
+    #[schema(required = false)]
+    jobs: Vec<JobView>,
     /// What the active policy says otherwise than its authors probably expect. No check fails because of a note.
     #[schema(value_type = Vec<schemas::Problem>)]
     notes: Vec<Problem>,
@@ -106,6 +110,9 @@ pub async fn status(
             .active
             .as_ref()
             .map(|active| policy_status(&app, active, &snapshot, &principal)),
+        jobs: status.active.as_ref().map_or_else(Vec::new, |active| {
+            super::jobs::all(&active.compiled, |name| principal.services.contain(name))
+        }),
         health: app.health(Detail::Current, |service| {
             principal.services.contain(service)
         }),

@@ -40,8 +40,10 @@ pub(crate) async fn keep(
             && written != Some(decisions.revision)
         {
             let folder = folder.clone();
-            let is_written =
-                spawn_blocking(move || write(&folder, &join(&policy.bytes, &decisions.bytes)));
+            let is_written = spawn_blocking(move || {
+                let policy = policy.without_queries();
+                write(&folder, &join(&policy.bytes, &decisions.bytes))
+            });
             written = is_written
                 .await
                 .unwrap_or_default()

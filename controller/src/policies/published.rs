@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use axum::body::Bytes;
 use ombre_plan::decisions::DecisionTable;
-use ombre_plan::document::{FORMAT, Kind, Revision, seal};
-use ombre_plan::plan::Plan;
+use ombre_plan::document::{FORMAT, Kind, Revision, open, seal};
+use ombre_plan::plan::{Plan, slot_note};
 use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 use tokio::sync::watch;
@@ -75,6 +75,26 @@ struct History {
     times: Mutex<VecDeque<(Revision, Instant)>>,
 }
 
+impl PublishedDocument {
+    /// This policy without the readiness probes whose URL has a query, which may be a secret. A job whose controller
+    /// restarts sends its URL again.
+    pub(crate) fn without_queries(&self) -> Self {
+        let redacted = || {
+            let document = open(&self.bytes).ok()?;
+            let (mut plan, table) = Plan::decode(document.body).ok()?;
+            plan.remove_probes_with_queries().then(|| {
+                let plan = plan.with_slot_note(slot_note(document.body).to_owned());
+                let revision = document.revision;
+                seal(Kind::Policy, revision, revision, &plan.encode(&table))
+            })
+        };
+        Self {
+            revision: self.revision,
+            bytes: redacted().map_or_else(|| self.bytes.clone(), Bytes::from),
+        }
+    }
+}
+
 impl SealedPair {
     /// Seals a plan and a table under the revisions of `policy` and `decisions`.
     pub fn new(plan: &Plan, table: &DecisionTable, policy: Revision, decisions: Revision) -> Self {
@@ -85,6 +105,14 @@ impl SealedPair {
         Self {
             policy: sealed(Kind::Policy, policy, &plan.encode(table)),
             decisions: sealed(Kind::Decisions, decisions, &table.encode()),
+        }
+    }
+
+    /// This pair as a file may keep it.
+    pub(crate) fn without_queries(&self) -> Self {
+        Self {
+            policy: self.policy.without_queries(),
+            decisions: self.decisions.clone(),
         }
     }
 

@@ -13,8 +13,10 @@ use std::sync::Arc;
 
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::policy::TestedBuild;
-use ombre_release::builds::{Attendance, BuildCommand, BuildRefusal, Probing, Slots, Usage};
+use ombre_plan::smoke::SmokeToken;
+use ombre_release::builds::{BuildCommand, BuildRefusal, Slots, Usage};
 use ombre_release::duration::{Millis, Moment};
+use ombre_release::jobs::{Event, Offer};
 use tracing::{debug, info};
 
 use super::sentences::builds::{self as sentences, Commanded};
@@ -23,20 +25,25 @@ use crate::experiments::commands::announce;
 use crate::policies::compiled::Compiled;
 use crate::store::NewEntry;
 pub(crate) use checks::behind;
-pub(super) use jobs::Speaker;
-pub(crate) use request::{BuildError, Intent, JobOptions, SignedRequest, Wait};
+pub(crate) use jobs::AuthorizedCancel;
+pub(crate) use request::{AuthorizedRequest, BuildError, Intent, JobOptions, Wait};
 pub(super) use stable::StableSlot;
 pub(crate) use stable::moved_with;
 
 /// Running Envoys find a controller within this time of its start.
 const CONNECTING: Millis = Millis::from_secs(3);
 
-/// By service, its next slots and the history entry for them.
-type Changes = BTreeMap<String, (Slots, Option<NewEntry>)>;
+/// The next slots of a service, and the history entry for them.
+type Change = (Slots, Option<NewEntry>);
+/// By service.
+type Changes = BTreeMap<String, Change>;
 
 impl Handle {
     /// Gives a command, and waits until it is carried out and stored. Returns the slot that it has reserved.
-    pub(crate) async fn build(&self, request: SignedRequest) -> Result<Option<String>, BuildError> {
+    pub(crate) async fn build(
+        &self,
+        request: AuthorizedRequest,
+    ) -> Result<Option<String>, BuildError> {
         let answer = self.ask(|reply| Message::Build(request, reply)).await;
         answer.map_err(|error: CommandError| BuildError::Unavailable(error.to_string()))?
     }
@@ -45,21 +52,138 @@ impl Handle {
 impl Engine {
     pub(super) async fn build(
         &mut self,
-        signed: &SignedRequest,
+        signed: &AuthorizedRequest,
     ) -> Result<Option<String>, BuildError> {
+        let (service, applicant) = (&signed.service, signed.applicant());
+        self.heartbeats.hear(service, applicant.id, self.now());
         if signed.intent == Intent::Heartbeat {
-            return self.attend(signed).await.map(|()| None);
+            self.report(signed, Event::Heard(applicant.id)).await?;
+            self.report(signed, Event::Follow(applicant)).await?;
+            return Ok(None);
+        }
+        if let (Intent::Plain, Some(build)) = (&signed.intent, applicant.build) {
+            self.heartbeats.hear(service, build, self.now());
         }
         let answer = self.apply_build(signed).await;
-        let answer = self.remember(signed, answer).await;
-        if let Err(BuildError::Queued(1, _)) = answer {
-            self.take_over(signed).await;
-        }
+        self.note_attempt(signed, &answer).await?;
         answer
     }
 
-    async fn apply_build(&mut self, signed: &SignedRequest) -> Result<Option<String>, BuildError> {
-        let SignedRequest {
+    async fn apply_build(
+        &mut self,
+        signed: &AuthorizedRequest,
+    ) -> Result<Option<String>, BuildError> {
+        let (service, id) = (&signed.service, &*signed.request.owner);
+        self.reconcile().await;
+        self.replicate().await;
+        self.finish_builds(Millis::ZERO).await;
+        let (_, slots) = self.slots(service)?;
+        if self.is_starting() || self.publisher.knows_less() {
+            return Err(BuildError::Starting);
+        }
+        if slots.is_recovered() && !matches!(signed.intent, Intent::Stable { .. }) {
+            let text = sentences::recovered(service, &slots);
+            return Err(BuildError::NeedsOperator(text));
+        }
+        self.report(signed, Event::Heard(id)).await?;
+        match &signed.intent {
+            Intent::Malformed => {}
+            Intent::Renew => self.report(signed, Event::Renew(id)).await?,
+            Intent::Abandon => self.report(signed, Event::Leave(id)).await?,
+            Intent::Probe(check) => {
+                let event = Event::Deployed(id, check.clone());
+                self.report(signed, event).await?;
+            }
+            Intent::Test(hash, timeout) => {
+                let expires = self.clock.wall().after(*timeout);
+                let token = SmokeToken::new(*hash, expires.unix_millis());
+                self.report(signed, Event::Test(id, token)).await?;
+                self.check_token_is_known()?;
+            }
+            _ => return self.command_slots(signed).await,
+        }
+        Ok(None)
+    }
+
+    /// Stores that a pipeline has tried to release another build, after which `ombre rollback` undoes nothing.
+    async fn note_attempt(
+        &mut self,
+        signed: &AuthorizedRequest,
+        answer: &Result<Option<String>, BuildError>,
+    ) -> Result<(), BuildError> {
+        let (_, mut slots) = self.slots(&signed.service)?;
+        let is_attempt = match &signed.request.command {
+            BuildCommand::Undo => false,
+            _ if signed.intent == Intent::StopLease => false,
+            BuildCommand::Reserve { build: None } => !matches!(answer, Err(BuildError::Kept(..))),
+            command => command.build() != slots.stable.build.as_deref(),
+        };
+        if is_attempt {
+            slots.note_attempt();
+        }
+        self.store_slots(&signed.service, slots).await
+    }
+
+    /// Makes the build that an undo has deployed the previous one. The other members of its group may still be
+    /// deploying, so this is stored by itself.
+    async fn restore_previous(
+        &mut self,
+        signed: &AuthorizedRequest,
+        build: &str,
+    ) -> Result<(), BuildError> {
+        let (service, id) = (&signed.service, &signed.request.owner);
+        let (_, slots) = self.slots(service)?;
+        let Some(deployed) = slots.with_previous(build, self.now()) else {
+            return Ok(());
+        };
+        let event = match slots.job_table().holder() {
+            None => Event::Tick,
+            Some(job) if job.id == *id => Event::Switch(id),
+            Some(_) => return Ok(()),
+        };
+        let step = self.step_jobs(service, &slots, event);
+        if let Some(halt) = step.halt() {
+            self.carry_out_step(signed, &step).await?;
+            return Err(BuildError::of_halt(halt, None));
+        }
+        self.store_slots(service, step.accompany(deployed)).await
+    }
+
+    /// The slots of one service after a command that they, the Envoys and the jobs allow. `None` if it changes nothing.
+    async fn admit(
+        &mut self,
+        signed: &AuthorizedRequest,
+        now: Moment,
+    ) -> Result<Option<Slots>, BuildError> {
+        let service = &signed.service;
+        let (_, slots) = self.slots(service)?;
+        let change = self.change(signed, now);
+        let mut step = self.step_jobs(service, &slots, signed.event(&change));
+        let Some(halt) = step.halt().cloned() else {
+            return match change {
+                Ok(Some(after)) => Ok(Some(step.accompany(after))),
+                unchanged => self.carry_out_step(signed, &step).await.and(unchanged),
+            };
+        };
+        let error = match BuildError::of_halt(&halt, change.err()) {
+            // A client that does not ask again gets no place.
+            BuildError::Queued(_, cause) if !signed.can_wait => {
+                let gives_up = Event::Request(signed.applicant(), Offer::Refused);
+                step = self.step_jobs(service, &slots, gives_up);
+                *cause
+            }
+            error => error,
+        };
+        self.carry_out_step(signed, &step).await?;
+        Err(error)
+    }
+
+    /// Carries out a command that changes the slots, and returns the slot that it has reserved.
+    async fn command_slots(
+        &mut self,
+        signed: &AuthorizedRequest,
+    ) -> Result<Option<String>, BuildError> {
+        let AuthorizedRequest {
             service,
             request,
             intent,
@@ -67,42 +191,16 @@ impl Engine {
             reason,
             ..
         } = signed;
-        self.reconcile().await;
-        self.replicate().await;
-        self.finish_builds(Millis::ZERO).await;
-        let now = self.now();
-        let (_, mut slots) = self.slots(service)?;
-        if self.is_starting() || self.publisher.knows_less() {
-            return Err(BuildError::Starting);
+        let (_, slots) = self.slots(service)?;
+        let stable = slots.stable.build.as_deref();
+        if let Some(refusal) = slots.job_table().refusal(&signed.applicant(), stable) {
+            return Err(refusal.into());
         }
-        let is_active = match slots.lease() {
-            Some(lease) => lease.owner == request.owner,
-            None => request
-                .command
-                .build()
-                .is_some_and(|it| Some(it) == slots.stable.build.as_deref()),
-        };
-        if is_active {
-            self.hear(service, Speaker::Running);
+        if let Intent::UndoTo(build) = intent {
+            self.restore_previous(signed, build).await?;
         }
-        signed.check_order(&slots)?;
-        if let Intent::Probe(call) = intent
-            && is_active
-            && slots.lease().is_some()
-            && slots.probing.as_ref().is_none_or(|it| it.includes_stable)
-        {
-            slots.probing = Some(Probing::of_spare(call.clone(), now));
-            return self.store_slots(service, slots).await.map(|()| None);
-        }
-        // The other members of its group may still be deploying, so this is stored by itself.
-        if let Intent::UndoTo(build) = intent
-            && (is_active || slots.lease().is_none())
-            && let Some(deployed) = slots.with_previous(build, now)
-        {
-            self.store_slots(service, deployed).await?;
-        }
-        let (compiled, _) = self.slots(service)?;
-        let Some(after) = self.change(signed, now)? else {
+        let (now, (compiled, _)) = (self.now(), self.slots(service)?);
+        let Some(after) = self.admit(signed, now).await? else {
             return Ok(None);
         };
         let reserved = matches!(after.usage, Usage::Reserved(_)).then(|| after.spare.name.clone());
@@ -114,7 +212,7 @@ impl Engine {
                 if !signed.scope.contain(peer) {
                     return Err(ForeignPeer(peer.to_owned()).into());
                 }
-                let own = SignedRequest {
+                let own = AuthorizedRequest {
                     service: peer.to_owned(),
                     intent: Intent::Plain,
                     ..signed.clone()
@@ -144,10 +242,6 @@ impl Engine {
             (service, (after, Some(entry)))
         });
         self.publish_builds(compiled, changes.collect()).await?;
-        if slots.probing.is_some() {
-            // Envoy's statistics count failed probes like failed requests.
-            self.cluster_accepted(&slots.spare.cluster).await;
-        }
         self.finish_builds(Millis::ZERO).await;
         info!(%service, command = ?request.command, %actor, %reason, "command applied");
         Ok(reserved)
@@ -174,8 +268,8 @@ impl Engine {
     }
 
     /// The slots of one service after a command. `None` if it changes nothing.
-    fn change(&self, signed: &SignedRequest, now: Moment) -> Result<Option<Slots>, BuildError> {
-        let SignedRequest {
+    fn change(&self, signed: &AuthorizedRequest, now: Moment) -> Result<Option<Slots>, BuildError> {
+        let AuthorizedRequest {
             service,
             request,
             intent,
@@ -183,7 +277,14 @@ impl Engine {
         } = signed;
         let (compiled, slots) = self.slots(service)?;
         checks::check_stoppable(&compiled, signed)?;
-        let rival = slots.lease().filter(|lease| lease.owner != request.owner);
+        let table = slots.job_table();
+        let is_release = matches!(request.command, BuildCommand::Release { .. });
+        // The slot still has what a job that has fallen silent deployed.
+        let lapsed = table.lapsed_holder(slots.changed_at());
+        let holder = table
+            .holder()
+            .or(lapsed.filter(|_| is_release && !request.force));
+        let rival = holder.filter(|job| job.id != request.owner);
         // What another pipeline has left in the slot is no deployment of this one.
         let before = rival.map_or_else(|| slots.clone(), |_| slots.freed(now));
         let after = match intent {
@@ -197,16 +298,10 @@ impl Engine {
                 Some(after.ok_or_else(|| BuildError::UnknownSlot(slot.clone()))?)
             }
             _ if slots.is_recovered() => {
-                return Err(BuildError::NeedsOperator(sentences::recovered(
-                    service, &slots,
-                )));
+                let text = sentences::recovered(service, &slots);
+                return Err(BuildError::NeedsOperator(text));
             }
-            Intent::Renew | Intent::Probe(_) | Intent::Abandon if before.lease().is_none() => {
-                return Err(BuildError::LeaseLost);
-            }
-            Intent::Renew | Intent::Probe(_) | Intent::Malformed => None,
             Intent::StopLease if self.is_canary_in_use(signed, &slots) => None,
-            Intent::Abandon => return Ok(Some(before.freed(now))),
             Intent::UndoTo(build) if before.stable.build.as_ref() == Some(build) => None,
             Intent::UndoTo(build) if before.spare.build.as_ref() != Some(build) => {
                 return Err(BuildError::NotPrevious(build.clone()));
@@ -214,14 +309,8 @@ impl Engine {
             _ => before.after(request, self.release(service), now)?,
         };
         let Some(after) = after else { return Ok(None) };
-        let is_release = matches!(request.command, BuildCommand::Release { .. });
-        if let Some(lease) = rival
-            && (self.has_pipeline(service, &slots) || is_release && !request.force)
-        {
-            return Err(BuildError::Leased(
-                slots.spare.name.clone(),
-                lease.to_string(),
-            ));
+        if let Some(job) = rival {
+            return Err(BuildError::leased(service, &slots.spare.name, job));
         }
         let is_freed = is_release && after.serial().is_none();
         if !is_freed && !matches!(intent, Intent::Stable { .. }) {
@@ -232,25 +321,8 @@ impl Engine {
                 checked => checked?,
             }
         }
-        let mut after = after.expecting(signed.expected.clone());
-        if before.lease().is_none() {
-            signed.take_turn(&mut after)?;
-        }
-        after.jobs.is_urgent = signed.options.is_urgent;
-        after.jobs.running = match intent {
-            Intent::Attended => Attendance::Present,
-            _ => Attendance::Unknown,
-        };
-        Ok(Some(
-            if matches!(
-                intent,
-                Intent::Lease | Intent::UndoLease | Intent::StopLease
-            ) {
-                after.leased()
-            } else {
-                awaiting_admission(&compiled, service, after)
-            },
-        ))
+        let after = after.expecting(signed.expected.clone());
+        Ok(Some(awaiting_admission(&compiled, service, after)))
     }
 
     /// Stores the slots of one service without a history entry, if they have changed.
@@ -276,6 +348,11 @@ impl Engine {
         if changes.is_empty() {
             return Ok(());
         }
+        let checked = changes.iter().filter_map(|(service, (after, _))| {
+            let before = seen.slots.builds.get(service)?;
+            (before.is_checked() && !after.is_checked()).then(|| before.spare.cluster.clone())
+        });
+        let checked = Vec::from_iter(checked);
         let events = self.handle.events.clone();
         let published = self.publisher.run(move |publisher| {
             let entries = changes
@@ -293,6 +370,10 @@ impl Engine {
             .ok_or_else(|| BuildError::Unavailable("see the controller's log".to_owned()))?;
         published.map_err(|error| BuildError::Unavailable(error.to_string()))?;
         self.reconcile().await;
+        for cluster in checked {
+            // Envoy's statistics count failed probes and tests like failed requests.
+            self.cluster_accepted(&cluster).await;
+        }
         Ok(())
     }
 }

@@ -13,6 +13,7 @@ pub(super) mod history_entries;
 mod holds;
 mod hosts;
 mod imported;
+pub(crate) mod jobs;
 mod moves;
 pub(super) mod next_step;
 mod numbers;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ombre_release::jobs::Heartbeats;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -53,7 +54,7 @@ impl Engine {
             started: parts.clock.now(),
             stable_slots: BTreeMap::new(),
             replicas: BTreeMap::new(),
-            pipelines: BTreeMap::new(),
+            heartbeats: Heartbeats::new(parts.clock.now()),
             clock: parts.clock,
             fleet: Default::default(),
             runtimes: BTreeMap::new(),

@@ -68,7 +68,7 @@ impl Engine {
         if !is_early {
             self.guard_versions().await;
             self.handle.series.add(&self.fleet, &samples, now);
-            self.expire_jobs().await;
+            self.follow_jobs().await;
             self.act_on_signals().await;
             self.finish_builds(SHOWN).await;
             // Whatever of the policy could not be followed yet.

@@ -4,13 +4,15 @@ use std::borrow::Cow;
 
 use ombre_api::builds::{BuildAction, BuildCommandRequest};
 use ombre_plan::outcomes::ExpectedChange;
-use ombre_plan::probe::ProbeRequest;
+use ombre_plan::probe::ReadyCheck;
+use ombre_plan::token::TokenHash;
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots};
+use ombre_release::duration::Millis;
 
 use crate::access::Principal;
 use crate::api::commands::signature;
 use crate::api::errors::ApiError;
-use crate::releases::{Intent, JobOptions, SignedRequest};
+use crate::releases::{AuthorizedRequest, Intent, JobOptions};
 
 #[derive(Clone, Copy)]
 struct Query<'a>(&'a str);
@@ -33,7 +35,7 @@ impl<'a> Query<'a> {
             Some("take") => Intent::Lease,
             Some("stop") => Intent::StopLease,
             Some("renew") if self.has("heartbeat") => Intent::Heartbeat,
-            Some("renew") => self.probe(build)?.map_or(Intent::Renew, Intent::Probe),
+            Some("renew") => self.renewal(build)?,
             Some("end") => Intent::Abandon,
             Some(_) => {
                 return Err(ApiError::bad_request(
@@ -43,27 +45,34 @@ impl<'a> Query<'a> {
         })
     }
 
-    fn probe(self, build: Option<&str>) -> Result<Option<ProbeRequest>, ApiError> {
-        let call = match self.get("ready").as_deref() {
-            None => return Ok(None),
-            Some("") => ProbeRequest::default(),
-            Some(url) => url
-                .parse()
+    /// What the holder of a lease is doing.
+    fn renewal(self, build: Option<&str>) -> Result<Intent, ApiError> {
+        if let Some(hash) = self.get("smoke_hash") {
+            let test = TokenHash::parse(&hash).zip(self.duration("smoke_timeout")?);
+            let detail = "`smoke_hash` must be a SHA-256 in hex, and needs `smoke_timeout`";
+            let (hash, timeout) = test.ok_or_else(|| ApiError::bad_request(detail))?;
+            return Ok(Intent::Test(hash, timeout));
+        }
+        Ok(match self.get("ready").as_deref() {
+            None => Intent::Renew,
+            Some("") => Intent::Probe(ReadyCheck::any_answer()),
+            Some(url) => ReadyCheck::of_url(url, build.filter(|_| self.has("verify_build")))
+                .map(Intent::Probe)
                 .map_err(|error| ApiError::bad_request(format!("`ready`: {error}")))?,
-        };
-        Ok(Some(match build {
-            Some(build) if self.has("verify_build") => call.naming(build),
-            _ => call,
-        }))
+        })
+    }
+
+    fn duration(self, name: &str) -> Result<Option<Millis>, ApiError> {
+        let duration = self.get(name).map(|text| text.parse()).transpose();
+        duration.map_err(|error| ApiError::bad_request(format!("`{name}`: {error}")))
     }
 
     fn options(self) -> Result<JobOptions, ApiError> {
-        let drain = self.get("drain").map(|text| text.parse()).transpose();
-        let drain = drain.map_err(|error| ApiError::bad_request(format!("`drain`: {error}")))?;
         Ok(JobOptions {
             is_urgent: self.has("urgent"),
-            drain: drain.unwrap_or_default(),
+            drain: self.duration("drain")?.unwrap_or_default(),
             stops: self.has("stop"),
+            timeout: self.duration("timeout")?,
         })
     }
 }
@@ -73,7 +82,7 @@ pub(super) fn signed(
     principal: &Principal,
     sent: BuildCommandRequest,
     query: &str,
-) -> Result<SignedRequest, ApiError> {
+) -> Result<AuthorizedRequest, ApiError> {
     let BuildCommandRequest {
         command,
         build,
@@ -113,7 +122,7 @@ pub(super) fn signed(
         || actor.clone(),
         |run| format!("{} in run {run}", principal.name),
     );
-    Ok(SignedRequest {
+    Ok(AuthorizedRequest {
         service: service.to_owned(),
         request: BuildRequest {
             command,

@@ -7,6 +7,7 @@ use ombre_language::decisions::PlanNames;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{Kind, open};
 use ombre_plan::plan::{Plan, slot_note};
+use ombre_release::builds::Slots;
 use tracing::warn;
 
 use super::{ActivePolicy, Publisher, State};
@@ -58,6 +59,13 @@ impl Publisher {
     ) -> Result<(), StoreUnavailable> {
         let (plan, table) = (&active.compiled.plan, &active.decided.table);
         let pair = SealedPair::new(plan, table, active.revision, revisions.decisions);
+        let mut builds = active.compiled.slots.builds.values();
+        let redacted = builds
+            .any(Slots::is_checked)
+            .then(|| pair.without_queries());
+        let kept = redacted.as_ref().unwrap_or(&pair);
+        // Followers serve their Envoys from the database.
+        let shared = if self.store.is_shared() { &pair } else { kept };
         let policy = &active.compiled.policy;
         let decided = &active.decided.decisions;
         let earlier = state.earlier.as_ref();
@@ -71,7 +79,7 @@ impl Publisher {
                 policy: names.as_ref().map(|names| PolicyPart {
                     slots: &active.compiled.slots,
                     files: &active.files,
-                    document: &pair.policy.bytes,
+                    document: &shared.policy.bytes,
                     names,
                 }),
                 overrides: change.overrides.as_ref().map(|change| OverridesPart {
@@ -95,7 +103,7 @@ impl Publisher {
         if let Some(change) = change.overrides {
             state.overrides = change.entries;
         }
-        self.write_copies(&pair);
+        self.write_copies(kept);
         if is_policy && self.store.is_shared() {
             self.provisional.follow(active.revision, policy);
         }

@@ -53,7 +53,7 @@ impl Publisher {
             self.documents.set_earlier(earlier.documents().clone());
         }
         let note = self.served_note();
-        self.write_copies(&pair);
+        self.write_copies(&pair.without_queries());
         let revisions = (pair.policy.revision, pair.decisions.revision);
         pair.publish(&self.documents);
         self.metrics.policy_revision.set(revisions.0.get());

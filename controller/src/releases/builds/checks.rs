@@ -4,9 +4,10 @@ use ombre_plan::document::Revision;
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots, Usage};
 use ombre_release::duration::Millis;
 use ombre_release::fleet::ReleaseSpec;
+use ombre_release::jobs::Kind;
 use ombre_release::machine::{HostStatus, Ramp, Release};
 
-use super::request::{BuildError, Intent, SignedRequest};
+use super::request::{AuthorizedRequest, BuildError, Intent};
 use crate::envoys::{Envoy, Presence};
 use crate::policies::compiled::Compiled;
 use crate::releases::Engine;
@@ -25,9 +26,9 @@ impl Engine {
         &self,
         compiled: &Compiled,
         slots: &Slots,
-        signed: &SignedRequest,
+        signed: &AuthorizedRequest,
     ) -> Result<(), BuildError> {
-        let SignedRequest {
+        let AuthorizedRequest {
             service, request, ..
         } = signed;
         let spec = compiled.policy.planned_release_of(service);
@@ -73,7 +74,7 @@ impl Engine {
     fn check_unused(
         &self,
         slots: &Slots,
-        signed: &SignedRequest,
+        signed: &AuthorizedRequest,
         is_stable: bool,
     ) -> Result<(), BuildError> {
         let service = &signed.service;
@@ -115,11 +116,29 @@ impl Engine {
         }
     }
 
+    /// A smoke test starts once every Envoy knows its token. A filter that cannot monitor is too old for that, and would
+    /// send the test to the stable build.
+    pub(super) fn check_token_is_known(&self) -> Result<(), BuildError> {
+        if self.envoys.live().is_empty() {
+            return Err(BuildError::NoEnvoy);
+        }
+        let revision = self.publisher.status().active.map(|it| it.revision);
+        let present = [Presence::Serving, Presence::Silent];
+        let names = behind(&self.envoys.list(), revision, &present).unwrap_or_else(|| {
+            let monitors = self.handle.monitors.read();
+            Vec::from_iter(monitors.unconfirmed().take(MOST_NAMED)).join(", ")
+        });
+        match names.is_empty() {
+            true => Ok(()),
+            false => Err(BuildError::TokenPending(names)),
+        }
+    }
+
     /// Requests that filters do not count get the whole time.
     fn check_drained(
         &self,
         slots: &Slots,
-        signed: &SignedRequest,
+        signed: &AuthorizedRequest,
         spec: &ReleaseSpec,
     ) -> Result<(), BuildError> {
         let Some(vacated) = slots.vacated_at() else {
@@ -139,9 +158,13 @@ impl Engine {
         }
     }
 
-    /// Whether the canary has users, or another job has got it.
-    pub(super) fn is_canary_in_use(&self, signed: &SignedRequest, slots: &Slots) -> bool {
+    /// Whether the canary has users, or another job has got it or must not wait for a stop command.
+    pub(super) fn is_canary_in_use(&self, signed: &AuthorizedRequest, slots: &Slots) -> bool {
         slots.is_away()
+            || slots
+                .job_table()
+                .queue()
+                .any(|job| job.kind != Kind::Normal)
             || match &slots.usage {
                 Usage::Reserved(reservation) => reservation.owner != signed.request.owner,
                 Usage::Candidate { .. } => !slots
@@ -167,10 +190,8 @@ impl Engine {
             .filter(|(_, own)| *own == Some(group))
         {
             let (_, slots) = self.slots(peer)?;
-            if let Some(lease) = slots.lease()
-                && self.has_pipeline(peer, &slots)
-            {
-                return Err(BuildError::Leased(format!("`{peer}`"), lease.to_string()));
+            if let Some(job) = slots.job_table().holder() {
+                return Err(BuildError::leased(peer, &format!("`{peer}`"), job));
             }
         }
         Ok(())
@@ -180,7 +201,7 @@ impl Engine {
     fn check_home(&self, service: &str, slots: &Slots) -> Result<(), BuildError> {
         if !slots.is_away() {
             Ok(())
-        } else if slots.can_undo() && self.has_pipeline(service, slots) {
+        } else if slots.can_undo() && self.is_expected_home(service, slots) {
             Err(BuildError::Homecoming(slots.names().stable))
         } else {
             Err(BuildError::NeedsOperator(sentences::away(service, slots)))
@@ -205,7 +226,7 @@ impl Engine {
         let away = |envoy: &Envoy| Millis::from_secs(envoy.last_seen.elapsed().as_secs());
         envoys.retain(|envoy| envoy.presence == Presence::Left && away(envoy) < RECONNECT);
         match behind(&envoys, vacated, &[Presence::Left]).zip(envoys.iter().map(away).min()) {
-            Some((names, away)) if slots.lease().is_none() => Err(BuildError::Absent(
+            Some((names, away)) if slots.job_table().holder().is_none() => Err(BuildError::Absent(
                 names,
                 self.now().before(away).after(RECONNECT),
             )),
@@ -310,7 +331,7 @@ impl Engine {
 /// Refuses `--stop` before the job deploys anything.
 pub(super) fn check_stoppable(
     compiled: &Compiled,
-    signed: &SignedRequest,
+    signed: &AuthorizedRequest,
 ) -> Result<(), BuildError> {
     let policy = &compiled.policy;
     let has_sync_log = || {

@@ -1,187 +1,235 @@
-//! Lets jobs take turns in order of arrival, and take over from one that has gone. Places are stored, and heartbeats are
-//! not, so each job gets a new lease when a controller begins to lead.
+//! Runs the [job machine](ombre_release::jobs) of each service: collects its facts, and carries out its effects.
 
 use ombre_release::breaker::Circuit;
-use ombre_release::builds::{Attendance, BuildCommand, HomeState, Slots};
-use ombre_release::duration::{Millis, Moment};
+use ombre_release::builds::{HomeState, Slots};
+use ombre_release::duration::Moment;
 use ombre_release::fleet::Member;
+use ombre_release::jobs::{Effect, Event, JobTable, LEASE, RollbackCause, Takeover};
 use ombre_release::machine::{Command, CommandRequest, Expected, PhaseName, Ramp};
 
-use super::request::{BuildError, Intent, SignedRequest};
-use crate::releases::Engine;
-use crate::releases::sentences::builds::{Commanded, commanded};
+use super::Change;
+use super::request::{AuthorizedRequest, BuildError};
+use crate::releases::sentences::jobs as sentences;
+use crate::releases::{CommandError, Engine, Handle, Message};
 
-/// A pipeline that has been silent for this long has ended.
-const LEASE: Millis = Millis::from_secs(20);
+/// An operator's request to end the jobs of a build.
+#[derive(Debug)]
+pub(crate) struct AuthorizedCancel {
+    pub(crate) service: String,
+    pub(crate) build: Option<String>,
+    pub(crate) actor: String,
+    pub(crate) reason: String,
+}
 
-/// Who has been heard, within one service.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::releases) enum Speaker {
-    /// The pipeline of the lease, the candidate or the stable build.
-    Running,
-    /// The owner of a place in the queue.
-    Waiting(String),
+/// A step of a service's jobs that is not stored yet.
+pub(super) struct JobStep {
+    table: JobTable,
+    effects: Vec<Effect>,
+    at: Moment,
+}
+
+impl JobStep {
+    /// What keeps the sender's command from going ahead.
+    pub(super) fn halt(&self) -> Option<&Effect> {
+        let mut effects = self.effects.iter();
+        effects.find(|it| matches!(it, Effect::Wait(_) | Effect::Refuse(_)))
+    }
+
+    /// The slots after a command that this step has let go ahead.
+    pub(super) fn accompany(self, after: Slots) -> Slots {
+        after.with_job_table(self.table)
+    }
+
+    /// The slots after this step alone, with its history entry. `None` if it changes nothing.
+    fn change(&self, slots: &Slots, by: Option<(&str, &str)>) -> Option<Change> {
+        if self.table == *slots.job_table() {
+            return None;
+        }
+        let after = if self.effects.contains(&Effect::FreeSlot) {
+            slots.freed(self.at)
+        } else if self.effects.contains(&Effect::ReserveSlot) {
+            slots.reserved_again(&self.table, self.at)
+        } else {
+            slots.clone()
+        };
+        let entry = sentences::entry(&after, &self.effects, by, self.at);
+        Some((after.with_job_table(self.table.clone()), entry))
+    }
+
+    fn rollback(&self) -> Option<RollbackCause> {
+        self.effects.iter().find_map(|effect| match effect {
+            Effect::RollBack(cause) => Some(*cause),
+            _ => None,
+        })
+    }
+}
+
+impl Handle {
+    /// Cancels jobs, and waits until that is stored. Returns what it has done.
+    pub(crate) async fn cancel(&self, request: AuthorizedCancel) -> Result<String, BuildError> {
+        let answer = self.ask(|reply| Message::Cancel(request, reply)).await;
+        answer.map_err(|error| BuildError::Unavailable(error.to_string()))?
+    }
 }
 
 impl Engine {
-    pub(super) fn hear(&mut self, service: &str, speaker: Speaker) {
-        self.pipelines
-            .insert((service.to_owned(), speaker), self.now());
-    }
-
-    /// Whether the pipeline of the lease, the candidate or the stable build may still be running.
-    pub(super) fn has_pipeline(&self, service: &str, slots: &Slots) -> bool {
-        let heard = self.last_heard(service, Speaker::Running);
-        self.now().since(slots.changed_at().max(heard)) < LEASE
-    }
-
-    fn last_heard(&self, service: &str, speaker: Speaker) -> Moment {
-        *self
-            .pipelines
-            .get(&(service.to_owned(), speaker))
-            .unwrap_or(&self.started)
-    }
-
-    /// Takes the heartbeat of a job that waits for its verdict. It may be a rerun of one that has gone, also with `--urgent`.
-    pub(super) async fn attend(&mut self, signed: &SignedRequest) -> Result<(), BuildError> {
-        let service = &signed.service;
-        let (compiled, mut slots) = self.slots(service)?;
-        let build = signed.request.command.build();
-        let is_candidate = slots.serial().is_some() && build == slots.spare.build.as_deref();
-        if is_candidate
-            || slots.is_away() && slots.can_undo() && build == slots.stable.build.as_deref()
-        {
-            self.hear(service, Speaker::Running);
-            slots.jobs.running = Attendance::Present;
-        }
-        // Leaving a group would give the candidate other users.
-        let is_alone = self
-            .fleet
-            .member(service)
-            .is_some_and(|it| it.spec.rules.group.is_none() && !it.release.is_out());
-        if is_candidate && is_alone && signed.options.is_urgent && !slots.jobs.is_urgent {
-            slots.jobs.is_urgent = true;
-            let entry = commanded(
-                Commanded::Release,
-                &slots,
-                (&signed.actor, &signed.reason),
-                self.now(),
-            );
-            return self
-                .publish_builds(compiled, [(service.clone(), (slots, Some(entry)))].into())
-                .await;
-        }
-        self.store_slots(service, slots).await
-    }
-
-    /// Stores what an answer means for later commands: the sender's place in the queue, and that there was an attempt.
-    pub(super) async fn remember(
-        &mut self,
-        signed: &SignedRequest,
-        answer: Result<Option<String>, BuildError>,
-    ) -> Result<Option<String>, BuildError> {
-        let SignedRequest {
-            service, request, ..
-        } = signed;
-        let (_, mut slots) = self.slots(service)?;
-        let is_attempt = match &request.command {
-            BuildCommand::Undo => false,
-            _ if signed.intent == Intent::StopLease => false,
-            BuildCommand::Reserve { build: None } => !matches!(answer, Err(BuildError::Kept(..))),
-            command => command.build() != slots.stable.build.as_deref(),
-        };
-        if is_attempt {
-            slots.note_attempt();
-        }
-        let owner = &request.owner;
-        let answer = match (answer, signed.queued_build(&slots)) {
-            (answer @ Err(BuildError::Starting | BuildError::Unavailable(_)), _) => answer,
-            (Err(error), Some(build)) if error.wait().is_some() && signed.can_wait => {
-                signed.overtake(build, &mut slots);
-                let place = slots.jobs.join(owner, build).ok_or(BuildError::QueueFull)?;
-                self.hear(service, Speaker::Waiting(owner.clone()));
-                Err(BuildError::Queued(place, error.into()))
-            }
-            (answer, _) => {
-                slots.jobs.leave(owner);
-                answer
-            }
-        };
-        self.store_slots(service, slots).await?;
-        answer
-    }
-
-    /// Notes the jobs that have fallen silent.
-    pub(in crate::releases) async fn expire_jobs(&mut self) {
+    /// Lets the jobs of all services follow their releases, and ends those that are silent or late.
+    pub(in crate::releases) async fn follow_jobs(&mut self) {
         let Some(compiled) = self.compiled() else {
             return;
         };
-        let now = self.now();
-        self.pipelines.retain(|_, heard| now.since(*heard) < LEASE);
-        let changes = compiled.slots.builds.iter().filter_map(|(service, slots)| {
-            let mut jobs = slots.jobs.clone();
-            jobs.expire(|owner| {
-                now.since(self.last_heard(service, Speaker::Waiting(owner.to_owned()))) >= LEASE
-            });
-            let is_needed = slots.is_away() || slots.testable().is_some();
-            if jobs.running == Attendance::Present
-                && is_needed
-                && !self.has_pipeline(service, slots)
-            {
-                jobs.running = Attendance::Gone;
+        let mut changes = Vec::new();
+        for (service, slots) in &compiled.slots.builds {
+            if slots.job_table().active().next().is_some() {
+                let step = self.step_jobs(service, slots, Event::Tick);
+                changes.extend(step.change(slots, None).map(|it| (service.clone(), it)));
             }
-            (jobs != slots.jobs).then(|| {
-                let mut slots = slots.clone();
-                slots.jobs = jobs;
-                (service.clone(), (slots, None))
-            })
-        });
-        let changes = changes.collect();
-        self.update_builds(compiled, changes).await;
+        }
+        self.update_builds(compiled, changes.into_iter().collect())
+            .await;
     }
 
-    /// Rolls back the candidate for the job whose turn it is, if that is urgent or no job would bring the candidate home.
-    pub(super) async fn take_over(&mut self, signed: &SignedRequest) {
-        let service = signed.service.as_str();
-        let Some(own) = self.fleet.member(service) else {
-            return;
+    pub(in crate::releases) async fn cancel(
+        &mut self,
+        request: &AuthorizedCancel,
+    ) -> Result<String, BuildError> {
+        let AuthorizedCancel {
+            service,
+            build,
+            actor,
+            reason,
+        } = request;
+        self.reconcile().await;
+        let (_, slots) = self.slots(service)?;
+        let event = Event::Cancel {
+            build: build.as_deref(),
+            by: actor,
         };
-        let peers = self
-            .fleet
-            .peers(service)
-            .filter(|(_, peer)| !peer.release.is_out());
-        let is_urgent = signed.options.is_urgent;
-        let may_go = |(name, member)| {
-            self.is_dispensable(member) && (is_urgent || self.is_abandoned(name, member))
-        };
-        if !peers.chain([(service, own)]).all(may_go) {
-            return;
+        let step = self.step_jobs(service, &slots, event);
+        self.store_step(service, &step, (actor, reason)).await?;
+        if let Some(halt) = step.halt() {
+            return Err(BuildError::of_halt(halt, None));
         }
-        let build = signed.request.command.build().unwrap_or_default();
-        let reason = if is_urgent {
-            format!("the urgent build {build} takes over")
-        } else {
-            format!("its job has gone, and build {build} takes over")
-        };
+        if step.rollback().is_some() {
+            let reason = format!("its job was cancelled: {reason}");
+            let rolled_back = self.roll_back(service, actor, reason).await;
+            rolled_back.map_err(BuildError::NotRolledBack)?;
+        }
+        Ok(sentences::cancelled(service, &slots, &step.effects))
+    }
+
+    /// Handles an event that changes only the jobs, and their lease.
+    pub(super) async fn report(
+        &mut self,
+        request: &AuthorizedRequest,
+        event: Event<'_>,
+    ) -> Result<(), BuildError> {
+        let (_, slots) = self.slots(&request.service)?;
+        let step = self.step_jobs(&request.service, &slots, event);
+        self.carry_out_step(request, &step).await?;
+        step.halt()
+            .map_or(Ok(()), |halt| Err(BuildError::of_halt(halt, None)))
+    }
+
+    pub(super) fn step_jobs(&mut self, service: &str, slots: &Slots, event: Event<'_>) -> JobStep {
+        let now = self.now();
+        self.heartbeats.observe(now);
+        let mut facts = slots.job_facts(
+            self.release(service),
+            &self.handle.signals(service),
+            self.heartbeats.liveness(service),
+        );
+        if let Some(member) = self.fleet.member(service) {
+            facts.takeover = self.takeover(service, member, slots);
+            facts.is_in_group = member.spec.rules.group.is_some();
+        }
+        let mut table = slots.job_table().into_owned();
+        let effects = table.step(event, &facts, now);
+        JobStep {
+            table,
+            effects,
+            at: now,
+        }
+    }
+
+    /// Stores a runner's step, and starts the takeover that it asks for.
+    pub(super) async fn carry_out_step(
+        &mut self,
+        request: &AuthorizedRequest,
+        step: &JobStep,
+    ) -> Result<(), BuildError> {
+        let AuthorizedRequest { service, actor, .. } = request;
+        self.store_step(service, step, (actor, &request.reason))
+            .await?;
+        if let Some(cause) = step.rollback() {
+            let build = request.request.command.build().unwrap_or_default();
+            let reason = sentences::takeover(cause, build);
+            // A refusal is logged, and the job asks again.
+            drop(self.roll_back(service, actor, reason).await);
+        }
+        Ok(())
+    }
+
+    /// Whether a pipeline may be about to deploy the stable build to home. Separate commands are heard by their build.
+    pub(super) fn is_expected_home(&self, service: &str, slots: &Slots) -> bool {
+        let liveness = self.heartbeats.liveness(service);
+        let is_shipped =
+            |build| slots.job_table().expects_job(build, &liveness) || liveness.has(build);
+        self.now().since(slots.changed_at()) < LEASE
+            || slots.stable.build.as_deref().is_some_and(is_shipped)
+    }
+
+    async fn store_step(
+        &mut self,
+        service: &str,
+        step: &JobStep,
+        by: (&str, &str),
+    ) -> Result<(), BuildError> {
+        let (compiled, slots) = self.slots(service)?;
+        let change = step.change(&slots, Some(by));
+        let changes = change.map(|change| (service.to_owned(), change));
+        self.publish_builds(compiled, changes.into_iter().collect())
+            .await
+    }
+
+    async fn roll_back(
+        &mut self,
+        service: &str,
+        actor: &str,
+        reason: String,
+    ) -> Result<(), CommandError> {
         let request = CommandRequest {
             command: Command::Rollback { force: false },
-            actor: signed.actor.clone(),
+            actor: actor.to_owned(),
             reason,
             expected: Expected::default(),
             gate: None,
             key: None,
         };
-        // A refusal is logged, and the job asks again.
-        drop(self.command(service, request).await);
+        self.command(service, request).await
     }
 
-    /// Whether its job has gone, and no operator has a say in it.
-    fn is_abandoned(&self, service: &str, member: &Member) -> bool {
-        let release = &member.release;
-        let has_gone = self.slots(service).is_ok_and(|(_, slots)| {
-            slots.jobs.running == Attendance::Gone
-                && slots.home_state(Some(release)) == Some(HomeState::Serving)
+    /// Which job may have a candidate rolled back. That takes its whole group along.
+    fn takeover(&self, service: &str, own: &Member, slots: &Slots) -> Takeover {
+        let peers = self.fleet.peers(service);
+        let running = peers.filter(|(_, peer)| !peer.release.is_out());
+        let of_peers = running.map(|(name, peer)| {
+            let slots = self.slots(name).ok().map(|(_, slots)| slots);
+            let abandoned = slots.as_ref().filter(|slots| {
+                let build = slots.spare.build.as_deref();
+                let (table, liveness) = (slots.job_table(), self.heartbeats.liveness(name));
+                build.is_some_and(|it| table.is_abandoned(it) && !table.expects_job(it, &liveness))
+            });
+            self.takeover_of(peer, abandoned)
         });
+        of_peers.fold(self.takeover_of(own, Some(slots)), Takeover::min)
+    }
+
+    /// The same for one member. Without `slots`, only a hotfix may.
+    fn takeover_of(&self, member: &Member, slots: Option<&Slots>) -> Takeover {
+        let release = &member.release;
+        let needs_job =
+            slots.is_some_and(|it| it.home_state(Some(release)) == Some(HomeState::Serving));
         let is_automatic = member.spec.rules.ramp == Ramp::Automatic
             && (release.promoted
                 || matches!(
@@ -190,7 +238,13 @@ impl Engine {
                 ))
             && release.paused.is_none()
             && release.approval.ready.is_none();
-        has_gone && is_automatic
+        if !self.is_dispensable(member) {
+            Takeover::Never
+        } else if needs_job && is_automatic {
+            Takeover::IfAbandoned
+        } else {
+            Takeover::ByHotfix
+        }
     }
 
     /// Whether its users lose nothing by going back to the stable build.
@@ -202,57 +256,5 @@ impl Engine {
         !member.terms.is_return
             && !release.is_out()
             && (is_stable_well || release.shared_fault.is_some())
-    }
-}
-
-impl SignedRequest {
-    /// The build of a job that has to wait for its turn. A return home needs none.
-    pub(super) fn queued_build(&self, slots: &Slots) -> Option<&str> {
-        let build = self.request.command.build()?;
-        let is_job = matches!(self.intent, Intent::Lease | Intent::UndoLease);
-        (is_job && slots.stable.build.as_deref() != Some(build)).then_some(build)
-    }
-
-    /// Refuses to release or to probe a build that would overwrite a later one. Its deployment is never interrupted.
-    pub(super) fn check_order(&self, slots: &Slots) -> Result<(), BuildError> {
-        let build = match &self.intent {
-            Intent::Renew | Intent::Abandon => None,
-            Intent::UndoTo(build) => Some(build.as_str()),
-            _ => self.request.command.build(),
-        };
-        let Some(build) = build.filter(|it| slots.stable.build.as_deref() != Some(it)) else {
-            return Ok(());
-        };
-        let later = slots
-            .jobs
-            .overtaker(&self.request.owner, build, self.request.retry);
-        later.map_or(Ok(()), |later| {
-            Err(BuildError::Overtaken(build.to_owned(), later.to_owned()))
-        })
-    }
-
-    /// Takes the job out of the queue, if it is its turn.
-    pub(super) fn take_turn(&self, slots: &mut Slots) -> Result<(), BuildError> {
-        let Some(build) = self.queued_build(slots) else {
-            return Ok(());
-        };
-        self.overtake(build, slots);
-        if let Some(place) = slots.jobs.ahead_of(&self.request.owner).next() {
-            return Err(BuildError::Ahead(place.build.clone()));
-        }
-        slots.jobs.start(&self.request.owner, build);
-        Ok(())
-    }
-
-    /// Lets a hotfix or an undo that has just arrived go first.
-    fn overtake(&self, build: &str, slots: &mut Slots) {
-        let goes_first = self.options.is_urgent || self.intent == Intent::UndoLease;
-        if goes_first && !slots.jobs.has(&self.request.owner) {
-            let deploying = slots
-                .lease()
-                .filter(|it| it.build != slots.stable.build)
-                .cloned();
-            slots.jobs.overtake(build, deploying.as_ref());
-        }
     }
 }

@@ -70,7 +70,7 @@ impl Engine {
     ) -> Option<(Slots, Option<NewEntry>)> {
         let now = self.now();
         let is_deploying = match &slots.usage {
-            _ if slots.lease().is_some() => self.has_pipeline(service, slots),
+            _ if slots.job_table().holder().is_some() => true,
             Usage::Reserved(reservation) => now < reservation.until,
             _ => false,
         };

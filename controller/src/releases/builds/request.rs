@@ -1,17 +1,19 @@
 //! What the release loop is asked to do with a service's slots, and why it refuses.
 
 use ombre_plan::outcomes::ExpectedChange;
-use ombre_plan::probe::ProbeRequest;
-use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest, Jobs, Slots};
+use ombre_plan::probe::ReadyCheck;
+use ombre_plan::token::TokenHash;
+use ombre_release::builds::{BuildCommand, BuildRefusal, BuildRequest, Slots};
 use ombre_release::duration::{Millis, Moment};
+use ombre_release::jobs::{self, Applicant, Effect, Event, Job, Offer, Refusal};
 
 use crate::access::ServicePatterns;
-use crate::releases::ForeignPeer;
+use crate::releases::{CommandError, ForeignPeer};
 use crate::timestamp::short;
 
 /// A request for a service, with what the history needs.
 #[derive(Clone, Debug)]
-pub(crate) struct SignedRequest {
+pub(crate) struct AuthorizedRequest {
     pub(crate) service: String,
     pub(crate) request: BuildRequest,
     pub(crate) intent: Intent,
@@ -33,9 +35,11 @@ pub(crate) struct JobOptions {
     pub(crate) drain: Millis,
     /// Whether the job is going to stop the canary.
     pub(crate) stops: bool,
+    /// The rest of its `--timeout`.
+    pub(crate) timeout: Option<Millis>,
 }
 
-impl SignedRequest {
+impl AuthorizedRequest {
     /// Whether it is about a build that has never been stable.
     pub(super) fn is_new(&self, slots: &Slots) -> bool {
         self.request
@@ -47,6 +51,39 @@ impl SignedRequest {
             })
     }
 
+    /// Its sender as a job.
+    pub(super) fn applicant(&self) -> Applicant<'_> {
+        let mut applicant = Applicant::new(&self.request.owner, self.request.command.build());
+        if let Intent::UndoTo(build) = &self.intent {
+            applicant.build = Some(build);
+        }
+        applicant.is_urgent = self.options.is_urgent;
+        applicant.is_undo = self.intent == Intent::UndoLease;
+        applicant.is_retry = self.request.retry;
+        applicant.timeout = self.options.timeout;
+        applicant
+    }
+
+    /// What a command means for the jobs, given what it would do to the slots.
+    pub(super) fn event(&self, change: &Result<Option<Slots>, BuildError>) -> Event<'_> {
+        let applicant = self.applicant();
+        let offer = match change.as_ref().map_err(BuildError::wait) {
+            Ok(Some(_)) => Offer::Free,
+            Ok(None) => Offer::NotNeeded,
+            Err(Some(Wait::Busy)) => Offer::Busy,
+            Err(Some(Wait::NotReady | Wait::Timed)) => Offer::Draining,
+            Err(None) => Offer::Refused,
+        };
+        let releases = matches!(change, Ok(Some(after)) if after.serial().is_some());
+        match self.intent {
+            Intent::Lease | Intent::UndoLease => Event::Request(applicant, offer),
+            Intent::StopLease if offer == Offer::Free => Event::Stop(applicant),
+            Intent::Attended if releases => Event::Release(applicant),
+            Intent::Plain if releases => Event::ReleaseUnattended(applicant),
+            _ => Event::Tick,
+        }
+    }
+
     /// Whether it is an undo that takes the release group along.
     pub(crate) fn moves_group(&self) -> bool {
         self.request.command == BuildCommand::Undo
@@ -55,7 +92,7 @@ impl SignedRequest {
     }
 }
 
-/// What a command means beyond its [`BuildRequest`].
+/// What a command means beyond its [`BuildRequest`]. It names the query of the route, which jobs turn into an [`Event`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Intent {
     Plain,
@@ -69,9 +106,11 @@ pub(crate) enum Intent {
     Malformed,
     /// The owner of the lease is still deploying.
     Renew,
-    /// It waits until the slot answers this call.
-    Probe(ProbeRequest),
-    /// Its deployment has failed.
+    /// It waits until the slot passes this check.
+    Probe(ReadyCheck),
+    /// It starts a smoke test, whose token lasts this long.
+    Test(TokenHash, Millis),
+    /// The job leaves without a release, or before its end.
     Abandon,
     /// The job of this release is going to send heartbeats.
     Attended,
@@ -147,24 +186,30 @@ pub(crate) enum BuildError {
     Kept(String, Moment),
     #[error("{0} is draining: waiting for its open requests until {until}", until = short(*.1))]
     Draining(String, Moment),
-    #[error(
-        "build {0} is not released, because it would overwrite the later build {1}: pass `--retry` to release it anyway"
-    )]
-    Overtaken(String, String),
+    #[error(transparent)]
+    Job(#[from] Refusal),
     #[error(
         "`--stop` needs `rollout.home` and no sync log, because the idle slot is still in use otherwise: remove the flag"
     )]
     NeverStopped,
-    #[error("{0} is being deployed to by {1}: wait, or stop that pipeline")]
-    Leased(String, String),
+    #[error("{slot} is being deployed to by {job}: wait, or end that job with `{cancel}`")]
+    Leased {
+        slot: String,
+        job: String,
+        cancel: String,
+    },
     #[error("place {0} in the queue: {1}")]
     Queued(usize, Box<Self>),
     #[error("the job of build {0} goes first")]
     Ahead(String),
-    #[error("{most} jobs are waiting already: cancel some, or run this one again later", most = Jobs::MOST_WAITING)]
-    QueueFull,
-    #[error("this pipeline no longer has the slot: run the command again")]
-    LeaseLost,
+    #[error(
+        "these Envoys have not confirmed the smoke test's token: {0}; see `ombre envoys`, and upgrade a filter that is older than 0.4.0"
+    )]
+    TokenPending(String),
+    #[error("waiting for the Envoys to report the smoke test's requests")]
+    SmokeReports,
+    #[error("the job is cancelled, but its build was not rolled back: {0}")]
+    NotRolledBack(CommandError),
     #[error("{0}, so home keeps the previous build: go back with `{1}`, or pass `--force`")]
     Failing(String, String),
     #[error("a release is running: end it with `ombre rollback`, or pass `--force`")]
@@ -197,12 +242,35 @@ pub(crate) enum Wait {
 }
 
 impl BuildError {
+    /// A job of this service has the lease on `slot`.
+    pub(super) fn leased(service: &str, slot: &str, job: &Job) -> Self {
+        let of_build = |words| job.build.as_ref().map(|build| format!("{words} {build}"));
+        Self::Leased {
+            slot: slot.to_owned(),
+            job: job.id.clone() + &of_build(" for build").unwrap_or_default(),
+            cancel: format!("ombre release {service} --cancel")
+                + &of_build(" --build").unwrap_or_default(),
+        }
+    }
+
+    /// The route answers a wait like a refusal, with a code that clients retry. `cause` is why the slot is not free.
+    pub(super) fn of_halt(halt: &Effect, cause: Option<Self>) -> Self {
+        match halt {
+            Effect::Refuse(refusal) => refusal.clone().into(),
+            Effect::Wait(jobs::Wait::Turn { place, behind }) => {
+                let ahead = || Self::Ahead(behind.clone().unwrap_or_default());
+                Self::Queued(*place, cause.unwrap_or_else(ahead).into())
+            }
+            _ => Self::SmokeReports,
+        }
+    }
+
     /// `None` if asking again is of no use.
     pub(crate) fn wait(&self) -> Option<Wait> {
         match self {
             Self::Queued(_, cause) => cause.wait(),
             Self::Refused(BuildRefusal::Running { .. } | BuildRefusal::Reserved { .. })
-            | Self::Leased(..)
+            | Self::Leased { .. }
             | Self::Ahead(_)
             | Self::PeerPending(_)
             | Self::Homecoming(_) => Some(Wait::Busy),
@@ -211,8 +279,11 @@ impl BuildError {
             | Self::NoHost(_)
             | Self::Behind(_)
             | Self::Unsynced(_)
+            | Self::TokenPending(_)
             | Self::Starting => Some(Wait::NotReady),
-            Self::Kept(..) | Self::Absent(..) | Self::Draining(..) => Some(Wait::Timed),
+            Self::Kept(..) | Self::Absent(..) | Self::Draining(..) | Self::SmokeReports => {
+                Some(Wait::Timed)
+            }
             _ => None,
         }
     }

@@ -62,11 +62,11 @@ impl Monitors {
         self.is_counting = reported.is_some_and(|it| !it.monitoring.is_empty());
         let counts =
             |envoy: &Envoy| reported.is_some_and(|it| it.monitoring.contains(&envoy.id.name));
-        let silent = serving.filter(|envoy| !self.services.is_empty() && !counts(envoy));
+        let silent = serving.filter(|envoy| !counts(envoy));
         let silent = silent.map(|envoy| {
             let name = envoy.id.to_string();
-            let since = self.silent.get(&name).copied().unwrap_or(now);
-            (name, since)
+            let since = self.silent.get(&name).filter(|_| !self.services.is_empty());
+            (name, since.copied().unwrap_or(now))
         });
         self.silent = silent.collect();
     }
@@ -88,6 +88,11 @@ impl Monitors {
     /// The monitor of a service's stable version.
     pub(in crate::releases) fn stable_mut(&mut self, service: &str) -> Option<&mut Monitor> {
         self.services.get_mut(service)?.health.stable_mut()
+    }
+
+    /// The serving Envoys that have not reported that their filter counts, however briefly.
+    pub(in crate::releases) fn unconfirmed(&self) -> impl Iterator<Item = &str> {
+        self.silent.keys().map(String::as_str)
     }
 
     /// The serving Envoys whose filter does not count.

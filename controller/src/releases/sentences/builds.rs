@@ -1,8 +1,9 @@
 //! Which build is where, and how that changed.
 
-use ombre_api::builds::{SlotUsage, SlotsView};
+use ombre_api::builds::{BuildsStatus, BuildsView, SlotUsage, SlotsView};
 use ombre_api::history::{AlertEvent, HistoryEvent, Recorded};
-use ombre_release::builds::{Attendance, HomeState, Slot, Slots, StableTrial, Usage};
+use ombre_api::messages::Running;
+use ombre_release::builds::{HomeState, Slot, Slots, StableTrial, Usage};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::finding::Count;
 use ombre_release::machine::Release;
@@ -49,7 +50,7 @@ pub(crate) fn slots_view(service: &str, slots: &Slots, release: Option<&Release>
         }
         Usage::Candidate { .. } => (SlotUsage::Candidate, "is the candidate".to_owned()),
     };
-    let waiting = Vec::from_iter(slots.jobs.waiting().map(|place| place.build.as_str()));
+    let waiting = queue(slots);
     if !waiting.is_empty() {
         state = format!("{state}; queued: {}", waiting.join(", "));
     }
@@ -60,6 +61,36 @@ pub(crate) fn slots_view(service: &str, slots: &Slots, release: Option<&Release>
         spare: slots.spare.clone(),
         usage,
     }
+}
+
+/// The slots with their builds. It lacks what depends on Envoys, on jobs and on other services.
+pub(crate) fn builds_status(
+    service: &str,
+    slots: &Slots,
+    release: Option<&Release>,
+) -> BuildsStatus {
+    let mut status = BuildsStatus::from(BuildsView {
+        slots: slots_view(service, slots, release),
+        builds: slots.builds(release).collect(),
+        envoys: Running {
+            serving: 0,
+            running: 0,
+        },
+        idle: None,
+        failed_peers: Vec::new(),
+    });
+    status.home = slots.home_state(release);
+    status.previous = slots.previous().map(str::to_owned);
+    status.can_undo = slots.can_undo();
+    status.later_attempt = slots.has_later_attempt();
+    status.queue = queue(slots);
+    status
+}
+
+/// The builds of the jobs that wait for their turn.
+fn queue(slots: &Slots) -> Vec<String> {
+    let table = slots.job_table();
+    table.queue().filter_map(|job| job.build.clone()).collect()
 }
 
 /// What an operator has to do about the slots.
@@ -78,7 +109,9 @@ pub(crate) fn slots_need(
     }
     let is_stranded = match &slots.usage {
         _ if slots.can_undo() => {
-            now.since(slots.changed_at()) >= OVERDUE || slots.jobs.running == Attendance::Gone
+            let build = slots.stable.build.as_deref();
+            now.since(slots.changed_at()) >= OVERDUE
+                || build.is_some_and(|build| slots.job_table().is_abandoned(build))
         }
         Usage::Reserved(reservation) => now >= reservation.until,
         _ => slots.own(release).is_none_or(Release::is_out),
@@ -170,7 +203,7 @@ pub(in crate::releases) fn stabilized(after: &Slots, now: Moment) -> NewEntry {
     NewEntry::new(now, None, &text, &event("stable", &after.stable))
 }
 
-fn event(command: &str, slot: &Slot) -> HistoryEvent {
+pub(super) fn event(command: &str, slot: &Slot) -> HistoryEvent {
     HistoryEvent::Build {
         command: command.to_owned(),
         slot: slot.name.clone(),

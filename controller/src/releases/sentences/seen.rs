@@ -40,7 +40,7 @@ pub(super) fn inconclusive(member: &Member) -> String {
     let reason = match member.judgement.as_ref().and_then(|it| it.route.as_ref()) {
         _ if traffic.is_hollow() && traffic.unreadable > 0 => "none of its responses showed a success".to_owned(),
         _ if failures.trials == 0 || traffic.is_hollow() && traffic.graphql_errors == 0 => {
-            "it needs traffic, or `rollout.on_no_traffic: promote` with a smoke test in the deploy command".to_owned()
+            "it needs traffic, or `rollout.on_no_traffic: promote`; if neither slot has users, a `--smoke` test counts too".to_owned()
         }
         Some(route) => format!("the critical route {route} had too few successful requests"),
         None => "it had no successful request, or a guardrail or its hosts held the ramp".to_owned(),
@@ -54,9 +54,13 @@ pub(super) fn inconclusive(member: &Member) -> String {
 
 /// The evidence for a promotion.
 pub(super) fn seen(member: &Member) -> String {
+    if member.has_only_smoke_test() {
+        let text = "No user reached either slot, so its smoke test counts as its traffic";
+        return format!("{text}{}", remarks(member));
+    }
     let mut text = counted(member);
     if member.seen().traffic.candidate.is_hollow() && !member.terms.promotes_unreached {
-        text += ". Warning: nothing shows that it works; set `rollout.on_no_traffic: withdraw`, or run a smoke test in the deploy command";
+        text += ". Warning: nothing shows that it works; set `rollout.on_no_traffic: withdraw`, or run a smoke test with `--smoke`";
     }
     text + &remarks(member)
 }

@@ -48,8 +48,8 @@ fn release(build: &str) -> BuildCommand {
     }
 }
 
-fn signed(service: &str, owner: &str, command: BuildCommand, intent: Intent) -> SignedRequest {
-    SignedRequest {
+fn signed(service: &str, owner: &str, command: BuildCommand, intent: Intent) -> AuthorizedRequest {
+    AuthorizedRequest {
         service: service.to_owned(),
         request: BuildRequest {
             command,
@@ -70,6 +70,16 @@ fn signed(service: &str, owner: &str, command: BuildCommand, intent: Intent) -> 
 const RESERVE: BuildCommand = BuildCommand::Reserve { build: None };
 
 impl Fixture {
+    /// Lets time pass in which the controller runs. Only the last half minute matters for leases.
+    fn run_for(&mut self, span: Millis) {
+        let observed = (span.get() / 1000).min(30);
+        self.pass(Millis::new(span.get() - observed * 1000));
+        for _ in 0..observed {
+            self.pass(Millis::from_secs(1));
+            self.engine.heartbeats.observe(self.engine.now());
+        }
+    }
+
     async fn build(
         &mut self,
         service: &str,
@@ -94,14 +104,14 @@ impl Fixture {
     }
 
     async fn ship(&mut self, service: &str, build: &str) {
-        self.pass(KEPT);
+        self.run_for(KEPT);
         self.build(service, RESERVE, false).await.unwrap();
         self.build(service, release(build), false).await.unwrap();
     }
 
     /// A judgement after any hold and cool-down.
     async fn judge(&mut self, service: &str, assessment: Assessment) {
-        self.pass(Millis::from_secs(7200));
+        self.run_for(Millis::from_secs(7200));
         self.engine.unseen.clear();
         self.engine
             .step(
@@ -118,7 +128,7 @@ impl Fixture {
         self.command_to(service, Command::SetWeight(Share::FULL))
             .await
             .unwrap();
-        self.pass(Millis::from_secs(20));
+        self.run_for(Millis::from_secs(20));
         for service in ["api", "ui"] {
             self.engine.step(service, Event::Clock).await;
         }
@@ -290,7 +300,7 @@ async fn undo_that_a_peer_cannot_follow_is_a_conflict() {
     fixture.ship("api", "1").await;
     fixture.ship("ui", "1").await;
     fixture.promote_fully("api").await;
-    fixture.pass(KEPT);
+    fixture.run_for(KEPT);
     fixture.build("ui", RESERVE, false).await.unwrap();
     let undone = fixture.build("api", BuildCommand::Undo, false).await;
     let error = json!(ApiError::from(undone.unwrap_err()));
@@ -420,7 +430,7 @@ async fn reservation_overwrites_a_previous_build_without_a_name() {
     let mut restored = fixture.slots("api");
     restored.restore_over(&fixture.slots("api"));
     assert_eq!(restored.usage, Usage::Previous);
-    fixture.pass(KEPT);
+    fixture.run_for(KEPT);
     fixture.build("api", RESERVE, false).await.unwrap();
     restored.restore_over(&fixture.slots("api"));
     assert!(!restored.can_undo());
@@ -445,7 +455,7 @@ async fn way_back_is_kept_for_a_minute() {
                 "{service}: {answer:?}"
             );
         }
-        fixture.pass(KEPT);
+        fixture.run_for(KEPT);
     }
 }
 
@@ -470,7 +480,7 @@ async fn stable_build_is_monitored_for_an_hour() {
     fixture.ship("api", "1").await;
     fixture.promote_fully("api").await;
     for is_monitored in [true, false] {
-        fixture.pass(Millis::from_secs(1800));
+        fixture.run_for(Millis::from_secs(1800));
         fixture.tick().await;
         assert_eq!(fixture.handle.stable_trial("api").is_some(), is_monitored);
     }
@@ -518,7 +528,7 @@ async fn store_that_is_behind_gets_no_promotion_and_no_build() {
         .store
         .write(|store| store.log_two_way("api", &batch, Moment::default()))
         .unwrap();
-    fixture.pass(KEPT);
+    fixture.run_for(KEPT);
     fixture.promote_fully("api").await;
     fixture.tick().await;
     assert_eq!(

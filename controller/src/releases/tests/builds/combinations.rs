@@ -279,7 +279,7 @@ impl World {
     }
 
     async fn deploy(&mut self, build: &str) {
-        self.fixture.pass(Millis::from_secs(600));
+        self.fixture.run_for(Millis::from_secs(600));
         for command in [
             BuildCommand::Reserve {
                 build: Some(build.to_owned()),
@@ -308,7 +308,7 @@ impl World {
                 }
                 drop(self.fixture.command_to(service, Command::Resume).await);
             }
-            self.fixture.pass(Millis::from_secs(20));
+            self.fixture.run_for(Millis::from_secs(20));
             for service in self.features.services() {
                 self.fixture.engine.step(service, Event::Clock).await;
             }

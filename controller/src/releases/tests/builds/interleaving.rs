@@ -124,7 +124,7 @@ impl Model {
                     .is_ok();
             }
             Step::Tick | Step::Restart => {
-                fixture.pass(Millis::from_secs(1));
+                fixture.run_for(Millis::from_secs(1));
                 fixture.tick().await;
             }
         }

@@ -1,6 +1,6 @@
 //! The queue of jobs, and when one takes over from another.
 
-use ombre_release::builds::Jobs;
+use ombre_release::jobs::JobTable;
 
 use super::*;
 
@@ -26,8 +26,8 @@ impl Fixture {
     }
 
     async fn wait(&mut self, seconds: u64) {
-        self.pass(Millis::from_secs(seconds));
-        self.engine.expire_jobs().await;
+        self.run_for(Millis::from_secs(seconds));
+        self.engine.follow_jobs().await;
     }
 }
 
@@ -64,7 +64,7 @@ async fn silent_job_holds_up_nobody_and_overwrites_nothing() {
         let answer = fixture.job("api", build, intent).await;
         assert!(answer.starts_with(expected), "{build}: {answer}");
     }
-    for build in 1..Jobs::MOST_WAITING {
+    for build in 1..JobTable::MOST_QUEUED {
         fixture.job("api", &build.to_string(), Intent::Lease).await;
     }
     assert!(
@@ -73,6 +73,34 @@ async fn silent_job_holds_up_nobody_and_overwrites_nothing() {
             .await
             .starts_with("32 jobs are waiting")
     );
+}
+
+#[tokio::test]
+async fn deployment_of_a_silent_job_is_not_released_as_another_build() {
+    let mut fixture = Fixture::with(&policy(HOME)).await;
+    fixture.job("api", "a", Intent::Lease).await;
+    fixture.wait(21).await;
+    let refusal = fixture.job("api", "b", Intent::Plain).await;
+    assert!(
+        refusal.starts_with("green is being deployed to by a"),
+        "{refusal}"
+    );
+    assert_eq!(fixture.job("api", "b", Intent::Lease).await, "green");
+}
+
+#[tokio::test]
+async fn hotfix_does_not_wait_for_a_stop_command() {
+    for (next, canary) in [("b", Some("green")), ("fix", None)] {
+        let mut fixture = Fixture::with(&policy(HOME)).await;
+        fixture.job("api", "a", Intent::Lease).await;
+        fixture.job("api", next, Intent::Lease).await;
+        fixture.job("api", "a", Intent::Abandon).await;
+        let stop = signed("api", "a", RESERVE, Intent::StopLease);
+        assert_eq!(
+            fixture.engine.build(&stop).await.unwrap().as_deref(),
+            canary
+        );
+    }
 }
 
 #[tokio::test]

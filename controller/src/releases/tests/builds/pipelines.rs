@@ -151,7 +151,7 @@ impl World {
         let deploying = self.pipelines.iter().filter(|it| it.deploys_to.is_some());
         assert!(deploying.count() <= 1, "{:?}", self.pipelines);
         self.poll();
-        self.fixture.engine.expire_jobs().await;
+        self.fixture.engine.follow_jobs().await;
         self.fixture.engine.finish_builds(Millis::ZERO).await;
         self.poll();
         let slots = self.fixture.slots("api");

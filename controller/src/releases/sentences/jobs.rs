@@ -1,0 +1,139 @@
+//! What jobs do, and what was done to them.
+
+use ombre_api::jobs::JobView;
+use ombre_release::builds::Slots;
+use ombre_release::duration::Moment;
+use ombre_release::jobs::{Effect, Job, Kind, Milestone, Outcome, RollbackCause, Stage};
+
+use super::builds::{Commanded, commanded, event};
+use crate::store::NewEntry;
+
+/// The jobs of a service that have not ended, in order of arrival.
+pub(crate) fn job_views(service: &str, slots: &Slots) -> Vec<JobView> {
+    let table = slots.job_table();
+    let views = table.active().map(|job| {
+        let place = table.queue().position(|it| it.id == job.id);
+        let mut view = JobView::default();
+        view.service = service.to_owned();
+        view.id.clone_from(&job.id);
+        view.build.clone_from(&job.build);
+        view.kind = <&str>::from(job.kind).to_owned();
+        view.stage = job.stage.name().to_owned();
+        view.since = job.since.unix_millis();
+        view.text = format!("{}: {}", title(job), activity(job, slots, place));
+        view
+    });
+    views.collect()
+}
+
+fn title(job: &Job) -> String {
+    match (&job.build, job.kind) {
+        (None, _) => job.id.clone(),
+        (Some(build), Kind::Urgent) => format!("hotfix {build}"),
+        (Some(build), Kind::Undo) => format!("undo to {build}"),
+        (Some(build), _) => format!("build {build}"),
+    }
+}
+
+fn activity(job: &Job, slots: &Slots, place: Option<usize>) -> String {
+    let slot = &slots.spare.name;
+    match &job.stage {
+        Stage::Queued { .. } => format!("queued at place {}", place.unwrap_or_default() + 1),
+        Stage::Draining(_) => format!("draining {slot}"),
+        Stage::Deploying => format!("deploying to {slot}"),
+        Stage::AwaitingReady(_) => format!("awaiting readiness of {slot}"),
+        Stage::Testing(_) => format!("testing {slot}"),
+        Stage::Ramping => format!("ramping on {slot}"),
+        Stage::Watching => format!("watching {slot}"),
+        Stage::Switching => format!("switching to {slot}"),
+        Stage::Returning => format!("returning users to {slot}"),
+        Stage::Stopping(_) => format!("stopping {slot}"),
+        Stage::Ending(outcome, _) => {
+            let cause = match outcome {
+                Outcome::Cancelled(by) => format!("cancelled by {by}"),
+                Outcome::Overtaken(by) => format!("overtaken by build {by}"),
+                _ => "timed out".to_owned(),
+            };
+            format!("ending once its command has exited ({cause})")
+        }
+        stage => stage.name().to_owned(),
+    }
+}
+
+/// Why the job of `build` has the candidate rolled back.
+pub(in crate::releases) fn takeover(cause: RollbackCause, build: &str) -> String {
+    match cause {
+        RollbackCause::Hotfix => format!("the urgent build {build} takes over"),
+        _ => format!("its job has gone, and build {build} takes over"),
+    }
+}
+
+/// The history entry of a step of the jobs, which has led to these slots. `by` is the sender of its event.
+pub(in crate::releases) fn entry(
+    after: &Slots,
+    effects: &[Effect],
+    by: Option<(&str, &str)>,
+    now: Moment,
+) -> Option<NewEntry> {
+    let spare = &after.spare;
+    let milestone = effects.iter().find_map(|effect| match effect {
+        Effect::Record(milestone) => Some(milestone),
+        _ => None,
+    });
+    let (command, did) = match (milestone, by) {
+        (Some(Milestone::Hurried), Some(by)) => {
+            return Some(commanded(Commanded::Release, after, by, now));
+        }
+        (Some(Milestone::Probed(url)), _) => ("probe", format!("probed {spare} at {url}")),
+        (Some(Milestone::Tested), _) => ("test", format!("started a smoke test of {spare}")),
+        (Some(Milestone::Cancelled { build, stage }), _) => {
+            ("cancel", cancellation(build.as_deref(), stage))
+        }
+        _ if effects.contains(&Effect::FreeSlot) => {
+            ("free", format!("freed {spare} without a release"))
+        }
+        _ if effects.contains(&Effect::ReserveSlot) => {
+            ("reserve", format!("reserved {spare} again for its job"))
+        }
+        _ => return None,
+    };
+    let text = match by {
+        Some((actor, reason)) => format!("{actor} {did} ({reason})"),
+        None => format!("{spare} is idle, because its job has fallen silent or timed out"),
+    };
+    Some(NewEntry::new(now, by, &text, &event(command, spare)))
+}
+
+fn cancellation(build: Option<&str>, stage: &str) -> String {
+    let of = build.map_or_else(String::new, |build| format!(" of build {build}"));
+    format!("cancelled the job{of} in the stage `{stage}`")
+}
+
+/// What a cancellation with these effects has done to a service that had these slots.
+pub(in crate::releases) fn cancelled(service: &str, before: &Slots, effects: &[Effect]) -> String {
+    let Slots { stable, spare, .. } = before;
+    let mut parts = Vec::new();
+    for effect in effects {
+        match effect {
+            Effect::RollBack(_) => parts.push(format!("{spare} is rolled back")),
+            Effect::Record(Milestone::Cancelled { build, stage }) => {
+                parts.push(cancellation(build.as_deref(), stage));
+                if *stage == Stage::Watching.name() {
+                    parts.push(format!(
+                        "{spare} is promoted and keeps its users, unless the next job takes over or you run `ombre rollback {service}`"
+                    ));
+                } else if before.is_away() && !before.is_return() && *build == stable.build {
+                    parts.push(format!("{stable} keeps its users until you rerun its job"));
+                }
+                if *stage == Stage::Deploying.name() {
+                    parts.push(format!(
+                        "{} is free once the command has exited",
+                        spare.name
+                    ));
+                }
+            }
+            _ => {}
+        }
+    }
+    parts.join("; ")
+}
