@@ -25,6 +25,7 @@ mod help;
 mod hints;
 pub mod history;
 pub mod init;
+mod interrupts;
 pub mod migrate;
 pub mod output;
 pub mod overrides;

@@ -7,8 +7,8 @@
 //! cli -> client, server -> api -> ha, kubernetes -> releases -> experiments -> evidence, notify -> envoys -> access, policies -> audit, files -> store
 //! ```
 //!
-//! The files beside them (`clock`, `http_clients`, `logging`, `metrics`, `terminal`, `timestamp`) may be imported by all
-//! folders and import none.
+//! The files beside them (`clock`, `http_clients`, `logging`, `metrics`, `runner`, `terminal`, `timestamp`) may be imported
+//! by all folders and import none.
 
 pub mod access;
 pub mod api;
@@ -30,6 +30,7 @@ pub mod metrics;
 pub mod notify;
 pub mod policies;
 pub mod releases;
+mod runner;
 mod server;
 pub mod store;
 pub mod terminal;

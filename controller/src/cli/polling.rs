@@ -9,6 +9,7 @@ use ombre_release::duration::Millis;
 
 use super::controller_client::{ControllerClient, Refused};
 use super::exit::Ended;
+use super::interrupts::{Interrupted, Interrupts};
 use super::output::OutputFormat;
 use super::progress::{Printer, Waiting};
 use super::screen::Screen;
@@ -26,6 +27,7 @@ pub(super) struct Polling {
     started: Instant,
     timeout: Duration,
     printer: Printer,
+    interrupts: Option<Interrupts>,
 }
 
 /// What one look has found.
@@ -59,6 +61,7 @@ impl Polling {
             started: Instant::now(),
             timeout: Duration::from_millis(timeout.get()),
             printer: Printer::log(output),
+            interrupts: None,
         }
     }
 
@@ -68,6 +71,32 @@ impl Polling {
             printer: Screen::open(self.output).map_or(self.printer, Printer::Screen),
             ..self
         }
+    }
+
+    /// From now on, a signal ends a wait with [`Interrupted`].
+    pub(super) fn end_on(&mut self, interrupts: Interrupts) {
+        self.interrupts = Some(interrupts);
+    }
+
+    /// Gives the remaining waits a timeout of their own.
+    pub(super) fn restart(&mut self, timeout: Millis) {
+        (self.started, self.timeout) = (Instant::now(), Duration::from_millis(timeout.get()));
+    }
+
+    pub(super) fn time_left(&self) -> Millis {
+        Millis::from_secs(
+            self.timeout
+                .saturating_sub(self.started.elapsed())
+                .as_secs(),
+        )
+    }
+
+    pub(super) fn sleep(&self, span: Duration) -> Result<(), Interrupted> {
+        let Some(interrupts) = &self.interrupts else {
+            sleep(span);
+            return Ok(());
+        };
+        interrupts.sleep(span)
     }
 
     pub(super) fn is_late(&self) -> bool {
@@ -91,7 +120,9 @@ impl Polling {
                 Progress::Waiting(_) if self.is_late() => break Ok(Ended::TimeUp),
                 Progress::Waiting(waiting) => self.printer.print(*waiting),
             }
-            sleep(PAUSE);
+            if let Err(interrupted) = self.sleep(PAUSE) {
+                break Err(interrupted.into());
+            }
             match look(self) {
                 Ok(next) => (seen, progress) = next,
                 Err(error) if is_transient(&error) => {

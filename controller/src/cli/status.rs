@@ -9,9 +9,11 @@ mod tests;
 use std::time::Duration;
 
 use ombre_api::health::ServiceHealth;
+use ombre_api::jobs::JobView;
 use ombre_api::messages::{Attention, Running, Traffic};
-use ombre_api::views::Status;
+use ombre_api::views::{Status, Whole};
 use ombre_language::problem::Problem;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::controller_client::{ControllerArgs, ControllerClient, is_not_found};
@@ -69,25 +71,40 @@ fn status(
     let failing = health.iter().flat_map(ServiceHealth::attention);
     controller.view.needs_person.splice(..0, failing);
     let notes = notes(&controller, args.service.as_deref());
-    let (mut answer, mut text) = match &args.service {
+    let (mut answer, text) = match &args.service {
         Some(service) => of_service(service, verbose, (&controller, &health), client)?,
         None => {
             let mut releases = client.services()?;
             let text = overview::text(&controller, &releases, &health, verbose, wall());
+            let jobs = jobs(&controller).into_iter();
+            let text = with_lines(
+                text,
+                jobs.map(|it| format!("job: {}, {}", it.service, it.text)),
+            );
             releases.json.extend(controller.json);
             (releases.json.into(), text)
         }
     };
-    if !notes.is_empty() {
-        let lines = notes
-            .iter()
-            .map(|it| format!("\nnote: {}", escaped(&it.to_string())));
-        text = format!("{}\n{}", text.trim_end(), String::from_iter(lines));
-    }
+    let text = with_lines(text, notes.iter().map(|it| format!("note: {it}")));
     if let Some(fields) = answer.as_object_mut() {
         fields.insert("notes".to_owned(), json!(notes));
     }
     Ok((answer, text))
+}
+
+/// Appends a paragraph, if it has any lines.
+fn with_lines(text: String, lines: impl Iterator<Item = String>) -> String {
+    let lines = String::from_iter(lines.map(|line| format!("\n{}", escaped(&line))));
+    match lines.is_empty() {
+        true => text,
+        false => format!("{}\n{lines}", text.trim_end()),
+    }
+}
+
+/// The jobs of all services. Controllers before 0.4.0 send none.
+fn jobs(controller: &Whole<Status>) -> Vec<JobView> {
+    let jobs = controller.json.get("jobs").map(Vec::deserialize);
+    jobs.and_then(Result::ok).unwrap_or_default()
 }
 
 /// The notes on the policy; for one service, without those on other policy files. Earlier controllers send none.
@@ -105,7 +122,7 @@ fn notes(controller: &Status, service: Option<&str>) -> Vec<Problem> {
 fn of_service(
     name: &str,
     verbose: bool,
-    (controller, health): (&Status, &[ServiceHealth]),
+    (controller, health): (&Whole<Status>, &[ServiceHealth]),
     client: &ControllerClient,
 ) -> anyhow::Result<(Value, String)> {
     let mut services = controller.policy.iter().flat_map(|it| &it.services);
@@ -130,6 +147,7 @@ fn of_service(
         audiences: service.map(|it| &*it.audiences),
         lanes: service.map(|it| &*it.lanes),
         slots: service.and_then(|service| service.slots.as_ref()),
+        jobs: Vec::from_iter(jobs(controller).into_iter().filter(|it| it.service == name)),
         experiments: service.map(|it| &*it.experiments),
         silence: service.and_then(|it| it.silence.as_deref()),
         envoys_behind: behind.collect(),

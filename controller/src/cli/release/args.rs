@@ -1,7 +1,8 @@
 //! The arguments of `ombre release`.
 
-use std::env;
 use std::ffi::OsString;
+use std::str::FromStr;
+use std::{env, fmt};
 
 use ombre_api::builds::{BuildAction, BuildCommandRequest};
 use ombre_plan::probe::{ProbeRequest, ProbeUrlError};
@@ -11,6 +12,9 @@ use crate::cli::actor::ActorArgs;
 use crate::cli::controller_client::ControllerArgs;
 use crate::cli::values::duration;
 
+pub(super) const USUAL_REASON: &str = "ombre release";
+/// The default of `--timeout`.
+const TIMEOUT: Millis = Millis::from_secs(2 * 3600);
 /// The variables in which CI systems identify a run.
 const RUN_VARIABLES: [&str; 5] = [
     "GITHUB_RUN_ID",
@@ -34,17 +38,38 @@ pub struct ReleaseArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(super) timeout: Option<Millis>,
     /// The reason to record in the history.
-    #[arg(long, value_name = "WHY", default_value = "ombre release")]
+    #[arg(long, value_name = "WHY", default_value = USUAL_REASON)]
     pub(super) reason: String,
     /// The operator on whose behalf the command runs. Defaults to the current user.
     #[arg(long, value_name = "NAME")]
     pub(super) actor: Option<String>,
+    #[arg(long, hide = true, requires = "deploy")]
+    pub(super) supervise: Option<Supervision>,
+}
+
+/// What a job tells the supervisor of one of its commands, which otherwise has the job's arguments.
+#[derive(Clone, Debug)]
+pub(super) struct Supervision {
+    pub(super) task: Task,
+    /// The job's process ID.
+    pub(super) parent: i32,
+    /// The run that has the lease.
+    pub(super) run: String,
+}
+
+/// The commands that a job runs under its lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "snake_case")]
+pub(super) enum Task {
+    Deploy,
+    Smoke,
+    Stop,
 }
 
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(super) struct StepArgs {
     /// The build's ID, such as a commit or an image tag.
-    #[arg(long, visible_alias = "build-id", required_unless_present_any = ["idle", "undo", "stable"])]
+    #[arg(long, visible_alias = "build-id", required_unless_present_any = ["idle", "undo", "stable", "cancel"])]
     pub(super) build: Option<String>,
     /// Reserve the idle slot for 30 minutes, and print its name. Fails while a release runs or another pipeline has the
     /// slot. With `--build`, prints nothing if that build needs no deployment because it was released before.
@@ -58,6 +83,10 @@ pub(super) struct StepArgs {
     /// the build that it has.
     #[arg(long, value_name = "SLOT", conflicts_with_all = ["idle", "undo", "retry", "slot", "expect"])]
     pub(super) stable: Option<String>,
+    /// End the running job, or those of `--build`, in any stage. The job exits with 2, and its build is rolled back unless
+    /// it is promoted.
+    #[arg(long, conflicts_with_all = ["idle", "undo", "stable", "retry", "slot", "expect", "urgent", "force", "wait", "deploy"])]
+    pub(super) cancel: bool,
     /// Wait for the build's outcome. With `--idle`, wait until the slot is free.
     #[arg(long)]
     pub(super) wait: bool,
@@ -76,16 +105,16 @@ pub(super) struct StepArgs {
     /// systems, then to the actor.
     #[arg(long, value_name = "ID", env = "OMBRE_RUN")]
     pub(super) run: Option<String>,
-    /// Override another pipeline's reservation, Envoys that are behind, the wait for the rollback target, and the release group.
-    /// If home is the idle slot, ramp the build there.
+    /// Override a reservation by `--idle`, Envoys that are behind, the wait for the rollback target, and the release group.
+    /// If home is the idle slot, ramp the build there. Only `--cancel` takes the slot from a running job.
     #[arg(long)]
     pub(super) force: bool,
     /// Ship a hotfix: overtake other jobs, roll back a running candidate, and skip the schedule, windows and blackouts.
     /// Approvals, gates and pauses still apply.
     #[arg(long, conflicts_with_all = ["stable", "idle"])]
     pub(super) urgent: bool,
-    /// After a deployment, wait until Envoy gets a 2xx from the slot for this URL's host and path. By default, any answer
-    /// but 502 to 504 counts.
+    /// After a deployment, wait until Envoy gets a run of 32 2xx responses from the slot for this URL. By default, the first
+    /// answer other than 502 to 504 counts.
     #[arg(long, value_name = "URL", requires = "deploy", value_parser = probe_url)]
     pub(super) ready: Option<String>,
     /// Also wait until the body of that response contains the build's ID.
@@ -94,10 +123,18 @@ pub(super) struct StepArgs {
     /// How long a slot may take to become ready [default: 30s, or 5m with `--ready`].
     #[arg(long, value_name = "DURATION", requires = "deploy", value_parser = duration)]
     pub(super) ready_timeout: Option<Millis>,
+    /// A shell command that tests the canary before it gets users. Its requests to Envoy need the header in
+    /// `$OMBRE_SMOKE_HEADER`.
+    #[arg(long, value_name = "CMD", requires = "deploy")]
+    pub(super) smoke: Option<String>,
+    /// How long the smoke test may take, and its token is valid [default: 10m].
+    #[arg(long, value_name = "DURATION", requires = "smoke", value_parser = duration)]
+    pub(super) smoke_timeout: Option<Millis>,
     /// How long a slot's open requests may take before it is deployed to or stopped [default: 30s with a deploy command].
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(super) drain: Option<Millis>,
-    /// A shell command that stops `$OMBRE_SLOT`. It runs for the canary once that is no longer needed, also after a failure.
+    /// A shell command that stops `$OMBRE_SLOT`. It runs for the canary once that is no longer needed, also after a failure
+    /// or a signal.
     #[arg(long, value_name = "CMD", requires = "deploy")]
     pub(super) stop: Option<String>,
     /// The deploy command. It runs without a shell, with `OMBRE_SLOT` and `OMBRE_BUILD`, for the idle slot and then for
@@ -119,36 +156,12 @@ impl ReleaseArgs {
             timeout: Some(Millis::from_secs(60)),
             reason: by.reason.clone(),
             actor: by.actor.clone(),
+            supervise: None,
         }
     }
 
-    /// The command that releases its build again, with these changes declared too.
-    pub(super) fn retry_line(&self, changes: &[String]) -> Option<String> {
-        let mut words = vec![
-            "ombre",
-            "release",
-            &self.service,
-            "--build",
-            self.step.build.as_ref()?,
-            "--retry",
-        ];
-        for change in self.step.expect.iter().chain(changes) {
-            words.extend(["--expect", change]);
-        }
-        words.extend(self.step.urgent.then_some("--urgent"));
-        words.push(if self.step.deploy.is_empty() {
-            "--wait"
-        } else {
-            "--"
-        });
-        words.extend(self.step.deploy.first().and_then(|it| it.to_str()));
-        // The deploy command's arguments may be secrets.
-        let rest = if self.step.deploy.len() > 1 {
-            " ..."
-        } else {
-            ""
-        };
-        Some(shlex::try_join(words).ok()? + rest)
+    pub(super) fn timeout(&self) -> Millis {
+        self.timeout.unwrap_or(TIMEOUT)
     }
 
     /// The fields that all of its requests share.
@@ -178,6 +191,39 @@ impl ReleaseArgs {
 impl StepArgs {
     pub(super) const fn waits(&self) -> bool {
         self.wait || !self.deploy.is_empty()
+    }
+
+    /// The program and the arguments of a task.
+    pub(super) fn command(&self, task: Task) -> Vec<OsString> {
+        let script = match task {
+            Task::Deploy => return self.deploy.clone(),
+            Task::Smoke => &self.smoke,
+            Task::Stop => &self.stop,
+        };
+        let words = script.iter().flat_map(|script| ["sh", "-c", script]);
+        words.map(OsString::from).collect()
+    }
+}
+
+impl fmt::Display for Supervision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{},{},{}", self.task, self.parent, self.run)
+    }
+}
+
+impl FromStr for Supervision {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let mut parts = text.splitn(3, ',');
+        let mut parse = || {
+            Some(Self {
+                task: parts.next()?.parse().ok()?,
+                parent: parts.next()?.parse().ok()?,
+                run: parts.next()?.to_owned(),
+            })
+        };
+        parse().ok_or("only `ombre release` itself passes this flag")
     }
 }
 

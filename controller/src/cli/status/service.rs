@@ -2,6 +2,7 @@
 
 use ombre_api::builds::SlotsView;
 use ombre_api::experiments::Experiment;
+use ombre_api::jobs::JobView;
 use ombre_api::messages::Traffic;
 use ombre_api::views::{Envoy, Judgement, Line, Release, Whole};
 use ombre_release::breaker::Circuit;
@@ -42,6 +43,7 @@ pub(super) struct Report<'a> {
     pub(super) experiments: Option<&'a [Experiment]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) slots: Option<&'a SlotsView>,
+    pub(super) jobs: Vec<JobView>,
     pub(super) silence: Option<&'a str>,
     pub(super) envoys_behind: Vec<&'a Whole<Envoy>>,
     pub(super) needs_person: Vec<String>,
@@ -67,6 +69,9 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
     }
     if let Some(slots) = report.slots {
         row("slots", &slots.text);
+    }
+    for job in &report.jobs {
+        row("job", &job.text);
     }
     for audience in report.audiences.unwrap_or_default() {
         row("audience", audience);

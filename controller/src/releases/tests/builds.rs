@@ -4,6 +4,7 @@ mod combinations;
 mod interleaving;
 mod jobs;
 mod pipelines;
+mod runners;
 
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots, Usage};
 use ombre_release::judge::{Assessment, Confidence};

@@ -1,0 +1,210 @@
+//! A job: carries out the steps that the [`Runner`] names, and leaves nothing behind however it ends.
+
+use std::process;
+use std::time::Duration;
+
+use anyhow::{anyhow, ensure};
+use ombre_api::builds::{BuildAction, BuildsStatus};
+use ombre_release::duration::Millis;
+
+use super::args::Task;
+use super::command::{CommandInterrupted, Invocation};
+use super::pipeline::Pipeline;
+use super::sender::{TimedOut, is_dismissed};
+use super::{readiness, smoke};
+use crate::cli::exit::Ended;
+use crate::cli::interrupts::{Interrupted, Interrupts};
+use crate::runner::{Runner, Step};
+
+/// A shorter build ID is likely to occur in the response of another build too.
+const DISTINCT_ID: usize = 6;
+/// The time for `--stop` after a timeout or a signal. It covers the minute for which a canary is kept.
+const LAST_STOP: Millis = Millis::from_secs(90);
+
+struct Job<'a> {
+    pipeline: Pipeline<'a>,
+    runner: Runner,
+    /// The controller's last answer.
+    status: BuildsStatus,
+    has_deployed: bool,
+}
+
+pub(super) fn run(mut pipeline: Pipeline<'_>) -> anyhow::Result<Ended> {
+    let step = &pipeline.args.step;
+    pipeline.polling.end_on(Interrupts::listen()?);
+    pipeline.sender.request.run = Some(format!("{}-{:08x}", process::id(), getrandom::u32()?));
+    let status = pipeline.sender.read(&mut pipeline.polling)?;
+    check_options(&pipeline, &status)?;
+    let runner = match step.undo {
+        true => Runner::undo(step.build.clone(), step.urgent, &status)?,
+        false => Runner::release(step.build.clone(), step.retry),
+    };
+    let mut job = Job {
+        runner: runner.with_smoke_test(step.smoke.is_some()),
+        pipeline,
+        status,
+        has_deployed: false,
+    };
+    let result = loop {
+        match job.take_step() {
+            Ok(None) => job.runner.advance(&job.status),
+            Ok(Some(ended)) => break Ok(ended),
+            Err(error) => break Err(error),
+        }
+    };
+    job.finish(result)
+}
+
+/// Says before the deployment what is not going to work.
+fn check_options(pipeline: &Pipeline<'_>, status: &BuildsStatus) -> anyhow::Result<()> {
+    let (args, output) = (pipeline.args, pipeline.output);
+    let step = &args.step;
+    if status.jobs.is_none() {
+        ensure!(
+            step.smoke.is_none(),
+            "this controller is older than 0.4.0, and cannot run `--smoke`: upgrade it, or remove the flag"
+        );
+        if step.ready.is_some() {
+            output.warn("this controller is older than 0.4.0, so `--ready` checks only one host, and sends no `x-forwarded-proto`");
+        }
+    }
+    if let Some(build) = step.build.as_ref().filter(|it| it.len() < DISTINCT_ID)
+        && step.verify_build
+    {
+        output.warn(format_args!(
+            "`--verify-build` passes for any response that contains `{build}`, also one of another build: use an ID of at least {DISTINCT_ID} characters, such as the commit"
+        ));
+    }
+    let needed = Millis::from_secs(status.release_seconds.unwrap_or_default());
+    if needed > args.timeout() && !step.urgent && !step.undo {
+        output.warn(format_args!(
+            "this release may take {needed}, but the job times out after {}. Nothing then deploys the build further, and the next job may roll it back: raise `--timeout`, or see \"Long releases\" in docs/pipelines.md",
+            args.timeout()
+        ));
+    }
+    Ok(())
+}
+
+impl Job<'_> {
+    /// Carries out the runner's step. Returns how the job has ended, if that was its last.
+    fn take_step(&mut self) -> anyhow::Result<Option<Ended>> {
+        let pipeline = &mut self.pipeline;
+        pipeline.polling.sleep(Duration::ZERO)?;
+        pipeline.sender.request.build.clone_from(&self.runner.build);
+        pipeline.sender.request.retry = self.runner.retry;
+        match self.runner.step() {
+            Step::Reserve => self.status = pipeline.reserve()?,
+            Step::Deploy(slot) => {
+                pipeline.remark(deployment(pipeline.build(), slot));
+                self.has_deployed = true;
+                Invocation::new(Task::Deploy, slot).run(&pipeline.sender, &pipeline.polling)?;
+            }
+            Step::AwaitReady(slot) => {
+                readiness::wait(&pipeline.sender, slot, &mut pipeline.polling)?
+            }
+            Step::Test(slot) => {
+                pipeline.remark(test(pipeline.build(), slot));
+                smoke::run(&pipeline.sender, slot, &mut pipeline.polling)?;
+            }
+            Step::Release => self.status = pipeline.send(BuildAction::Release, None)?,
+            Step::Follow => {
+                let ended;
+                (self.status, ended) = pipeline.follow(self.status.clone())?;
+                if ended != Ended::Done {
+                    return pipeline.report(&self.status, ended).map(Some);
+                }
+            }
+            Step::Switch => self.status = pipeline.send(BuildAction::Undo, None)?,
+            Step::ConfirmSwitch(_) => self.status = pipeline.confirm_switch(self.status.clone())?,
+            Step::Report => {
+                let ended = match self.runner.is_stable(&self.status) {
+                    true => Ended::Done,
+                    false => Ended::Otherwise,
+                };
+                return pipeline.report(&self.status, ended).map(Some);
+            }
+            Step::ReportSwitch(wanted) => {
+                return pipeline.report_switch(&self.status, wanted).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Gives up what the job still holds, and runs `--stop`.
+    fn finish(mut self, mut result: anyhow::Result<Ended>) -> anyhow::Result<Ended> {
+        let is_interrupted =
+            |it: &anyhow::Error| it.is::<Interrupted>() || it.is::<CommandInterrupted>();
+        let is_cut_short =
+            self.pipeline.polling.is_late() || result.as_ref().is_err_and(is_interrupted);
+        let task = self.leased_task();
+        if task.is_some() || is_cut_short || matches!(result, Ok(Ended::TimeUp)) {
+            let Pipeline { sender, args, .. } = &self.pipeline;
+            let left = sender
+                .leave()
+                .or_else(|_| sender.client.builds(&args.service));
+            self.status = left.unwrap_or(self.status);
+        }
+        if let Some(task) = task {
+            result = result.map_err(|error| self.explain(&task, error));
+        }
+        if self.pipeline.args.step.stop.is_some()
+            && (self.has_deployed || result.is_ok() && !is_cut_short)
+        {
+            if is_cut_short {
+                self.pipeline.polling.restart(LAST_STOP);
+            }
+            if let Err(error) = self.stop_canary() {
+                let output = self.pipeline.output;
+                output.warn(format_args!("the canary was not stopped: {error:#}"));
+            }
+        }
+        result
+    }
+
+    /// What the job was doing, if it has ended with a lease.
+    fn leased_task(&self) -> Option<String> {
+        let build = self.pipeline.build();
+        match self.runner.step() {
+            Step::Deploy(slot) | Step::AwaitReady(slot) => Some(deployment(build, slot)),
+            Step::Test(slot) => Some(test(build, slot)),
+            Step::Release | Step::Switch => {
+                Some(deployment(build, self.status.view.idle.as_ref()?))
+            }
+            _ => None,
+        }
+    }
+
+    fn explain(&self, task: &str, error: anyhow::Error) -> anyhow::Error {
+        let stable = &self.status.view.slots.stable;
+        if error.is::<Interrupted>() || is_dismissed(&error) {
+            error
+        } else if error.is::<TimedOut>() {
+            error.context(format!(
+                "{stable} serves all users, because {task} did not finish"
+            ))
+        } else {
+            anyhow!(
+                "{task} failed: {error:#}; {stable} serves all users: fix the cause, and run this command again"
+            )
+        }
+    }
+
+    /// Runs `--stop`, unless the canary has users or the next job has got it.
+    fn stop_canary(&mut self) -> anyhow::Result<()> {
+        let pipeline = &mut self.pipeline;
+        let Some(slot) = pipeline.sender.reserve_to_stop(&mut pipeline.polling)? else {
+            return Ok(());
+        };
+        pipeline.remark(format!("stopping {slot}"));
+        let stopped = Invocation::new(Task::Stop, &slot).run(&pipeline.sender, &pipeline.polling);
+        stopped.and(pipeline.sender.leave().map(drop))
+    }
+}
+
+fn deployment(build: &str, slot: &str) -> String {
+    format!("deploying build {build} to {slot}")
+}
+
+fn test(build: &str, slot: &str) -> String {
+    format!("testing build {build} on {slot}")
+}
