@@ -1,5 +1,5 @@
 import { expect } from "@playwright/test";
-import { test } from "./demo";
+import { test, tokenOf } from "./demo";
 import { act, button, commands, confirm, expectAccessible, inspect, open, region, signIn, status } from "./person";
 
 test("an operator releases, retries and undoes a build", async ({ demo, page }) => {
@@ -48,6 +48,25 @@ test("an operator releases, retries and undoes a build", async ({ demo, page }) 
   await act(page, "Undo release", "from green to blue");
   await expect(builds).toContainText("undone 1.4.2");
   await expect.poll(served).toBe("v1");
+});
+
+test("an operator sees the jobs, and cancels one whose deployment hangs", async ({ demo, page }) => {
+  await demo.launch();
+  const environment = { OMBRE_CONTROLLER: demo.address(), OMBRE_TOKEN: tokenOf("bob") };
+  const release = (build: string) =>
+    demo.run(process.env.OMBRE_BIN!, ["release", "shop", "--build", build, "--", "sleep", "600"], environment);
+  await signIn(page, `${demo.address()}/#/release/shop`, "bob");
+  const jobs = region(page, "Jobs").getByRole("listitem");
+  const hung = release("b1");
+  await expect(jobs).toHaveText([/build b1: deploying to canary/]);
+  release("b2");
+  await expect(jobs).toHaveText([/build b1: deploying/, /build b2: queued at place 1/]);
+  await expectAccessible(page);
+
+  await act(page, "Cancel the job of b1", "the job exits with 2");
+  await expect.poll(() => hung.exitCode).toBe(2);
+  await expect(jobs).toHaveText([/build b2: deploying to canary/]);
+  await expect(region(page, "History")).toContainText("cancelled the job of build b1");
 });
 
 test("a held build leads with what is wrong, and idle services count as stable", async ({ demo, page }) => {

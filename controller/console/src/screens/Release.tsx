@@ -16,6 +16,7 @@ import { Card, Heading, Pending } from "../parts/Layout";
 import { Sentence, Time, Verbatim } from "../parts/Text";
 import { attemptsOf } from "../release/attempts";
 import { Builds } from "../release/Builds";
+import { Jobs } from "../release/Jobs";
 import { EarlierReleases } from "../release/EarlierReleases";
 import { Endpoints } from "../release/Endpoints";
 import { Ladder } from "../release/Ladder";
@@ -34,7 +35,7 @@ export function Release({ session, service }: { session: Session; service: strin
   const detail = useResource<"service">(`services/${service}`, { every: 2000, events: service });
   const history = useResource<"history">(`history?service=${service}`, { every: 30_000, events: service });
   const begun = useResource<"history">(`history?service=${service}&kind=begun`, { every: 30_000, events: service });
-  const builds = useResource<"builds">(`services/${service}/builds`, { every: 10_000, events: service }).data;
+  const builds = useResource<"builds">(`services/${service}/builds`, { every: 2000, events: service }).data;
   const listed = useResource<"commands">(`services/${service}/commands`, { every: 2000, events: service }).data;
   const fleet = useResource<"fleet">("fleet", { every: LIVE, events: service });
   const [intent, setIntent] = useState<Intent>();
@@ -51,6 +52,7 @@ export function Release({ session, service }: { session: Session; service: strin
   });
   const attempts = attemptsOf(begun.data?.entries ?? []);
   const slots = builds && <Builds view={builds} mayOperate={session.may_operate} />;
+  const jobs = <Jobs jobs={builds?.jobs ?? []} mayOperate={session.may_operate} />;
   // The commands for a failed build are in that card.
   const slotsFirst = release && builds?.usage === "failed";
   const past = (
@@ -75,6 +77,7 @@ export function Release({ session, service }: { session: Session; service: strin
         {warnings}
         {!(hasNoRelease && isKnown) && <Pending of={awaited} />}
         {hasNoRelease && <Overrides service={service} />}
+        {jobs}
         {traffic}
         {detail.error && <Experiments service={service} />}
         {hasNoRelease && (isKnown || entries.length > 0) && past}
@@ -110,6 +113,7 @@ export function Release({ session, service }: { session: Session; service: strin
       {warnings}
       <Overrides service={service} />
       <Standing release={release} />
+      {jobs}
       {slotsFirst && slots}
       <Ladder release={release} history={entries} />
       {traffic}
