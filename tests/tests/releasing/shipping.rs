@@ -8,8 +8,11 @@ mod home;
 mod jobs;
 mod lost_state;
 mod readiness;
+mod recipes;
 mod signals;
+mod smoke;
 mod stores;
+mod upgrades;
 pub(crate) mod verdicts;
 mod views;
 

@@ -141,7 +141,7 @@ async fn health_checks_are_no_traffic() -> Result<()> {
                 "on_no_traffic: withdraw",
                 "",
                 2,
-                "`rollout.on_no_traffic: promote` with a smoke test",
+                "it needs traffic, or `rollout.on_no_traffic: promote`",
             ),
             (
                 "b --slot v2",

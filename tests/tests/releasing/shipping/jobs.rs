@@ -78,8 +78,88 @@ async fn hotfix_overtakes_a_release_a_queue_and_a_blackout() -> Result<()> {
     .await
 }
 
+#[tokio::test]
+async fn cancel_ends_a_hung_command_and_a_ramp() -> Result<()> {
+    with_home(async |stack| {
+        let load = traffic(stack)?;
+        run(stack, "release shop --cancel", 1, "no such job").await?;
+        let policy = quick_policy("home: v1, watch: 1s");
+        stack
+            .change_policy(&policy.replace("hold: 500ms", "hold: 5m"))
+            .await?;
+        fs::write(stack.dir().join("block-v2"), "")?;
+        let hung = start(stack, &line("--build a"))?;
+        deployed(stack, "v2=a").await?;
+        let next = start(stack, &line("--build b --stop date>stopped"))?;
+        prints(stack, &["status"], "job: shop, build b: queued at place 1").await?;
+        run(
+            stack,
+            "release shop --cancel",
+            0,
+            "of build a in the stage `deploying`",
+        )
+        .await?;
+        ends(hung, 2, "has cancelled this job").await?;
+        deployed(stack, "stopped v2=b").await?;
+
+        fs::remove_file(stack.dir().join("block-v2"))?;
+        prints(stack, &["status", "shop"], "build b: ramping on v2").await?;
+        run(
+            stack,
+            "release shop --cancel --build b",
+            0,
+            "is rolled back",
+        )
+        .await?;
+        ends(next, 2, "its job was cancelled").await?;
+        ensure!(stack.dir().join("stopped").exists());
+        serves(stack, "v1").await?;
+        run(stack, "audit", 0, "cancelled the job of build b").await?;
+        load.stop().await?.check()
+    })
+    .await
+}
+
 mod long {
+    use std::time::Duration;
+
     use super::*;
+
+    #[tokio::test]
+    async fn jobs_outlast_a_pause_and_an_outage_of_the_controller() -> Result<()> {
+        with_home(async |stack| {
+            let load = traffic(stack)?;
+            let policy = quick_policy("home: v1, watch: 1s");
+            stack
+                .change_policy(&policy.replace("hold: 500ms", "hold: 5m"))
+                .await?;
+            let mut jobs = Vec::new();
+            for (build, stage) in [("a", "ramping"), ("b", "queued"), ("c", "queued")] {
+                jobs.push(start(stack, &line(&format!("--build {build}")))?);
+                prints(
+                    stack,
+                    &["status", "shop"],
+                    &format!("build {build}: {stage}"),
+                )
+                .await?;
+            }
+            stack.controller.process().stop()?;
+            tokio::time::sleep(Duration::from_secs(27)).await;
+            stack.controller.process().go_on()?;
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            stack.controller.kill()?;
+            tokio::time::sleep(Duration::from_secs(45)).await;
+            stack.controller.restart()?;
+            stack.controller.healthy().await?;
+            stack.change_policy(&policy).await?;
+            for job in jobs {
+                ends(job, 0, "stable on v1").await?;
+            }
+            deployed(stack, "v2=a v1=a v2=b v1=b v2=c v1=c").await?;
+            load.stop().await?.check()
+        })
+        .await
+    }
 
     #[tokio::test]
     async fn retired_envoy_delays_only_one_job() -> Result<()> {

@@ -1,11 +1,16 @@
 //! No user meets a slot that is not ready.
 
 use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use axum::Router;
+use axum::http::{HeaderMap, StatusCode};
 use ombre_tests::upstream::Upstream;
 
 use super::home::{deployed, line, with_deploy, with_home};
+use super::verdicts::replace;
 use super::*;
 
 const BOOT: Duration = Duration::from_secs(4);
@@ -72,7 +77,7 @@ async fn slot_that_is_never_ready_gets_no_users() -> Result<()> {
             stack,
             &job("--build a"),
             1,
-            "with a 2xx within 5s; v1 serves all users",
+            "with a 2xx within 5s (last status: 403); v1 serves all users",
         )
         .await?;
         stack.v2.set_forbidden(None);
@@ -98,6 +103,86 @@ async fn slot_that_is_never_ready_gets_no_users() -> Result<()> {
         .await?;
         deployed(stack, "v2=a v2=other v2=v2 v1=v2").await?;
         load.stop().await?.check()
+    })
+    .await
+}
+
+#[tokio::test]
+async fn every_host_of_a_slot_must_have_the_build() -> Result<()> {
+    let mut hosts = Vec::new();
+    for build in ["v2", "v2", "old"] {
+        hosts.push(Upstream::start(build, "127.0.0.1:0".parse()?).await?);
+    }
+    let endpoints = hosts.iter().map(|host| {
+        let address = format!(
+            "{{ address: 127.0.0.1, port_value: {} }}",
+            host.address().port()
+        );
+        format!("{{ endpoint: {{ address: {{ socket_address: {address} }} }} }}, ")
+    });
+    let piece = "cluster_name: demo_v2\n        endpoints: [{ lb_endpoints: [";
+    let four_hosts = format!("{piece}{}", String::from_iter(endpoints));
+    let missed = hosts.pop().context("no host")?;
+    with_deploy(quick("watch: 1s").edit(piece, &four_hosts), async |stack| {
+        let load = traffic(stack)?;
+        let job = "--build v2 --ready /up --verify-build";
+        let once = line(&format!("{job} --ready-timeout 4s"));
+        run(
+            stack,
+            &once,
+            1,
+            "the build's ID within 4s (last status: 200)",
+        )
+        .await?;
+
+        missed.close();
+        let booting = start(stack, &line(job))?;
+        prints(stack, &["status", "shop"], "awaiting readiness of v2").await?;
+        tokio::time::sleep(BOOT).await;
+        let _booted = Upstream::start("v2", missed.address()).await?;
+        ends(booting, 0, "use an ID of at least 6 characters").await?;
+        ensure!(!missed.counts().paths.contains_key("/shop/a"));
+        load.stop().await?.check()
+    })
+    .await
+}
+
+#[tokio::test]
+async fn probes_suit_an_application_that_checks_its_host_and_scheme() -> Result<()> {
+    with_home(async |stack| {
+        let error_mails = Arc::new(AtomicU32::new(0));
+        let mails = Arc::clone(&error_mails);
+        let application = async move |headers: HeaderMap| {
+            let has = |name, value: &str| headers.get(name).is_some_and(|it| it == value);
+            if !has("host", "shop.test") {
+                mails.fetch_add(1, Ordering::Relaxed);
+                return StatusCode::BAD_REQUEST;
+            }
+            match has("x-forwarded-proto", "https") {
+                true => StatusCode::OK,
+                false => StatusCode::MOVED_PERMANENTLY,
+            }
+        };
+        replace(&stack.v2, Router::new().fallback(application)).await?;
+        // The failing test ends each job that has found its slot ready.
+        let job = |options| line(&format!("--build a --smoke false{options}"));
+        let plain = job(" --ready http://shop.test/up?key=s3cret --ready-timeout 5s");
+        let redirected = start(stack, &plain)?;
+        prints(stack, &["audit"], "probed v2 at http://shop.test/up (").await?;
+        let last_known = stack.controller.local_socket().with_file_name("last-known");
+        while prints(stack, &["status", "shop"], "")
+            .await?
+            .contains("awaiting")
+        {
+            ensure!(!String::from_utf8_lossy(&fs::read(&last_known)?).contains("s3cret"));
+            tokio::time::sleep(BOOT / 10).await;
+        }
+        ends(redirected, 1, "with a 2xx within 5s (last status: 301)").await?;
+        for options in [" --ready https://shop.test/up", ""] {
+            run(stack, &job(options), 1, "testing build a on v2 failed").await?;
+        }
+        ensure!(error_mails.load(Ordering::Relaxed) == 1, "{error_mails:?}");
+        Ok(())
     })
     .await
 }

@@ -70,6 +70,40 @@ async fn script_can_wait_for_a_daemon_to_exit() -> Result<()> {
     .await
 }
 
+#[tokio::test]
+async fn signal_during_the_wait_for_readiness_leaves_nothing_behind() -> Result<()> {
+    with_home(async |stack| {
+        stack.v2.set_forbidden(Some("/up"));
+        let job = start(stack, &line("--build a --ready /up --stop date>stopped"))?;
+        prints(
+            stack,
+            &["status", "shop"],
+            "build a: awaiting readiness of v2",
+        )
+        .await?;
+        let probes = || stack.v2.counts().total;
+        eventually(LONG, "Envoy probes", async || {
+            (probes() > 0).then_some(()).context("none")
+        })
+        .await?;
+        kill_process(Pid::from_child(&job), Signal::TERM)?;
+        ends(job, 143, "stopping v2").await?;
+        ensure!(stack.dir().join("stopped").exists());
+        let status = prints(stack, &["status", "shop"], "").await?;
+        ensure!(
+            status.contains("v2 is idle") && !status.contains("build a"),
+            status
+        );
+        eventually(LONG, "the probes end", async || {
+            let before = probes();
+            tokio::time::sleep(std::time::Duration::from_millis(1500)).await;
+            (probes() == before).then_some(()).context("they go on")
+        })
+        .await
+    })
+    .await
+}
+
 mod long {
     use super::*;
 

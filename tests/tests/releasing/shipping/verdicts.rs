@@ -111,9 +111,11 @@ async fn verdict_has_the_line_that_declares_a_change() -> Result<()> {
         serve_invoices(&stack.v1, 4000).await?;
         serve_invoices(&stack.v2, 100).await?;
         let _customers = customers(stack, "GET")?;
-        let line =
-            "ombre release shop --build 1 --retry --expect 'GET /shop/invoices/* 200' -- true";
-        run(stack, "release shop --build 1 -- true", 2, line).await?;
+        let line = format!(
+            "ombre release shop --build 1 --retry --expect 'GET /shop/invoices/* 200' --drain 9s --controller http://{} -- true",
+            stack.controller.address()
+        );
+        run(stack, "release shop --build 1 --drain 9s -- true", 2, &line).await?;
         let mut retry = stack
             .controller
             .cli(&["release", "shop", "--build", "1", "--retry"])?;
