@@ -47,8 +47,11 @@ async fn release(story: Story<'_>, moved: &Clients, build: &str) -> Result<()> {
         has_ended.set(true);
         printed
     };
+    // A release that follows another one also counts the last report from before its start.
     story.service.stable.reset_counts();
-    let (printed, ()) = tokio::try_join!(job, watch(story, &has_ended))?;
+    next_requests(moved, 40).await?;
+    let (printed, watched) = tokio::join!(job, watch(story, &has_ended));
+    let printed = watched.and(printed)?;
     ensure!(printed.contains("deploy it to home"), printed);
     are_served_by(moved, "canary").await?;
     let printed = gateway.ombre(&format!("{release} -- true")).await?;
