@@ -76,7 +76,8 @@ fn check_options(pipeline: &Pipeline<'_>, status: &BuildsStatus) -> anyhow::Resu
         ));
     }
     let needed = Millis::from_secs(status.release_seconds.unwrap_or_default());
-    if needed > args.timeout() && !step.urgent && !step.undo {
+    let ramps = !step.urgent && !step.undo && step.build != status.view.slots.stable.build;
+    if ramps && needed > args.timeout() {
         output.warn(format_args!(
             "this release may take {needed}, but the job times out after {}. Nothing then deploys the build further, and the next job may roll it back: raise `--timeout`, or see \"Long releases\" in docs/pipelines.md",
             args.timeout()
