@@ -54,6 +54,7 @@ const OPERATIONS: &[&str] = &[
     "POST /v1/services/{service}/events",
     "POST /v1/services/{service}/events/{action}",
     "POST /v1/services/{service}/experiments/{experiment}/commands",
+    "POST /v1/services/{service}/jobs/cancel",
     "POST /v1/services/{service}/orders",
     "POST /v1/services/{service}/sync-log",
     "POST /v1/session",
