@@ -61,7 +61,7 @@ test("an operator sees the jobs, and cancels one whose deployment hangs", async 
   await expect(jobs).toHaveText([/build b1: deploying to canary/]);
   release("b2");
   await expect(jobs).toHaveText([/build b1: deploying/, /build b2: queued at place 1/]);
-  await expectAccessible(page);
+  await inspect(page, "jobs");
 
   await act(page, "Cancel the job of b1", "the job exits with 2");
   await expect.poll(() => hung.exitCode).toBe(2);

@@ -152,6 +152,8 @@ mod long {
             stack.controller.restart()?;
             stack.controller.healthy().await?;
             stack.change_policy(&policy).await?;
+            // A new controller observes for a minute before it takes a step by itself.
+            set_weight(stack, 100.0).await?;
             for job in jobs {
                 ends(job, 0, "stable on v1").await?;
             }

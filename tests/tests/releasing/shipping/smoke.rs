@@ -146,33 +146,45 @@ async fn test_stands_in_for_traffic_unless_it_is_a_health_check() -> Result<()> 
 mod long {
     use ombre_plan::filter_kind::FilterKind;
     use ombre_tests::binaries;
+    use ombre_tests::standing::{GatewaySettings, ServiceSettings};
 
     use super::*;
 
+    #[tokio::test(flavor = "multi_thread")]
+    async fn test_does_not_start_with_a_released_filter() -> Result<()> {
+        let archive = binaries::workspace().join("tests/compat/05c0a47/ombre.wasm.gz");
+        let unpacked = std::process::Command::new("gunzip")
+            .arg("-c")
+            .arg(archive)
+            .output()?;
+        let released = tempfile::NamedTempFile::new()?;
+        fs::write(&released, unpacked.stdout)?;
+        let settings = GatewaySettings {
+            filter: FilterKind::Wasm,
+            filter_file: Some(released.path().to_owned()),
+            ..GatewaySettings::new([ServiceSettings::new("shop")])
+        };
+        let job = "release shop --build a --smoke false -- true";
+        let refusal = settings
+            .run(async |gateway| Ok(gateway.ombre(job).await.err()))
+            .await?;
+        let refusal = refusal.context("the job has succeeded")?.to_string();
+        ensure!(
+            refusal.contains("have not confirmed the smoke test's token: envoy-1 ("),
+            refusal
+        );
+        Ok(())
+    }
+
     #[tokio::test]
-    async fn test_does_not_start_beside_a_released_filter() -> Result<()> {
+    async fn service_without_degrade_is_tested_too() -> Result<()> {
         let policy = format!("{SHOP}    rollout: {{ slots: [v1, v2], weight: 50 }}\n");
-        let setup = Setup::new(&policy)
-            .feed(Feed::File)
-            .filter(FilterKind::Wasm);
-        with_deploy(setup, async |stack| {
-            let archive = binaries::workspace().join("tests/compat/05c0a47/ombre.wasm.gz");
-            let unpacked = std::process::Command::new("gunzip")
-                .arg("-c")
-                .arg(archive)
-                .output()?;
-            let released = stack.dir().join("released.wasm");
-            fs::write(&released, unpacked.stdout)?;
-            let [current, released] =
-                [binaries::wasm()?, released].map(|it| it.display().to_string());
-            let _older = stack
-                .another_envoy("edge-9", &[(&current, &released)])
-                .await?;
-            prints(stack, &["envoys"], "edge-9").await?;
-            write_test(stack, "echo smoke >> log")?;
-            let refusal = "have not confirmed the smoke test's token: edge-9;";
-            run(stack, &line("--build a --smoke ./smoke"), 1, refusal).await?;
-            deployed(stack, "v2=a").await
+        with_deploy(Setup::new(&policy).admin(String::new()), async |stack| {
+            write_test(stack, &curl("/shop/cart"))?;
+            let job = line("--build a --smoke ./smoke --timeout 15s");
+            run(stack, &job, 3, "build a is the candidate on v2").await?;
+            ensure!(stack.v2.counts().paths.contains_key("/shop/cart"));
+            Ok(())
         })
         .await
     }

@@ -62,7 +62,11 @@ mod long {
                 prints(stack, &["status", "shop"], "build c: queued at place 2").await?;
                 prints(stack, &["status", "shop"], "build a: ").await?;
                 match blocked {
-                    "" => stack.change_policy(&policy).await?,
+                    // A new controller observes for a minute before it takes a step by itself.
+                    "" => {
+                        stack.change_policy(&policy).await?;
+                        set_weight(stack, 100.0).await?;
+                    }
                     file => fs::remove_file(stack.dir().join(file))?,
                 }
                 for job in jobs {
