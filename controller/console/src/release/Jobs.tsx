@@ -20,13 +20,19 @@ export function Jobs({ jobs, mayOperate }: { jobs: Job[]; mayOperate: boolean })
     <>
       {jobs.length > 0 && (
         <Card title="Jobs">
-          <ul class="names">
+          <ul class="names stack">
             {jobs.map((job) => (
-              <li key={job.id}>
-                <Badge tone={TONES[job.stage] ?? "moving"}>{job.stage.replace("_", " ")}</Badge>{" "}
-                <Verbatim text={job.text} />, since <Time at={job.since} />{" "}
+              <li key={job.id} class="buttons">
+                <Badge tone={TONES[job.stage] ?? "moving"}>{job.stage.replace("_", " ")}</Badge>
+                <span>
+                  <Verbatim text={job.text} />, since <Time at={job.since} />
+                </span>
                 {mayOperate && (
-                  <button aria-label={`Cancel the job of ${job.build ?? job.id}`} onClick={() => setCancelled(job)}>
+                  <button
+                    class="end"
+                    aria-label={`Cancel the job of ${job.build ?? job.id}`}
+                    onClick={() => setCancelled(job)}
+                  >
                     Cancel
                   </button>
                 )}
