@@ -196,7 +196,7 @@ impl Step<'_> {
     fn join(&mut self, applicant: &Applicant<'_>, build: &str) -> Handled {
         self.table.jobs.retain(|job| job.id != applicant.id);
         if applicant.is_urgent || applicant.is_undo {
-            self.overtake(build);
+            self.overtake(build, kind_of(applicant));
         }
         if self.table.queue().count() >= JobTable::MOST_QUEUED {
             return Err(Refusal::QueueFull(JobTable::MOST_QUEUED).into());
@@ -226,11 +226,13 @@ impl Step<'_> {
     }
 
     /// Ends every job that would release another build after this one. A deploy command is not interrupted for that.
-    fn overtake(&mut self, build: &str) {
-        // Another job for the same build overwrites nothing, so it only loses its place.
-        self.table
-            .jobs
-            .retain(|job| !(job.has_build(build) && job.stage.is_in_queue()));
+    fn overtake(&mut self, build: &str, kind: Kind) {
+        // Another job for the same build overwrites nothing, so it only loses its place. One that is as urgent keeps it,
+        // or the two would overtake each other with every request.
+        self.table.jobs.retain(|job| {
+            let is_as_urgent = job.kind == kind || job.kind == Kind::Urgent;
+            is_as_urgent || !(job.has_build(build) && job.stage.is_in_queue())
+        });
         self.table.overtaken.retain(|it| it.build != build);
         let earlier = self.table.jobs.iter().filter_map(|job| {
             let is_unreleased = match &job.stage {

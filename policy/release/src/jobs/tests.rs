@@ -368,6 +368,18 @@ fn cancel_reaches_a_stop_command_without_a_build() {
 }
 
 #[test]
+fn two_jobs_of_one_hotfix_overtake_no_later_job() {
+    let mut world = World::at("deploying home");
+    let mut jobs = [job("k", "x"), job("l", "x"), job("m", "c")];
+    (jobs[0].is_urgent, jobs[1].is_urgent) = (true, true);
+    for applicant in jobs.into_iter().chain(jobs) {
+        world.ask(applicant);
+    }
+    let queue = world.table.queue().map(|job| &*job.id);
+    assert_eq!(Vec::from_iter(queue), ["k", "l", "m"]);
+}
+
+#[test]
 fn ended_jobs_are_bounded() {
     let mut world = World::at("queued");
     for run in 0..100 {
