@@ -21,8 +21,8 @@ use crate::access::Principal;
 use crate::envoys::{AppliedDecisions, Presence};
 use crate::policies::compiled::Compiled;
 use crate::releases::{
-    BuildError, Intent, ReleaseSnapshot, Running, Wait, behind, builds_status, job_views,
-    moved_with, slots_need, slots_view,
+    BuildError, Intent, ReleaseSnapshot, Running, Wait, behind, builds_status, moved_with,
+    slots_need, slots_view,
 };
 use request::{check_ids, expected, signed};
 
@@ -134,17 +134,13 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsStat
     let mut status = builds_status(name, &slots, release);
     status.view.envoys = Running { serving, running };
     status.view.failed_peers = failed_peers(&snapshot, principal, name);
-    status.jobs = Some(job_views(name, &slots));
+    app.releases.add_progress(name, &slots, &mut status);
     let release_time = active.compiled.policy.release_time_of(name);
     status.release_seconds = release_time.map(|it| it.get() / 1000);
-    if let Some((probing, _)) = slots.probe() {
-        let signals = app.releases.signals(name);
-        status.readiness = signals.readiness(&probing, &slots.spare);
-        status.probe_status = signals.last_status(&probing, &slots.spare);
-    }
+
     let trial = app.releases.stable_trial(name);
     let now = app.releases.now();
-    status.on_trial = slots.is_on_trial(now) && trial.is_some_and(|it| !it.is_proven());
+
     status
         .warnings
         .extend(slots_need(name, &slots, release, trial, now));

@@ -129,7 +129,7 @@ impl Engine {
         let known = member.zip(runtime);
         Circumstances {
             now: self.now(),
-            jitter: Jitter::new(jitter()),
+            jitter: Jitter::new(jitter(self.now())),
             unseen: self.unseen.len() + self.bypassed.len(),
             outside: self.outside(self.blackout().as_ref()),
             confirmed: known.and_then(|(member, runtime)| {

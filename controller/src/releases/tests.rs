@@ -4,6 +4,7 @@ mod clock;
 mod crashes;
 mod gates;
 mod guardrails;
+mod incidents;
 mod life;
 mod metrics;
 mod policy_edits;

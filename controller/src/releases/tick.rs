@@ -1,6 +1,5 @@
 //! One tick: counters become samples, the fleet proposes, and what it proposes is carried out.
 
-use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use ombre_plan::document::Revision;
@@ -11,6 +10,7 @@ use ombre_release::settings::{Evidence, EvidenceSource, Settings};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tracing::info;
+use xxhash_rust::xxh64::xxh64;
 
 use super::{BusEvent, Engine, confirmations};
 use crate::clock::wall;
@@ -117,7 +117,7 @@ impl Engine {
         let circumstances = self.circumstances(None);
         let mut samples = Samples {
             interval: self.scrape_request().interval,
-            jitter: jitter(),
+            jitter: jitter(now),
             unseen: circumstances.unseen,
             outside: circumstances.outside,
             guardrails: self.guardrails.take_new(),
@@ -234,8 +234,8 @@ impl Engine {
     }
 }
 
-/// Randomness for cool-downs, 0 to 1.
-pub(super) fn jitter() -> f64 {
-    let random = RandomState::new().hash_one(0_u8) % 1000;
+/// Spreads cool-downs, 0 to 1. It follows from the time, so a run on a virtual clock can be repeated.
+pub(super) fn jitter(now: Moment) -> f64 {
+    let random = xxh64(&now.unix_millis().to_le_bytes(), 0) % 1000;
     random as f64 / 1000.0
 }

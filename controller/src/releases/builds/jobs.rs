@@ -1,5 +1,6 @@
 //! Runs the [job machine](ombre_release::jobs) of each service: collects its facts, and carries out its effects.
 
+use ombre_api::builds::BuildsStatus;
 use ombre_release::breaker::Circuit;
 use ombre_release::builds::{HomeState, Slots};
 use ombre_release::duration::Moment;
@@ -65,6 +66,18 @@ impl JobStep {
 }
 
 impl Handle {
+    /// Adds what a runner waits for: the jobs, the readiness of its slot, and the proof of a switch.
+    pub(crate) fn add_progress(&self, service: &str, slots: &Slots, status: &mut BuildsStatus) {
+        status.jobs = Some(sentences::job_views(service, slots));
+        if let Some((probing, _)) = slots.probe() {
+            let signals = self.signals(service);
+            status.readiness = signals.readiness(&probing, &slots.spare);
+            status.probe_status = signals.last_status(&probing, &slots.spare);
+        }
+        let is_unproven = self.stable_trial(service).is_some_and(|it| !it.is_proven());
+        status.on_trial = is_unproven && slots.is_on_trial(self.now());
+    }
+
     /// Cancels jobs, and waits until that is stored. Returns what it has done.
     pub(crate) async fn cancel(&self, request: AuthorizedCancel) -> Result<String, BuildError> {
         let answer = self.ask(|reply| Message::Cancel(request, reply)).await;

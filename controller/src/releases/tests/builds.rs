@@ -42,14 +42,19 @@ fn policy(rollout: &str) -> String {
     )
 }
 
-fn release(build: &str) -> BuildCommand {
+pub(super) fn release(build: &str) -> BuildCommand {
     BuildCommand::Release {
         build: build.to_owned(),
         slot: None,
     }
 }
 
-fn signed(service: &str, owner: &str, command: BuildCommand, intent: Intent) -> AuthorizedRequest {
+pub(super) fn signed(
+    service: &str,
+    owner: &str,
+    command: BuildCommand,
+    intent: Intent,
+) -> AuthorizedRequest {
     AuthorizedRequest {
         service: service.to_owned(),
         request: BuildRequest {

@@ -1,0 +1,68 @@
+//! A deterministic simulation of the whole system.
+//!
+//! The engine, the store, the jobs and their runners, the plan and the filter are the real ones, with pins, rescue and
+//! the local breaker. They run on a virtual clock. Only Envoy's I/O, the upstreams, the clients and the deploy command are
+//! models.
+//!
+//! A seed draws a [`Scenario`](scenario::Scenario). The [`world`] plays it and keeps a [`trace`] of what clients and
+//! upstreams saw, against which the four [`guarantees`] are checked. A seed that breaks one is written out in [`cases`].
+
+mod clients;
+mod envoy;
+mod generator;
+mod guarantees;
+mod host;
+mod pipeline;
+mod random;
+mod scenario;
+mod trace;
+mod upstreams;
+mod world;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use guarantees::Verdict;
+
+/// Plays these seeds, prints each violation and a summary, and returns the seeds with a violation.
+fn sweep(seeds: Range<u64>) -> Vec<u64> {
+    let (mut summary, mut failed) = (BTreeMap::<String, u64>::new(), Vec::new());
+    for seed in seeds.clone() {
+        let scenario = generator::draw(seed);
+        let trace = world::play(&scenario);
+        for (guarantee, verdict) in guarantees::check(&scenario, &trace) {
+            if let Verdict::Broken(how) = &verdict {
+                println!("seed {seed} breaks {guarantee:?}: {how}");
+                failed.push(seed);
+            }
+            let line = format!("{guarantee:?}: {}", verdict.name());
+            *summary.entry(line).or_default() += 1;
+        }
+        if failed.contains(&seed) || seeds.clone().count() == 1 {
+            println!("{scenario}{trace}");
+        }
+    }
+    for (line, seeds) in summary {
+        println!("{seeds:>6} {line}");
+    }
+    failed.dedup();
+    failed
+}
+
+#[test]
+fn same_seed_gives_the_same_trace() {
+    let scenario = generator::draw(3);
+    let [first, second] = [(); 2].map(|()| world::play(&scenario));
+    assert!(first.services == second.services, "{first}\n{second}");
+}
+
+mod long {
+    /// `bench/run incidents FROM..TO` sets the seeds.
+    #[test]
+    fn drawn_incidents_keep_the_guarantees() {
+        let seeds = std::env::var("OMBRE_SEEDS").unwrap_or_else(|_| "0..40".to_owned());
+        let (from, to) = seeds.split_once("..").expect("OMBRE_SEEDS is FROM..TO");
+        let failed = super::sweep(from.parse().unwrap()..to.parse().unwrap());
+        assert!(failed.is_empty(), "{failed:?}");
+    }
+}

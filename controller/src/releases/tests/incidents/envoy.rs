@@ -1,0 +1,212 @@
+//! One Envoy with one worker: the real filter, and a model of the router. Times are milliseconds.
+
+use std::collections::BTreeMap;
+
+use ombre_filter::config::Token;
+use ombre_filter::entry::{Form, PendingResponses};
+use ombre_filter::host::Clock;
+use ombre_filter::metrics::FilterMetrics;
+use ombre_filter::outcomes::{Prober, Recorder, Reporter, Uplink};
+use ombre_filter::stream::{RequestBuffers, decide_recorded};
+use ombre_plan::active::ActivePlan;
+use ombre_plan::headers::HeaderMap;
+use ombre_plan::protection::RescuePair;
+
+use super::clients::{Client, Request};
+use super::host::{Breakers, Host, Thread};
+use super::scenario::{Service, Slot};
+use super::trace::Exchange;
+use super::upstreams::{Reply, Upstreams};
+
+pub(super) const NODE: &str = "edge";
+const ROUTE_TIMEOUT: u64 = 15_000;
+const PROBE_TIMEOUT: u64 = 5000;
+// Envoy's response flags UT, UF and DC.
+const TIMED_OUT: u64 = 1 << 2;
+const UNREACHABLE: u64 = 1 << 5;
+const CLIENT_GONE: u64 = 1 << 14;
+
+pub(super) struct Envoy {
+    pub(super) plan: ActivePlan,
+    form: Form,
+    uplink: Uplink,
+    metrics: FilterMetrics,
+    buffers: RequestBuffers,
+    responses: PendingResponses,
+    recorder: Recorder,
+    reporter: Reporter,
+    prober: Prober,
+    /// By their end and their ID.
+    streams: BTreeMap<(u64, u64), Stream>,
+    last_id: u64,
+}
+
+pub(super) struct Stream {
+    pub(super) service: String,
+    pub(super) client: Client,
+    pub(super) host: Host,
+}
+
+/// How the router's attempt ends.
+#[derive(Clone, Copy)]
+struct Attempt {
+    status: u16,
+    flags: u64,
+    after: u64,
+}
+
+impl Envoy {
+    pub(super) fn new() -> Self {
+        let host = Host::default();
+        Self {
+            plan: ActivePlan::default(),
+            form: Form::Specifier(Token("secret".to_owned())),
+            uplink: Uplink {
+                cluster: "controller".to_owned(),
+                token: None,
+                node: NODE.to_owned(),
+                instance: 1,
+            },
+            metrics: FilterMetrics::define(&host),
+            buffers: RequestBuffers::default(),
+            responses: PendingResponses::default(),
+            recorder: Recorder::protecting(Breakers::default()),
+            reporter: Reporter::new(&host),
+            prober: Prober::default(),
+            streams: BTreeMap::new(),
+            last_id: 0,
+        }
+    }
+
+    /// Routes a request, and returns how it is going to end.
+    pub(super) fn begin(
+        &mut self,
+        service: &Service,
+        request: Request,
+        headers: &[(&str, String)],
+        upstreams: &mut Upstreams,
+    ) -> Exchange {
+        let mut host = Host::at(request.sent_ms);
+        host.request = HeaderMap::encode(headers);
+        host.cluster.replace(service.name.clone());
+        self.decide(&host);
+
+        let (mut slot, rescuer) = slots_of(&host.cluster.borrow());
+        let mut attempt = Attempt::of(upstreams.answer(slot, request), ROUTE_TIMEOUT);
+        host.attempts = 1;
+        if let Some(rescuer) = rescuer.filter(|_| matches!(attempt.status, 500 | 503)) {
+            (slot, host.attempts) = (rescuer, 2);
+            attempt = Attempt::of(upstreams.answer(slot, request), ROUTE_TIMEOUT);
+        }
+
+        let patience = service.traffic.patience * 1000;
+        let status = (attempt.after <= patience).then_some(attempt.status);
+        host.now += attempt.after.min(patience);
+        host.flags = status.map_or(CLIENT_GONE, |_| attempt.flags);
+        host.response = status.map(head).unwrap_or_default();
+        let stream = Stream {
+            service: service.name.clone(),
+            client: request.client,
+            host,
+        };
+        self.streams.insert((stream.host.now, self.last_id), stream);
+        Exchange {
+            request,
+            slot,
+            status,
+        }
+    }
+
+    /// Ends the next stream that is due.
+    pub(super) fn end_next(&mut self, now: u64) -> Option<Stream> {
+        let due = self.streams.first_entry().filter(|it| it.key().0 <= now)?;
+        let ((_, id), stream) = due.remove_entry();
+        let host = &stream.host;
+        if !host.response.is_empty() {
+            self.recorder.on_response_headers(host, id);
+            self.responses.on_response_headers(host, id);
+            self.recorder.mark_rescued(host);
+            self.recorder.on_response_body(host, id, 2000, true);
+        }
+        self.recorder.on_end(host, id);
+        self.responses.on_end(id);
+        Some(stream)
+    }
+
+    /// Makes the probes that are due. `call` answers for a cluster.
+    pub(super) fn probe(&mut self, now: u64, mut call: impl FnMut(&str) -> Reply) {
+        let (host, probes) = (Host::at(now), self.plan.snapshot().probes());
+        self.prober.on_tick(&host, probes, self.reporter.open());
+        for (token, cluster, _) in host.calls.take() {
+            let status = Attempt::of(call(&cluster), PROBE_TIMEOUT)
+                .status
+                .to_string();
+            self.prober.on_response(token, status.as_bytes(), &Vec::new);
+        }
+    }
+
+    /// Sends a report if one is due. `deliver` returns whether the controller has got it.
+    pub(super) fn report(&mut self, now: u64, deliver: impl Fn(&[u8]) -> bool) {
+        let (host, plan) = (Host::at(now), self.plan.snapshot());
+        let mut counted = self.recorder.take(host.now_us());
+        self.recorder.note_open(&mut counted, host.now_us());
+        self.reporter.set_monitoring(plan.is_monitoring());
+        self.reporter.open().merge(&counted);
+        self.reporter
+            .on_tick(&host, &self.uplink, plan.report_period().unwrap());
+        for (token, _, report) in host.calls.take() {
+            let status = if deliver(&report) { b"204" } else { b"503" };
+            self.reporter.on_response(&host, token, status);
+        }
+    }
+
+    fn decide(&mut self, host: &Host) {
+        self.last_id += 1;
+        let thread = (&self.form, Thread(&mut self.recorder, host));
+        decide_recorded(
+            thread,
+            host,
+            self.plan.snapshot(),
+            &self.metrics,
+            &mut self.buffers,
+        );
+        if let Some(counted) = self.buffers.take_counted() {
+            self.recorder.on_request(host, self.last_id, counted);
+        }
+        if let Some(headers) = self.buffers.take_response() {
+            self.responses.keep(self.last_id, headers);
+        }
+    }
+}
+
+impl Attempt {
+    const fn of(reply: Reply, timeout: u64) -> Self {
+        let (status, flags, after) = match reply {
+            Reply::Refused => (503, UNREACHABLE, 1),
+            Reply::Status { code, after } if after < timeout => (code, 0, after),
+            Reply::Status { .. } | Reply::Never => (504, TIMED_OUT, timeout),
+        };
+        Self {
+            status,
+            flags,
+            after,
+        }
+    }
+}
+
+/// The slot of a cluster's first attempt, and that of a composite cluster's second one.
+fn slots_of(cluster: &str) -> (Slot, Option<Slot>) {
+    let pair = cluster.strip_prefix(RescuePair::PREFIX);
+    match pair.and_then(|pair| pair.split_once("_by_")) {
+        Some((first, second)) => (Slot::named(first), Some(Slot::named(second))),
+        None => (Slot::named(cluster), None),
+    }
+}
+
+fn head(status: u16) -> Vec<u8> {
+    HeaderMap::encode(&[
+        (":status", status.to_string().as_str()),
+        ("content-type", "text/html"),
+        ("cache-control", "no-cache"),
+    ])
+}

@@ -1,0 +1,256 @@
+//! Checks the guarantees of `docs/guarantees.md` against what clients, upstreams and pipelines saw.
+
+use std::collections::BTreeSet;
+
+use super::pipeline::KILLED;
+use super::scenario::{Abort, Job, JobKind, Scenario, Service, Slot};
+use super::trace::{Exchange, JobTrace, Second, ServiceTrace, Trace};
+
+/// A slot that loses at most this fraction of its requests would serve the users of one that loses most.
+const SERVING: f64 = 0.2;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Guarantee {
+    WayBackIsKept,
+    NobodyIsStranded,
+    WrongMoveIsCheap,
+    ExitCodeIsTrue,
+}
+
+/// From the best to the worst.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Verdict {
+    /// Its situation did not arise.
+    Untested,
+    Kept,
+    Broken(String),
+}
+
+struct Check<'a> {
+    scenario: &'a Scenario,
+    service: &'a Service,
+    trace: &'a ServiceTrace,
+}
+
+pub(super) fn check(scenario: &Scenario, trace: &Trace) -> [(Guarantee, Verdict); 4] {
+    let guarantees = [
+        Guarantee::WayBackIsKept,
+        Guarantee::NobodyIsStranded,
+        Guarantee::WrongMoveIsCheap,
+        Guarantee::ExitCodeIsTrue,
+    ];
+    guarantees.map(|guarantee| {
+        let services = scenario.services.iter().zip(&trace.services);
+        let checks = services.map(|(service, trace)| Check {
+            scenario,
+            service,
+            trace,
+        });
+        (
+            guarantee,
+            worst(checks.map(|check| check.verdict(guarantee))),
+        )
+    })
+}
+
+fn worst(verdicts: impl IntoIterator<Item = Verdict>) -> Verdict {
+    verdicts.into_iter().max().unwrap_or(Verdict::Untested)
+}
+
+impl Verdict {
+    pub(super) const fn name(&self) -> &'static str {
+        match self {
+            Self::Untested => "not put to the test",
+            Self::Kept => "kept",
+            Self::Broken(_) => "broken",
+        }
+    }
+}
+
+impl Check<'_> {
+    fn verdict(&self, guarantee: Guarantee) -> Verdict {
+        let traffic = self.service.traffic;
+        match guarantee {
+            Guarantee::ExitCodeIsTrue => {
+                worst(self.jobs().map(|(job, run)| self.exit_code(job, run)))
+            }
+            _ if traffic.rate < 5.0 || traffic.users < 20 => Verdict::Untested,
+            Guarantee::WayBackIsKept => {
+                worst(self.jobs().map(|(job, run)| self.way_back(job, run)))
+            }
+            Guarantee::NobodyIsStranded => worst(Slot::BOTH.map(|slot| self.stranding(slot))),
+            Guarantee::WrongMoveIsCheap => worst(Slot::BOTH.map(|slot| self.moves_to(slot))),
+        }
+    }
+
+    /// Home is not overwritten while the candidate has a fault of its own that eight users have met over 30 s.
+    fn way_back(&self, job: &Job, run: &JobTrace) -> Verdict {
+        let (mut verdict, mut met) = (Verdict::Untested, Vec::<&Exchange>::new());
+        for (at, second) in self.seconds().filter(|(at, _)| run.is_releasing(*at)) {
+            let [home, canary] = &second.slots;
+            let is_worse = canary.build == Some(job.build) && canary.loss() > home.loss();
+            if !is_worse || home.is_slow || self.is_absent(at) {
+                met.clear();
+                continue;
+            }
+            let users = BTreeSet::from_iter(met.iter().map(|it| it.request.client)).len();
+            let ends = met.first().zip(met.last());
+            let span = ends.map_or(0, |(first, last)| {
+                last.request.sent_ms - first.request.sent_ms
+            });
+            if run.deployments.contains(&(at, Slot::Home)) && users >= 8 && span >= 30_000 {
+                return self.broken(
+                    at,
+                    format!(
+                        "home gets {}, whose fault {users} users have met",
+                        job.build
+                    ),
+                );
+            }
+            // For a hotfix, a new 403 may be the fix.
+            let is_fault = |status| status != 403 || job.kind != JobKind::Urgent;
+            let lost = second.lost_at(Slot::Canary);
+            met.extend(lost.filter(|it| {
+                it.status.is_some_and(is_fault) && home.loss_at(it.request.path) == 0.0
+            }));
+            if !met.is_empty() {
+                verdict = Verdict::Kept;
+            }
+        }
+        verdict
+    }
+
+    /// Users leave a slot that fails most requests within 45 s, or 75 s for a hang, if the other one would serve them.
+    fn stranding(&self, slot: Slot) -> Verdict {
+        let (mut verdict, mut since, mut limit) = (Verdict::Untested, 0, 45);
+        for (at, second) in self.seconds().skip(1) {
+            let is_owed = second.slot(slot).fails_most()
+                && second.slot(slot.other()).loss() <= SERVING
+                && self.jobs().any(|(_, run)| run.is_releasing(at))
+                && !self.is_absent(at);
+            // Users who are moved there later have their own time, and the third guarantee bounds their loss.
+            let is_entered = self.trace.at(at - 1).share(slot) == 0.0 && second.share(slot) > 0.0;
+            if !is_owed || is_entered {
+                (since, limit) = (at, 45);
+                continue;
+            }
+            if second.slot(slot).hangs {
+                limit = 75;
+            }
+            if second.lost_at(slot).next().is_some() {
+                if at - since > limit {
+                    return self.broken(
+                        at,
+                        format!("users are on a failing {slot:?} since {since} s"),
+                    );
+                }
+                verdict = Verdict::Kept;
+            }
+        }
+        verdict
+    }
+
+    /// The rollbacks, takeovers and steps back to a slot that fails most requests, from one that does not.
+    fn moves_to(&self, slot: Slot) -> Verdict {
+        let wrong = self.seconds().skip(1).filter(|(at, second)| {
+            second.share(slot) > self.trace.at(at - 1).share(slot)
+                && second.slot(slot).fails_most()
+                && !second.slot(slot.other()).fails_most()
+                && self.newest_slot(*at) == Some(slot.other())
+                && !self.is_commanded(*at)
+        });
+        worst(wrong.map(|(at, _)| self.cost_of_move(slot, at)))
+    }
+
+    /// Such a move costs at most 50 requests or five seconds' worth, or 30 seconds' worth for a hang.
+    fn cost_of_move(&self, slot: Slot, start: u64) -> Verdict {
+        let (before, left) = (
+            self.trace.at(start - 1).share(slot),
+            self.trace.at(start).slot(slot.other()),
+        );
+        let lasting = self
+            .seconds()
+            .skip(start as usize)
+            .take_while(|(at, second)| {
+                let other = second.slot(slot.other());
+                let has_failed_too = other.build == left.build && other.fails_most();
+                second.share(slot) > before
+                    && second.slot(slot).fails_most()
+                    && !(has_failed_too || self.is_absent(*at) || self.is_commanded(*at))
+            });
+        let of_moved_users = |(_, second): (u64, &Second)| {
+            second.lost_at(slot).count() as f64 * (1.0 - before / second.share(slot))
+        };
+        let cost: f64 = lasting.map(of_moved_users).sum();
+        let seconds = if self.trace.at(start).slot(slot).hangs {
+            30.0
+        } else {
+            5.0
+        };
+        if cost > (seconds * self.service.traffic.rate).max(50.0) {
+            return self.broken(
+                start,
+                format!("a move to {slot:?} costs {cost:.0} requests"),
+            );
+        }
+        Verdict::Kept
+    }
+
+    fn exit_code(&self, job: &Job, run: &JobTrace) -> Verdict {
+        let Some((at, code)) = run.exit else {
+            return self.broken(job.start, format!("the job of {} never ends", job.build));
+        };
+        let second = self.trace.at(at);
+        let is_home = second.slot(Slot::Home).build == Some(job.build) && second.home_share == 1.0;
+        let is_cancelled = job.abort.is_some_and(|(_, when)| when <= at);
+        let is_undisturbed = self.scenario.services.iter().all(|it| {
+            it.faults.is_empty()
+                && it.jobs.len() == 1
+                && it.jobs[0].abort.is_none()
+                && it.traffic.users >= 20
+        });
+        let is_true = match code {
+            0 => is_home,
+            KILLED => true,
+            _ if is_undisturbed => false,
+            _ if is_cancelled || run.deployments.is_empty() => true,
+            2 => second.share_of(job) == 0.0,
+            _ => !is_home,
+        };
+        match is_true {
+            true => Verdict::Kept,
+            false => self.broken(at, format!("the job of {} exits with {code}", job.build)),
+        }
+    }
+
+    /// The slot that was deployed to last.
+    fn newest_slot(&self, second: u64) -> Option<Slot> {
+        let deployments = self.trace.jobs.iter().flat_map(|job| &job.deployments);
+        let newest = deployments
+            .filter(|(at, _)| *at < second)
+            .max_by_key(|(at, _)| *at);
+        newest.map(|(_, slot)| *slot)
+    }
+
+    /// Whether an operator cancels a job in this second, which rolls its build back unconditionally.
+    fn is_commanded(&self, second: u64) -> bool {
+        let mut jobs = self.scenario.services.iter().flat_map(|it| &it.jobs);
+        jobs.any(|job| job.abort == Some((Abort::Cancel, second)))
+    }
+
+    fn is_absent(&self, second: u64) -> bool {
+        self.scenario.absence.is_some_and(|it| it.covers(second))
+    }
+
+    fn seconds(&self) -> impl Iterator<Item = (u64, &Second)> {
+        (0..).zip(&self.trace.seconds)
+    }
+
+    fn jobs(&self) -> impl Iterator<Item = (&Job, &JobTrace)> {
+        self.service.jobs.iter().zip(&self.trace.jobs)
+    }
+
+    fn broken(&self, second: u64, how: String) -> Verdict {
+        Verdict::Broken(format!("{} at {second} s: {how}", self.service.name))
+    }
+}

@@ -1,0 +1,213 @@
+//! One run of `ombre release --build BUILD -- DEPLOY`: the real [`Runner`], with the waits of the command line on the
+//! virtual clock.
+
+use ombre_api::builds::BuildsStatus;
+use ombre_release::builds::{BuildCommand, BuildState, HomeState, Readiness};
+use ombre_release::duration::Millis;
+
+use super::scenario::{Abort, Job, JobKind, Slot};
+use super::trace::JobTrace;
+use super::upstreams::Upstreams;
+use crate::api::errors::ApiError;
+use crate::releases::tests::builds::{release, signed};
+use crate::releases::{AuthorizedCancel, BuildError, Engine, Intent, builds_status};
+use crate::runner::{Runner, Step};
+use ombre_plan::probe::ReadyCheck;
+
+/// The defaults of `--drain` and `--ready-timeout`, and the longest wait for the proof of an undo, in seconds.
+const PATIENCE: u64 = 30;
+/// What a shell reports for SIGKILL.
+pub(super) const KILLED: u8 = 137;
+
+pub(super) struct Pipeline {
+    service: String,
+    job: Job,
+    runner: Option<Runner>,
+    /// When its step began.
+    since: u64,
+    pub(super) trace: JobTrace,
+    pub(super) log: Vec<(u64, String)>,
+}
+
+/// An exit code, and the message that goes with it.
+struct Exit(u8, String);
+
+impl Pipeline {
+    pub(super) fn new(service: &str, job: Job) -> Self {
+        Self {
+            service: service.to_owned(),
+            job,
+            runner: None,
+            since: job.start,
+            trace: JobTrace::default(),
+            log: Vec::new(),
+        }
+    }
+
+    /// Runs for one second. There is no engine while the controller is away.
+    pub(super) async fn run(
+        &mut self,
+        engine: Option<&mut Engine>,
+        upstreams: &mut Upstreams,
+        now: u64,
+    ) {
+        if now < self.job.start || self.trace.exit.is_some() {
+            return;
+        }
+        if self.job.abort == Some((Abort::Kill, now)) {
+            return self.exit(Exit(KILLED, "killed".to_owned()), now);
+        }
+        if let Some(Step::Deploy(slot)) = self.runner.as_ref().map(Runner::step)
+            && now == self.since + self.job.pull
+        {
+            upstreams.restart(Slot::named(slot), self.job.build, now * 1000);
+        }
+        let Some(engine) = engine else { return };
+        if self.job.abort == Some((Abort::Cancel, now)) {
+            self.cancel(engine).await;
+        }
+        match self.take_step(engine, now).await {
+            Ok(None) => {}
+            Ok(Some(status)) => self.advance(&status, upstreams, now),
+            Err(exit) => {
+                drop(self.send(engine, None, Intent::Abandon).await);
+                self.exit(exit, now);
+            }
+        }
+    }
+
+    /// Sends the request of its step once. Returns the controller's answer if the step is over.
+    async fn take_step(
+        &mut self,
+        engine: &mut Engine,
+        now: u64,
+    ) -> Result<Option<BuildsStatus>, Exit> {
+        if self.runner.is_none() {
+            self.runner = Some(self.start(engine)?);
+        }
+        let (step, build) = (self.runner().step().clone(), self.job.build);
+        let (command, intent) = match step {
+            Step::Reserve if self.job.kind == JobKind::Undo => (None, Intent::UndoLease),
+            Step::Reserve => (None, Intent::Lease),
+            Step::Deploy(_) => (None, Intent::Renew),
+            Step::AwaitReady(_) => (None, Intent::Probe(ReadyCheck::any_answer())),
+            Step::Release => (Some(release(build)), Intent::Attended),
+            Step::Switch => (Some(BuildCommand::Undo), Intent::UndoTo(build.to_owned())),
+            _ => (None, Intent::Heartbeat),
+        };
+        let idle = match self.send(engine, command, intent).await {
+            Ok(idle) => idle,
+            Err(error) if error.wait().is_some() => return Ok(None),
+            Err(error) => return Err(error.into()),
+        };
+        let mut status = self.status(engine);
+        status.view.idle = idle;
+        let lasted = now - self.since;
+        let is_over = match step {
+            Step::Deploy(_) => lasted >= self.job.pull,
+            Step::AwaitReady(_) => status.readiness == Readiness::Ready || lasted >= PATIENCE,
+            Step::ConfirmSwitch(_) => !status.on_trial || lasted >= PATIENCE,
+            Step::Follow => self.has_verdict(engine, &status)?,
+            _ => true,
+        };
+        Ok(is_over.then_some(status))
+    }
+
+    fn start(&self, engine: &Engine) -> Result<Runner, Exit> {
+        let build = Some(self.job.build.to_owned());
+        match self.job.kind {
+            JobKind::Normal | JobKind::Urgent => Ok(Runner::release(build, false)),
+            JobKind::Undo => Runner::undo(build, false, &self.status(engine))
+                .map_err(|error| Exit(1, error.to_string())),
+        }
+    }
+
+    fn has_verdict(&self, engine: &Engine, status: &BuildsStatus) -> Result<bool, Exit> {
+        let is_stalled = engine
+            .release(&self.service)
+            .is_some_and(|it| it.record.stalled);
+        match status.view.build(self.job.build).map(|it| it.state) {
+            None | Some(BuildState::Failed | BuildState::Undone) => Ok(true),
+            Some(BuildState::Promoted) if status.home != Some(HomeState::Returning) => Ok(true),
+            _ if is_stalled => Err(Exit(3, "the release has stalled".to_owned())),
+            _ => Ok(false),
+        }
+    }
+
+    fn advance(&mut self, status: &BuildsStatus, upstreams: &mut Upstreams, now: u64) {
+        if *self.runner().step() == Step::Release {
+            self.trace.released.get_or_insert(now);
+        }
+        self.runner.as_mut().unwrap().advance(status);
+        self.since = now;
+        let code = match self.runner().step() {
+            Step::Deploy(slot) => {
+                let slot = Slot::named(slot);
+                self.trace.deployments.push((now, slot));
+                return upstreams.begin_deployment(slot, now * 1000);
+            }
+            Step::Report if !self.runner().is_stable(status) => 2,
+            Step::Report => u8::from(status.home != Some(HomeState::Serving)),
+            Step::ReportSwitch(wanted) if *wanted == status.view.slots.stable => 0,
+            Step::ReportSwitch(_) => 2,
+            _ => return,
+        };
+        self.exit(Exit(code, status.view.slots.text.clone()), now);
+    }
+
+    fn exit(&mut self, Exit(code, message): Exit, now: u64) {
+        let (service, build) = (&self.service, self.job.build);
+        self.trace.exit = Some((now, code));
+        self.log.push((
+            now,
+            format!("{service}: job {build} exits with {code}: {message}"),
+        ));
+    }
+
+    async fn cancel(&self, engine: &mut Engine) {
+        let request = AuthorizedCancel {
+            service: self.service.clone(),
+            build: Some(self.job.build.to_owned()),
+            actor: "operator".to_owned(),
+            reason: "unwanted".to_owned(),
+        };
+        drop(engine.cancel(&request).await);
+    }
+
+    async fn send(
+        &self,
+        engine: &mut Engine,
+        command: Option<BuildCommand>,
+        intent: Intent,
+    ) -> Result<Option<String>, BuildError> {
+        let build = Some(self.job.build.to_owned());
+        let command = command.unwrap_or(BuildCommand::Reserve { build });
+        let owner = format!("run {}", self.job.start);
+        let mut request = signed(&self.service, &owner, command, intent);
+        request.request.retry = self.runner.as_ref().is_some_and(|it| it.retry);
+        request.options.is_urgent = self.job.kind == JobKind::Urgent;
+        request.options.drain = Millis::from_secs(PATIENCE);
+        engine.build(&request).await
+    }
+
+    /// What `GET /v1/services/{service}/builds` tells a runner.
+    fn status(&self, engine: &Engine) -> BuildsStatus {
+        let (service, compiled) = (&self.service, engine.compiled().unwrap());
+        let slots = compiled.policy.slots_of(service, &compiled.slots).unwrap();
+        let mut status = builds_status(service, &slots, engine.release(service));
+        engine.handle.add_progress(service, &slots, &mut status);
+        status
+    }
+
+    const fn runner(&self) -> &Runner {
+        self.runner.as_ref().unwrap()
+    }
+}
+
+impl From<BuildError> for Exit {
+    fn from(error: BuildError) -> Self {
+        let message = error.to_string();
+        let is_dismissed = ApiError::from(error).status() == 410;
+        Self(if is_dismissed { 2 } else { 1 }, message)
+    }
+}

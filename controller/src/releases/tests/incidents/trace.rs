@@ -1,0 +1,109 @@
+//! What clients, upstreams and pipelines saw in one run.
+
+use std::fmt;
+
+use super::clients::{Client, Request};
+use super::scenario::{Job, Slot};
+use super::upstreams::Condition;
+
+#[derive(Debug, Default)]
+pub(super) struct Trace {
+    /// In the order of the scenario.
+    pub(super) services: Vec<ServiceTrace>,
+    /// The controller's history and the pipelines' logs, each line with its second. No guarantee reads it.
+    pub(super) timeline: Vec<(u64, String)>,
+}
+
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct ServiceTrace {
+    pub(super) seconds: Vec<Second>,
+    pub(super) jobs: Vec<JobTrace>,
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) struct Second {
+    /// Home and the canary at its start.
+    pub(super) slots: [Condition; 2],
+    /// The fraction of the users that Envoy's documents give to home.
+    pub(super) home_share: f64,
+    /// The requests that were sent in it.
+    pub(super) exchanges: Vec<Exchange>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Exchange {
+    pub(super) request: Request,
+    /// The slot of its last attempt.
+    pub(super) slot: Slot,
+    /// `None` if the client gave up.
+    pub(super) status: Option<u16>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct JobTrace {
+    /// The start of each deploy command.
+    pub(super) deployments: Vec<(u64, Slot)>,
+    /// When the controller accepted its build as the candidate.
+    pub(super) released: Option<u64>,
+    /// When it ended, and its exit code.
+    pub(super) exit: Option<(u64, u8)>,
+}
+
+impl ServiceTrace {
+    pub(super) fn at(&self, second: u64) -> &Second {
+        &self.seconds[second as usize]
+    }
+
+    pub(super) fn lost(&self) -> usize {
+        let of = |second: &Second| Slot::BOTH.map(|slot| second.lost_at(slot).count());
+        self.seconds.iter().flat_map(of).sum()
+    }
+
+    pub(super) fn exit_codes(&self) -> Vec<u8> {
+        let exits = self.jobs.iter().filter_map(|job| job.exit);
+        exits.map(|(_, code)| code).collect()
+    }
+}
+
+impl Second {
+    pub(super) const fn slot(&self, slot: Slot) -> &Condition {
+        &self.slots[slot as usize]
+    }
+
+    pub(super) fn share(&self, slot: Slot) -> f64 {
+        match slot {
+            Slot::Home => self.home_share,
+            Slot::Canary | Slot::V2 => 1.0 - self.home_share,
+        }
+    }
+
+    /// The fraction of the users that a job's build has.
+    pub(super) fn share_of(&self, job: &Job) -> f64 {
+        let slots = Slot::BOTH.into_iter();
+        let own = slots.filter(|slot| self.slot(*slot).build == Some(job.build));
+        own.map(|slot| self.share(slot)).sum()
+    }
+
+    /// The users' requests that this slot did not serve.
+    pub(super) fn lost_at(&self, slot: Slot) -> impl Iterator<Item = &Exchange> {
+        self.exchanges.iter().filter(move |it| {
+            it.slot == slot
+                && it.status != Some(200)
+                && matches!(it.request.client, Client::User(_))
+        })
+    }
+}
+
+impl JobTrace {
+    /// Whether its build has been released, and it has not ended.
+    pub(super) fn is_releasing(&self, second: u64) -> bool {
+        self.released.is_some_and(|at| at <= second) && self.exit.is_none_or(|(at, _)| second <= at)
+    }
+}
+
+impl fmt::Display for Trace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut lines = self.timeline.iter();
+        lines.try_for_each(|(second, line)| writeln!(f, "  {second:>4} s  {line:.200}"))
+    }
+}

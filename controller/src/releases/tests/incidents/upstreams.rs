@@ -1,0 +1,151 @@
+//! The slots of one service: which build each runs, and how it answers. Times are milliseconds.
+
+use super::clients::{CHECKOUT, Client, PATHS, Request};
+use super::random::Random;
+use super::scenario::{FIRST_BUILD, Fault, Onset, Service, Slot, Symptom, Target};
+
+/// A slot refuses connections for this long after its deploy command.
+const RESTART: u64 = 2000;
+const LATENCY: u64 = 30;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reply {
+    Refused,
+    Never,
+    Status { code: u16, after: u64 },
+}
+
+/// What a slot would do to its users, whether it has any or not.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Condition {
+    pub(super) build: Option<&'static str>,
+    /// The fraction of the requests that would be lost, of each of the [`PATHS`].
+    pub(super) losses: [f64; PATHS.len()],
+    /// Whether clients would get no answer in time.
+    pub(super) hangs: bool,
+    pub(super) is_slow: bool,
+}
+
+pub(super) struct Upstreams {
+    faults: Vec<Fault>,
+    patience: u64,
+    /// By slot, its build and when that was deployed.
+    deployed: [Option<(&'static str, u64)>; 3],
+    home_deployment: Option<u64>,
+    /// The writes of builds other than the first.
+    new_records: u64,
+    random: Random,
+}
+
+impl Condition {
+    pub(super) fn loss(&self) -> f64 {
+        self.losses.iter().sum::<f64>() / PATHS.len() as f64
+    }
+
+    pub(super) fn loss_at(&self, path: &str) -> f64 {
+        self.losses[PATHS.iter().position(|it| *it == path).unwrap()]
+    }
+
+    pub(super) fn fails_most(&self) -> bool {
+        self.loss() > 0.5
+    }
+}
+
+impl Upstreams {
+    pub(super) fn new(service: &Service, seed: u64) -> Self {
+        Self {
+            faults: service.faults.clone(),
+            patience: service.traffic.patience * 1000,
+            deployed: [Some((FIRST_BUILD, 0)), None, Some(("v2", 0))],
+            home_deployment: None,
+            new_records: 0,
+            random: Random::new(seed, "upstreams"),
+        }
+    }
+
+    pub(super) fn begin_deployment(&mut self, slot: Slot, now: u64) {
+        if slot == Slot::Home {
+            self.home_deployment.get_or_insert(now);
+        }
+    }
+
+    pub(super) const fn restart(&mut self, slot: Slot, build: &'static str, now: u64) {
+        self.deployed[slot as usize] = Some((build, now));
+    }
+
+    pub(super) fn answer(&mut self, slot: Slot, request: Request) -> Reply {
+        let mut after = LATENCY + self.random.within(0..10);
+        let mut code = match request.client {
+            Client::Bot(status) => status,
+            _ => 200,
+        };
+        for symptom in self.symptoms(slot, request.sent_ms) {
+            match symptom {
+                Symptom::Dead => return Reply::Refused,
+                Symptom::Hangs => return Reply::Never,
+                Symptom::Slow(latency) => after = after.max(latency),
+                _ if self.random.fraction() >= self.loss(symptom, request.path) => {}
+                Symptom::Checkout(status) => code = status,
+                _ => code = 500,
+            }
+        }
+        if code == 200 && request.method() == "POST" && self.build(slot) != Some(FIRST_BUILD) {
+            self.new_records += 1;
+        }
+        Reply::Status { code, after }
+    }
+
+    pub(super) fn condition(&self, slot: Slot, now: u64) -> Condition {
+        let symptoms = self.symptoms(slot, now);
+        let served = |path| symptoms.iter().map(move |it| 1.0 - self.loss(*it, path));
+        Condition {
+            build: self.build(slot),
+            losses: PATHS.map(|path| 1.0 - served(path).product::<f64>()),
+            hangs: symptoms.iter().any(|it| self.outlasts_clients(*it)),
+            is_slow: symptoms.iter().any(|it| matches!(it, Symptom::Slow(_))),
+        }
+    }
+
+    fn build(&self, slot: Slot) -> Option<&'static str> {
+        self.deployed[slot as usize].map(|(build, _)| build)
+    }
+
+    fn outlasts_clients(&self, symptom: Symptom) -> bool {
+        match symptom {
+            Symptom::Slow(latency) => latency > self.patience,
+            symptom => symptom == Symptom::Hangs,
+        }
+    }
+
+    fn loss(&self, symptom: Symptom, path: &str) -> f64 {
+        match symptom {
+            Symptom::Dead => 1.0,
+            Symptom::Hangs | Symptom::Slow(_) => self.outlasts_clients(symptom).into(),
+            Symptom::Errors(percent) => f64::from(percent) / 100.0,
+            Symptom::Checkout(_) => (path == CHECKOUT).into(),
+            Symptom::AllButRoot => (path != "/").into(),
+            Symptom::Unreadable => (self.new_records as f64 / 200.0).min(0.9),
+        }
+    }
+
+    fn symptoms(&self, slot: Slot, now: u64) -> Vec<Symptom> {
+        let is_up = |(_, at): &(&str, u64)| *at == 0 || now >= at + RESTART;
+        let Some((build, deployed)) = self.deployed[slot as usize].filter(is_up) else {
+            return vec![Symptom::Dead];
+        };
+        let active = self.faults.iter().filter_map(|fault| {
+            let start = match fault.onset {
+                Onset::At(second) => second * 1000,
+                Onset::HomeDeployment(delay) => self.home_deployment? + delay * 1000,
+            };
+            let applies = match fault.target {
+                Target::Build(own) => own == build,
+                Target::Slot(own) => own == slot && (fault.lasts.is_some() || deployed <= start),
+                Target::Shared => true,
+            };
+            let end = fault.lasts.map_or(u64::MAX, |lasts| start + lasts * 1000);
+            (applies && (start..end).contains(&now)).then_some(fault.symptom)
+        });
+        active.collect()
+    }
+}

@@ -1,0 +1,269 @@
+//! Plays a scenario, in steps of 100 ms.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ombre_plan::document::Kind;
+use ombre_plan::outcomes::Report;
+use ombre_release::duration::{Millis, Moment};
+
+use super::clients::{Client, Clients, Request};
+use super::envoy::{Envoy, NODE};
+use super::host::EPOCH;
+use super::pipeline::Pipeline;
+use super::scenario::{Scenario, Service, Slot};
+use super::trace::{Second, ServiceTrace, Trace};
+use super::upstreams::Upstreams;
+use crate::evidence::collector::Collector;
+use crate::evidence::outcomes::OutcomeInbox;
+use crate::http_clients;
+use crate::releases::tests::{Fixture, said};
+use crate::store::HistoryQuery;
+
+pub(super) const STEP_MS: u64 = 100;
+/// A run goes on for so many seconds after its last job, in which a rollback can still be reverted.
+const AFTERMATH: u64 = 45;
+/// Every job has ended by this second.
+pub(super) const HORIZON: u64 = 3600;
+
+struct World<'s> {
+    scenario: &'s Scenario,
+    controller: Fixture,
+    inbox: Arc<OutcomeInbox>,
+    collector: Collector,
+    envoy: Envoy,
+    sites: Vec<Site<'s>>,
+    now: u64,
+    next_tick: u64,
+}
+
+/// The models of one service.
+struct Site<'s> {
+    service: &'s Service,
+    clients: Clients,
+    upstreams: Upstreams,
+    pipelines: Vec<Pipeline>,
+    home_share: f64,
+    seconds: Vec<Second>,
+}
+
+#[tokio::main(flavor = "current_thread")]
+pub(super) async fn play(scenario: &Scenario) -> Trace {
+    let mut world = World::new(scenario).await;
+    while !world.is_over() {
+        let restart = scenario.absence.filter(|it| it.restarts);
+        if restart.is_some_and(|it| world.now == (it.start + it.lasts) * 1000) {
+            world.controller = world.controller.restart().await;
+            world.collector = connect(&world.controller, &world.inbox);
+        }
+        world.step().await;
+    }
+    world.into_trace()
+}
+
+impl<'s> World<'s> {
+    async fn new(scenario: &'s Scenario) -> Self {
+        let (controller, inbox) = (Fixture::with(&scenario.policy()).await, Arc::default());
+        let sites = scenario.services.iter().map(|service| Site {
+            service,
+            clients: Clients::new(service, scenario.seed),
+            upstreams: Upstreams::new(service, scenario.seed),
+            pipelines: Vec::from_iter(
+                service
+                    .jobs
+                    .iter()
+                    .map(|job| Pipeline::new(&service.name, *job)),
+            ),
+            home_share: 1.0,
+            seconds: Vec::new(),
+        });
+        Self {
+            scenario,
+            collector: connect(&controller, &inbox),
+            controller,
+            inbox,
+            envoy: Envoy::new(),
+            sites: sites.collect(),
+            now: 0,
+            next_tick: 0,
+        }
+    }
+
+    fn is_over(&self) -> bool {
+        let second = self.now / 1000;
+        let mut jobs = self.sites.iter().flat_map(|site| &site.pipelines);
+        second >= HORIZON
+            || jobs.all(|job| {
+                job.trace
+                    .exit
+                    .is_some_and(|(at, _)| second >= at + AFTERMATH)
+            })
+    }
+
+    async fn step(&mut self) {
+        let is_running = !self
+            .scenario
+            .absence
+            .is_some_and(|it| it.covers(self.now / 1000));
+        self.end_requests();
+        self.tick_envoy_if_started(is_running);
+        if is_running && self.now >= self.next_tick {
+            self.tick_controller().await;
+        }
+        if self.now.is_multiple_of(1000) {
+            self.begin_second(is_running).await;
+        }
+        self.send_requests();
+        self.now += STEP_MS;
+        self.controller.pass(Millis::new(STEP_MS));
+    }
+
+    async fn begin_second(&mut self, is_running: bool) {
+        for site in &mut self.sites {
+            for pipeline in &mut site.pipelines {
+                let engine = is_running.then_some(&mut self.controller.engine);
+                pipeline
+                    .run(engine, &mut site.upstreams, self.now / 1000)
+                    .await;
+            }
+        }
+        self.fetch_documents();
+        for site in &mut self.sites {
+            site.seconds.push(Second {
+                slots: Slot::BOTH.map(|slot| site.upstreams.condition(slot, self.now)),
+                home_share: site.home_share,
+                exchanges: Vec::new(),
+            });
+        }
+    }
+
+    fn send_requests(&mut self) {
+        for site in &mut self.sites {
+            for request in site.clients.requests(self.now) {
+                let headers = site.clients.headers(request);
+                let exchange =
+                    self.envoy
+                        .begin(site.service, request, &headers, &mut site.upstreams);
+                site.seconds.last_mut().unwrap().exchanges.push(exchange);
+            }
+        }
+    }
+
+    fn end_requests(&mut self) {
+        while let Some(stream) = self.envoy.end_next(self.now) {
+            for cookie in stream.host.set_cookies.take() {
+                let clients = &mut site_of(&mut self.sites, &stream.service).clients;
+                clients.keep_cookie(stream.client, &cookie);
+            }
+        }
+    }
+
+    fn tick_envoy_if_started(&mut self, is_controller_running: bool) {
+        if self.now == 0 {
+            return;
+        }
+        let probe = Request {
+            client: Client::Monitor,
+            path: "/",
+            sent_ms: self.now,
+        };
+        self.envoy.probe(self.now, |cluster| {
+            let upstreams = &mut site_of(&mut self.sites, cluster).upstreams;
+            upstreams.answer(Slot::named(cluster), probe)
+        });
+        self.envoy.report(self.now, |bytes| {
+            is_controller_running
+                && self
+                    .inbox
+                    .keep(Report::decode(bytes).unwrap(), bytes.len(), ageless())
+        });
+    }
+
+    async fn tick_controller(&mut self) {
+        let engine = &mut self.controller.engine;
+        let applied = self.envoy.plan.decisions_revision();
+        engine.envoys.polled(
+            &said(NODE, applied.get()),
+            Kind::Decisions,
+            applied,
+            ageless(),
+        );
+        let request = engine.scrape_request();
+        let collected =
+            self.collector
+                .collect(&request, &engine.envoys, &engine.clock, Duration::ZERO);
+        let collected = collected.await;
+        self.next_tick = self.now + engine.tick(collected).await.as_millis() as u64;
+        engine.heartbeats.observe(engine.now());
+        self.fetch_documents();
+    }
+
+    fn fetch_documents(&mut self) {
+        let (publisher, plan) = (&self.controller.engine.publisher, &mut self.envoy.plan);
+        let active = publisher.status().active.unwrap();
+        if (plan.policy_revision(), plan.decisions_revision())
+            == (active.revision, active.decisions_revision)
+        {
+            return;
+        }
+        for kind in [Kind::Policy, Kind::Decisions] {
+            let document = publisher.documents().subscribe(kind).borrow().clone();
+            plan.apply(&document.unwrap().bytes).unwrap();
+        }
+        for (service, traffic) in active.compiled.policy.traffic(&active.decided.decisions) {
+            let home = traffic.iter().find(|it| it.version == "home");
+            site_of(&mut self.sites, service).home_share =
+                home.map_or(0.0, |it| it.share.fraction());
+        }
+    }
+
+    fn into_trace(self) -> Trace {
+        let query = HistoryQuery {
+            kind: None,
+            service: None,
+            before: None,
+            limit: 1000,
+        };
+        let history = self
+            .controller
+            .engine
+            .store
+            .read(|store| store.history(&query));
+        let mut trace = Trace::default();
+        for entry in history.unwrap().into_iter().rev() {
+            let second = entry.at.since(Moment::from_unix_millis(EPOCH)).get() / 1000;
+            trace
+                .timeline
+                .push((second, format!("{}: {}", entry.service, entry.sentence())));
+        }
+        for site in self.sites {
+            let logs = site.pipelines.iter().flat_map(|it| it.log.clone());
+            trace.timeline.extend(logs);
+            trace.services.push(ServiceTrace {
+                seconds: site.seconds,
+                jobs: site.pipelines.into_iter().map(|it| it.trace).collect(),
+            });
+        }
+        trace.timeline.sort_by_key(|(second, _)| *second);
+        trace
+    }
+}
+
+/// The collector of a controller that has just started.
+fn connect(controller: &Fixture, inbox: &Arc<OutcomeInbox>) -> Collector {
+    controller.sql("PRAGMA synchronous = off");
+    let collector = Collector::of_envoys(&http_clients::Clients::new(None).unwrap(), Vec::new());
+    collector.unwrap().with_outcomes(Arc::clone(inbox))
+}
+
+/// The site that has this cluster.
+fn site_of<'a, 's>(sites: &'a mut [Site<'s>], cluster: &str) -> &'a mut Site<'s> {
+    let name = cluster.split('_').next().unwrap();
+    sites.iter_mut().find(|it| it.service.name == name).unwrap()
+}
+
+/// Polls and reports expire by the machine's clock. Stamping them with a future time keeps its speed out of the result.
+fn ageless() -> Instant {
+    static FUTURE: std::sync::OnceLock<Instant> = std::sync::OnceLock::new();
+    *FUTURE.get_or_init(|| Instant::now() + Duration::from_secs(86_400))
+}
