@@ -7,11 +7,14 @@
 mod adjust;
 mod concerns;
 mod critical;
+mod facts;
 mod findings;
+mod full_share;
 mod groups;
 mod hosts;
 mod judging;
 mod member;
+mod outages;
 mod pace;
 mod permits;
 mod promotion;
@@ -19,8 +22,8 @@ mod reconcile;
 mod routing;
 mod samples;
 mod stable;
+mod takeover;
 mod test_watch;
-mod verdict;
 
 use std::collections::BTreeMap;
 
@@ -42,6 +45,7 @@ pub use member::Member;
 pub use permits::{MoveRequest, admit};
 pub use reconcile::Reconciled;
 pub use samples::{ReleaseSamples, RouteSamples, Samples};
+pub use takeover::WayBack;
 
 /// What the policy says about the release of one service.
 #[derive(Debug, Clone, PartialEq)]
@@ -269,6 +273,9 @@ impl Fleet {
         if before.test() != member.release.test() {
             member.test = Default::default();
         }
+        if member.release.test().is_none() {
+            member.inquiry.running = None;
+        }
         if before.record != member.release.record {
             member.recorded = member.ticked;
         }
@@ -390,11 +397,19 @@ impl Fleet {
                 confidence: None,
             }))
         }));
+        let grouped = self
+            .members
+            .values()
+            .filter_map(|it| Some((it.spec.rules.group.as_ref()?, it)));
+        let stranded = grouped
+            .filter(|(_, it)| it.release.has_users() && it.stranded_on_stable(now).is_some());
+        let stranded = Vec::from_iter(stranded.map(|(group, _)| Some(group.clone())));
         for ((member, assessment), holds) in self.members.values_mut().zip(judged).zip(holds) {
             let holds = holds.unwrap_or_default();
             member.run_clock(&holds, now);
             if assessment.is_some() {
-                *assessment = member.conclude(&holds, now);
+                *assessment =
+                    member.conclude(&holds, stranded.contains(&member.spec.rules.group), now);
             }
         }
     }

@@ -2,6 +2,7 @@
 //! collects, stores and publishes. `docs/rollouts.md` explains the phases.
 //! Pure: no clock, socket, file or log.
 
+mod availability;
 pub mod breaker;
 pub mod builds;
 pub mod calendar;
@@ -21,8 +22,10 @@ pub mod ppm;
 pub mod samples;
 pub mod schema;
 pub mod settings;
+mod step_back;
 mod table;
 mod tick;
 pub mod triggers;
 mod unbounded;
+pub mod verdict;
 pub mod wilson;

@@ -70,6 +70,7 @@ use crate::evidence::Sides;
 use crate::finding::Finding;
 use crate::judge::{Assessment, Confidence};
 use crate::samples::Sum;
+
 #[expect(deprecated, reason = "keeps the released path")]
 pub use compat::step;
 
@@ -89,6 +90,12 @@ pub(crate) struct Evidence<'a> {
     /// Whether the candidate has been clearly slower since then.
     pub(crate) is_slower: bool,
     pub(crate) course: Course,
+    /// Whether the policy sets `hold`.
+    pub(crate) has_hold: bool,
+    pub(crate) step_back: Option<StepBackOrder<'a>>,
+    pub(crate) stable: StableNow,
+    /// The faults at 100% that only a step back can attribute.
+    pub(crate) uncompared: &'a [Finding],
     pub(crate) has_deadline: bool,
     /// Whether requests of the newest tick found no host, at a build that none has reached.
     pub(crate) is_unready: bool,
@@ -105,8 +112,32 @@ pub(crate) enum Course {
     Steady,
     /// The stable version harms users, so a step need not last for its `hold`.
     Hurry,
+    /// The stable version is out, so no doubt about the candidate holds a step.
+    Evacuate,
+    /// The candidate is out, so it loses all users at once.
+    RollBack,
     /// The build cannot be promoted.
     Withdraw,
+}
+
+/// What the newest requests show of the stable version.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum StableNow {
+    Well,
+    /// It loses most requests, and the candidate does not.
+    Out,
+    #[default]
+    Unknown,
+}
+
+/// A [step back](crate::step_back) to begin, or to continue.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StepBackOrder<'a> {
+    /// `None` for a takeover.
+    pub(crate) fault: Option<&'a Finding>,
+
+    /// What is left of the candidate's share.
+    pub(crate) share: Share,
 }
 
 /// A step under way.
@@ -173,6 +204,7 @@ pub(crate) fn step_by(
         Event::Restarted => step.restart(),
         Event::Clock => {}
         Event::Judged { .. } if evidence.course == Course::Withdraw => step.withdraw(),
+        Event::Judged { .. } if evidence.course == Course::RollBack => step.leave_candidate(),
         Event::Judged { assessment, permit } => step.judged(*assessment, *permit),
         Event::Frozen {
             decision_id,
@@ -229,12 +261,17 @@ impl Step<'_> {
             && matches!(event, Event::Judged { .. } | Event::Group(_));
         let is_proven = has_passed || !self.evidence.is_unproven;
         let is_promoted = has_all && (before.promoted || self.release.phase == done && is_proven);
-        if is_promoted && !before.promoted && before.serial.is_some() {
-            self.release.record.promoted = Some(self.context.now);
-        }
-        // Those of an earlier release of ombre were promoted without this note.
-        if is_promoted && !before.promoted && (before.phase != done || before.serial.is_some()) {
-            self.actions.push(Action::Promoted);
+        // A step back or a probe only interrupts the watch.
+        let is_demoted = self.release.failed.is_some()
+            || !self.release.has_users()
+            || !has_all && matches!(event, Event::Command(_) | Event::Edited);
+        self.release.record.promoted.take_if(|_| is_demoted);
+        if is_promoted && !before.promoted && self.release.record.promoted.is_none() {
+            self.release.record.promoted = before.serial.map(|_| self.context.now);
+            // Those of an earlier release of ombre were promoted without this note.
+            if before.phase != done || before.serial.is_some() {
+                self.actions.push(Action::Promoted);
+            }
         }
         self.release.promoted = is_promoted;
     }

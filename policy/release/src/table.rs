@@ -11,6 +11,7 @@ mod parameters;
 pub(crate) mod profile;
 mod scopes;
 mod strangers;
+mod streak;
 mod summary;
 mod traffic;
 mod trend;
@@ -164,6 +165,7 @@ impl Table {
                 let mut first_visits = rows[side].clone();
                 first_visits.retain(|row| entry.visitors.add(side, row, tick) || !has_crowd);
                 if endpoint.is_some_and(|it| !it.is_section() && !it.is_hashed_file()) {
+                    entry.answers[side].add(&rows[side], tick.now);
                     // One user's responses at an endpoint are alike, so they are one observation.
                     let weighed = first_visits
                         .into_iter()

@@ -3,6 +3,7 @@
 
 use super::affected::FEWEST_USERS;
 use super::{Part, Situation, parts};
+use crate::availability::Requests;
 use crate::finding::{Count, Level, Measure, Scope};
 use crate::table::{Answer, Harm, Table};
 use crate::tick::Sides;
@@ -41,6 +42,25 @@ pub(crate) enum Extent {
 }
 
 impl StableFault {
+    /// A fault of the whole service that these recent requests show.
+    pub(crate) fn outage(requests: Sides<Requests>, table: &Table) -> Self {
+        let (measure, harmed) = (
+            requests.stable.measure(),
+            Sides::of(|side| requests[side].harmed()),
+        );
+        let start = table.whole().map(|it| it.trend.start.harm.failed);
+        let has_grown = |start: &Count| {
+            measure == Measure::Failed && is_lower(start.pair(), harmed.stable.pair())
+        };
+        Self {
+            scope: Scope::All,
+            measure,
+            requests: harmed,
+            grown_from: start.filter(has_grown),
+            extent: Extent::Outage,
+        }
+    }
+
     /// Whether a version with these harmed requests is clearly the better one.
     pub(crate) fn outweighs(&self, harmed: Count) -> bool {
         APART * harmed.ratio() < self.requests.stable.ratio()

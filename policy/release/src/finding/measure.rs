@@ -53,6 +53,14 @@ impl Measure {
         self.into()
     }
 
+    /// Whether it counts 4xx responses.
+    pub(crate) const fn is_refusal(self) -> bool {
+        matches!(
+            self,
+            Self::Answered(AnswerKind::ClientError | AnswerKind::Status(400..500))
+        )
+    }
+
     /// Whether both count the same thing, whatever their thresholds.
     pub(crate) fn is_like(self, other: Self) -> bool {
         self == other || self.kind() == other.kind() && self.threshold().is_some()

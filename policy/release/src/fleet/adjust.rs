@@ -3,8 +3,9 @@
 use super::Member;
 use crate::checks;
 use crate::duration::Moment;
-use crate::finding::{Check, Finding, Level, MeasureKind, Scope};
+use crate::finding::{Check, Finding, Level, Measure, MeasureKind, Scope};
 use crate::judge::{Assessment, Judgement};
+use crate::triggers::drift::AnswerKind;
 use crate::triggers::relative::Comparison;
 
 /// A user or route is tested when this much more of its requests is affected. A milder fault would take too long to show.
@@ -25,6 +26,13 @@ impl Member {
     pub(super) fn adjust(&mut self, judgement: &mut Judgement) {
         let now = judgement.at;
         judgement.findings.retain(|it| !self.is_settled(it));
+        for finding in judgement
+            .findings
+            .iter_mut()
+            .filter(|it| self.may_be_the_fix(it))
+        {
+            (finding.level, finding.comparison) = (finding.level.min(Level::Hold), None);
+        }
         judgement.assess(self.spec.settings.guards.idle_stable);
         let findings = self.findings(judgement);
         let is_misshapen = |it: &Finding| it.check == Check::Shape && it.level == Level::FailBack;
@@ -44,6 +52,7 @@ impl Member {
                 || finding.scope == Scope::All
                 || has_deadline && finding.check == Check::User;
             finding.level = match finding.level {
+                level if self.may_be_the_fix(&finding) => level.min(Level::Hold),
                 Level::Hold if may_test && self.is_worth_a_test(&finding, now) => Level::Test,
                 Level::Test if !may_test => Level::Hold,
                 _ if is_misshapen(&finding) && is_brief => Level::Hold,
@@ -77,6 +86,21 @@ impl Member {
             },
         });
         judgement.assess(settings.guards.idle_stable);
+    }
+
+    /// Whether a hotfix denies or throttles some requests, which may be what it is for.
+    #[must_use]
+    pub fn may_be_the_fix(&self, finding: &Finding) -> bool {
+        let recent = || {
+            self.availability
+                .after(self.ticked.before(self.spec.settings.evidence.short))
+        };
+        self.terms.is_urgent
+            && matches!(
+                finding.measure,
+                Measure::Answered(AnswerKind::Status(401 | 403 | 429))
+            )
+            && recent().candidate.harmed().ratio() <= 0.5
     }
 
     /// Whether a user or route is broken now, and the rest of the traffic is not.

@@ -11,7 +11,7 @@ use crate::evidence::{RouteCheck, Sides};
 
 use crate::finding::{Check, Finding, MeasureKind, Scope};
 use crate::judge::{Assessment, Judgement};
-use crate::machine::{Action, Event, Evidence, Phase, PhaseName, Retry, TestVerdict};
+use crate::machine::{Action, Event, Evidence, Phase, PhaseName, Retry, StableNow, TestVerdict};
 use crate::triggers::Trigger;
 
 /// The most findings about parts of the traffic in one judgement.
@@ -83,6 +83,10 @@ impl Member {
             may_test: self.is_judged() && self.spec.settings.checks(Check::Test),
             test: self.test.result,
             course: self.course,
+            uncompared: &self.inquiry.shown,
+            has_hold: self.terms.has_hold,
+            step_back: self.step_back_order(),
+            stable: self.stable_now(now),
             has_deadline: self.terms.within.is_some(),
             is_unproven: self.is_unproven(now),
             has_group: self.terms.group_has_candidate || self.terms.candidate_degrades,
@@ -96,6 +100,15 @@ impl Member {
             } else {
                 Sides::default()
             },
+        }
+    }
+
+    /// Only a release with a deadline acts on it.
+    fn stable_now(&self, now: Moment) -> StableNow {
+        match self.terms.within {
+            Some(_) if self.is_stable_surely_out(now) => StableNow::Out,
+            Some(_) if self.is_stable_well(now) => StableNow::Well,
+            _ => StableNow::Unknown,
         }
     }
 
@@ -125,7 +138,15 @@ impl Member {
         let table = &self.stage.table;
         let has_all = share == Share::FULL;
         if release.promoted {
-            return Vec::new();
+            let found = self
+                .terms
+                .is_urgent
+                .then(|| checks::findings(table, self.situation(now)));
+            return found
+                .into_iter()
+                .flatten()
+                .filter(|it| self.may_be_the_fix(it))
+                .collect();
         }
 
         // A step that keeps its share is not compared with an ever older baseline.

@@ -80,16 +80,20 @@ impl Member {
             all.details.get(service),
             trial.is_warmup,
         );
+        let whole = self.stage.whole(totals(samples), rows);
+        self.availability
+            .observe(&whole, rows, self.spec.settings.limits.latency, now);
         let compared = self.stage.compared(None, totals(samples), rows);
         let repeats = |since| self.stage.repeats(None, since);
         let mut of_all = self.judge.observe_users(now, compared, trial, &repeats);
         if let Some(of_all) = &mut of_all {
             self.confirm(of_all);
+            self.examine_full_share(now);
             self.examine_stable(now);
             self.stable_serves = of_all.stable.requests > 0;
         }
         if self.stage.has_rows() {
-            let Sides { candidate, stable } = self.stage.whole(totals(samples), rows);
+            let Sides { candidate, stable } = whole;
             for (breaker, sample) in self.breakers.iter_mut().zip([&candidate, &stable]) {
                 breaker.tick(sample, all.interval, now, all.jitter());
             }
@@ -222,6 +226,8 @@ impl Member {
         self.critical = CriticalRoutes::default();
         self.judgement = None;
         self.stable_fault = None;
+        self.inquiry = Default::default();
+        self.availability = Default::default();
     }
 }
 

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use super::concerns::ConcernAlerts;
 use super::critical::CriticalRoutes;
+use super::full_share::Inquiry;
 use super::hosts::HostWatch;
 use super::pace::Clock;
 use super::routing::RoutingWatch;
 use super::test_watch::TestWatch;
 use super::{Attempt, ReleaseSpec};
+use crate::availability::Availability;
 use crate::breaker::Watched;
 use crate::duration::Moment;
 use crate::evidence::{Concern, EvidenceStage, Sides, StableFault};
@@ -21,6 +23,7 @@ use crate::machine::{
 use crate::samples::Ending;
 use crate::settings::Terms;
 use crate::table::{Culprit, EndpointTable, Seen, Table};
+use crate::verdict::Rule;
 
 /// A release with everything that a tick needs.
 #[derive(Debug, Clone)]
@@ -44,6 +47,11 @@ pub struct Member {
     pub(super) clock: Clock,
     /// What the verdict of this tick asks for beside its assessment.
     pub(super) course: Course,
+    pub(super) rule: Option<Rule>,
+    pub(super) availability: Availability,
+    pub(super) inquiry: Inquiry,
+    /// When a job last asked for its slot.
+    pub(super) takeover_requested: Option<Moment>,
     pub(super) stable_fault: Option<StableFault>,
     /// Since when the candidate's responses have been empty or wrongly typed.
     pub(super) misshapen: Option<Moment>,
@@ -84,6 +92,10 @@ impl Member {
             has_users_since: None,
             clock: Clock::default(),
             course: Course::Steady,
+            rule: None,
+            availability: Availability::default(),
+            inquiry: Inquiry::default(),
+            takeover_requested: None,
             stable_fault: None,
             misshapen: None,
             recorded: now,

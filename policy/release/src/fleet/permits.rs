@@ -21,7 +21,7 @@ const TOGETHER: Millis = Millis::from_secs(60);
 pub struct MoveRequest {
     /// Whether a trigger fired and its state lets it move.
     pub wants: bool,
-    /// Whether its candidate is out and its stable version is not. Then it always may.
+    /// Whether its stable version is seen not to have the fault. Then it always may.
     pub is_certain: bool,
     /// How urgent the move is, see [`crate::judge::Judgement::severity`].
     pub severity: f64,
@@ -44,13 +44,21 @@ impl Member {
         let wants = fired.is_some_and(|trigger| self.release.may_fail_back(now, trigger));
         let judgement = self.judgement.as_ref();
         let is_probed = !self.spec.rules.sync_log;
+        // A fault that services share would show at this one's stable version too. At 100%, the probe asks it first.
+        let is_own = || {
+            self.stage.has_rows()
+                && (self.is_stable_well(now)
+                    || is_probed && self.terms.within.is_some() && self.has_all_users())
+        };
         MoveRequest {
             wants,
-            is_certain: wants && judgement.is_some_and(|it| it.is_certain(is_probed)),
+            is_certain: wants && (judgement.is_some_and(|it| it.is_certain(is_probed)) || is_own()),
             severity: judgement.map_or(0.0, Judgement::severity),
             moving: self.release.is_failing_back(),
             tripped: match self.release.phase {
                 Phase::Lowering { since, .. } => Some(since),
+                // A withdrawal shows no fault.
+                _ if self.release.record.inconclusive => None,
                 // A value of another system says nothing about a cause that services share.
                 Phase::FailedBack {
                     cause: Cause::Trigger(Trigger::Guardrail),

@@ -28,19 +28,24 @@ impl Member {
     /// it, and `None` when it is over.
     #[must_use]
     pub fn watch_left(&self, now: Moment, is_blackout: bool) -> Option<Millis> {
-        let release = &self.release;
-        let watch = self.terms.watch;
-        if watch == Millis::ZERO || !release.fails_back_by_itself(now) {
-            return None;
-        }
-        // A restarted controller has not seen the watch so far.
-        let since = release.record.promoted?.max(self.started);
-        let left = since.after(watch).since(now);
+        let (release, left) = (&self.release, self.watch_time_left(now)?);
         let last = self.judge.candidate_lately(now, 2);
-        let is_failing = last.errors > 0 && last.errors >= last.requests / 2;
+        let is_failing =
+            last.errors > 0 && last.errors >= last.requests / 2 || self.open_fault().is_some();
         let is_blackout = is_blackout && !self.terms.is_urgent;
         (left > Millis::ZERO || is_failing || is_blackout || release.paused.is_some())
             .then_some(left)
+    }
+
+    /// The same, without what prolongs it.
+    pub(super) fn watch_time_left(&self, now: Moment) -> Option<Millis> {
+        let watch = self.terms.watch;
+        if watch == Millis::ZERO || !self.release.fails_back_by_itself(now) {
+            return None;
+        }
+        // A restarted controller has not seen the watch so far.
+        let since = self.release.record.promoted?.max(self.started);
+        Some(since.after(watch).since(now))
     }
 
     pub(super) fn is_unproven(&self, now: Moment) -> bool {
@@ -102,7 +107,11 @@ impl Member {
     fn needs_proof(&self, now: Moment) -> bool {
         let release = &self.release;
         let is_slot = release.serial.is_some() && !self.spec.rules.is_scaled;
-        is_slot && !release.promoted && self.is_judged() && release.fails_back_by_itself(now)
+        is_slot
+            && !release.promoted
+            && release.record.promoted.is_none()
+            && self.is_judged()
+            && release.fails_back_by_itself(now)
     }
 }
 

@@ -37,13 +37,22 @@ impl Member {
         (own.errors.saturating_add(own.client_errors), own.requests).into()
     }
 
-    /// A stable version without users keeps its last fault until the watch is over.
+    /// A stable version without users keeps its last fault until a step back has asked it again.
     pub(super) fn examine_stable(&mut self, now: Moment) {
-        let is_over = self.release.promoted && self.watch_left(now, false).is_none();
+        let is_over = self.inquiry.is_closed;
         if self.terms.within.is_none() || !self.release.has_users() || is_over {
             self.stable_fault = None;
-        } else if self.release.phase.share() < Share::FULL {
-            self.stable_fault = checks::stable_fault(&self.stage.table, self.situation(now));
+        } else if self.release.phase.share() < Share::FULL && self.inquiry.running.is_none() {
+            let table = &self.stage.table;
+            let found = checks::stable_fault(table, self.situation(now));
+            self.stable_fault = match (found, self.stranded_on_stable(now)) {
+                (Some(fault), _) if fault.extent == Extent::Outage => Some(fault),
+                (_, Some(outage)) => Some(StableFault::outage(
+                    self.availability.after(outage.first),
+                    table,
+                )),
+                (found, None) => found,
+            };
         }
     }
 
@@ -92,6 +101,10 @@ impl Member {
     /// Whether a difference only shows that the candidate answers where the stable version fails. Beside an outage of
     /// the stable version, no fault of a clearly better candidate is a reason to keep users from it.
     pub(super) fn is_explained(&self, finding: &Finding) -> bool {
+        let is_status = finding.measure == Measure::Failed || finding.measure.is_refusal();
+        if is_status && finding.check != Check::Outage && self.shares_broken_endpoints() {
+            return true;
+        }
         let Some(fault) = self.fault_to_leave() else {
             return false;
         };

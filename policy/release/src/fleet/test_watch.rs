@@ -37,8 +37,13 @@ impl Member {
     /// Takes the diverted requests of a tick.
     pub(super) fn watch_test(&mut self, rows: &[Row], now: Moment) {
         let Some(test) = self.release.test() else {
+            self.inquiry.running = None;
             return self.test = TestWatch::default();
         };
+        if self.inquiry.running.is_some() {
+            return self.test.result = self.watch_step_back(now);
+        }
+        let is_stable_out = self.has_stable_failed_since(test.since);
         let (watch, evidence) = (&mut self.test, &self.spec.settings.evidence);
         let (measure, lasted) = (test.subject.measure, now.since(test.since));
         if let (Scope::User(unit), None) = (&test.subject.scope, watch.rate) {
@@ -73,6 +78,7 @@ impl Member {
             kept: Count::default(),
         };
         let verdict = match trial.verdict(&self.spec.settings.guards) {
+            _ if is_stable_out && test.lowered_to.is_some() => Some(TestVerdict::Unchanged),
             Some(Verdict::Own) if may_help => Some(TestVerdict::Helped),
             Some(Verdict::Shared) if may_fail => Some(TestVerdict::Unchanged),
             _ => (silence >= SILENCE).then_some(TestVerdict::Inconclusive),

@@ -96,7 +96,7 @@ impl Judge {
     }
 
     /// The policy's limit, or the higher one over a background.
-    pub(super) fn error_limit(&self) -> f64 {
+    pub(crate) fn error_limit(&self) -> f64 {
         let background = self.memory.background.limits(&self.settings);
         background.map_or(self.settings.limits.errors, |(limit, _)| limit)
     }

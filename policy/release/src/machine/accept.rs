@@ -41,6 +41,7 @@ impl Step<'_> {
             .evidence
             .findings
             .iter()
+            .chain(self.evidence.uncompared)
             .filter(|it| it.level >= Level::Hold && it.is_acceptable());
         let shown = shown.take(MOST.saturating_sub(record.accepted.len()));
         record.accepted.extend(shown.clone().map(Acceptance::of));

@@ -3,6 +3,7 @@
 
 use ombre_plan::share::Share;
 
+use super::StableNow;
 use super::Step;
 use super::action::Alert;
 use super::phase::{Cause, Origin, Phase};
@@ -13,6 +14,7 @@ use super::trial::{ANSWERS, ENOUGH, WORSE};
 use crate::duration::Millis;
 use crate::judge::Recent;
 use crate::samples::Sum;
+use crate::triggers::Trigger;
 use crate::triggers::relative::is_lower;
 use crate::wilson;
 
@@ -112,12 +114,20 @@ impl Step<'_> {
         if stable.requests < ENOUGH || lasted > WATCHED.max(warmup.saturating_add(SETTLE)) {
             return None;
         }
+        // A build that was out helps nobody, and so few users have not overloaded the stable version.
+        let is_useless =
+            cause == Cause::Trigger(Trigger::Outage) && origin.first_share().fraction() <= 0.5;
+        if is_useless && self.evidence.has_deadline {
+            return None;
+        }
         let more = origin.more_failed(stable.error_counts());
         // Users who return to the stable version may have to sign in again, and a login that works redirects.
         let refuses = lasted >= SETTLE
             && origin.more_failed(answers(cause, stable_lately)) > MUCH_WORSE
             && stable_lately.client_errors > stable_lately.statuses.redirects;
-        let fails = refuses || more > WORSE && (more > MUCH_WORSE || lasted >= SETTLE);
+        let fails = refuses
+            || self.evidence.stable == StableNow::Out && lasted >= SETTLE
+            || more > WORSE && (more > MUCH_WORSE || lasted >= SETTLE);
         let slower = origin.more_slow(slow_answers(stable_lately));
         let fewer = origin.failure_rate.fraction() - stable.failure_rate().fraction();
         let is_slow = lasted >= warmup && slower > WORSE && slower * SLOW > fewer;

@@ -3,15 +3,18 @@
 
 use ombre_plan::share::Share;
 
+use super::StableNow;
 use super::Step;
+use super::StepBackOrder;
 use super::action::Action;
 use super::decision::{Diversion, MovedBy};
 use super::doubt::{Test, TestResult, TestVerdict};
+use super::evidence::QUIET;
 use super::phase::{Cause, Phase, PhaseName, ResumeTo};
 use super::receiver::part_of;
 use super::state::Release;
 use crate::duration::Millis;
-use crate::finding::{Check, Count, Finding, Level, Reference, Scope, Subject};
+use crate::finding::{Check, Count, Finding, Level, MeasureKind, Reference, Scope, Subject};
 use crate::triggers::Trigger;
 
 /// No test takes longer.
@@ -55,6 +58,9 @@ impl Release {
 impl Step<'_> {
     /// Begins a test for the first finding that asks for one.
     pub(super) fn begin_test(&mut self) {
+        if let Some(order) = self.evidence.step_back {
+            return self.step_back(order);
+        }
         let now = self.context.now;
         let doubts = self.evidence.findings.iter();
         let mut doubts = doubts
@@ -77,6 +83,42 @@ impl Step<'_> {
         self.actions.push(Action::ReportTest);
     }
 
+    /// The fleet paces these, so they have no daily limit, and only the newest is kept.
+    fn step_back(&mut self, order: StepBackOrder<'_>) {
+        let subject = match order.fault {
+            Some(fault) => fault.subject(),
+            None => Subject {
+                check: Check::Test,
+                scope: Scope::All,
+                measure: MeasureKind::Other,
+            },
+        };
+        let share = self.release.phase.share();
+        self.release
+            .tests
+            .retain(|it| it.lowered_to.is_none() || it.subject.check == Check::Baseline);
+        self.release.tests.push(Test {
+            subject,
+            since: self.context.now,
+            share,
+            lowered_to: Some(order.share),
+            before: order.fault.map(|it| it.candidate).unwrap_or_default(),
+            usual: Count::default(),
+            is_tentative: false,
+            result: None,
+        });
+        self.suspect_quietly(order.share);
+        self.actions.push(Action::ReportTest);
+    }
+
+    fn widen_step_back(&mut self) {
+        if let (Some(order), Some(test)) = (self.evidence.step_back, self.release.tests.last_mut())
+            && test.lowered_to.replace(order.share) != Some(order.share)
+        {
+            self.suspect_quietly(order.share);
+        }
+    }
+
     fn may_test(&self) -> bool {
         let release = &self.release;
         let is_set_by_operator = release.moved_by == MovedBy::Command
@@ -84,6 +126,7 @@ impl Step<'_> {
             && release.target == release.phase.share();
         self.evidence.may_test
             && release.test().is_none()
+            && self.evidence.stable != StableNow::Out
             && release.may_fail_back(self.context.now, Trigger::Test)
             && !(self.context.policy.sync_log || release.promoted || is_set_by_operator)
     }
@@ -138,7 +181,12 @@ impl Step<'_> {
         let Some(test) = release.test().cloned() else {
             return;
         };
-        let is_in_place = release.phase.share() == test.lowered_to.unwrap_or(test.share)
+        let share = test.lowered_to.unwrap_or(test.share);
+        // Another member of its group may have stepped back further.
+        let follows_group =
+            self.context.policy.group.is_some() && self.evidence.step_back.is_some();
+        let is_in_place = (release.phase.share() == share
+            || follows_group && release.phase.share() < share)
             && matches!(
                 release.phase.name(),
                 PhaseName::Stable | PhaseName::Suspect | PhaseName::Ramping
@@ -157,7 +205,7 @@ impl Step<'_> {
             during: Count::default(),
         };
         let Some(result) = must_end.then_some(inconclusive).or(self.evidence.test) else {
-            return;
+            return self.widen_step_back();
         };
         if let Some(test) = self.release.tests.last_mut() {
             test.result = Some(result);
@@ -165,9 +213,23 @@ impl Step<'_> {
         self.actions.push(Action::ReportTest);
         if result.verdict == TestVerdict::Helped && !test.is_tentative {
             self.note_blame();
-            self.move_to_stable(Cause::Trigger(Trigger::Test));
+            let trigger = if test.subject.check == Check::Outage {
+                Trigger::Outage
+            } else {
+                Trigger::Test
+            };
+            match self.evidence.step_back {
+                Some(_) => self.lower(Cause::Trigger(trigger)),
+                None => self.move_to_stable(Cause::Trigger(trigger)),
+            }
         } else if is_in_place && !is_overruled && test.lowered_to.is_some() {
             self.suspect_quietly(test.share);
+            if let (Some(_), Phase::Suspect { quiet, .. }) =
+                (self.evidence.step_back, &mut self.release.phase)
+            {
+                // The step back itself is no breach, so the next quiet judgement ends the suspicion.
+                *quiet = Some(now.before(QUIET));
+            }
         }
     }
 

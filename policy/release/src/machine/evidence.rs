@@ -2,6 +2,7 @@
 
 use ombre_plan::share::Share;
 
+use super::StableNow;
 use super::action::Alert;
 use super::decision::MovedBy;
 use super::event::Permit;
@@ -21,7 +22,7 @@ const KEEP_EVIDENCE: Millis = Millis::from_secs(60);
 /// Evidence that is unknown for this long raises an alert.
 const UNKNOWN_ALERT: Millis = Millis::from_secs(60);
 /// A suspect that is quiet for this long returns to the phase before.
-const QUIET: Millis = Millis::from_secs(30);
+pub(super) const QUIET: Millis = Millis::from_secs(30);
 /// Every Envoy runs the end of a fail-back within this time, or a person is asked.
 const OUTCOME: RolloutQuorum = RolloutQuorum {
     least: Share::FULL,
@@ -39,7 +40,8 @@ impl Step<'_> {
         if self.release.is_idle() {
             return;
         }
-        let broken = self.context.circuits.stable == Circuit::Open;
+        let broken = self.context.circuits.stable == Circuit::Open
+            && self.evidence.stable != StableNow::Well;
         match assessment {
             Assessment::Fired(trigger) if broken => self.shared_fault(trigger),
             Assessment::Unknown(_) => {}
@@ -99,11 +101,14 @@ impl Step<'_> {
                 ..
             } => {
                 if now.since(*quiet.get_or_insert(now)) >= QUIET
-                    || self.evidence.course == Course::Hurry
+                    || matches!(self.evidence.course, Course::Hurry | Course::Evacuate)
                 {
                     self.release.phase = Phase::on(*resume_to, *share, now);
                     self.release.stable_failed = None;
                     self.release.shared_fault = None;
+                    if self.evidence.course == Course::Evacuate {
+                        self.quiet();
+                    }
                 }
             }
             Phase::FailedBack { until, .. } if now >= *until => self.recover(),
@@ -191,6 +196,15 @@ impl Step<'_> {
             self.move_to_stable(Cause::Trigger(trigger));
         } else {
             self.withhold(Alert::Withheld(trigger));
+        }
+    }
+
+    /// Rolls back a candidate that is out, from any phase in which it has users.
+    pub(super) fn leave_candidate(&mut self) {
+        if self.release.has_users() {
+            self.release.shared_fault = None;
+            self.note_blame();
+            self.trip(Cause::Trigger(Trigger::Outage));
         }
     }
 

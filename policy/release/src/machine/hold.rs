@@ -274,7 +274,14 @@ impl Step<'_> {
             permit: None,
             confidence: self.confidence,
         };
-        let binds = |hold: &Hold| *hold != Hold::Time || self.evidence.course != Course::Hurry;
+        let binds = |hold: &Hold| match (self.evidence.course, hold) {
+            (Course::Hurry | Course::Evacuate, Hold::Time) => self.evidence.has_hold,
+            (
+                Course::Evacuate,
+                Hold::Observing | Hold::SharedFault | Hold::CandidateBreaker | Hold::Test,
+            ) => false,
+            _ => true,
+        };
         let mut holds = wanted.stopped_by().iter().copied().filter(binds);
         holds.find(|hold| self.release.has_hold(*hold, wanted, &context))
     }

@@ -3,6 +3,7 @@
 
 use ombre_plan::share::Share;
 
+use super::StableNow;
 use super::Step;
 use super::action::{Action, Alert};
 use super::phase::{Cause, Origin, Phase, ResumeTo};
@@ -64,7 +65,7 @@ impl Step<'_> {
 
     /// Takes the next step of the way back. A candidate that fails most users, by errors or by answers that only it gives,
     /// has none, and neither has a person's command.
-    fn lower(&mut self, cause: Cause) {
+    pub(super) fn lower(&mut self, cause: Cause) {
         let next = self.step_down(cause, self.release.phase.share());
         let Some((share, origin)) = next.zip(self.origin(cause)) else {
             return self.trip(cause);
@@ -88,6 +89,17 @@ impl Step<'_> {
     /// Whether the stable version may get the candidate's traffic, if it failed with it before: when it has had time to
     /// recover, or when clients are worse off now.
     pub(super) fn may_receive(&self) -> bool {
+        match self.evidence.stable {
+            StableNow::Out => return false,
+            // After a second reverted rollback, it is probably the load that the stable version cannot take.
+            StableNow::Well
+                if self.release.failed.is_some()
+                    && self.release.trips.len() + self.release.reach.fail_backs.len() < 2 =>
+            {
+                return true;
+            }
+            StableNow::Well | StableNow::Unknown => {}
+        }
         self.release.stable_failed.is_none_or(|failed| {
             let rate = self.context.recent.failure_rate();
             let pause = match rate >= OUT {
@@ -171,18 +183,20 @@ impl Step<'_> {
                 since,
                 cause,
                 ..
-            } if self.is_answered(&stable, now.since(since)) => match fails(&stable) {
-                true => {
-                    self.ask_for_stable(cause);
-                    self.stable_failed(PROBE_AGAIN);
-                    self.suspect(before, resume_to);
+            } if self.is_answered(&stable, now.since(since)) => {
+                match fails(&stable) || self.evidence.stable == StableNow::Out {
+                    true => {
+                        self.ask_for_stable(cause);
+                        self.stable_failed(PROBE_AGAIN);
+                        self.suspect(before, resume_to);
+                    }
+                    false if !self.is_attributed() && self.step_down(cause, before).is_none() => {}
+                    false => {
+                        self.release.phase = Phase::on(resume_to, before, now);
+                        self.lower(cause);
+                    }
                 }
-                false if !self.is_attributed() && self.step_down(cause, before).is_none() => {}
-                false => {
-                    self.release.phase = Phase::on(resume_to, before, now);
-                    self.lower(cause);
-                }
-            },
+            }
             Phase::Lowering {
                 since,
                 cause,
@@ -233,7 +247,8 @@ impl Step<'_> {
         let is_warm = lasted >= self.context.policy.guards.warmup;
         let is_enough = both.requests >= ENOUGH;
         let fails = is_enough && !its_errors && origin.more_failed(errors) > WORSE
-            || self.is_stable_worse(ENOUGH);
+            || self.is_stable_worse(ENOUGH)
+            || self.evidence.stable == StableNow::Out;
         let is_slow = is_enough && is_warm && !its_slow && origin.more_slow(slow) > WORSE;
         if fails || is_slow {
             self.ask_for_stable(cause);

@@ -9,6 +9,7 @@ use super::answer::Answer;
 use super::episode::Episode;
 use super::odds::Odds;
 use super::profile::Profile;
+use super::streak::Answers;
 use super::trend::{Harm, Trend};
 use super::visitors::{Visitors, count};
 use crate::duration::{Millis, Moment};
@@ -28,6 +29,7 @@ pub(crate) struct Entry {
     pub(crate) trend: Trend,
     /// Kept for single endpoints.
     pub(super) latency: Sides<Histogram>,
+    pub(super) answers: Sides<Answers>,
     pub(super) visitors: Visitors,
     /// For an endpoint: its route, whether filters know it well, and whether its name may be shown.
     pub(crate) route: String,

@@ -60,6 +60,14 @@ fn build_that_overloads_stable_is_rolled_back() {
     );
 }
 
+/// The candidate refuses an endpoint from its last step on, while the stable build fails another one for 17 more seconds.
+#[test]
+fn halted_rollback_resumes_when_stable_recovers() {
+    let seed = 20289;
+    let (_, score) = Kind::Any(1000.0).play(seed, Site::new(seed, |_, _| {}));
+    assert_eq!(score.end, End::RolledBack);
+}
+
 #[test]
 fn equal_builds_are_promoted_despite_bots_and_shared_faults() {
     for kind in [Kind::OneUser, Kind::Noisy] {
@@ -191,7 +199,8 @@ fn group_after(seconds: u64, errors: [[u64; 2]; 2]) -> Fleet {
 fn group_hurries_and_stalls_together() {
     for (name, seconds, errors, percent, is_stalled) in [
         ("two fixes", 30, [[0, 100], [0, 100]], 100.0, false),
-        ("one fix", 30, [[0, 100], [0, 0]], 10.0, false),
+        ("one fix", 30, [[0, 30], [0, 0]], 10.0, false),
+        ("one fix of an outage", 30, [[0, 100], [0, 0]], 100.0, false),
         ("one shared outage", 300, [[100, 100], [0, 0]], 10.0, true),
     ] {
         let fleet = group_after(seconds, errors);

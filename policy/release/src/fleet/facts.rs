@@ -1,11 +1,14 @@
-//! Decides what a judgement means for a build. With a deadline, users move towards the better build. Without one, a
-//! step needs evidence in proportion to its new users, and every doubt waits for an operator.
+//! Collects the facts for a release's [verdict](crate::verdict), and hands that to the state machine.
 
 use ombre_plan::share::Share;
 
 use super::Member;
 use super::promotion::SILENT;
-use crate::checks::Extent;
+use crate::triggers::Trigger;
+use crate::verdict::{
+    COMPARABLE, Facts, Progress, Question, Ramp, Rule, Standing, Verdict, decide,
+};
+
 use crate::duration::{Millis, Moment};
 use crate::finding::{Finding, Level};
 use crate::judge::{Assessment, Confidence, missing};
@@ -14,136 +17,162 @@ use crate::table::Answer;
 use crate::tick::{Side, Sides};
 use crate::triggers::relative::is_lower;
 
-/// A doubtful build stays where it can be compared.
-const COMPARABLE: Share = Share::whole_percent(50);
-/// Up to this share, few affected users prove a fault. At twice the share, it takes twice as many.
-const TELLING: Share = Share::whole_percent(25);
 /// No caller is in a share that should have brought this many requests.
 const EXPECTED: f64 = 8.0;
 
-/// What the evidence says about a build that no finding rolls back.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
-    Sound,
-    /// No request has reached it.
-    Unreached,
-    /// More users would settle a doubt.
-    Doubtful,
-    /// Its responses have another size or latency, and harm nobody.
-    Different,
-    Held,
-}
-
-/// The next move of a release.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Verdict {
-    Wait,
-    Step,
-    /// A step ahead of the schedule.
-    Hurry,
-    /// A wait for traffic beyond the deadline.
-    Park,
-    Withdraw,
-}
-
 impl Member {
-    /// Decides on the newest judgement, and returns its final assessment.
-    pub(super) fn conclude(&mut self, holds: &[Hold], now: Moment) -> Option<Assessment> {
-        let assessment = self.judgement.as_ref()?.assessment;
-        let verdict = match assessment {
-            _ if self.is_hopeless(now) => Verdict::Withdraw,
-            Assessment::Unknown(_) | Assessment::Fired(_) | Assessment::SharedFault(_) => {
-                Verdict::Wait
-            }
-            _ if self.time_left().is_some() => {
-                let standing = self.standing(holds, now);
-                if standing == Standing::Sound {
-                    self.clock.doubted = Millis::ZERO;
-                }
-                self.decide(standing, holds, now)
-            }
-            _ if self.is_unreadable() => Verdict::Wait,
-            _ if self.count_missing() == Some(0)
-                && assessment == Assessment::Quiet(Confidence::Passing) =>
-            {
-                Verdict::Step
-            }
-            _ => return Some(assessment),
-        };
-        match verdict {
-            Verdict::Park => self.clock.parked = Some(self.reached()),
-            Verdict::Wait if self.time_left() == Some(Millis::ZERO) => {}
-            _ => self.clock.parked = None,
+    /// The rule of the last verdict.
+    #[must_use]
+    pub const fn rule(&self) -> Option<Rule> {
+        self.rule
+    }
+
+    /// Decides on the newest judgement, and returns its final assessment. `is_group_stranded` says whether the stable
+    /// version of another member is out.
+    pub(super) fn conclude(
+        &mut self,
+        holds: &[Hold],
+        is_group_stranded: bool,
+        now: Moment,
+    ) -> Option<Assessment> {
+        let facts = self.facts(holds, is_group_stranded, now)?;
+        let rule = decide(&facts);
+        if self.release.has_users() {
+            self.rule = Some(rule);
         }
-        self.course = match verdict {
+        self.set_clock(&facts, rule.verdict());
+        self.course = match rule.verdict() {
             Verdict::Withdraw => Course::Withdraw,
             Verdict::Hurry if !self.terms.has_hold => Course::Hurry,
+            Verdict::Evacuate => Course::Evacuate,
+            Verdict::RollBack if rule == Rule::CandidateOut => Course::RollBack,
             _ => Course::Steady,
         };
+        if rule.verdict() == Verdict::StepBack {
+            self.begin_step_back(rule == Rule::Takeover, now);
+        }
+        let outage = self.stranded_on_candidate(now);
         let judgement = self.judgement.as_mut()?;
-        judgement.assessment = match (verdict, assessment) {
-            (Verdict::Step | Verdict::Hurry, _) => Assessment::Quiet(Confidence::Clear),
-            (_, Assessment::Quiet(_)) => Assessment::Quiet(Confidence::Open),
-            _ => assessment,
+        if let (Rule::CandidateOut, Some(outage)) = (rule, outage) {
+            judgement.findings.insert(0, outage);
+            judgement.assess(self.spec.settings.guards.idle_stable);
+        }
+        judgement.assessment = match (rule.verdict(), judgement.assessment) {
+            (Verdict::Step | Verdict::Hurry | Verdict::Evacuate, _) => {
+                Assessment::Quiet(Confidence::Clear)
+            }
+            (verdict, _) if verdict == Verdict::StepBack || rule == Rule::SteppingBack => {
+                Assessment::Breached
+            }
+            (verdict, Assessment::Quiet(_)) if verdict != Verdict::Keep => {
+                Assessment::Quiet(Confidence::Open)
+            }
+            (_, assessment) => assessment,
         };
         Some(judgement.assessment)
     }
 
-    /// The move of a release with a deadline. `docs/analysis.md` has this table in words.
-    fn decide(&self, standing: Standing, holds: &[Hold], now: Moment) -> Verdict {
-        use Standing::{Different, Doubtful, Sound, Unreached};
+    fn set_clock(&mut self, facts: &Facts, verdict: Verdict) {
+        if let (Progress::Scheduled(ramp), Assessment::Idle | Assessment::Quiet(_)) =
+            (facts.progress, facts.assessment)
+            && ramp.standing == Standing::Sound
+        {
+            self.clock.doubted = Millis::ZERO;
+        }
+        match verdict {
+            Verdict::Park => self.clock.parked = Some(self.reached()),
+            Verdict::Keep => {}
+            Verdict::Wait if self.time_left() == Some(Millis::ZERO) => {}
+            _ => self.clock.parked = None,
+        }
+    }
 
-        let table = &self.stage.table;
-        let share = self.release.phase.share();
-        let next = self.spec.rules.step_after(share, self.release.target);
-        let stays_comparable = next.is_some_and(|next| next <= COMPARABLE);
-        let is_due = self.time_to_step() == Some(Millis::ZERO);
-        let is_overdue = self.is_overdue() && !self.terms.is_return;
-        let requests = self.requests(Side::Stable);
-        let lacks_callers = requests as f64 * share.fraction() >= EXPECTED;
-        // A fault that grows with the share needs time to show that.
-        let has_lasted =
-            now.since(self.release.raised.unwrap_or_default()) >= self.spec.settings.evidence.short;
-        let has_served = self.judge.since_move(now).candidate.requests > 0;
-        match (standing, self.fault_to_leave().map(|fault| fault.extent)) {
-            // The last step moves no users, so it keeps its `hold`.
-            (Sound, Some(_)) if next.is_none() => Verdict::Step,
-            (Sound, Some(Extent::Outage)) if has_served => Verdict::Hurry,
-            (Unreached, Some(Extent::Outage)) if next.is_some() && lacks_callers => Verdict::Hurry,
-            (Sound, Some(_))
-                if has_served
-                    && has_lasted
-                    && (stays_comparable || table.has_compared_endpoints()) =>
-            {
-                Verdict::Hurry
+    fn facts(&mut self, holds: &[Hold], is_group_stranded: bool, now: Moment) -> Option<Facts> {
+        let assessment = self.judgement.as_ref()?.assessment;
+        let progress = if self.time_left().is_some() {
+            Progress::Scheduled(self.ramp(holds, now))
+        } else if self.is_unreadable() {
+            Progress::Unreadable
+        } else if self.count_missing() == Some(0)
+            && assessment == Assessment::Quiet(Confidence::Passing)
+        {
+            Progress::Proven
+        } else {
+            Progress::Unproven
+        };
+        Some(Facts {
+            assessment,
+            stranded: self.stranded(assessment, is_group_stranded, now),
+            is_hopeless: self.is_hopeless(now),
+            is_rollback_withheld: holds.iter().any(|it| {
+                matches!(
+                    it,
+                    Hold::Observing | Hold::StableFailed | Hold::StableBreaker
+                )
+            }),
+            question: self.question(now),
+            progress,
+        })
+    }
+
+    fn stranded(
+        &self,
+        assessment: Assessment,
+        is_group_stranded: bool,
+        now: Moment,
+    ) -> Option<Side> {
+        let may_rise = self.time_left().is_some()
+            && !self.has_all_users()
+            && self.release.failed.is_none()
+            && self.release.reach.routing == Routing::Follows;
+        let follows_group =
+            is_group_stranded && self.availability.outage(Side::Candidate, now).is_none();
+        match assessment {
+            Assessment::Unknown(_) | Assessment::Fired(Trigger::Guardrail | Trigger::Misrouted) => {
+                None
             }
-            (Sound | Doubtful, None)
-                if stays_comparable && next > Some(TELLING) && self.may_harm_few() =>
-            {
-                Verdict::Wait
-            }
-            (Sound, _) if is_due => Verdict::Step,
-            (Sound, _) => Verdict::Wait,
-            (Different, _) if self.terms.is_urgent => Verdict::Step,
-            (Different, Some(_)) if is_overdue => Verdict::Step,
-            (Unreached, _) if self.terms.awaits_traffic && is_overdue => {
-                if next.is_some() && lacks_callers {
-                    Verdict::Step
-                } else {
-                    Verdict::Park
-                }
-            }
-            // The morning's traffic should meet the first share.
-            (Unreached, _) if self.terms.awaits_traffic && requests == 0 => Verdict::Wait,
-            _ if is_overdue
-                && !self.is_better_overall()
-                && !holds.contains(&Hold::StableBreaker) =>
-            {
-                Verdict::Withdraw
-            }
-            (Unreached, _) if next.is_some() && lacks_callers => Verdict::Step,
-            (Unreached | Doubtful, _) if is_due && stays_comparable => Verdict::Step,
-            _ => Verdict::Wait,
+            _ if self.stranded_on_candidate(now).is_some() => Some(Side::Candidate),
+            _ => (may_rise && (follows_group || self.stranded_on_stable(now).is_some()))
+                .then_some(Side::Stable),
+        }
+    }
+
+    fn question(&self, now: Moment) -> Option<Question> {
+        let may_begin =
+            self.release.test().is_none() && self.release.may_fail_back(now, Trigger::Outage);
+        if self.inquiry.running.is_some() {
+            Some(Question::BeingAsked)
+        } else if may_begin && self.is_takeover_pending(now) {
+            Some(Question::ForTakeover)
+        } else if may_begin && self.is_step_back_due(now) {
+            Some(Question::AboutFault)
+        } else {
+            self.open_fault().map(|_| Question::Unanswered)
+        }
+    }
+
+    fn ramp(&self, holds: &[Hold], now: Moment) -> Ramp {
+        let (share, requests) = (self.release.phase.share(), self.requests(Side::Stable));
+        let raised = self.release.raised.unwrap_or_default();
+        let stable_fault = self.fault_to_leave().map(|fault| fault.extent);
+        Ramp {
+            standing: self.standing(holds, now),
+            stable_fault,
+            next: self.spec.rules.step_after(share, self.release.target),
+            is_due: self.time_to_step() == Some(Millis::ZERO),
+            is_overdue: self.is_overdue() && !self.terms.is_return,
+            is_urgent: self.terms.is_urgent,
+            awaits_traffic: self.terms.awaits_traffic,
+            stable_has_traffic: requests > 0,
+            expects_callers: requests as f64 * share.fraction() >= EXPECTED,
+            has_served: self.judge.since_move(now).candidate.requests > 0,
+            has_lasted: now.since(raised) >= self.spec.settings.evidence.short,
+            has_compared_endpoints: stable_fault.is_some()
+                && self.stage.table.has_compared_endpoints(),
+            may_harm_few: self.may_harm_few(),
+            is_needed: self.is_better_overall()
+                || self.is_stable_out(now)
+                || holds.contains(&Hold::StableBreaker),
         }
     }
 
@@ -166,8 +195,10 @@ impl Member {
             || self.release.reach.routing != Routing::Follows
             || self.is_blame_open()
             || self.is_unreadable();
-        let only_differs =
-            self.open_findings().all(Finding::is_harmless) && self.critical.are_proven();
+        let only_differs = self
+            .open_findings()
+            .all(|it| it.is_harmless() || self.may_be_the_fix(it))
+            && self.critical.are_proven();
         match successes {
             _ if is_held => Standing::Held,
             (1.., _) if level >= Level::Hold && only_differs => Standing::Different,

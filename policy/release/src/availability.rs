@@ -1,0 +1,360 @@
+//! Whether each version of a release serves its users right now.
+//!
+//! The table and the windows compare builds over minutes. This keeps only the last minute, so a version without recent
+//! requests is neither serving nor out, whatever it did before. It reads the release's own samples, which older filters,
+//! statistics and recordings have too.
+
+use std::collections::VecDeque;
+use std::ops::Add;
+
+use crate::duration::{Millis, Moment};
+use crate::finding::{Count, Measure};
+use crate::samples::{Ending, Row, Sample};
+use crate::tick::{Side, Sides};
+use crate::wilson;
+
+const KEPT: Millis = Millis::from_secs(60);
+/// A run ends when its version has had no request for this long.
+const FRESH: Millis = Millis::from_secs(15);
+/// It also ends when this many of the newest requests contradict it.
+const NEWEST: u64 = 8;
+const LEAST_LOST: u64 = 5;
+const LEAST_SERVED: u64 = 3;
+/// A version serves if it loses at most this fraction of its requests, and is out if it loses more than half.
+const SERVING: f64 = 0.3;
+const OUT: f64 = 0.5;
+/// A version hangs if this fraction of its requests gets no timely answer.
+const HANGING: f64 = 0.9;
+/// A response is as good as none at this multiple of the latency limit.
+const CRAWLING: u64 = 4;
+/// Filters report an open request within this time.
+const REPORTED: Millis = Millis::from_secs(25);
+
+/// The recent requests of both versions.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Availability {
+    /// Newest first.
+    ticks: VecDeque<(Moment, Sides<Requests>)>,
+    /// Whether the service is known to answer promptly when it is well. Otherwise late and abandoned requests are not held
+    /// against a version, because they may be long polls or long computations.
+    is_prompt: bool,
+}
+
+/// Requests by what their clients got.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Requests {
+    pub(crate) all: u64,
+    failed: u64,
+    refused: u64,
+    abandoned: u64,
+    /// Answered far too late.
+    late: u64,
+}
+
+/// The newest ticks in which a version has been out, or has been serving.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Run {
+    pub(crate) first: Moment,
+    pub(crate) last: Moment,
+    pub(crate) requests: Requests,
+}
+
+impl Availability {
+    /// Adds a tick. `rows` are the details of its samples.
+    pub(crate) fn observe(
+        &mut self,
+        samples: &Sides<Sample>,
+        rows: Sides<&[Row]>,
+        limit: Millis,
+        now: Moment,
+    ) {
+        let too_late = limit.saturating_mul(CRAWLING);
+        self.add(
+            Sides::of(|side| Requests::of(&samples[side], rows[side], too_late)),
+            now,
+        );
+    }
+
+    fn add(&mut self, tick: Sides<Requests>, now: Moment) {
+        self.ticks.retain(|(at, _)| now.since(*at) < KEPT);
+        if tick != Sides::default() {
+            self.ticks.push_front((now, tick));
+        }
+        self.is_prompt = self.is_prompt
+            || Side::BOTH
+                .into_iter()
+                .any(|side| self.answers_promptly(side, now));
+    }
+
+    /// A version's long requests show late, unless the other version proves that there are no short ones beside them.
+    fn answers_promptly(&self, side: Side, now: Moment) -> bool {
+        let after = |side: Side, moment| {
+            let ticks = self.ticks.iter().filter(|(at, _)| *at > moment);
+            ticks.fold(Requests::default(), |sum, (_, tick)| sum + tick[side])
+        };
+        let (own, other) = (
+            after(side, now.before(REPORTED)),
+            after(side.other(), now.before(Millis::from_secs(10))),
+        );
+        let has_lasted = self
+            .ticks
+            .iter()
+            .any(|(at, tick)| tick[side].all > 0 && now.since(*at) >= REPORTED);
+        let is_alone = other.unanswered() >= LEAST_LOST && other.missed().hits == other.all;
+        let answered = own.all - own.missed().hits;
+        answered >= LEAST_LOST && own.unanswered() <= answered / 10 && (has_lasted || is_alone)
+    }
+
+    /// Whether neither version has had a request for a minute.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.ticks.is_empty()
+    }
+
+    /// The requests of the ticks after a moment.
+    pub(crate) fn after(&self, moment: Moment) -> Sides<Requests> {
+        Sides::of(|side| {
+            let ticks = self.ticks(side).take_while(|(at, _)| *at > moment);
+            ticks.fold(Requests::default(), |sum, (_, tick)| sum + tick)
+        })
+    }
+
+    /// The run in which a version has lost most of its requests, if it goes on.
+    pub(crate) fn outage(&self, side: Side, now: Moment) -> Option<Run> {
+        if self.newest(side, NEWEST).missed().ratio() <= SERVING {
+            return None;
+        }
+        let run = self.run(side, now, |it| it.hits as f64 - OUT * it.trials as f64)?;
+        let lost = run.requests.lost();
+        (lost.hits >= LEAST_LOST && lost.ratio() > OUT).then_some(run)
+    }
+
+    /// Whether a version has lost most of its last three requests, or of its fresh ones, however rare they are.
+    pub(crate) fn has_just_failed(&self, side: Side, now: Moment) -> bool {
+        let (last, fresh) = (self.newest(side, 3), self.after(now.before(FRESH))[side]);
+        last.lost().ratio() > OUT || fresh.lost().ratio() > OUT
+    }
+
+    /// The run in which a version has served, if it goes on.
+    pub(crate) fn serving(&self, side: Side, now: Moment) -> Option<Run> {
+        let run = self.run(side, now, |it| SERVING * it.trials as f64 - it.hits as f64)?;
+        let has_ended =
+            run.requests.all > NEWEST && self.newest(side, NEWEST).missed().ratio() > OUT;
+        (run.requests.all >= LEAST_SERVED && !has_ended).then_some(run)
+    }
+
+    /// The losses of both versions during an outage of this one, if so much evidence, in nats, shows that the other one
+    /// has served at the same time. A shared fault begins and ends a little sooner at the busier version.
+    pub(crate) fn one_sided(&self, side: Side, nats: f64, now: Moment) -> Option<Sides<Count>> {
+        let (outage, serving) = (self.outage(side, now)?, self.serving(side.other(), now)?);
+        let both = self.after(outage.first.max(serving.first));
+        let lost = Sides::of(|side| both[side].missed());
+        let (own, other) = (lost[side], lost[side.other()]);
+        let is_apart = own.ratio() > OUT && other.ratio() <= SERVING;
+        (is_apart && own.hits >= LEAST_LOST && wilson::contrast(own.pair(), other.pair()) > nats)
+            .then_some(lost)
+    }
+
+    /// The newest ticks whose missed requests have the highest positive score. That is the likeliest point of a change.
+    fn run(&self, side: Side, now: Moment, score: impl Fn(Count) -> f64) -> Option<Run> {
+        let (last, _) = self
+            .ticks(side)
+            .next()
+            .filter(|(at, _)| now.since(*at) < FRESH)?;
+        let (mut best, mut highest, mut requests) = (None, 0.0, Requests::default());
+        for (first, tick) in self.ticks(side) {
+            requests = requests + tick;
+            if score(requests.missed()) > highest {
+                (best, highest) = (
+                    Some(Run {
+                        first,
+                        last,
+                        requests,
+                    }),
+                    score(requests.missed()),
+                );
+            }
+        }
+        best
+    }
+
+    /// The fewest newest ticks with so many requests.
+    fn newest(&self, side: Side, requests: u64) -> Requests {
+        let mut sum = Requests::default();
+        for (_, tick) in self.ticks(side) {
+            if sum.all >= requests {
+                break;
+            }
+            sum = sum + tick;
+        }
+        sum
+    }
+
+    /// The ticks in which a version had requests.
+    fn ticks(&self, side: Side) -> impl Iterator<Item = (Moment, Requests)> {
+        let ticks = self
+            .ticks
+            .iter()
+            .map(move |(at, tick)| match self.is_prompt {
+                true => (*at, tick[side]),
+                false => (
+                    *at,
+                    Requests {
+                        abandoned: 0,
+                        late: 0,
+                        ..tick[side]
+                    },
+                ),
+            });
+        ticks.filter(|(_, tick)| tick.all > 0)
+    }
+}
+
+impl Run {
+    pub(crate) const fn duration(&self) -> Millis {
+        self.last.since(self.first)
+    }
+}
+
+impl Requests {
+    fn of(sample: &Sample, rows: &[Row], too_late: Millis) -> Self {
+        let Sample::Counted(counts) = sample else {
+            return Self::default();
+        };
+        let abandoned = rows.iter().map(|row| row.count(Ending::is_unfinished));
+        // The sample counts them as errors once the version is known to hang.
+        let untimed = counts
+            .requests
+            .saturating_sub(counts.errors)
+            .saturating_sub(counts.timed);
+        Self {
+            all: counts.requests,
+            failed: counts.errors,
+            refused: counts.client_errors,
+            abandoned: abandoned.fold(0, u64::saturating_add).min(untimed),
+            late: counts
+                .latency
+                .at_or_above(too_late.get().saturating_mul(1000)),
+        }
+    }
+
+    /// Those that failed, and those without an answer if the version hangs.
+    pub(crate) fn lost(self) -> Count {
+        match self.missed() {
+            missed if missed.ratio() >= HANGING => missed,
+            _ => (self.failed, self.all).into(),
+        }
+    }
+
+    /// Those that were lost or got a 4xx.
+    pub(crate) fn harmed(self) -> Count {
+        (
+            self.lost().hits.saturating_add(self.refused).min(self.all),
+            self.all,
+        )
+            .into()
+    }
+
+    /// What most of the harmed requests have in common.
+    pub(crate) fn measure(self) -> Measure {
+        match self.lost().hits {
+            lost if self.refused > lost => Measure::Refused,
+            lost if lost / 2 > self.failed => Measure::Unfinished,
+            _ => Measure::Failed,
+        }
+    }
+
+    /// Whether most of them were answered, but far too late.
+    pub(crate) const fn are_late(self) -> bool {
+        self.late > self.all / 2
+    }
+
+    const fn unanswered(self) -> u64 {
+        self.abandoned.saturating_add(self.late)
+    }
+
+    fn missed(self) -> Count {
+        (
+            self.failed.saturating_add(self.unanswered()).min(self.all),
+            self.all,
+        )
+            .into()
+    }
+}
+
+impl Add for Requests {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            all: self.all.saturating_add(other.all),
+            failed: self.failed.saturating_add(other.failed),
+            refused: self.refused.saturating_add(other.refused),
+            abandoned: self.abandoned.saturating_add(other.abandoned),
+            late: self.late.saturating_add(other.late),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[cfg(target_arch = "wasm32")]
+    use wasm_bindgen_test::wasm_bindgen_test as test;
+
+    use super::*;
+
+    /// Each character is a second with ten requests, which are served (`.`), fail (`x`) or hang (`h`). In `p`, nine are
+    /// abandoned long polls.
+    fn after(candidate: &str, stable: &str) -> (Availability, Moment) {
+        let requests = |second| {
+            let (all, failed, abandoned) = match second {
+                '.' => (10, 0, 0),
+                'x' => (10, 10, 0),
+                'h' => (10, 0, 10),
+                'p' => (10, 0, 9),
+                _ => (0, 0, 0),
+            };
+            Requests {
+                all,
+                failed,
+                abandoned,
+                ..Requests::default()
+            }
+        };
+        let (mut availability, mut now) = (Availability::default(), Moment::default());
+        for (candidate, stable) in candidate
+            .chars()
+            .map(requests)
+            .zip(stable.chars().map(requests))
+        {
+            now = now.after(Millis::from_secs(1));
+            availability.add(Sides { candidate, stable }, now);
+        }
+        (availability, now)
+    }
+
+    #[test]
+    fn outage_is_one_sided_only_while_the_other_version_serves() {
+        let silence = format!("xxx{:15}", "");
+        for (name, candidate, stable, is_out, is_one_sided) in [
+            ("errors", "..xxx", ".....", true, true),
+            ("a hang", "  hhh", ".....", true, true),
+            ("only long polls", "hhhhh", "hhhhh", false, false),
+            ("long polls", "ppppp", ".....", false, false),
+            ("recovered", "xxxx.", ".....", false, false),
+            ("shared", "..xxx", "..xxx", true, false),
+            ("stable is idle", "..xxx", "..   ", true, false),
+            ("stable has just recovered", "xxxx ", "xxx..", true, false),
+            ("only stable has recovered", "xxxxx", "xx...", true, true),
+            ("expired", &silence, &".".repeat(18), false, false),
+        ] {
+            let (availability, now) = after(candidate, stable);
+            let outage = availability.outage(Side::Candidate, now);
+            let one_sided = availability.one_sided(Side::Candidate, 10.0, now);
+            assert_eq!(
+                (outage.is_some(), one_sided.is_some()),
+                (is_out, is_one_sided),
+                "{name}"
+            );
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! The rules of a verdict. A test compares them with the table in `docs/analysis.md`.
+
+use strum::{EnumMessage, IntoStaticStr, VariantArray};
+
+/// The next move of a release.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// The judgement stands as it is.
+    Keep,
+    Wait,
+    Step,
+    /// A step ahead of the schedule.
+    Hurry,
+    /// The same, whatever doubts there are about the candidate.
+    Evacuate,
+    StepBack,
+    /// A wait for traffic beyond the deadline.
+    Park,
+    /// A rollback without proof of a fault.
+    Withdraw,
+    RollBack,
+}
+
+/// Why a release moves or waits. The documentation of each rule is its text for operators.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, EnumMessage, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Rule {
+    /// The candidate has been out for 10 s, while the stable build serves.
+    CandidateOut,
+    /// The stable build, or one in its release group, has been out for 10 s, and the candidate is not.
+    StableOut,
+    /// The candidate has all users and no success, or a return home has been in doubt for 3 min.
+    Hopeless,
+    /// Reports or statistics are missing.
+    NoEvidence,
+    /// A trigger or a check has found a fault that the stable build does not have.
+    Fault,
+    /// Another job needs the canary, and the stable build has too few requests to judge.
+    Takeover,
+    /// The candidate has a fault at 100%, and the stable build has not been asked lately.
+    UncomparedFault,
+    /// A step back is under way.
+    SteppingBack,
+    /// Both builds fail alike.
+    SharedFault,
+    /// It is not known whether the stable build has the fault too.
+    Unanswered,
+    /// Without a deadline: no response has shown a success.
+    Unreadable,
+    /// Without a deadline: enough requests have succeeded.
+    Proven,
+    /// There is no ramp with a deadline, and no other rule applies.
+    NoFault,
+    /// The candidate fixes a fault, and has all users or only differs at its deadline.
+    FixComplete,
+    /// The candidate fixes a fault of the stable build.
+    Fix,
+    /// A few users have met a fault that the stable build has not shown, and there is time to confirm it.
+    FewAffected,
+    /// There is no difference, and the next step is due.
+    Schedule,
+    /// There is no difference, and the next step is not due.
+    Early,
+    /// A hotfix only differs, for example in size or latency.
+    Hotfix,
+    /// No request has reached the candidate, although its share should have brought eight.
+    NoCallers,
+    /// No request has reached a Kubernetes workload by its deadline.
+    NoTraffic,
+    /// A doubt or a difference remains at the deadline, and the candidate is not better overall.
+    Deadline,
+    /// More users would settle a doubt, and the next step is at most 50%.
+    MoreUsers,
+    /// A doubt, a difference or a lack of traffic holds the ramp.
+    Doubt,
+}
+
+impl Rule {
+    /// Its name in the manual.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    /// When it applies, as a sentence.
+    #[must_use]
+    pub fn condition(self) -> &'static str {
+        self.get_documentation().unwrap_or_default()
+    }
+
+    /// What it does.
+    #[must_use]
+    pub const fn action(self) -> &'static str {
+        match self.verdict() {
+            Verdict::Keep => "continue",
+            Verdict::Wait => "wait",
+            Verdict::Step => "step",
+            Verdict::Hurry | Verdict::Evacuate => "step at once",
+            Verdict::StepBack => "step back",
+            Verdict::Park => "wait for traffic",
+            Verdict::Withdraw => "withdraw",
+            Verdict::RollBack => "roll back",
+        }
+    }
+
+    pub(crate) const fn verdict(self) -> Verdict {
+        match self {
+            Self::CandidateOut | Self::Fault => Verdict::RollBack,
+            Self::StableOut => Verdict::Evacuate,
+            Self::Hopeless | Self::Deadline => Verdict::Withdraw,
+            Self::NoEvidence
+            | Self::SteppingBack
+            | Self::SharedFault
+            | Self::Unanswered
+            | Self::Unreadable
+            | Self::FewAffected
+            | Self::Early
+            | Self::Doubt => Verdict::Wait,
+            Self::Takeover | Self::UncomparedFault => Verdict::StepBack,
+            Self::Proven
+            | Self::FixComplete
+            | Self::Schedule
+            | Self::Hotfix
+            | Self::NoCallers
+            | Self::MoreUsers => Verdict::Step,
+            Self::NoFault => Verdict::Keep,
+            Self::Fix => Verdict::Hurry,
+            Self::NoTraffic => Verdict::Park,
+        }
+    }
+}
