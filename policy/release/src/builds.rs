@@ -66,6 +66,15 @@ pub struct Slots {
     job_table: Option<JobTable>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     moved_pages: Option<pages::MovedPages>,
+    /// The release in which open pages follow the share, because the stable build is out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    unpinned: Option<Serial>,
+    /// When the spare slot was last seen to serve worse than the stable one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    spare_failed: Option<Moment>,
+    /// Whether the stable slot is the one that is being deployed to, because the canary has failed meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_home_early: bool,
     /// The builds whose release has ended, newest first.
     ended: Vec<Build>,
     serial: Serial,
@@ -133,6 +142,9 @@ impl Slots {
             probing: None,
             job_table: None,
             moved_pages: None,
+            unpinned: None,
+            spare_failed: None,
+            is_home_early: false,
             ended: Vec::new(),
             serial: Serial::default(),
             expected: Vec::new(),
@@ -216,10 +228,24 @@ impl Slots {
         if self.is_return() {
             return Some(self.switched(now));
         }
+        Some(self.with_promotion(now))
+    }
+
+    /// The slots with the candidate as the stable build before its watch is over, because the other slot serves worse and
+    /// a hotfix needs one of them.
+    #[must_use]
+    pub fn yielded(&self, now: Moment) -> Self {
+        Self {
+            spare_failed: Some(now),
+            ..self.with_promotion(now)
+        }
+    }
+
+    fn with_promotion(&self, now: Moment) -> Self {
         let mut next = self.next(ChangeKind::Promoted, now);
         next.end(&self.spare, BuildState::Promoted, now);
         next.swap(Usage::Previous);
-        Some(next)
+        next
     }
 
     /// The slots after their candidate has failed, or an operator has retried it. `None` if neither has happened. Envoys
@@ -355,6 +381,7 @@ impl Slots {
         Self {
             last: Change { number, at, kind },
             probing: None,
+            is_home_early: false,
             ..self.clone()
         }
     }
@@ -377,6 +404,7 @@ impl Slots {
         self.usage = usage;
         self.is_monitored = true;
         self.has_later_attempt = false;
+        self.spare_failed = None;
     }
 }
 

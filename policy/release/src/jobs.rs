@@ -121,6 +121,12 @@ impl JobTable {
             && !self.active().any(|job| job.has_build(build))
     }
 
+    /// The same, when no rerun is expected either.
+    #[must_use]
+    pub fn is_orphaned(&self, build: &str, liveness: &Liveness) -> bool {
+        self.is_abandoned(build) && !self.expects_job(build, liveness)
+    }
+
     /// Whether this build was released as a hotfix.
     #[must_use]
     pub fn is_hotfix(&self, build: &str) -> bool {

@@ -56,8 +56,11 @@ pub(super) fn add_checks(plan: &mut PlanBuilder, service: &Service, stored: &Slo
     };
     plan.report_every(Duration::from_millis(RAREST));
     if let Some((probing, options)) = slots.probe() {
-        let stable = probing.includes_stable.then_some(&slots.stable);
-        for slot in stable.into_iter().chain([&slots.spare]) {
+        let probed = match probing.includes_stable {
+            true => vec![&slots.stable, &slots.spare],
+            false => vec![slots.deployed()],
+        };
+        for slot in probed {
             let call = (probing.request.clone(), options);
             plan.probe_with(&service.name, &slot.cluster, probing.id(slot), call);
         }

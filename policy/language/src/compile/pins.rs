@@ -1,6 +1,7 @@
 //! Gives a service its pins. The members of a release group share one, so that an open page keeps its API too.
 
 use ombre_plan::plan::PlanBuilder;
+use ombre_plan::share::Share;
 
 use crate::policy::{Policy, Service, Version};
 
@@ -19,7 +20,12 @@ pub(super) fn add(plan: &mut PlanBuilder, policy: &Policy, service: &Service) {
     }
     if let Some(users) = members
         .iter()
-        .filter_map(|it| it.rollout.as_ref()?.moved_pages)
+        .filter_map(|it| it.rollout.as_ref())
+        .filter_map(|it| {
+            it.are_pins_suspended
+                .then_some(Share::FULL)
+                .or(it.moved_pages)
+        })
         .max()
     {
         plan.move_pages(users);

@@ -182,6 +182,7 @@ impl Service {
         self.rollout = slots.serial().map(|serial| Rollout {
             serial: Some(serial),
             moved_pages: slots.moved_pages(),
+            are_pins_suspended: slots.are_pins_suspended(),
             is_smoke_tested,
             expected: [&rollout.expected, slots.expected()].concat(),
             ..rollout

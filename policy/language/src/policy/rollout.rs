@@ -60,6 +60,7 @@ pub(crate) struct Rollout {
     pub(crate) is_smoke_tested: bool,
     /// The users whose open pages follow the share in spite of their pins.
     pub(crate) moved_pages: Option<Share>,
+    pub(crate) are_pins_suspended: bool,
     pub(crate) pins_pages: bool,
 }
 
@@ -146,6 +147,7 @@ impl Rollout {
             is_urgent: false,
             is_smoke_tested: false,
             moved_pages: None,
+            are_pins_suspended: false,
             pins_pages: raw.pin_pages.unwrap_or_default(),
         };
         Some(if is_hotfix {

@@ -77,6 +77,13 @@ impl Slots {
     /// These slots without their reservation.
     #[must_use]
     pub fn freed(&self, now: Moment) -> Self {
+        if self.is_home_early {
+            return self.crossed_over(now).evacuated(now);
+        }
+        self.unreserved(now)
+    }
+
+    fn unreserved(&self, now: Moment) -> Self {
         Self {
             usage: Usage::Free,
             ..self.next(ChangeKind::Other, now)
@@ -94,7 +101,7 @@ impl Slots {
         else {
             return None;
         };
-        reservation.admits(request).then(|| self.freed(now))
+        reservation.admits(request).then(|| self.unreserved(now))
     }
 
     fn check_available(

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{BuildCommand, BuildState, ChangeKind, Slots, Usage};
+use super::{BuildCommand, BuildState, ChangeKind, Slot, Slots, Usage};
 use crate::duration::Moment;
 use crate::machine::Release;
 
@@ -64,6 +64,34 @@ impl Slots {
         }
         next.swap(Usage::Free);
         next.clear_spare();
+        next
+    }
+
+    /// Whether users have returned to home before the end of its deployment.
+    #[must_use]
+    pub const fn is_home_early(&self) -> bool {
+        self.is_home_early
+    }
+
+    /// The slot that the holder of the reservation deploys to.
+    #[must_use]
+    pub const fn deployed(&self) -> &Slot {
+        if self.is_home_early {
+            &self.stable
+        } else {
+            &self.spare
+        }
+    }
+
+    /// The slots with all users on the other one, while the stable build is being deployed to home. Its job keeps the
+    /// lease, because an interrupted deploy command might leave no slot that serves.
+    #[must_use]
+    pub fn crossed_over(&self, now: Moment) -> Self {
+        let mut next = self.next(self.last.kind, now);
+        next.spare.build.clone_from(&self.stable.build);
+        next.swap(self.usage.clone());
+        next.is_home_early = !self.is_home_early;
+        next.spare.build.take_if(|_| self.is_home_early);
         next
     }
 

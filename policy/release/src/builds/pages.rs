@@ -27,6 +27,24 @@ impl Slots {
         self.last_move().map(|it| it.users)
     }
 
+    /// Whether all open pages follow the share, because the stable build is out.
+    #[must_use]
+    pub fn are_pins_suspended(&self) -> bool {
+        self.unpinned.is_some() && self.unpinned == self.serial()
+    }
+
+    /// The slots after the stable build has gone out, or has recovered. `None` if neither has happened.
+    #[must_use]
+    pub fn following_outage(&self, member: &Member, now: Moment) -> Option<Self> {
+        self.own(Some(&member.release))
+            .filter(|it| it.has_users() && member.terms.pins_pages)?;
+        let suspends = member.suspends_pins(now)?;
+        (suspends != self.are_pins_suspended()).then(|| Self {
+            unpinned: self.serial().filter(|_| suspends),
+            ..self.clone()
+        })
+    }
+
     /// The slots with more such users, if the candidate has waited long enough for a request.
     #[must_use]
     pub fn with_more_moved_pages(&self, member: &Member, now: Moment) -> Option<Self> {

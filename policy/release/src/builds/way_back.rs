@@ -144,11 +144,19 @@ impl Slots {
     pub fn reverted(&self, now: Moment) -> Self {
         let mut next = self.switched(now);
         next.last.kind = ChangeKind::Other;
+        next.spare_failed = Some(now);
         next
     }
 
+    /// Whether the spare slot has just been seen to serve worse than the stable one.
+    #[must_use]
+    pub fn is_spare_failing(&self, now: Moment) -> bool {
+        self.spare_failed.is_some_and(|at| now.since(at) < TRIAL)
+    }
+
     /// The slots after all users have moved to the spare one without a promotion.
-    pub(super) fn switched(&self, now: Moment) -> Self {
+    #[must_use]
+    pub fn switched(&self, now: Moment) -> Self {
         let mut next = self.next(ChangeKind::Switched, now);
         if self.has_one_build() {
             next.swap(Usage::Free);

@@ -88,7 +88,7 @@ pub enum Effect {
     FreeSlot,
     /// A runner that has returned gets its lease back.
     ReserveSlot,
-    /// The candidate is rolled back.
+    /// The candidate is rolled back. For another job, that waits until the stable build is seen to do no worse.
     RollBack(RollbackCause),
     /// The history and the audit log get an entry.
     Record(Milestone),
@@ -140,7 +140,7 @@ pub enum Refusal {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RollbackCause {
-    /// The next job is a hotfix.
+    /// The next job is a hotfix or an undo.
     Hotfix,
     /// No job would bring the candidate home, and another one waits.
     Abandoned,

@@ -44,7 +44,7 @@ pub(crate) enum Spare<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Takeover {
-    /// None, because its users would be worse off on the stable build.
+    /// None, because it is the stable build on its way home.
     Never,
     /// Only a hotfix, because an operator has a say in the release, or it needs no job.
     ByHotfix,

@@ -37,7 +37,7 @@ pub enum Kind {
     Normal,
     /// A hotfix. It overtakes the earlier jobs, and takes over from a running release.
     Urgent,
-    /// It overtakes the earlier jobs.
+    /// It does the same, to return to an earlier build.
     Undo,
 }
 

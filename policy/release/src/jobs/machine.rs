@@ -274,11 +274,10 @@ impl Step<'_> {
         let Spare::Candidate(build, Stage::Ramping | Stage::Watching) = self.facts.spare else {
             return;
         };
-        let is_abandoned =
-            self.table.is_abandoned(build) && !self.table.expects_job(build, &self.facts.liveness);
+        let is_abandoned = self.table.is_orphaned(build, &self.facts.liveness);
         let cause = match self.facts.takeover {
             Takeover::Never => return,
-            _ if applicant.is_urgent => RollbackCause::Hotfix,
+            _ if applicant.is_urgent || applicant.is_undo => RollbackCause::Hotfix,
             Takeover::IfAbandoned if is_abandoned => RollbackCause::Abandoned,
             Takeover::ByHotfix | Takeover::IfAbandoned => return,
         };
