@@ -35,6 +35,8 @@ pub(super) const CONNECTING: Duration = Duration::from_secs(10);
 const SILENT: Duration = Duration::from_secs(300);
 /// Within this time, the release loop takes back an automatic fail-back that made things worse.
 const REVERSIBLE: Millis = Millis::from_secs(60);
+/// When both builds have failed for this long, a sync ends so that the next commit can be applied. The build is not failed.
+const BOTH_FAIL: Millis = Millis::from_secs(20);
 const AT_ONCE: usize = 8;
 
 static UNWRITTEN: LogLimit = LogLimit::new();
@@ -216,13 +218,26 @@ impl Workloads {
     fn provisional(&self, snapshot: &ReleaseSnapshot) -> BTreeMap<String, Provisional> {
         let watched = self.releases.watched.read();
         let unreached = self.releases.unreached.read();
+        let (fixes, now) = (self.releases.fixes.read(), self.releases.now());
         let all = snapshot.services.iter().filter_map(|view| {
             let provisional = match view.state.phase {
                 Phase::FailedBack { .. } => Provisional::FailBack(view.why.clone()),
-                _ if watched.contains(&view.service) => Provisional::Promotion,
+                _ if watched.contains(&view.service) && view.state.promoted => {
+                    Provisional::Promotion
+                }
                 _ if view.state.promoted => return None,
                 _ if unreached.contains(&view.service) => Provisional::NoTraffic,
-                _ if !view.state.record.stalled => return None,
+                _ if view
+                    .state
+                    .shared_fault
+                    .is_some_and(|at| now.since(at) >= BOTH_FAIL)
+                    && !fixes.contains(&view.service) =>
+                {
+                    Provisional::Undecided
+                }
+                _ if !view.state.record.stalled => {
+                    fixes.get(&view.service).map(|_| Provisional::Fix)?
+                }
                 _ if lacks_evidence(view) => Provisional::NoEvidence,
                 _ => Provisional::Undecided,
             };

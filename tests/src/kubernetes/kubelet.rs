@@ -105,12 +105,21 @@ impl Kubelet {
 
     /// Lets the running pods of an image fail every request.
     pub async fn break_pods(&self, image: &str) {
-        let node = self.node.lock().await;
-        for server in node.servers.values().filter(|it| it.version() == image) {
-            server.set_faults(Faults {
+        self.set_faults(
+            image,
+            Faults {
                 fail: 1.0,
                 ..Faults::default()
-            });
+            },
+        )
+        .await;
+    }
+
+    /// Sets the faults of the running pods with this image.
+    pub async fn set_faults(&self, image: &str, faults: Faults) {
+        let node = self.node.lock().await;
+        for server in node.servers.values().filter(|it| it.version() == image) {
+            server.set_faults(faults);
         }
     }
 

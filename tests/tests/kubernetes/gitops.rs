@@ -1,5 +1,6 @@
 //! The example of `deploy/checkout`, driven by commits alone. kubectl syncs it, unless a test runs Argo CD or Flux.
 
+mod incidents;
 mod repository;
 
 use anyhow::{Result, ensure};
@@ -169,7 +170,7 @@ mod long {
         repository
             .commit("broken", "s/THEME=light/THEME=dark/")
             .await?;
-        team.kubectl(r"wait deployment/checkout --for=jsonpath={.metadata.annotations.ombre\.dev/stalled} --timeout=6m").await?;
+        team.kubectl(r"wait deployment/checkout --for=jsonpath={.metadata.annotations.ombre\.dev/stalled} --timeout=2m").await?;
         repository.stalls("Progressing Undecided").await?;
         repository.commit("fix", "").await?;
         repository.rests_on("fix").await

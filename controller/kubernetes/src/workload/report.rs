@@ -145,7 +145,7 @@ fn state<'v>(
                     UNDECIDED,
                     "evidence is missing, or both versions fail: see `ombre status`, or commit a fix".to_owned(),
                 ),
-                Provisional::Promotion | Provisional::FailBack(_) => return None,
+                Provisional::Promotion | Provisional::FailBack(_) | Provisional::Fix => return None,
             },
         },
         Stage::Releasing(_) | Stage::Promoting(_) if !view.may_withdraw() => (
@@ -156,7 +156,8 @@ fn state<'v>(
                 "the Deployment `{name}` has no available pod, so the last candidate keeps its users until its verdict: to ship sooner, repair the pods, or run `kubectl rollout resume`"
             ),
         ),
-        _ if view.is_approved() && is_rolling(view) => {
+        Stage::Releasing(_) if view.is_needed() => waiting(&format!("the pods of `{name}` fail requests, so the last candidate keeps its users until its verdict")),
+_ if view.is_approved() && is_rolling(view) => {
             rolling(format!("the Deployment `{name}` is rolling out"))
         }
         _ if view.is_approved() && view.is_routed => (

@@ -244,7 +244,7 @@ fn outdated(view: &View<'_>, canary: &Canary) -> Option<Transition> {
         Some(Provisional::NoEvidence) => view.record.is_urgent(&view.template.revision),
         _ => false,
     };
-    if view.may_withdraw() || is_expendable && !view.is_approved() {
+    if view.may_withdraw() && !view.is_needed() || is_expendable && !view.is_approved() {
         Some((Stage::Idle, None))
     } else if let Stage::Releasing(_) = view.record.stage {
         grown(view, canary)

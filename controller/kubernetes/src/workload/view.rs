@@ -55,8 +55,10 @@ pub enum Provisional {
     NoTraffic,
     /// The release has waited too long for the reports of Envoys.
     NoEvidence,
-    /// The release has waited too long for another reason, such as a fault of both versions.
+    /// Both versions fail, or the release has waited too long for another reason.
     Undecided,
+    /// The candidate serves better than the stable pods, although those may be ready.
+    Fix,
 }
 
 pub(super) struct View<'a> {
@@ -237,6 +239,11 @@ impl View<'_> {
                 .traffic
                 .is_some_and(|traffic| traffic.share == Share::ZERO);
         self.stable.available() > 0 || self.stable.replicas() == 0 || self.ready() == 0 || is_unused
+    }
+
+    /// Whether the next commit has to wait, because the stable pods would fail the candidate's users. A revert does not.
+    pub(super) fn is_needed(&self) -> bool {
+        self.provisional == Some(&Provisional::Fix) && self.ready() > 0 && !self.is_approved()
     }
 
     /// Whether the last candidate has neither pods nor users.

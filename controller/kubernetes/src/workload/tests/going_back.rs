@@ -220,6 +220,25 @@ fn commit_ends_the_only_running_build_only_for_a_reason() {
 }
 
 #[test]
+fn commit_waits_for_a_candidate_that_fixes_ready_pods() {
+    for (provisional, image, stays) in [
+        (None, "v2", false),
+        (Some(Provisional::Fix), "v2", true),
+        (Some(Provisional::Fix), "v0", false),
+    ] {
+        let mut run = committed(Hold::Admission, "v1", "Progressing");
+        run.provisional = provisional;
+        run.apply(Event::Commit(image));
+        for _ in 0..10 {
+            run.apply(Event::Watch);
+            run.apply(Event::Operate(Write::Done));
+        }
+        assert_eq!(run.has_canary(), stays, "{}", run.state());
+        assert_eq!(run.state().contains("keeps its users"), stays);
+    }
+}
+
+#[test]
 fn status_asks_for_a_hotfix_where_a_commit_would_wait() {
     for (provisional, is_stable_down, asks) in [
         (Provisional::NoEvidence, true, true),
