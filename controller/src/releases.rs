@@ -12,6 +12,7 @@ pub mod gates;
 mod handle;
 mod health;
 mod hosts;
+mod lag;
 mod lanes;
 mod preview;
 mod reconcile;
@@ -217,6 +218,7 @@ impl Engine {
         self.metrics.stable_builds_failing.set(0);
         *self.handle.monitors.write() = health::Monitors::default();
         self.handle.late_stores.write().clear();
+        *self.handle.lag.write() = lag::Lag::default();
         for runtime in self.runtimes.values_mut() {
             runtime.stop_applier().await;
         }

@@ -5,7 +5,9 @@
 //! job that runs again resumes.
 
 use ombre_api::builds::{BuildsStatus, SlotUsage};
+use ombre_api::jobs::JobView;
 use ombre_release::builds::{BuildState, HomeState, Slot};
+use ombre_release::jobs::Stage;
 
 /// One job.
 #[derive(Clone, Debug)]
@@ -92,8 +94,18 @@ impl Runner {
             true => &slots.stable.build,
             false => &status.previous,
         };
+        // In a watch, an undo that names no build may be meant for the candidate. Older controllers cannot take over.
+        let is_unambiguous = |jobs: &Vec<JobView>| {
+            build.is_some()
+                || jobs.iter().any(|job| {
+                    job.stage == Stage::Ramping.name() || job.stage == Stage::Returning.name()
+                })
+        };
+        let may_take_over = status.jobs.as_ref().is_some_and(is_unambiguous);
         let build = build.or_else(|| previous.clone());
-        if slots.usage == SlotUsage::Candidate && slots.spare.build != build && !is_urgent {
+        let takes_over =
+            is_urgent || may_take_over && build.is_some() && build != slots.stable.build;
+        if slots.usage == SlotUsage::Candidate && slots.spare.build != build && !takes_over {
             return Err(UndoError::Releasing(
                 slots.spare.clone(),
                 slots.service.clone(),

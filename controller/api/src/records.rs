@@ -164,6 +164,11 @@ impl HistoryEntry {
         EndpointTable::deserialize(self.detail.get("endpoints")?).ok()
     }
 
+    /// The rule of the verdict that led to it, with its meaning.
+    pub fn rule(&self) -> Option<&str> {
+        self.detail.get("rule")?.as_str()
+    }
+
     /// Its exemplars for chat and pipeline logs, whose readers need no role.
     pub fn samples(&self) -> Vec<Exemplar> {
         let exemplars = self.exemplars();

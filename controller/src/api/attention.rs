@@ -9,6 +9,7 @@ pub(super) use ombre_api::messages::Attention;
 
 use ombre_kubernetes::names::DOCUMENTS;
 use ombre_language::policy::SyncTarget;
+use ombre_release::duration::Millis;
 use strum::VariantArray;
 
 use super::App;
@@ -30,6 +31,7 @@ pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec
         .iter()
         .filter_map(|store| app.store_problem(*store));
     let mut found = Vec::from_iter(stores.map(of_controller));
+    found.extend(app.releases.lag().map(behind));
     found.extend(experiments(app, principal));
     found.extend(releases(&snapshot, principal));
     let slots = status
@@ -68,6 +70,13 @@ pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec
 
 fn of_controller(text: String) -> Attention {
     Attention { about: None, text }
+}
+
+fn behind(lag: Millis) -> Attention {
+    of_controller(format!(
+        "the controller is {}s behind, so deadlines stand still and rollbacks are late: give it more CPU, or check its database",
+        lag.get() / 1000
+    ))
 }
 
 fn of_service(service: &str, needs: &[String]) -> impl Iterator<Item = Attention> {

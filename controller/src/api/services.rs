@@ -104,9 +104,15 @@ pub async fn one(
         .and_then(|it| it.compiled.slots.builds.get(&name));
     let names = slots.map_or_else(|| release.attempt(), Slots::names);
     let stages = active.as_ref().and_then(|it| stages(&app, it, &name));
+    let rule = app.releases.rules.read().get(&name).cloned();
     let sync_log = backlog(&app, name).await?;
     let judgement = release.judgement.as_ref();
-    let details = judgement.map_or_else(Vec::new, |it| details(it, &names));
+    let mut details = judgement.map_or_else(Vec::new, |it| details(it, &names));
+    details.extend(rule.map(|text| DetailView {
+        topic: "rule",
+        text,
+        holds: false,
+    }));
     let detail = ServiceDetail {
         release,
         details,

@@ -86,6 +86,7 @@ fn why(moves: &[Whole<HistoryEntry>], release: Option<&Release>) -> String {
             );
             shown = exemplars;
         }
+        lines.extend(entry.rule().map(|it| format!("  rule: {}", escaped(it))));
     }
     if lines.is_empty() {
         lines.push("no traffic changes yet".to_owned());

@@ -7,6 +7,7 @@ mod probes;
 mod promotion;
 mod request;
 mod stable;
+mod takeover;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -196,6 +197,8 @@ impl Engine {
         if let Some(refusal) = slots.job_table().refusal(&signed.applicant(), stable) {
             return Err(refusal.into());
         }
+        self.vacate_canary(signed).await?;
+        self.leave_unready_home(signed).await?;
         if let Intent::UndoTo(build) = intent {
             self.restore_previous(signed, build).await?;
         }
@@ -236,6 +239,7 @@ impl Engine {
                 (_, Intent::StopLease) => Commanded::Stop,
                 (Usage::Reserved(_), _) => Commanded::Reserve,
                 (Usage::Candidate { .. }, _) => Commanded::Release,
+                _ if slots.is_home_early() => Commanded::Stable,
                 _ => Commanded::Free,
             };
             let entry = sentences::commanded(name, &after, (actor, reason), now);

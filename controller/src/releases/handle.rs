@@ -13,6 +13,7 @@ use parking_lot::RwLock;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use super::health::Monitors;
+use super::lag::Lag;
 use super::recording::{Input, Line, RecordedRelease};
 use super::series::SeriesRecorder;
 use super::{CommandError, ForeignPeer, Message, ReleaseSnapshot, Reply};
@@ -49,6 +50,11 @@ pub struct Handle {
     pub(crate) unreached: Arc<RwLock<BTreeSet<String>>>,
     /// By service, the rest of its ramp and its watch, if it has a deadline.
     pub(crate) time_left: Arc<RwLock<BTreeMap<String, Millis>>>,
+    /// By service, the rule of the last verdict on a candidate with users.
+    pub(crate) rules: Arc<RwLock<BTreeMap<String, String>>>,
+    /// The services whose candidate is better than a stable version that fails.
+    pub(crate) fixes: Arc<RwLock<BTreeSet<String>>>,
+    pub(super) lag: Arc<RwLock<Lag>>,
     clock: Clock,
 }
 
@@ -68,6 +74,9 @@ impl Handle {
             watched: Arc::default(),
             unreached: Arc::default(),
             time_left: Arc::default(),
+            rules: Arc::default(),
+            fixes: Arc::default(),
+            lag: Arc::default(),
             clock,
         }
     }
@@ -129,6 +138,14 @@ impl Handle {
         // Waiting fails only without a sender, and `self` holds one.
         let _ = self.snapshot.subscribe().wait_for(|it| it.has_begun).await;
         self.snapshot()
+    }
+
+    /// By how much the loop is behind, while it cannot keep up with its releases.
+    pub(crate) fn lag(&self) -> Option<Millis> {
+        self.lag
+            .read()
+            .at(self.now())
+            .filter(|_| !self.snapshot().services.is_empty())
     }
 
     /// The time of the loop.

@@ -44,3 +44,4 @@ mod tests;
 fn command(name: &str, service: &str) -> String {
     format!("`ombre {name} {service} --reason WHY`")
 }
+pub(super) use verdict::rule;

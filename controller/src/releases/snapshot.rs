@@ -215,6 +215,16 @@ impl Engine {
             ))
         });
         *self.handle.time_left.write() = left.collect();
+        let serving = || {
+            self.fleet
+                .members()
+                .filter(|(_, it)| it.release.has_users())
+        };
+        let rules =
+            serving().filter_map(|(name, it)| Some((name.to_owned(), sentences::rule(it)?)));
+        *self.handle.rules.write() = rules.collect();
+        let fixes = serving().filter(|(_, it)| it.is_needed(self.now()));
+        *self.handle.fixes.write() = fixes.map(|(name, _)| name.to_owned()).collect();
         self.handle.snapshot.send_replace(Arc::new(snapshot));
     }
 

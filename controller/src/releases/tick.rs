@@ -48,6 +48,7 @@ impl Engine {
         self.find_unseen(&envoys, seen, reported);
         let now = self.now();
         let samples = self.samples(&collected, is_early, now);
+        self.handle.lag.write().tick(samples.interval, now);
         let line = || json!({ "at": now, "tick": samples });
         self.handle.events.send_recording(line);
         let ticked = self.fleet.tick(&samples, now);
@@ -105,6 +106,7 @@ impl Engine {
     pub(super) fn request_samples(&mut self) -> Option<Instant> {
         let request = self.scrape_request();
         if request.clusters.is_empty() {
+            self.handle.lag.write().tick(request.interval, self.now());
             return Some(Instant::now() + TICK);
         }
         self.sampler.request(request, self.period());

@@ -53,7 +53,7 @@ fn of_one(view: &EnvoyView) -> Vec<Attention> {
     }
     if envoy.is_bypassed() {
         texts.push(format!(
-            "the filter has crashed on {} of the workers of {name}, whose requests now take the original routes: restart this Envoy, and report the crash with its log",
+            "{name} has a worker that is not responding. Either its machine is overloaded, or the filter has crashed on {} of the workers of {name}, whose requests then take the original routes: if its log shows a crash, restart this Envoy, and report that",
             envoy.entry.crashed_workers
         ));
     }

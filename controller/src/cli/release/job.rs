@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use ombre_api::builds::{BuildAction, BuildsStatus};
+use ombre_release::builds::BuildState;
 use ombre_release::duration::Millis;
 
 use super::args::Task;
@@ -14,6 +15,7 @@ use super::sender::{TimedOut, is_dismissed};
 use super::{readiness, smoke};
 use crate::cli::exit::Ended;
 use crate::cli::interrupts::{Interrupted, Interrupts};
+use crate::client::service_path;
 use crate::runner::{Runner, Step};
 
 /// A shorter build ID is likely to occur in the response of another build too.
@@ -75,6 +77,11 @@ fn check_options(pipeline: &Pipeline<'_>, status: &BuildsStatus) -> anyhow::Resu
             "`--verify-build` passes for any response that contains `{build}`, also one of another build: use an ID of at least {DISTINCT_ID} characters, such as the commit"
         ));
     }
+    if step.urgent
+        && let Some(reason) = why_not_urgent(pipeline, status)
+    {
+        output.warn(format_args!("`--urgent` has no effect, because {reason}"));
+    }
     let needed = Millis::from_secs(status.release_seconds.unwrap_or_default());
     let ramps = !step.urgent && !step.undo && step.build != status.view.slots.stable.build;
     if ramps && needed > args.timeout() {
@@ -84,6 +91,29 @@ fn check_options(pipeline: &Pipeline<'_>, status: &BuildsStatus) -> anyhow::Resu
         ));
     }
     Ok(())
+}
+
+fn why_not_urgent(pipeline: &Pipeline<'_>, status: &BuildsStatus) -> Option<String> {
+    let (client, service) = (&pipeline.sender.client, &pipeline.args.service);
+    // Hotfixes came with the queue.
+    if status.jobs.is_none()
+        && client
+            .get(&service_path(service, "/builds").ok()?)
+            .ok()?
+            .get("queue")
+            .is_none()
+    {
+        return Some("this controller is older than 0.3.0: upgrade it".to_owned());
+    }
+    let build = status
+        .view
+        .build(pipeline.args.step.build.as_ref()?)
+        .filter(|it| it.state == BuildState::Running)?;
+    let group = client.release(service).ok()?.view.group?;
+    Some(format!(
+        "build {} is already being released with the group `{group}`: advance the group with `ombre promote {service}`",
+        build.id
+    ))
 }
 
 impl Job<'_> {

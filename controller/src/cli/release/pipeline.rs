@@ -212,6 +212,12 @@ impl<'a> Pipeline<'a> {
         } else {
             None
         };
+        if build.state == BuildState::Failed
+            && status.home == Some(HomeState::Outdated)
+            && slots.spare.build.as_deref() == Some(id)
+        {
+            self.output.warn(format_args!("{} has failed, and Envoy's fallback now runs it: release another fix with `--urgent`, or rerun the pipeline of {}", slots.spare, slots.stable));
+        }
         let is_outdated = home == Some(HomeState::Outdated) && ended == Ended::Done;
         ensure!(
             home != Some(HomeState::Failed) && (!is_outdated || step.deploy.is_empty()),

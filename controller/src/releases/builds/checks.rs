@@ -17,6 +17,8 @@ use crate::releases::sentences::builds as sentences;
 const MOST_NAMED: usize = 5;
 /// How long deployments wait for an Envoy, from its disconnection.
 const RECONNECT: Millis = Millis::from_secs(120);
+/// A hotfix waits this long for requests that show whether an undo has to be reverted.
+const TAKEOVER: Millis = Millis::from_secs(30);
 /// A slot gets no users while its store is further behind the sync log.
 const SYNC_LAG: Millis = Millis::from_secs(5);
 
@@ -81,8 +83,22 @@ impl Engine {
         let is_new = signed.is_new(slots);
         let is_stop = signed.intent == Intent::StopLease;
         let is_urgent = signed.options.is_urgent && !is_stop;
-        if is_new {
-            self.check_home(service, slots)?;
+        let now = self.now();
+        match self.check_home(service, slots) {
+            _ if !is_new => {}
+            // A hotfix has had the canary vacated by now, unless home cannot take its users.
+            Err(BuildError::NeedsOperator(_)) if is_urgent && signed.intent == Intent::Lease => {}
+            Err(BuildError::Homecoming(_)) if is_urgent && slots.is_spare_failing(now) => {}
+            checked => checked?,
+        }
+        if is_stable
+            && slots.is_spare_failing(now)
+            && let Some(hotfix) = slots
+                .job_table()
+                .queue()
+                .find(|job| job.kind != Kind::Normal)
+        {
+            return Err(BuildError::Ahead(hotfix.build.clone().unwrap_or_default()));
         }
         match self.check_vacated(service, slots) {
             Err(BuildError::Absent(..)) if is_urgent => {}
@@ -106,6 +122,16 @@ impl Engine {
                     sentences::undo_line(service, slots),
                 ));
             }
+        }
+        let decided = slots.changed_at().after(TAKEOVER);
+        if is_urgent
+            && is_new
+            && slots.is_on_trial(now)
+            && slots.can_undo()
+            && !trial.is_proven()
+            && now < decided
+        {
+            return Err(BuildError::Kept(slots.spare.name.clone(), decided));
         }
         let is_going_back = !is_new && !is_stable;
         match slots.kept_until(self.release(service), trial.is_proven()) {

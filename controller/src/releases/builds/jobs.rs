@@ -1,12 +1,12 @@
 //! Runs the [job machine](ombre_release::jobs) of each service: collects its facts, and carries out its effects.
 
 use ombre_api::builds::BuildsStatus;
-use ombre_release::breaker::Circuit;
-use ombre_release::builds::{HomeState, Slots};
+
+use ombre_release::builds::Slots;
 use ombre_release::duration::Moment;
-use ombre_release::fleet::Member;
-use ombre_release::jobs::{Effect, Event, JobTable, LEASE, RollbackCause, Takeover};
-use ombre_release::machine::{Command, CommandRequest, Expected, PhaseName, Ramp};
+
+use ombre_release::jobs::{Effect, Event, JobTable, LEASE, RollbackCause};
+use ombre_release::machine::{Command, CommandRequest, Expected};
 
 use super::Change;
 use super::request::{AuthorizedRequest, BuildError};
@@ -71,8 +71,8 @@ impl Handle {
         status.jobs = Some(sentences::job_views(service, slots));
         if let Some((probing, _)) = slots.probe() {
             let signals = self.signals(service);
-            status.readiness = signals.readiness(&probing, &slots.spare);
-            status.probe_status = signals.last_status(&probing, &slots.spare);
+            status.readiness = signals.readiness(&probing, slots.deployed());
+            status.probe_status = signals.last_status(&probing, slots.deployed());
         }
         let is_unproven = self.stable_trial(service).is_some_and(|it| !it.is_proven());
         status.on_trial = is_unproven && slots.is_on_trial(self.now());
@@ -174,13 +174,10 @@ impl Engine {
         let AuthorizedRequest { service, actor, .. } = request;
         self.store_step(service, step, (actor, &request.reason))
             .await?;
-        if let Some(cause) = step.rollback() {
-            let build = request.request.command.build().unwrap_or_default();
-            let reason = sentences::takeover(cause, build);
-            // A refusal is logged, and the job asks again.
-            drop(self.roll_back(service, actor, reason).await);
+        match step.rollback() {
+            Some(cause) => self.take_over(request, cause).await,
+            None => Ok(()),
         }
-        Ok(())
     }
 
     /// Whether a pipeline may be about to deploy the stable build to home. Separate commands are heard by their build.
@@ -192,7 +189,7 @@ impl Engine {
             || slots.stable.build.as_deref().is_some_and(is_shipped)
     }
 
-    async fn store_step(
+    pub(super) async fn store_step(
         &mut self,
         service: &str,
         step: &JobStep,
@@ -205,7 +202,7 @@ impl Engine {
             .await
     }
 
-    async fn roll_back(
+    pub(super) async fn roll_back(
         &mut self,
         service: &str,
         actor: &str,
@@ -220,54 +217,5 @@ impl Engine {
             key: None,
         };
         self.command(service, request).await
-    }
-
-    /// Which job may have a candidate rolled back. That takes its whole group along.
-    fn takeover(&self, service: &str, own: &Member, slots: &Slots) -> Takeover {
-        let peers = self.fleet.peers(service);
-        let running = peers.filter(|(_, peer)| !peer.release.is_out());
-        let of_peers = running.map(|(name, peer)| {
-            let slots = self.slots(name).ok().map(|(_, slots)| slots);
-            let abandoned = slots.as_ref().filter(|slots| {
-                let build = slots.spare.build.as_deref();
-                let (table, liveness) = (slots.job_table(), self.heartbeats.liveness(name));
-                build.is_some_and(|it| table.is_abandoned(it) && !table.expects_job(it, &liveness))
-            });
-            self.takeover_of(peer, abandoned)
-        });
-        of_peers.fold(self.takeover_of(own, Some(slots)), Takeover::min)
-    }
-
-    /// The same for one member. Without `slots`, only a hotfix may.
-    fn takeover_of(&self, member: &Member, slots: Option<&Slots>) -> Takeover {
-        let release = &member.release;
-        let needs_job =
-            slots.is_some_and(|it| it.home_state(Some(release)) == Some(HomeState::Serving));
-        let is_automatic = member.spec.rules.ramp == Ramp::Automatic
-            && (release.promoted
-                || matches!(
-                    release.phase.name(),
-                    PhaseName::Ramping | PhaseName::Suspect
-                ))
-            && release.paused.is_none()
-            && release.approval.ready.is_none();
-        if !self.is_dispensable(member) {
-            Takeover::Never
-        } else if needs_job && is_automatic {
-            Takeover::IfAbandoned
-        } else {
-            Takeover::ByHotfix
-        }
-    }
-
-    /// Whether its users lose nothing by going back to the stable build.
-    fn is_dispensable(&self, member: &Member) -> bool {
-        let release = &member.release;
-        let is_stable_well = member.stable_fault().is_none()
-            && release.stable_failed.is_none()
-            && self.fleet.circuits(member).stable == Circuit::Closed;
-        !member.terms.is_return
-            && !release.is_out()
-            && (is_stable_well || release.shared_fault.is_some())
     }
 }

@@ -3,16 +3,20 @@
 
 use ombre_release::builds::{Probing, Readiness, Signals, Slots, Usage};
 use ombre_release::duration::Millis;
+use ombre_release::jobs::Stage;
 use tracing::warn;
 
+use super::{AuthorizedRequest, BuildError, Intent};
 use crate::evidence::outcomes::Reported;
-use crate::policies::compiled::Compiled;
 use crate::releases::sentences::builds as sentences;
 use crate::releases::{Engine, Handle};
 use crate::store::NewEntry;
 
 /// A canary that is unreachable for less than this has only restarted.
 const RESTART: Millis = Millis::from_secs(3);
+
+/// The same for a canary that still answers.
+const LASTING: Millis = Millis::from_secs(10);
 
 impl Handle {
     pub(crate) fn signals(&self, service: &str) -> Signals {
@@ -45,7 +49,7 @@ impl Engine {
         };
         let changes = compiled.slots.builds.iter().filter_map(|(service, slots)| {
             let change = self
-                .evacuation(&compiled, service, slots)
+                .evacuation(service, slots)
                 .or_else(|| Some((self.move_pages(service, slots)?, None)));
             Some((service.clone(), change?))
         });
@@ -54,32 +58,51 @@ impl Engine {
     }
 
     fn move_pages(&self, service: &str, slots: &Slots) -> Option<Slots> {
-        let member = self
-            .fleet
-            .member(service)
-            .filter(|_| self.handle.signals(service).has_pinned())?;
-        slots.with_more_moved_pages(member, self.now())
+        let (member, now) = (self.fleet.member(service)?, self.now());
+        let has_pinned = self.handle.signals(service).has_pinned();
+        slots
+            .following_outage(member, now)
+            .or_else(|| has_pinned.then(|| slots.with_more_moved_pages(member, now))?)
     }
 
-    /// Probes both slots while the canary fails most requests. A canary that answers may share its fault with home.
-    fn evacuation(
-        &self,
-        compiled: &Compiled,
-        service: &str,
-        slots: &Slots,
-    ) -> Option<(Slots, Option<NewEntry>)> {
+    /// Users who have returned early go back to the canary if home is not ready after its deployment. The usual return
+    /// then decides.
+    pub(super) async fn leave_unready_home(
+        &mut self,
+        request: &AuthorizedRequest,
+    ) -> Result<(), BuildError> {
+        let (_, slots) = self.slots(&request.service)?;
+        let signals = self.handle.signals(&request.service);
+        let is_unready =
+            |(probing, _)| signals.readiness(&probing, slots.deployed()) == Readiness::Unready;
+        if request.intent == Intent::Attended
+            && slots.is_home_early()
+            && slots.probe().is_some_and(is_unready)
+        {
+            self.store_slots(&request.service, slots.crossed_over(self.now()))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Probes both slots while the canary fails most requests. A canary that answers may share its fault with home, so it
+    /// keeps its users, unless a job is about to bring them home anyway.
+    fn evacuation(&self, service: &str, slots: &Slots) -> Option<(Slots, Option<NewEntry>)> {
         let now = self.now();
-        let is_deploying = match &slots.usage {
-            _ if slots.job_table().holder().is_some() => true,
+        let table = slots.job_table();
+        let is_deploying = table
+            .holder()
+            .is_some_and(|job| job.stage == Stage::Deploying && job.build == slots.stable.build);
+        let is_reserved = match &slots.usage {
+            _ if table.holder().is_some() => true,
             Usage::Reserved(reservation) => now < reservation.until,
             _ => false,
         };
         let failing = self.handle.stable_trial(service)?.failing();
-        let is_due = slots.may_evacuate()
-            && !is_deploying
+        let is_due = (slots.may_evacuate() || slots.is_home_early())
+            && (is_deploying || !is_reserved)
             && failing.is_some_and(|count| count.ratio() > 0.5)
-            && self.overridden_slot(service).is_none()
-            && !compiled.policy.planned_release_of(service)?.rules.sync_log;
+            && self.may_swap(service);
         let probing = slots.probing.as_ref().filter(|it| it.includes_stable);
         if is_due != probing.is_some() {
             let mut slots = slots.clone();
@@ -88,18 +111,25 @@ impl Engine {
         }
         let probing = probing.filter(|it| now.since(it.since) >= RESTART)?;
         let signals = self.handle.signals(service);
-        if !signals.is_dead(probing, &slots.stable)
-            || signals.readiness(probing, &slots.spare) != Readiness::Ready
-        {
+        let fault = match signals.is_dead(probing, &slots.stable) {
+            true => "is unreachable",
+            false if is_deploying && now.since(probing.since) >= LASTING => "fails most requests",
+            false => return None,
+        };
+        if signals.readiness(probing, &slots.spare) != Readiness::Ready {
             return None;
         }
         let text = format!(
-            "users are back on {}, because {} is unreachable",
+            "users are back on {}, because {} {fault}",
             slots.spare, slots.stable
         );
         warn!(service, "{text}");
         Some((
-            slots.evacuated(now),
+            if is_deploying {
+                slots.crossed_over(now)
+            } else {
+                slots.evacuated(now)
+            },
             Some(sentences::alert("taken_back", &text, now)),
         ))
     }

@@ -119,8 +119,10 @@ pub(in crate::releases) fn concerns(service: &str, member: &Member) -> Vec<Strin
         (member.names(), &member.release.phase),
         member.judgement.as_ref(),
     );
-    let alerts = member.concerns().map(Alert::Concern);
-    let alerts = alerts.map(|alert| alert_in_full(alert, service, release, judgement));
+    let alerts = member.concerns().map(|concern| {
+        super::verdict::denials(concern, member)
+            .unwrap_or_else(|| alert_in_full(Alert::Concern(concern), service, release, judgement))
+    });
     alerts.chain(unrouted(service, member)).collect()
 }
 

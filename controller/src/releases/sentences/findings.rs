@@ -65,6 +65,24 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
             place(&test.subject.scope)
         ),
     };
+    if test.subject.check == Check::Test {
+        return match test.result {
+            None => format!(
+                "a test started: {how}, to see whether {stable} can take its users before another job takes over"
+            ),
+            Some(result) if result.verdict == TestVerdict::Unchanged => format!(
+                "{stable} serves worse than {candidate}: {} requests failed or were refused",
+                of(result.during)
+            ),
+            Some(_) => format!("the test of {stable} has ended"),
+        };
+    }
+    let at = test
+        .subject
+        .scope
+        .endpoint()
+        .map(|it| format!(" at {}", it.name()))
+        .unwrap_or_default();
     let fault = match test.subject.measure {
         MeasureKind::Failed => "failed",
         MeasureKind::Unfinished => "were abandoned or stalled",
@@ -74,10 +92,10 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
     };
     let before = of(test.before);
     let Some(result) = test.result else {
-        return format!("a test started: {how}, because {before} requests {fault}");
+        return format!("a test started: {how}, because {before} requests{at} {fault}");
     };
     let numbers = format!(
-        "{} requests {fault} during it, and {before} before",
+        "{} requests{at} {fault} during it, and {before} before",
         of(result.during)
     );
     match result.verdict {

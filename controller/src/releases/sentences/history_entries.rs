@@ -36,6 +36,17 @@ pub(in crate::releases) fn of(proposal: &Proposal, known: &MoveContext<'_>) -> V
             {
                 fields.insert("endpoints".to_owned(), serde_json::json!(table));
             }
+            let is_verdict = matches!(
+                (&event, &proposal.event),
+                (HistoryEvent::Transition { .. }, Some(Event::Judged { .. }))
+            );
+            let rule = known
+                .member
+                .filter(|_| is_verdict)
+                .and_then(sentences::rule);
+            if let Some((rule, fields)) = rule.zip(entry.detail.as_object_mut()) {
+                fields.insert("rule".to_owned(), rule.into());
+            }
             entry
         })
         .collect()

@@ -316,7 +316,7 @@ fn unseen(candidate: &str, around: &Surroundings<'_>) -> String {
             around.unseen.join(", ")
         ),
         names => format!(
-            "{candidate} cannot advance while requests bypass a crashed filter: restart {}",
+            "{candidate} cannot advance while a worker is not responding, because requests may bypass a crashed filter: restart {} if its log shows a crash",
             names.join(", ")
         ),
     }

@@ -4,6 +4,7 @@ use ombre_api::jobs::JobView;
 use ombre_release::builds::Slots;
 use ombre_release::duration::Moment;
 use ombre_release::jobs::{Effect, Job, Kind, Milestone, Outcome, RollbackCause, Stage};
+use ombre_release::machine::Release;
 
 use super::builds::{Commanded, commanded, event};
 use crate::store::NewEntry;
@@ -36,7 +37,7 @@ fn title(job: &Job) -> String {
 }
 
 fn activity(job: &Job, slots: &Slots, place: Option<usize>) -> String {
-    let slot = &slots.spare.name;
+    let slot = &slots.deployed().name;
     match &job.stage {
         Stage::Queued { .. } => format!("queued at place {}", place.unwrap_or_default() + 1),
         Stage::Draining(_) => format!("draining {slot}"),
@@ -66,6 +67,35 @@ pub(in crate::releases) fn takeover(cause: RollbackCause, build: &str) -> String
         RollbackCause::Hotfix => format!("the urgent build {build} takes over"),
         _ => format!("its job has gone, and build {build} takes over"),
     }
+}
+
+/// Why a job does not get the canary of an abandoned build.
+pub(in crate::releases) fn not_taken_over(
+    service: &str,
+    slots: &Slots,
+    release: Option<&Release>,
+    next: &str,
+) -> String {
+    let Slots { stable, spare, .. } = slots;
+    let may_finish = release.is_some_and(|it| it.failed.is_none() && !it.record.stalled);
+    let fix = match spare.build.as_ref().filter(|_| may_finish) {
+        Some(build) => format!(
+            "rerun its pipeline (`ombre release {service} --build {build} -- DEPLOY`), and then this one"
+        ),
+        None => format!(
+            "replace {stable} with `ombre release {service} --build {next} --urgent -- DEPLOY`"
+        ),
+    };
+    format!("{spare} keeps its users, because {stable} serves them worse: {fix}")
+}
+
+/// Why the hotfix or undo of `build` gets the stable slot.
+pub(in crate::releases) fn yielded(slots: &Slots, build: &str) -> String {
+    let Slots { stable, spare, .. } = slots;
+    format!(
+        "{stable} serves worse than {spare}, which is now stable: build {build} is deployed to {} instead",
+        stable.name
+    )
 }
 
 /// The history entry of a step of the jobs, which has led to these slots. `by` is the sender of its event.

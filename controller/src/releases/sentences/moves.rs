@@ -213,6 +213,13 @@ impl MoveContext<'_> {
             .is_some_and(|before| before.probe.is_some());
         let failed_at = proposal.before.as_ref().map_or(from, failed_share);
         let what = match (before, &proposal.after.phase) {
+            (_, Phase::Suspect { .. })
+                if to < from
+                    && proposal.after.test().is_some()
+                    && decisive_test(proposal).is_none() =>
+            {
+                return format!("{candidate} weight {from} -> {to}: the test needs more users");
+            }
             (_, Phase::Suspect { .. }) if from != to && decisive_test(proposal).is_some() => {
                 format!("{candidate} weight {from} -> {to}")
             }

@@ -78,6 +78,9 @@ fn action(
         return super::verdict::split_sessions(release)
             .unwrap_or_else(|| "release a fix, or retry this build manually".to_owned());
     }
+    if let Some(ways_on) = verdict::unanswered(member) {
+        return ways_on;
+    }
     if holds.contains(&Hold::Group) {
         return format!(
             "advance together with {}",

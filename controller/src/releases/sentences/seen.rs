@@ -62,7 +62,22 @@ pub(super) fn seen(member: &Member) -> String {
     if member.seen().traffic.candidate.is_hollow() && !member.terms.promotes_unreached {
         text += ". Warning: nothing shows that it works; set `rollout.on_no_traffic: withdraw`, or run a smoke test with `--smoke`";
     }
-    text + &remarks(member)
+    if let [only] = &member.endpoints().rows[..]
+        && only.endpoint == "GET /"
+    {
+        text += ". Only GET / was requested, possibly by a monitor";
+    }
+    text += &remarks(member);
+    if member
+        .stable_fault()
+        .is_some_and(|it| it.grown_from.is_some())
+    {
+        let stable = &member.names().stable;
+        text += &format!(
+            ". Warning: a rollback may not be safe, because {stable} may be unable to read this build's data"
+        );
+    }
+    text
 }
 
 /// The requests and users of the build, and the error ratio that they rule out.

@@ -2,11 +2,12 @@
 
 use ombre_plan::outcomes::Endpoint;
 use ombre_plan::share::Share;
-use ombre_release::evidence::Sides;
+use ombre_release::evidence::{Concern, Sides};
 use ombre_release::finding::{Check, Count, Finding, Level, Measure, Scope};
 use ombre_release::fleet::{Attempt, Member};
 use ombre_release::machine::{Alert, Release, SplitSessions};
 use ombre_release::triggers::drift::AnswerKind;
+use ombre_release::verdict::Rule;
 
 use super::findings;
 
@@ -123,6 +124,7 @@ pub(super) fn alert(alert: Alert, release: &Release, member: &Member) -> Option<
         candidate, stable, ..
     } = member.names();
     match alert {
+        Alert::Concern(concern) => denials(concern, member),
         Alert::Undecided if release.record.stalled => Some(format!(
             "the release of {candidate} has stalled: it serves {} of the users, and {stable} the rest; see `ombre status {}`",
             release.phase.share(),
@@ -186,4 +188,46 @@ pub(super) fn split_sessions(release: &Release) -> Option<String> {
     Some(format!(
         "{cause}: replace `mint` in `unit` with `{{ header: \":address\" }}`, and retry this build"
     ))
+}
+
+/// `fix (step at once): The candidate fixes a fault of the stable build.`
+pub(in crate::releases) fn rule(member: &Member) -> Option<String> {
+    let rule = member.rule().filter(|it| *it != Rule::NoFault)?;
+    Some(format!(
+        "{} ({}): {}",
+        rule.name(),
+        rule.action(),
+        rule.condition()
+    ))
+}
+
+/// Both ways on for a fault about which a step back has shown nothing.
+pub(super) fn unanswered(member: &Member) -> Option<String> {
+    let fault = member
+        .open_fault()
+        .filter(|_| member.rule() == Some(Rule::Unanswered) && member.release.record.stalled)?;
+    let (
+        service,
+        Attempt {
+            candidate, stable, ..
+        },
+    ) = (member.service(), member.names());
+    let place = fault
+        .scope
+        .endpoint()
+        .map(|it| format!(" at {}", it.name()))
+        .unwrap_or_default();
+    Some(format!(
+        "keep {stable}, because {} requests to {candidate}{place} {}, and too few have reached {stable} to compare: run `ombre rollback {service} --reason WHY`, or `ombre accept {service} --reason WHY` to finish the release",
+        findings::of(fault.candidate),
+        fault.measure
+    ))
+}
+
+/// The requests that a hotfix denies or throttles, if that is all that a concern is about.
+pub(super) fn denials(concern: Concern, member: &Member) -> Option<String> {
+    let all = &member.judgement.as_ref()?.findings;
+    let mut covered = all.iter().filter(|it| concern.covers(it));
+    let first = covered.clone().next()?;
+    covered.all(|it| member.may_be_the_fix(it)).then(|| format!("{}; the hotfix continues, because that may be its purpose: run `ombre rollback {} --reason WHY` if it is not", findings::finding(first, member.names()), member.service()))
 }

@@ -227,6 +227,7 @@ impl World {
         } else {
             Intent::Lease
         };
+        let could_undo = self.fixture.slots("api").usage == Usage::Previous;
         let answer = self.send(run, reserve, lease, is_undo).await;
         let is_new = self.fixture.slots("api").stable.build.as_ref() != Some(&build);
         match &answer {
@@ -248,8 +249,10 @@ impl World {
         if let Ok(Some(slot)) = answer {
             assert!(!self.served.contains(&&*slot), "{slot} has users");
             let is_home = slot == HOME && self.policy.contains("home");
+            // A hotfix gets a home that has no build to take the canary's users.
+            let is_last_resort = build.starts_with("fix") && !could_undo;
             assert!(
-                !is_home || self.promoted.contains(&build),
+                !is_home || self.promoted.contains(&build) || is_last_resort,
                 "home gets {build}"
             );
             self.deployed.remove(&slot);

@@ -1,0 +1,161 @@
+//! Frees a slot for the next job while a build has users on the canary. They go to home if that does no worse.
+//! Otherwise they stay: a hotfix then gets home, and any other job is refused.
+
+use ombre_plan::share::Share;
+use ombre_release::builds::{HomeState, Slots, Usage};
+use ombre_release::fleet::{Member, WayBack};
+use ombre_release::jobs::{Event, RollbackCause, Takeover};
+use ombre_release::machine::{PhaseName, Ramp, Release};
+
+use super::{AuthorizedRequest, BuildError, Intent};
+use crate::releases::Engine;
+use crate::releases::sentences::builds::{Commanded, alert, commanded};
+use crate::releases::sentences::jobs as sentences;
+use crate::store::NewEntry;
+
+impl Engine {
+    /// Which job may ask for a candidate's rollback. That takes its whole group along.
+    pub(super) fn takeover(&self, service: &str, own: &Member, slots: &Slots) -> Takeover {
+        let running = self
+            .fleet
+            .peers(service)
+            .filter(|(_, peer)| !peer.release.is_out());
+        let of_peers = running.map(|(name, peer)| {
+            let slots = self.slots(name).ok().map(|(_, slots)| slots);
+            let orphaned = slots.as_ref().filter(|slots| {
+                let (build, liveness) =
+                    (slots.spare.build.as_deref(), self.heartbeats.liveness(name));
+                build.is_some_and(|it| slots.job_table().is_orphaned(it, &liveness))
+            });
+            takeover_of(peer, orphaned)
+        });
+        of_peers.fold(takeover_of(own, Some(slots)), Takeover::min)
+    }
+
+    /// Takes the canary from a candidate. The job asks again until that is decided.
+    pub(super) async fn take_over(
+        &mut self,
+        request: &AuthorizedRequest,
+        cause: RollbackCause,
+    ) -> Result<(), BuildError> {
+        let AuthorizedRequest {
+            service,
+            actor,
+            reason,
+            ..
+        } = request;
+        let (now, build) = (
+            self.now(),
+            request.request.command.build().unwrap_or_default(),
+        );
+        if self.fleet.request_takeover(service, now) == WayBack::Safe {
+            // A refusal is logged, and the job asks again.
+            drop(
+                self.roll_back(service, actor, sentences::takeover(cause, build))
+                    .await,
+            );
+            return Ok(());
+        }
+        // Below 100%, the better build first gets the rest of the users, if its ramp goes on.
+        let is_settled = |it: &Release| {
+            it.phase.share() == Share::FULL || it.failed.is_some() || it.record.stalled
+        };
+        let keeps_users =
+            |it: &Member| is_settled(&it.release) && it.way_back(now) == WayBack::Worse;
+        if !self.fleet.member(service).is_some_and(keeps_users) {
+            return Ok(());
+        }
+        let (_, slots) = self.slots(service)?;
+        if cause == RollbackCause::Abandoned {
+            let step = self.step_jobs(service, &slots, Event::Leave(&request.request.owner));
+            self.store_step(service, &step, (actor, reason)).await?;
+            return Err(BuildError::NeedsOperator(sentences::not_taken_over(
+                service,
+                &slots,
+                self.release(service),
+                build,
+            )));
+        }
+        if !self.may_swap(service) {
+            return Ok(());
+        }
+        let entry = alert("stable_failed", &sentences::yielded(&slots, build), now);
+        self.swap_slots(service, slots.yielded(now), entry).await
+    }
+
+    /// Undoes a build that was left on the canary, for a hotfix. Like any undo, that is reverted if home does worse.
+    pub(super) async fn vacate_canary(
+        &mut self,
+        request: &AuthorizedRequest,
+    ) -> Result<(), BuildError> {
+        let (service, now) = (&request.service, self.now());
+        let (compiled, slots) = self.slots(service)?;
+        let is_hotfix =
+            request.intent == Intent::Lease && request.options.is_urgent && request.is_new(&slots);
+        let is_due = is_hotfix
+            && !request.request.force
+            && slots.is_away()
+            && slots.usage == Usage::Previous
+            && !(slots.is_spare_failing(now) || self.is_expected_home(service, &slots))
+            && slots
+                .after(&request.request, self.release(service), now)
+                .is_ok_and(|it| it.is_some())
+            && super::moved_with(&compiled, service).is_empty()
+            && self.may_swap(service);
+        if !is_due {
+            return Ok(());
+        }
+        let after = slots.switched(now);
+        let entry = commanded(
+            Commanded::Undo,
+            &after,
+            (&request.actor, &request.reason),
+            now,
+        );
+        self.swap_slots(service, after, entry).await
+    }
+
+    /// An override would pass to another build, and with a sync log the other slot may lack writes.
+    pub(super) fn may_swap(&self, service: &str) -> bool {
+        let spec = self
+            .compiled()
+            .and_then(|it| it.policy.planned_release_of(service));
+        spec.is_some_and(|it| !it.rules.sync_log) && self.overridden_slot(service).is_none()
+    }
+
+    async fn swap_slots(
+        &mut self,
+        service: &str,
+        after: Slots,
+        entry: NewEntry,
+    ) -> Result<(), BuildError> {
+        let (compiled, _) = self.slots(service)?;
+        self.publish_builds(
+            compiled,
+            [(service.to_owned(), (after, Some(entry)))].into(),
+        )
+        .await
+    }
+}
+
+/// Which job may ask for one member's rollback. Without `slots`, only a hotfix may.
+fn takeover_of(member: &Member, slots: Option<&Slots>) -> Takeover {
+    let release = &member.release;
+    let needs_job =
+        slots.is_some_and(|it| it.home_state(Some(release)) == Some(HomeState::Serving));
+    let is_automatic = member.spec.rules.ramp == Ramp::Automatic
+        && (release.promoted
+            || matches!(
+                release.phase.name(),
+                PhaseName::Ramping | PhaseName::Suspect
+            ))
+        && release.paused.is_none()
+        && release.approval.ready.is_none();
+    if member.terms.is_return || release.is_out() {
+        Takeover::Never
+    } else if needs_job && is_automatic {
+        Takeover::IfAbandoned
+    } else {
+        Takeover::ByHotfix
+    }
+}
