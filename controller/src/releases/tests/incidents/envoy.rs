@@ -95,8 +95,12 @@ impl Envoy {
         let mut attempt = Attempt::of(upstreams.answer(slot, request), ROUTE_TIMEOUT);
         host.attempts = 1;
         if let Some(rescuer) = rescuer.filter(|_| matches!(attempt.status, 500 | 503)) {
-            (slot, host.attempts) = (rescuer, 2);
-            attempt = Attempt::of(upstreams.answer(slot, request), ROUTE_TIMEOUT);
+            host.attempts = 2;
+            attempt = Attempt::of(upstreams.answer(rescuer, request), ROUTE_TIMEOUT);
+            // A request that fails twice is lost at the slot that its user is on.
+            if attempt.status == 200 {
+                slot = rescuer;
+            }
         }
 
         let patience = service.traffic.patience * 1000;

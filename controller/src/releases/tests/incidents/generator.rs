@@ -54,6 +54,29 @@ fn shop(random: &mut Random) -> Service {
     for _ in 0..random.pick(&[0, 1, 1, 1, 2, 2]) {
         faults.push(incident(random));
     }
+    // Home fails unnoticed, shortly before the next job needs it.
+    if let Some(next) = jobs.get(1).filter(|_| random.chance(25)) {
+        let start = next.start - random.within(1..20);
+        faults.push(Fault::new(
+            Target::Slot(Slot::Home),
+            symptom(90, random),
+            start,
+        ));
+    }
+    // The idle home is out when the build shows a defect in its watch.
+    if random.chance(6) {
+        let start = random.within(295..350);
+        faults.push(Fault::new(
+            Target::Slot(Slot::Home),
+            random.pick(&OUTAGES),
+            start,
+        ));
+        faults.push(Fault::new(
+            Target::Build("r2"),
+            random.pick(&DEFECTS),
+            start + 5,
+        ));
+    }
     if traffic.has_v2 && random.chance(50) {
         let (symptom, start) = (random.pick(&OUTAGES), random.within(0..500));
         faults.push(Fault::new(Target::Slot(Slot::V2), symptom, start).lasting(120));
@@ -90,7 +113,7 @@ fn traffic(random: &mut Random) -> Traffic {
     Traffic {
         rate,
         users,
-        open_pages: users * random.pick(&[0, 0, 1, 5]) / 10,
+        open_pages: users.min(200) * random.pick(&[0, 0, 1, 5]) / 10,
         patience: random.pick(&[3, 10, 60]),
         has_monitor: random.chance(40),
         bot: random.chance(20).then(|| random.pick(&[404, 500])),

@@ -129,7 +129,13 @@ impl Check<'_> {
                 && self.jobs().any(|(_, run)| run.is_releasing(at))
                 && !self.is_absent(at);
             // Users who are moved there later have their own time, and the third guarantee bounds their loss.
-            let is_entered = self.trace.at(at - 1).share(slot) == 0.0 && second.share(slot) > 0.0;
+            let share = |at| {
+                self.trace
+                    .seconds
+                    .get(at as usize)
+                    .map_or(0.0, |it| it.share(slot))
+            };
+            let is_entered = share(at) == 0.0 && share(at + 1) > 0.0;
             if !is_owed || is_entered {
                 (since, limit) = (at, 45);
                 continue;
@@ -215,6 +221,7 @@ impl Check<'_> {
             _ if is_undisturbed => false,
             _ if is_cancelled || run.deployments.is_empty() => true,
             2 => second.share_of(job) == 0.0,
+            3 => second.share_of(job) > 0.0,
             _ => !is_home,
         };
         match is_true {

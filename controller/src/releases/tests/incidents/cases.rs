@@ -1,0 +1,351 @@
+//! Incidents that are written out. Each also has to keep the four guarantees.
+
+use super::guarantees::{self, Verdict};
+use super::pipeline::KILLED;
+use super::scenario::JobKind::{Normal, Undo, Urgent};
+use super::scenario::Symptom::{AllButRoot, Checkout, Dead, Errors, Hangs, Slow, Unreadable};
+use super::scenario::{Abort, Fault, Job, Onset, Scenario, Service, Slot, Target, Traffic};
+use super::trace::Trace;
+use super::world;
+
+const HOME: Target = Target::Slot(Slot::Home);
+const CANARY: Target = Target::Slot(Slot::Canary);
+const R1: Target = Target::Build("r1");
+const R2: Target = Target::Build("r2");
+const RELEASE: Job = Job::new(Normal, "r2", 10);
+const HOTFIX: Job = Job::new(Urgent, "r2", 10);
+/// A second in the watch of [`RELEASE`], and one in that of [`HOTFIX`].
+const WATCH: u64 = 340;
+const EARLY_WATCH: u64 = 60;
+const TRAFFIC: Traffic = Traffic {
+    rate: 8.0,
+    ..Traffic::BUSY
+};
+
+fn shop(traffic: Traffic, jobs: &[Job], faults: &[Fault]) -> Scenario {
+    let service = Service {
+        name: "shop".to_owned(),
+        traffic,
+        jobs: jobs.to_vec(),
+        faults: faults.to_vec(),
+    };
+    Scenario {
+        services: vec![service],
+        ..Scenario::default()
+    }
+}
+
+/// Plays a scenario whose first service's jobs exit with these codes, and lose at most so many requests.
+#[track_caller]
+fn expect(scenario: &Scenario, exit_codes: &[u8], most_lost: usize) -> Trace {
+    let trace = world::play(scenario);
+    let lost = trace.services[0].lost();
+    println!("{scenario}{trace}  {lost} requests were lost");
+    for (guarantee, verdict) in guarantees::check(scenario, &trace) {
+        assert!(
+            matches!(verdict, Verdict::Untested | Verdict::Kept),
+            "{guarantee:?}: {verdict:?}"
+        );
+    }
+    assert_eq!(trace.services[0].exit_codes(), exit_codes);
+    assert!(lost <= most_lost, "{lost} requests were lost");
+    trace
+}
+
+fn says(trace: &Trace, words: &str) -> bool {
+    trace.timeline.iter().any(|(_, line)| line.contains(words))
+}
+
+/// The slots that a job has deployed to.
+fn deployments(trace: &Trace, job: usize) -> Vec<Slot> {
+    let deployments = trace.services[0].jobs[job].deployments.iter();
+    deployments.map(|(_, slot)| *slot).collect()
+}
+
+const fn aborted(mut job: Job, abort: Abort, second: u64) -> Job {
+    job.abort = Some((abort, second));
+    job
+}
+
+pub(super) fn restart_of_home_beside_a_broken_build(breaks_at: u64) -> Scenario {
+    let faults = [
+        Fault::new(HOME, Dead, 15).lasting(20),
+        Fault::new(R2, Checkout(500), breaks_at),
+    ];
+    shop(Traffic::BUSY, &[RELEASE], &faults)
+}
+
+pub(super) fn open_pages_on_a_dead_home() -> Scenario {
+    let traffic = Traffic {
+        users: 20,
+        open_pages: 8,
+        ..TRAFFIC
+    };
+    shop(traffic, &[RELEASE], &[Fault::new(HOME, Dead, 10)])
+}
+
+pub(super) fn hotfix_beside_a_dead_idle_home() -> Scenario {
+    let jobs = [HOTFIX, Job::new(Urgent, "r3", EARLY_WATCH)];
+    shop(TRAFFIC, &jobs, &[Fault::new(HOME, Dead, 50)])
+}
+
+#[test]
+fn restart_of_home_excuses_no_broken_build() {
+    for breaks_at in [0, 110] {
+        expect(&restart_of_home_beside_a_broken_build(breaks_at), &[2], 450);
+    }
+}
+
+#[test]
+fn flawed_fix_replaces_a_home_that_stays_dead() {
+    let faults = [Fault::new(HOME, Dead, 10), Fault::new(R2, Checkout(404), 0)];
+    expect(&shop(TRAFFIC, &[RELEASE], &faults), &[0], 500);
+}
+
+#[test]
+fn fix_hurries_past_a_home_that_hangs_or_crawls() {
+    for (symptom, patience) in [(Hangs, 3), (Slow(5000), 60)] {
+        let traffic = Traffic {
+            patience,
+            ..TRAFFIC
+        };
+        let trace = expect(
+            &shop(traffic, &[RELEASE], &[Fault::new(R1, symptom, 0)]),
+            &[0],
+            350,
+        );
+        assert_eq!(trace.services[0].at(55).home_share, 0.0);
+    }
+}
+
+#[test]
+fn service_that_is_always_slow_is_not_out() {
+    let slow = Fault::new(Target::Shared, Slow(5000), 0);
+    let trace = expect(
+        &shop(
+            TRAFFIC,
+            &[RELEASE],
+            &[slow, Fault::new(R2, Checkout(500), 0)],
+        ),
+        &[2],
+        30,
+    );
+    assert!(!says(&trace, "fixes a fault"));
+}
+
+#[test]
+fn failing_build_keeps_no_pins() {
+    expect(&open_pages_on_a_dead_home(), &[0], 250);
+}
+
+#[test]
+fn refusals_at_full_share_are_rolled_back() {
+    for (job, start) in [(RELEASE, WATCH), (HOTFIX, 0)] {
+        expect(
+            &shop(TRAFFIC, &[job], &[Fault::new(R2, Checkout(404), start)]),
+            &[2],
+            50,
+        );
+    }
+}
+
+#[test]
+fn refusal_of_both_builds_does_not_hold_the_job() {
+    let fault = Fault::new(Target::Shared, Checkout(404), EARLY_WATCH);
+    expect(&shop(TRAFFIC, &[HOTFIX], &[fault]), &[0], 250);
+}
+
+#[test]
+fn new_403_of_a_hotfix_only_alerts() {
+    let fault = Fault::new(R2, Checkout(403), 0);
+    let trace = expect(&shop(TRAFFIC, &[HOTFIX], &[fault]), &[0], 250);
+    assert!(says(&trace, "403"));
+}
+
+#[test]
+fn few_callers_get_a_rollback_in_the_watch() {
+    for users in [1, 3] {
+        let fault = Fault::new(R2, Checkout(500), WATCH);
+        expect(
+            &shop(Traffic { users, ..TRAFFIC }, &[RELEASE], &[fault]),
+            &[2],
+            50,
+        );
+    }
+}
+
+#[test]
+fn monitor_does_not_cost_a_quiet_service_its_home() {
+    let mut traffic = Traffic {
+        rate: 2.0 / 60.0,
+        users: 2,
+        has_monitor: true,
+        ..TRAFFIC
+    };
+    let fault = Fault::new(R2, AllButRoot, 0);
+    for job in [RELEASE, HOTFIX] {
+        let trace = world::play(&shop(traffic, &[job], &[fault]));
+        assert_eq!(deployments(&trace, 0), [Slot::Canary], "{trace}");
+        assert!(
+            matches!(trace.services[0].exit_codes()[..], [2 | 3]),
+            "{trace}"
+        );
+    }
+    traffic.rate = 0.0;
+    let trace = expect(&shop(traffic, &[RELEASE], &[fault]), &[0], 0);
+    assert!(says(&trace, "Only GET / was requested"));
+}
+
+#[test]
+fn rollback_does_not_wait_for_other_services() {
+    let mut scenario = shop(
+        Traffic::BUSY,
+        &[RELEASE],
+        &[Fault::new(R2, Checkout(500), 0)],
+    );
+    for name in ["stock", "search", "ads", "mail"] {
+        let service = Service {
+            name: name.to_owned(),
+            ..scenario.services[0].clone()
+        };
+        scenario.services.push(service);
+    }
+    let trace = expect(&scenario, &[2], 15);
+    assert!(
+        trace
+            .services
+            .iter()
+            .all(|it| it.exit_codes() == [2] && it.lost() <= 15)
+    );
+}
+
+#[test]
+fn verdict_warns_of_data_that_stable_cannot_read() {
+    let trace = expect(
+        &shop(Traffic::BUSY, &[RELEASE], &[Fault::new(R1, Unreadable, 0)]),
+        &[0],
+        900,
+    );
+    assert!(says(&trace, "a rollback may not be safe"));
+}
+
+#[test]
+fn restart_of_home_does_not_bring_a_failed_build_back() {
+    for symptom in [Errors(100), Errors(40)] {
+        let mut scenario = shop(Traffic::BUSY, &[RELEASE], &[Fault::new(R2, symptom, 0)]);
+        let (rollback, _) = expect(&scenario, &[2], 30).services[0].jobs[0]
+            .exit
+            .unwrap();
+        let restart = Fault::new(HOME, Dead, rollback + 5).lasting(6);
+        scenario.services[0].faults.push(restart);
+        let trace = expect(&scenario, &[2], 160);
+        // A build that serves most requests may get its users back while home is down.
+        let first = if matches!(symptom, Errors(100)) {
+            rollback
+        } else {
+            rollback + 25
+        };
+        for second in first..=rollback + 25 {
+            assert_eq!(trace.services[0].at(second).home_share, 1.0);
+        }
+    }
+}
+
+#[test]
+fn group_stops_stepping_back_once_one_home_is_worse() {
+    let jobs = [RELEASE, Job::new(Urgent, "r3", WATCH)];
+    let mut scenario = shop(
+        Traffic::BUSY,
+        &jobs,
+        &[Fault::new(R1, AllButRoot, WATCH - 10)],
+    );
+    let mut stock = shop(TRAFFIC, &[RELEASE], &[]).services.remove(0);
+    stock.name = "stock".to_owned();
+    scenario.services.push(stock);
+    scenario.is_group = true;
+    expect(&scenario, &[2, 0], 400);
+}
+
+#[test]
+fn hotfix_takes_the_canary_if_home_serves() {
+    let trace = expect(
+        &shop(TRAFFIC, &[HOTFIX, Job::new(Urgent, "r3", EARLY_WATCH)], &[]),
+        &[2, 0],
+        0,
+    );
+    assert_eq!(deployments(&trace, 1), [Slot::Canary, Slot::Home]);
+}
+
+#[test]
+fn hotfix_ramps_on_a_home_that_fails() {
+    let trace = expect(&hotfix_beside_a_dead_idle_home(), &[2, 0], 20);
+    assert_eq!(deployments(&trace, 1), [Slot::Home]);
+}
+
+#[test]
+fn next_job_leaves_users_with_the_build_that_works() {
+    let jobs = [
+        aborted(HOTFIX, Abort::Cancel, 55),
+        Job::new(Normal, "r3", EARLY_WATCH),
+    ];
+    let trace = expect(
+        &shop(TRAFFIC, &jobs, &[Fault::new(R1, Errors(40), 50)]),
+        &[2, 1],
+        20,
+    );
+    assert!(says(&trace, "`ombre release shop --build r2 -- DEPLOY`"));
+}
+
+#[test]
+fn users_leave_a_canary_that_dies_while_home_deploys() {
+    for symptom in [Dead, Errors(100)] {
+        let fault = Fault {
+            onset: Onset::HomeDeployment(3),
+            ..Fault::new(CANARY, symptom, 0)
+        };
+        expect(
+            &shop(TRAFFIC, &[Job { pull: 70, ..HOTFIX }], &[fault]),
+            &[0],
+            140,
+        );
+    }
+}
+
+#[test]
+fn hotfix_ships_past_a_build_that_was_left_on_the_canary() {
+    let jobs = [
+        aborted(HOTFIX, Abort::Kill, EARLY_WATCH),
+        Job::new(Urgent, "r3", 200),
+    ];
+    let trace = expect(&shop(TRAFFIC, &jobs, &[]), &[KILLED, 0], 0);
+    assert_eq!(deployments(&trace, 1), [Slot::Canary, Slot::Home]);
+    let trace = expect(
+        &shop(TRAFFIC, &jobs, &[Fault::new(HOME, Dead, 100)]),
+        &[KILLED, 0],
+        40,
+    );
+    assert_eq!(deployments(&trace, 1), [Slot::Home]);
+}
+
+#[test]
+fn second_hotfix_does_not_wait_for_a_partial_one() {
+    let jobs = [HOTFIX, Job::new(Urgent, "r3", EARLY_WATCH)];
+    let faults = [
+        Fault::new(R1, Errors(100), 0),
+        Fault::new(R2, Checkout(500), 0),
+    ];
+    let trace = expect(&shop(TRAFFIC, &jobs, &faults), &[2, 0], 300);
+    assert!(trace.services[0].jobs[1].released < Some(EARLY_WATCH + 30));
+}
+
+#[test]
+fn undo_passes_running_and_waiting_jobs() {
+    let later = |build, start| Job::new(Normal, build, start);
+    let jobs = [
+        HOTFIX,
+        later("r3", 20),
+        later("r4", 21),
+        Job::new(Undo, "r1", 260),
+    ];
+    expect(&shop(TRAFFIC, &jobs, &[]), &[0, 2, 2, 0], 0);
+}
