@@ -127,93 +127,6 @@ async fn experiment_ends_with_its_build() -> Result<()> {
 }
 
 #[tokio::test]
-async fn users_of_a_group_are_evidence_at_weight_zero() -> Result<()> {
-    let rescuing = manual_policy(0).replace("degrade: {", "degrade: { rescue: {},");
-    setup(&rescuing)
-        .run(async |stack| {
-            let _load = traffic(stack)?;
-            for (slot, policy) in [("v2", &rescuing), ("v1", &manual_policy(0))] {
-                let policy = policy.replace("errors: 0.2", "errors: 0.05");
-                stack
-                    .change_policy(&format!("{policy}{ON_CANDIDATE}      salt: on-{slot}\n"))
-                    .await?;
-                upstream(stack, slot).set_faults(Faults {
-                    fail: 0.22,
-                    ..Faults::default()
-                });
-                run(
-                    stack,
-                    &format!("release shop --build on-{slot} -- true"),
-                    2,
-                    "rolled back",
-                )
-                .await?;
-                eventually(LONG, "only that group has failures", async || {
-                    let (_, metrics) = stack.controller.text("/metrics").await?;
-                    let failing = Vec::from_iter(metrics.lines().filter(|it| {
-                        it.starts_with("ombre_group_failed_requests_total") && !it.ends_with(" 0")
-                    }));
-                    ensure!(
-                        matches!(failing[..], [line] if line.contains("\"new\"")),
-                        "{failing:?}"
-                    );
-                    Ok(())
-                })
-                .await?;
-                repair(stack, slot).await?;
-            }
-            Ok(())
-        })
-        .await
-}
-
-#[tokio::test]
-async fn build_that_fails_one_group_does_not_stop_it() -> Result<()> {
-    // The rollback takes longer than it takes to find a harmful group.
-    let policy = manual_policy(50).replace("sustained: {", "sustained: { for: 12s,")
-        + &ON_CANDIDATE.replace(", version: candidate", "")
-        + "      on_harm: stop\n";
-    setup(&policy)
-        .run(async |stack| {
-            let mut shots = Vec::new();
-            for user in 0..400 {
-                let ask =
-                    |method| Ask::new(method, "/shop/a").header("x-user-id", user.to_string());
-                let is_new = stack
-                    .ask(&ask("GET"))
-                    .await?
-                    .echo()?
-                    .header("x-ombre-group")
-                    == Some("look=new");
-                shots.push(Shot::new(
-                    "user",
-                    ask(if is_new { "POST" } else { "GET" }),
-                    None,
-                ));
-            }
-            let _load = Load::start(stack.envoy.address(), 4, PACE, shots)?;
-            for slot in ["v2", "v1"] {
-                upstream(stack, slot).set_faults(Faults {
-                    fail: 0.6,
-                    ..failing_writes()
-                });
-                run(
-                    stack,
-                    &format!("release shop --build on-{slot} -- true"),
-                    2,
-                    "rolled back",
-                )
-                .await?;
-                repair(stack, slot).await?;
-                let history = printed(stack, &["history", "shop"])?;
-                ensure!(!history.contains("experiment look"), "{history}");
-            }
-            Ok(())
-        })
-        .await
-}
-
-#[tokio::test]
 async fn raising_a_group_needs_the_role_for_each_member() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let file = dir.path().join("access.yaml");
@@ -279,4 +192,96 @@ async fn freeze_and_smoke_test_follow_each_build() -> Result<()> {
         }
         Ok(())
     }).await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn build_that_fails_one_group_does_not_stop_it() -> Result<()> {
+        // The rollback takes longer than it takes to find a harmful group.
+        let policy = manual_policy(50).replace("sustained: {", "sustained: { for: 12s,")
+            + &ON_CANDIDATE.replace(", version: candidate", "")
+            + "      on_harm: stop\n";
+        setup(&policy)
+            .run(async |stack| {
+                let mut shots = Vec::new();
+                for user in 0..400 {
+                    let ask =
+                        |method| Ask::new(method, "/shop/a").header("x-user-id", user.to_string());
+                    let is_new = stack
+                        .ask(&ask("GET"))
+                        .await?
+                        .echo()?
+                        .header("x-ombre-group")
+                        == Some("look=new");
+                    shots.push(Shot::new(
+                        "user",
+                        ask(if is_new { "POST" } else { "GET" }),
+                        None,
+                    ));
+                }
+                let _load = Load::start(stack.envoy.address(), 4, PACE, shots)?;
+                for slot in ["v2", "v1"] {
+                    upstream(stack, slot).set_faults(Faults {
+                        fail: 0.6,
+                        ..failing_writes()
+                    });
+                    run(
+                        stack,
+                        &format!("release shop --build on-{slot} -- true"),
+                        2,
+                        "rolled back",
+                    )
+                    .await?;
+                    repair(stack, slot).await?;
+                    let history = printed(stack, &["history", "shop"])?;
+                    ensure!(!history.contains("experiment look"), "{history}");
+                }
+                Ok(())
+            })
+            .await
+    }
+
+    #[tokio::test]
+    async fn users_of_a_group_are_evidence_at_weight_zero() -> Result<()> {
+        let rescuing = manual_policy(0).replace("degrade: {", "degrade: { rescue: {},");
+        setup(&rescuing)
+            .run(async |stack| {
+                let _load = traffic(stack)?;
+                for (slot, policy) in [("v2", &rescuing), ("v1", &manual_policy(0))] {
+                    let policy = policy.replace("errors: 0.2", "errors: 0.05");
+                    stack
+                        .change_policy(&format!("{policy}{ON_CANDIDATE}      salt: on-{slot}\n"))
+                        .await?;
+                    upstream(stack, slot).set_faults(Faults {
+                        fail: 0.22,
+                        ..Faults::default()
+                    });
+                    run(
+                        stack,
+                        &format!("release shop --build on-{slot} -- true"),
+                        2,
+                        "rolled back",
+                    )
+                    .await?;
+                    eventually(LONG, "only that group has failures", async || {
+                        let (_, metrics) = stack.controller.text("/metrics").await?;
+                        let failing = Vec::from_iter(metrics.lines().filter(|it| {
+                            it.starts_with("ombre_group_failed_requests_total")
+                                && !it.ends_with(" 0")
+                        }));
+                        ensure!(
+                            matches!(failing[..], [line] if line.contains("\"new\"")),
+                            "{failing:?}"
+                        );
+                        Ok(())
+                    })
+                    .await?;
+                    repair(stack, slot).await?;
+                }
+                Ok(())
+            })
+            .await
+    }
 }

@@ -206,42 +206,6 @@ async fn separate_commands_finish_under_an_adopted_home() -> Result<()> {
 }
 
 #[tokio::test]
-async fn group_goes_home_and_is_undone_together() -> Result<()> {
-    let api = quick_policy("home: v1, watch: 2s, group: store");
-    let (_, ui) = api.split_once("services:\n").context("no service")?;
-    let policy = format!("{api}{}", ui.replace("shop", "ui").replace("pages", "ui"));
-    Setup::new(&policy)
-        .run(async |stack| {
-            fs::write(stack.dir().join("deploy"), DEPLOY)?;
-            let shot = |path, user: u32| {
-                Shot::new(
-                    "user",
-                    Ask::get(path).header("x-user-id", user.to_string()),
-                    None,
-                )
-            };
-            let shots = (0..200).flat_map(|user| [shot("/ui/a", user), shot("/shop/a", user)]);
-            let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, shots.collect())?;
-            for (options, build) in [("--build a", "a"), ("--build b", "b"), ("--undo", "a")] {
-                let job = start(stack, &line(options))?;
-                if options == "--undo" {
-                    prints(
-                        stack,
-                        &["status", "shop"],
-                        "build b on v1 is stable; build a on v2 is idle",
-                    )
-                    .await?;
-                }
-                let outcome = format!("build {build} is promoted, and stable on v1");
-                run(stack, &line(options).replace("shop", "ui"), 0, &outcome).await?;
-                ends(job, 0, &outcome).await?;
-            }
-            load.stop().await?.check()
-        })
-        .await
-}
-
-#[tokio::test]
 async fn pause_keeps_the_way_back_and_undo_repairs_home() -> Result<()> {
     with_home(async |stack| {
         let _load = traffic(stack)?;
@@ -300,39 +264,6 @@ async fn failing_build_is_not_deployed_to_home() -> Result<()> {
 }
 
 #[tokio::test]
-async fn first_release_is_undone_by_naming_the_build_before_it() -> Result<()> {
-    with_home(async |stack| {
-        let load = traffic(stack)?;
-        run(stack, &line("--build a"), 0, "stable on v1").await?;
-        run(stack, &line("--undo"), 1, "Name it with `--undo --build").await?;
-        run(
-            stack,
-            &line("--undo --build first"),
-            0,
-            "build first is promoted, and stable on v1",
-        )
-        .await?;
-        deployed(stack, "v2=a v1=a v2=first v1=first").await?;
-        run(
-            stack,
-            "release shop --stable v2",
-            0,
-            "build first on v2 is stable",
-        )
-        .await?;
-        run(
-            stack,
-            "rollback shop --reason why",
-            1,
-            "--undo --build a --",
-        )
-        .await?;
-        load.stop().await?.check()
-    })
-    .await
-}
-
-#[tokio::test]
 async fn users_return_home_if_a_reboot_leaves_the_canary_down() -> Result<()> {
     for (watch, status) in [("1s", "v1 is reserved"), ("5m", "is being watched")] {
         with_deploy(quick(&format!("home: v1, watch: {watch}")), async |stack| {
@@ -355,4 +286,77 @@ async fn users_return_home_if_a_reboot_leaves_the_canary_down() -> Result<()> {
         .context(status)?;
     }
     Ok(())
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn group_goes_home_and_is_undone_together() -> Result<()> {
+        let api = quick_policy("home: v1, watch: 2s, group: store");
+        let (_, ui) = api.split_once("services:\n").context("no service")?;
+        let policy = format!("{api}{}", ui.replace("shop", "ui").replace("pages", "ui"));
+        Setup::new(&policy)
+            .run(async |stack| {
+                fs::write(stack.dir().join("deploy"), DEPLOY)?;
+                let shot = |path, user: u32| {
+                    Shot::new(
+                        "user",
+                        Ask::get(path).header("x-user-id", user.to_string()),
+                        None,
+                    )
+                };
+                let shots = (0..200).flat_map(|user| [shot("/ui/a", user), shot("/shop/a", user)]);
+                let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, shots.collect())?;
+                for (options, build) in [("--build a", "a"), ("--build b", "b"), ("--undo", "a")] {
+                    let job = start(stack, &line(options))?;
+                    if options == "--undo" {
+                        prints(
+                            stack,
+                            &["status", "shop"],
+                            "build b on v1 is stable; build a on v2 is idle",
+                        )
+                        .await?;
+                    }
+                    let outcome = format!("build {build} is promoted, and stable on v1");
+                    run(stack, &line(options).replace("shop", "ui"), 0, &outcome).await?;
+                    ends(job, 0, &outcome).await?;
+                }
+                load.stop().await?.check()
+            })
+            .await
+    }
+
+    #[tokio::test]
+    async fn first_release_is_undone_by_naming_the_build_before_it() -> Result<()> {
+        with_home(async |stack| {
+            let load = traffic(stack)?;
+            run(stack, &line("--build a"), 0, "stable on v1").await?;
+            run(stack, &line("--undo"), 1, "Name it with `--undo --build").await?;
+            run(
+                stack,
+                &line("--undo --build first"),
+                0,
+                "build first is promoted, and stable on v1",
+            )
+            .await?;
+            deployed(stack, "v2=a v1=a v2=first v1=first").await?;
+            run(
+                stack,
+                "release shop --stable v2",
+                0,
+                "build first on v2 is stable",
+            )
+            .await?;
+            run(
+                stack,
+                "rollback shop --reason why",
+                1,
+                "--undo --build a --",
+            )
+            .await?;
+            load.stop().await?.check()
+        })
+        .await
+    }
 }

@@ -106,26 +106,6 @@ async fn form_that_stops_redirecting_is_rolled_back() -> Result<()> {
 }
 
 #[tokio::test]
-async fn verdict_has_the_line_that_declares_a_change() -> Result<()> {
-    let test = async |stack: &mut Stack| {
-        serve_invoices(&stack.v1, 4000).await?;
-        serve_invoices(&stack.v2, 100).await?;
-        let _customers = customers(stack, "GET")?;
-        let line = format!(
-            "ombre release shop --build 1 --retry --expect 'GET /shop/invoices/* 200' --drain 9s --controller http://{} -- true",
-            stack.controller.address()
-        );
-        run(stack, "release shop --build 1 --drain 9s -- true", 2, &line).await?;
-        let mut retry = stack
-            .controller
-            .cli(&["release", "shop", "--build", "1", "--retry"])?;
-        retry.args(["--expect", "GET /shop/invoices/* 200", "--", "true"]);
-        ends(retry.stdout(Stdio::piped()).spawn()?, 0, "is promoted").await
-    };
-    setup("12s").run(test).await
-}
-
-#[tokio::test]
 async fn build_without_traffic_is_inconclusive_and_frees_the_slot() -> Result<()> {
     let test = async |stack: &mut Stack| {
         run(
@@ -213,5 +193,25 @@ mod long {
                 .await
             })
             .await
+    }
+
+    #[tokio::test]
+    async fn verdict_has_the_line_that_declares_a_change() -> Result<()> {
+        let test = async |stack: &mut Stack| {
+            serve_invoices(&stack.v1, 4000).await?;
+            serve_invoices(&stack.v2, 100).await?;
+            let _customers = customers(stack, "GET")?;
+            let line = format!(
+                "ombre release shop --build 1 --retry --expect 'GET /shop/invoices/* 200' --drain 9s --controller http://{} -- true",
+                stack.controller.address()
+            );
+            run(stack, "release shop --build 1 --drain 9s -- true", 2, &line).await?;
+            let mut retry = stack
+                .controller
+                .cli(&["release", "shop", "--build", "1", "--retry"])?;
+            retry.args(["--expect", "GET /shop/invoices/* 200", "--", "true"]);
+            ends(retry.stdout(Stdio::piped()).spawn()?, 0, "is promoted").await
+        };
+        setup("12s").run(test).await
     }
 }
