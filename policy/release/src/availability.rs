@@ -191,20 +191,19 @@ impl Availability {
 
     /// The ticks in which a version had requests.
     fn ticks(&self, side: Side) -> impl Iterator<Item = (Moment, Requests)> {
-        let ticks = self
-            .ticks
-            .iter()
-            .map(move |(at, tick)| match self.is_prompt {
-                true => (*at, tick[side]),
-                false => (
-                    *at,
-                    Requests {
-                        abandoned: 0,
-                        late: 0,
-                        ..tick[side]
-                    },
-                ),
-            });
+        // A late answer is better than an error. The candidate's only count to show that both versions are slow.
+        let counts_late =
+            side == Side::Stable || self.ticks.iter().any(|(_, tick)| tick.stable.late > 0);
+        let ticks = self.ticks.iter().map(move |(at, tick)| {
+            let mut requests = tick[side];
+            if !self.is_prompt {
+                requests.abandoned = 0;
+            }
+            if !(self.is_prompt && counts_late) {
+                requests.late = 0;
+            }
+            (*at, requests)
+        });
         ticks.filter(|(_, tick)| tick.all > 0)
     }
 }

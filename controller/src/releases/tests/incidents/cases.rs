@@ -267,6 +267,21 @@ fn group_stops_stepping_back_once_one_home_is_worse() {
 }
 
 #[test]
+fn takeover_prefers_a_slow_build_to_a_dead_home() {
+    let jobs = [RELEASE, Job::new(Urgent, "r3", WATCH)];
+    let faults = [
+        Fault::new(R1, Errors(100), WATCH - 16),
+        Fault::new(R2, Slow(5000), WATCH - 11),
+    ];
+    let traffic = Traffic {
+        patience: 10,
+        ..TRAFFIC
+    };
+    let trace = expect(&shop(traffic, &jobs, &faults), &[2, 0], 50);
+    assert_eq!(deployments(&trace, 1), [Slot::Home]);
+}
+
+#[test]
 fn hotfix_takes_the_canary_if_home_serves() {
     let trace = expect(
         &shop(TRAFFIC, &[HOTFIX, Job::new(Urgent, "r3", EARLY_WATCH)], &[]),

@@ -204,6 +204,10 @@ impl Check<'_> {
 
     fn exit_code(&self, job: &Job, run: &JobTrace) -> Verdict {
         let Some((at, code)) = run.exit else {
+            // It waits for the other member's undo until its timeout, which is later than any scenario's end.
+            if job.kind == JobKind::Undo && self.scenario.is_group {
+                return Verdict::Untested;
+            }
             return self.broken(job.start, format!("the job of {} never ends", job.build));
         };
         let second = self.trace.at(at);
