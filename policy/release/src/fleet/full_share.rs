@@ -250,12 +250,18 @@ impl Member {
         faults
     }
 
-    /// Errors on which no trigger acts, because of what the stable version did earlier.
+    /// Errors on which no trigger acts, because of what the stable version did earlier, or because a step back has
+    /// restarted their windows.
     fn unjudged_errors(&self, now: Moment) -> Option<Finding> {
         let release = &self.release;
         let is_excused = self.stable_fault.is_some()
             || release.stable_failed.is_some()
             || release.shared_fault.is_some()
+            || self
+                .inquiry
+                .last
+                .as_ref()
+                .is_some_and(|it| it.conclusion == Conclusion::Ended)
             || self.inquiry.running.is_some();
         let lost = |span| self.availability.after(now.before(span)).candidate.lost();
         let (window, limit) = (self.spec.settings.evidence.window, self.judge.error_limit());

@@ -14,6 +14,8 @@ use crate::tick::Sides;
 const SEVERAL_USERS: usize = 4;
 const MANY_USERS: usize = 8;
 const LEAST_REQUESTS: u64 = 4;
+/// A streak of fewer users has to be less likely than this.
+const CHANCE: f64 = 1e-6;
 /// An endpoint is new if the stable version should have had this many of its requests, and had none.
 const NEW: f64 = 8.0;
 /// A shorter streak may be a burst.
@@ -38,6 +40,17 @@ struct Streak {
     last: Moment,
     requests: u64,
     users: BTreeSet<Option<u32>>,
+}
+
+impl Streak {
+    /// Whether the endpoint's earlier requests explain it, as with a bot that fails between the successes of a few users.
+    fn may_be_chance(&self, all: Count) -> bool {
+        let earlier = Count {
+            hits: all.hits.saturating_sub(self.requests),
+            trials: all.trials.saturating_sub(self.requests),
+        };
+        earlier.ratio().powf(self.requests as f64) > CHANCE
+    }
 }
 
 impl Answers {
@@ -133,6 +146,9 @@ impl Table {
             (false, _) if streak.answer.is_refusal() && (is_usual || is_new) => return false,
             (false, _) if streak.answer.is_refusal() => MANY_USERS,
             (_, true) => SEVERAL_USERS,
+            (true, false) if streak.may_be_chance(candidate.harmed + stable.harmed) => {
+                SEVERAL_USERS
+            }
             (_, false) => 1,
         };
         streak.users.len() >= least_users

@@ -4,7 +4,9 @@ use super::guarantees::{self, Verdict};
 use super::pipeline::KILLED;
 use super::scenario::JobKind::{Normal, Undo, Urgent};
 use super::scenario::Symptom::{AllButRoot, Checkout, Dead, Errors, Hangs, Slow, Unreadable};
-use super::scenario::{Abort, Fault, Job, Onset, Scenario, Service, Slot, Target, Traffic};
+use super::scenario::{
+    Abort, Absence, Fault, Job, Onset, Scenario, Service, Slot, Target, Traffic,
+};
 use super::trace::Trace;
 use super::world;
 
@@ -279,6 +281,47 @@ fn takeover_prefers_a_slow_build_to_a_dead_home() {
     };
     let trace = expect(&shop(traffic, &jobs, &faults), &[2, 0], 50);
     assert_eq!(deployments(&trace, 1), [Slot::Home]);
+}
+
+#[test]
+fn bot_among_few_users_fails_no_build() {
+    let traffic = Traffic {
+        users: 20,
+        open_pages: 10,
+        patience: 60,
+        has_monitor: false,
+        bot: Some(500),
+        ..TRAFFIC
+    };
+    let mut scenario = shop(
+        traffic,
+        &[Job {
+            pull: 70,
+            ..RELEASE
+        }],
+        &[],
+    );
+    // With these arrivals, only the bot calls its endpoint for seven seconds of the watch.
+    scenario.seed = 31058;
+    expect(&scenario, &[0], 0);
+}
+
+/// Such errors show at one endpoint now and then, which must not use up the watch with steps back that end early.
+#[test]
+fn scattered_errors_in_the_watch_are_rolled_back() {
+    let traffic = Traffic {
+        rate: 6.0,
+        ..Traffic::BUSY
+    };
+    let mut scenario = shop(traffic, &[RELEASE], &[Fault::new(R2, Errors(30), 435)]);
+    scenario.services[0].name = "stock".to_owned();
+    scenario.absence = Some(Absence {
+        start: 281,
+        lasts: 21,
+        restarts: true,
+    });
+    scenario.seed = 31259;
+    expect(&scenario, &[2], 150);
 }
 
 #[test]
