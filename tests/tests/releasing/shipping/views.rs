@@ -124,6 +124,8 @@ async fn good_release_is_short_in_a_log_and_one_view_in_a_terminal() -> Result<(
         stack
             .change_policy(
                 &quick_policy("home: v1, within: 6s, watch: 2s")
+                    // The log has the newest move at each poll, so a step has to outlast a slow poll.
+                    .replace("hold: 500ms", "hold: 2s")
                     .replace("degrade: {", "degrade: { disable: [latency, tail, volume],"),
             )
             .await?;
