@@ -36,6 +36,7 @@ pub use imported::{add_sentences, state_after};
 pub(super) use moves::{LastMove, MoveContext, began, edited, gate_answered, promoted};
 pub use triggers::TriggerView;
 pub(super) use triggers::triggers;
+pub(super) use verdict::rule;
 
 #[cfg(test)]
 mod tests;
@@ -44,4 +45,3 @@ mod tests;
 fn command(name: &str, service: &str) -> String {
     format!("`ombre {name} {service} --reason WHY`")
 }
-pub(super) use verdict::rule;

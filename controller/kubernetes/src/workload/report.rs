@@ -156,8 +156,10 @@ fn state<'v>(
                 "the Deployment `{name}` has no available pod, so the last candidate keeps its users until its verdict: to ship sooner, repair the pods, or run `kubectl rollout resume`"
             ),
         ),
-        Stage::Releasing(_) if view.is_needed() => waiting(&format!("the pods of `{name}` fail requests, so the last candidate keeps its users until its verdict")),
-_ if view.is_approved() && is_rolling(view) => {
+        Stage::Releasing(_) if view.is_needed() => waiting(&format!(
+            "the pods of `{name}` fail requests, so the last candidate keeps its users until its verdict"
+        )),
+        _ if view.is_approved() && is_rolling(view) => {
             rolling(format!("the Deployment `{name}` is rolling out"))
         }
         _ if view.is_approved() && view.is_routed => (

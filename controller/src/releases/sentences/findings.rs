@@ -77,12 +77,7 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
             Some(_) => format!("the test of {stable} has ended"),
         };
     }
-    let at = test
-        .subject
-        .scope
-        .endpoint()
-        .map(|it| format!(" at {}", it.name()))
-        .unwrap_or_default();
+    let at = at_endpoint(&test.subject.scope);
     let fault = match test.subject.measure {
         MeasureKind::Failed => "failed",
         MeasureKind::Unfinished => "were abandoned or stalled",
@@ -129,4 +124,12 @@ fn place(scope: &Scope) -> String {
         Scope::Zone(zone) => format!("in the zone {zone}"),
         Scope::Envoy(node) => format!("at the Envoy {node}"),
     }
+}
+
+/// ` at GET /cart`, or nothing if the scope is not an endpoint.
+pub(super) fn at_endpoint(scope: &Scope) -> String {
+    scope
+        .endpoint()
+        .map(|it| format!(" at {}", it.name()))
+        .unwrap_or_default()
 }

@@ -98,11 +98,7 @@ pub(super) fn stable_fault(member: &Member) -> Option<String> {
     let Attempt {
         candidate, stable, ..
     } = member.names();
-    let place = fault
-        .scope
-        .endpoint()
-        .map(|it| format!(" at {}", it.name()))
-        .unwrap_or_default();
+    let place = findings::at_endpoint(&fault.scope);
     let counts = format!(
         "{} requests to {stable} {} ({candidate}: {})",
         findings::of(fault.requests.stable),
@@ -206,17 +202,11 @@ pub(super) fn unanswered(member: &Member) -> Option<String> {
     let fault = member
         .open_fault()
         .filter(|_| member.rule() == Some(Rule::Unanswered) && member.release.record.stalled)?;
-    let (
-        service,
-        Attempt {
-            candidate, stable, ..
-        },
-    ) = (member.service(), member.names());
-    let place = fault
-        .scope
-        .endpoint()
-        .map(|it| format!(" at {}", it.name()))
-        .unwrap_or_default();
+    let service = member.service();
+    let Attempt {
+        candidate, stable, ..
+    } = member.names();
+    let place = findings::at_endpoint(&fault.scope);
     Some(format!(
         "keep {stable}, because {} requests to {candidate}{place} {}, and too few have reached {stable} to compare: run `ombre rollback {service} --reason WHY`, or `ombre accept {service} --reason WHY` to finish the release",
         findings::of(fault.candidate),
@@ -229,5 +219,12 @@ pub(super) fn denials(concern: Concern, member: &Member) -> Option<String> {
     let all = &member.judgement.as_ref()?.findings;
     let mut covered = all.iter().filter(|it| concern.covers(it));
     let first = covered.clone().next()?;
-    covered.all(|it| member.may_be_the_fix(it)).then(|| format!("{}; the hotfix continues, because that may be its purpose: run `ombre rollback {} --reason WHY` if it is not", findings::finding(first, member.names()), member.service()))
+    let is_intended = covered.all(|it| member.may_be_the_fix(it));
+    is_intended.then(|| {
+        format!(
+            "{}; the hotfix continues, because that may be its purpose: run {} if it is not",
+            findings::finding(first, member.names()),
+            super::command("rollback", member.service())
+        )
+    })
 }
