@@ -303,6 +303,11 @@ fn bot_among_few_users_fails_no_build() {
     );
     // With these arrivals, only the bot calls its endpoint for seven seconds of the watch.
     scenario.seed = 31058;
+    scenario.absence = Some(Absence {
+        start: 344,
+        lasts: 16,
+        restarts: false,
+    });
     expect(&scenario, &[0], 0);
 }
 
