@@ -48,6 +48,8 @@ impl Engine {
         let reconciled = self.fleet.reconcile(&specs, &self.circumstances(None));
         self.fleet
             .know_terms(|service| active.compiled.policy.terms_of(service));
+        self.fleet
+            .know_changes(|service| active.compiled.policy.changes_of(service));
         let builds = &active.compiled.slots.builds;
         self.fleet
             .know_names(|service| Some(builds.get(service)?.names()));

@@ -214,10 +214,13 @@ impl InFlight {
         let remark = self
             .request
             .remark(response.and_then(|it| it.remark(ending)));
-        if !self
+        if self
             .request
             .is_expected(ending, response.map_or(0, Response::code))
         {
+            self.request
+                .count_expected(sinks.batch, sinks.sampler, ending, latency);
+        } else {
             let shape = response
                 .and_then(Response::shape)
                 .filter(|shape| self.is_comparable(*shape, remark));

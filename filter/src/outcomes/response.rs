@@ -205,13 +205,14 @@ impl Response {
 
     pub(super) fn shape(&self) -> Option<Shape> {
         let bytes = match self.head.body {
+            Body::Whole if self.head.code == 204 => return Some(Shape::NO_CONTENT),
             Body::Whole if self.head.is_complete => self.bytes,
             _ => self.unary_bytes()?,
         };
         let is_compressed = self.head.body == Body::Grpc && self.start.first() == Some(&1);
         Some(Shape::new(
             self.content,
-            self.is_encoded || is_compressed,
+            bytes > 0 && (self.is_encoded || is_compressed),
             bytes,
         ))
     }

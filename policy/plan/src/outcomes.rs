@@ -36,7 +36,7 @@ pub use endpoint::Endpoint;
 pub(crate) use endpoint::is_chunk;
 pub use error_rule::ErrorRule;
 pub use exemplar::Exemplar;
-pub use expected::{ExpectedChange, ExpectedChangeError};
+pub use expected::{ExpectedChange, ExpectedChangeError, ExpectedLinesError};
 pub use latency::Latency;
 pub use outcome::{Fingerprint, Origin, Outcome, OutcomeDetails};
 pub(crate) use remark::is_health_path;

@@ -7,6 +7,7 @@
 mod adjust;
 mod concerns;
 mod critical;
+mod declarations;
 mod facts;
 mod findings;
 mod full_share;

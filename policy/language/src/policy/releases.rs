@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::plan::VerificationPlan;
 use ombre_release::fleet::{Attempt, ReleaseSpec};
 use ombre_release::machine::{MovePolicy, Ramp};
@@ -39,6 +40,13 @@ impl Policy {
         self.service(service)
             .and_then(Service::terms)
             .unwrap_or_default()
+    }
+
+    /// The changes that are declared for a service's release.
+    #[must_use]
+    pub fn changes_of(&self, service: &str) -> &[ExpectedChange] {
+        let rollout = self.service(service).and_then(|it| it.rollout.as_ref());
+        rollout.map_or(&[], |it| &it.expected)
     }
 
     /// What one service releases. `None` if it has no rollout.

@@ -52,6 +52,7 @@ pub(crate) struct RequestDetails {
     remarks: Remarks,
     remark: Option<Remark>,
     is_unsampled: bool,
+    is_untimed: bool,
     expected: Option<Arc<Vec<ExpectedChange>>>,
 }
 
@@ -94,6 +95,7 @@ impl RequestDetails {
                 .unwrap_or_default(),
             remark: None,
             is_unsampled: false,
+            is_untimed: false,
             expected: plan.expected.get(service as usize).cloned().flatten(),
         }
     }
@@ -335,6 +337,25 @@ impl CountedRequest {
         })
     }
 
+    /// Counts and samples a response that [is expected](Self::is_expected) as a success with nothing to compare. A declared
+    /// refusal is no fault, but like a probe it does not show that the build works.
+    pub fn count_expected(
+        &mut self,
+        batch: &mut Batch,
+        sampler: &mut Sampler,
+        ending: Ending,
+        micros: u64,
+    ) {
+        self.remark(match self.details.remark {
+            _ if !ending.is_success() => Some(Remark::Probe),
+            Some(Remark::NoCors) => None,
+            remark => remark,
+        });
+        self.details.is_untimed = true;
+        self.count(batch, Ending::Ok, micros);
+        self.sample(batch, sampler, Ending::Ok, micros, None);
+    }
+
     fn may_report_path(&self) -> bool {
         self.details.options.as_ref().is_some_and(|it| it.exemplars)
     }
@@ -345,12 +366,13 @@ impl CountedRequest {
         latency: Latency,
         shape: Option<Shape>,
     ) -> (Outcome<'_>, OutcomeDetails) {
+        let is_answer = ending.is_success() || ending.is_client_error();
         let outcome = Outcome {
             route: &self.route,
             decided: self.decided,
             unit: self.unit,
             ending,
-            latency: (ending.is_success() || ending.is_client_error()).then_some(latency),
+            latency: (is_answer && !self.details.is_untimed).then_some(latency),
         };
         let details = OutcomeDetails {
             minted: self.details.minted,

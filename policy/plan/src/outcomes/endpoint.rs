@@ -8,7 +8,7 @@ use xxhash_rust::xxh64::xxh64;
 const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 const GRPC: &str = "gRPC";
 /// Stands for all scripts and style sheets with a content hash, whose names differ between builds.
-const HASHED_FILES: &str = "/(hashed-files)";
+pub(super) const HASHED_FILES: &str = "/(hashed-files)";
 /// A file with one of these extensions is a program, and keeps its name.
 const PROGRAMS: [&[u8]; 7] = [b"php", b"asp", b"aspx", b"jsp", b"cgi", b"do", b"json"];
 const DEEPEST: usize = 6;
@@ -61,6 +61,26 @@ impl<'a> Endpoint<'a> {
         self.0.ends_with(HASHED_FILES)
     }
 
+    /// Whether it stands for several static files.
+    pub fn is_file(self) -> bool {
+        self.is_hashed_file() || self.0.contains("/*.")
+    }
+
+    /// Whether its method changes something.
+    pub fn is_write(self) -> bool {
+        matches!(
+            self.0.split_once(' '),
+            Some(("POST" | "PUT" | "PATCH" | "DELETE", _))
+        )
+    }
+
+    /// The method and path that declare a [change](super::ExpectedChange) of all its requests.
+    pub fn pattern(self) -> String {
+        let name = self.0.strip_prefix("OTHER ").unwrap_or(self.0);
+        let may_be_cut = name.matches('/').count() == DEEPEST;
+        [name, if may_be_cut { "/**" } else { "" }].concat()
+    }
+
     /// Whether it is a gRPC method, whose name cannot be personal data.
     pub fn is_grpc(self) -> bool {
         self.0.starts_with(GRPC)
@@ -83,11 +103,27 @@ impl<'a> Endpoint<'a> {
             {
                 name.push_str(segment);
             } else {
-                let _ = write!(name, "{MASK}{:04x}", xxh64(segment.as_bytes(), 0) as u16);
+                let _ = write!(name, "{MASK}{:04x}", mask_of(segment.as_bytes()));
             }
         }
         name
     }
+}
+
+fn mask_of(word: &[u8]) -> u16 {
+    xxh64(word, 0) as u16
+}
+
+/// Whether a masked name has this hash in place of a request's segment. A file is named by its extension.
+pub(super) fn has_mask(segment: &[u8], mask: u16) -> bool {
+    mask_of(segment) == mask
+        || split_extension(segment)
+            .is_some_and(|(_, extension)| mask_of(&[b"*.", extension].concat()) == mask)
+}
+
+pub(super) fn is_hashed_file(target: &[u8]) -> bool {
+    let file = segments(target).last().and_then(split_extension);
+    file.is_some_and(|(stem, extension)| is_hashed(stem, extension))
 }
 
 /// A request target without its query and parameters. Servlet containers put session ids after a semicolon.

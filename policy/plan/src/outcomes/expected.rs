@@ -1,13 +1,17 @@
-//! A change that a build makes on purpose, such as a removed endpoint. Filters leave its responses out of the comparison.
+//! A change that a build makes on purpose, such as a removed endpoint. Filters count its responses alike for both
+//! versions: as successes, without a shape or a latency.
 
+use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
 use super::Ending;
-use super::endpoint::segments;
+use super::endpoint::{HASHED_FILES, has_mask, is_hashed_file, segments};
 
 const LONGEST: usize = 200;
+/// Reports do not tell redirects apart, so a verdict names them all.
+const ANY_REDIRECT: (&str, u16) = ("3xx", 300);
 
 /// `[METHOD] PATH [STATUS]`, such as `GET /legacy/** 404`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,12 +29,54 @@ pub struct ExpectedChange {
 #[non_exhaustive]
 pub struct ExpectedChangeError;
 
+/// Why a commit's declaration is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ExpectedLinesError {
+    /// The line with this number is malformed.
+    #[error("line {0} is {ExpectedChangeError}")]
+    Malformed(usize),
+    /// The line with this number would excuse the whole service.
+    #[error(
+        "line {0} matches every path: name the endpoints that change, like `GET /legacy/** 404`"
+    )]
+    EveryPath(usize),
+    /// There are this many changes.
+    #[error("{0} changes exceed the limit of {most}: combine them, like `GET /legacy/** 404`", most = ExpectedChange::MOST)]
+    TooMany(usize),
+}
+
 impl ExpectedChange {
     /// The most that a policy, or a command, can declare.
     pub const MOST: usize = 32;
 
-    /// Whether a response is left out. Successes are left out too, so that both versions lose the same requests.
-    pub(super) fn covers(&self, method: &[u8], target: &[u8], ending: Ending, status: u16) -> bool {
+    /// Reads the changes that a commit declares, one a line. Blank lines and repetitions are skipped.
+    ///
+    /// # Errors
+    /// When a line is malformed or matches every path, or there are too many.
+    pub fn parse_lines(text: &str) -> Result<Vec<Self>, ExpectedLinesError> {
+        let lines = (1..).zip(text.lines().map(str::trim));
+        let mut lines = lines.filter(|(_, line)| !line.is_empty());
+        let mut changes = Vec::new();
+        while let Some((number, line)) = lines.next() {
+            let change: Self = line
+                .parse()
+                .map_err(|_| ExpectedLinesError::Malformed(number))?;
+            if change.has_every_path() {
+                return Err(ExpectedLinesError::EveryPath(number));
+            }
+            if !changes.contains(&change) {
+                changes.push(change);
+            }
+            if changes.len() > Self::MOST {
+                return Err(ExpectedLinesError::TooMany(changes.len() + lines.count()));
+            }
+        }
+        Ok(changes)
+    }
+
+    /// Whether it declares a response. That includes successes, so that both versions count the same requests alike.
+    pub fn covers(&self, method: &[u8], target: &[u8], ending: Ending, status: u16) -> bool {
         let is_expected = match self.status {
             Some(expected) => status == expected || ending.is_success(),
             None => ending.is_success() || ending.is_client_error(),
@@ -43,17 +89,45 @@ impl ExpectedChange {
             && self.has_path(target)
     }
 
+    fn has_every_path(&self) -> bool {
+        self.path.ends_with("**") && self.path.bytes().all(|byte| b"/*".contains(&byte))
+    }
+
     fn has_path(&self, target: &[u8]) -> bool {
+        if self.path == HASHED_FILES {
+            return is_hashed_file(target);
+        }
         let mut sent = segments(target);
-        for pattern in segments(self.path.as_bytes()) {
+        for pattern in self.path.split('/').skip(1).map(str::as_bytes) {
             match (pattern, sent.next()) {
                 (b"**", _) => return true,
                 ([b'*', suffix @ ..], Some(segment)) if segment.ends_with(suffix) => {}
                 (_, Some(segment)) if segment == pattern => {}
+                (_, Some(segment)) if mask(pattern).is_some_and(|it| has_mask(segment, it)) => {}
                 _ => return false,
             }
         }
         sent.next().is_none()
+    }
+}
+
+/// The hash in a segment such as `#1f3c`, which stands for a word that verdicts do not show.
+fn mask(segment: &[u8]) -> Option<u16> {
+    let digits = segment.strip_prefix(b"#").filter(|it| it.len() == 4)?;
+    u16::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()
+}
+
+impl fmt::Display for ExpectedChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(method) = &self.method {
+            write!(f, "{method} ")?;
+        }
+        f.write_str(&self.path)?;
+        match self.status {
+            Some(status) if status == ANY_REDIRECT.1 => write!(f, " {}", ANY_REDIRECT.0),
+            Some(status) => write!(f, " {status}"),
+            None => Ok(()),
+        }
     }
 }
 
@@ -64,13 +138,22 @@ impl FromStr for ExpectedChange {
         let mut words = text.split_whitespace().peekable();
         let method = words.next_if(|word| word.bytes().all(|byte| byte.is_ascii_alphabetic()));
         let path = words.next().unwrap_or_default();
-        let status = words.next().map(|word| word.parse().unwrap_or(0));
+        let status = words.next().map(|word| {
+            if word == ANY_REDIRECT.0 {
+                ANY_REDIRECT.1
+            } else {
+                word.parse().unwrap_or(0)
+            }
+        });
         let is_valid = text.len() <= LONGEST
             && path.starts_with('/')
             && !path.contains("**/")
             && path
                 .bytes()
-                .all(|byte| byte.is_ascii_graphic() && !b"?#;".contains(&byte))
+                .all(|byte| byte.is_ascii_graphic() && !b"?;".contains(&byte))
+            && path
+                .split('/')
+                .all(|it| !it.contains('#') || mask(it.as_bytes()).is_some())
             && status.is_none_or(|status| (200..600).contains(&status))
             && words.next().is_none();
         let change = Self {
@@ -88,6 +171,7 @@ mod tests {
     use wasm_bindgen_test::wasm_bindgen_test as test;
 
     use super::*;
+    use crate::outcomes::endpoint::{Endpoint, write_name};
 
     #[test]
     fn covers_only_the_declared_responses() {
@@ -121,6 +205,44 @@ mod tests {
     }
 
     #[test]
+    fn name_of_an_endpoint_declares_its_requests_even_when_masked() {
+        for target in [
+            "/feed/atom.xml",
+            "/reset/secret?a=1",
+            "/old/7/",
+            "/assets/index-B3xk9aZq.js",
+        ] {
+            let mut name = String::new();
+            write_name(&mut name, b"GET", target.as_bytes(), false);
+            for name in [Endpoint::parse(&name).unwrap().masked(), name] {
+                let change: ExpectedChange = name.parse().unwrap();
+                let covers =
+                    |target: &str| change.covers(b"GET", target.as_bytes(), Ending::NotFound, 404);
+                assert!(covers(target), "{name}");
+                assert!(!covers("/feed/other") && !covers("/reset/other"), "{name}");
+            }
+        }
+    }
+
+    #[test]
+    fn commit_declares_one_change_a_line() {
+        let changes =
+            ExpectedChange::parse_lines("get /a 3xx\r\n\n /b/#1f3c \nGET /a 3xx").unwrap();
+        let texts = Vec::from_iter(changes.iter().map(ToString::to_string));
+        assert_eq!(texts, ["GET /a 3xx", "/b/#1f3c"]);
+
+        let many = Vec::from_iter((0..40).map(|number| format!("/{number}"))).join("\n");
+        for (text, expected) in [
+            ("/a\n\nb", ExpectedLinesError::Malformed(3)),
+            ("/**", ExpectedLinesError::EveryPath(1)),
+            ("/a\nGET /*/** 404", ExpectedLinesError::EveryPath(2)),
+            (&many, ExpectedLinesError::TooMany(40)),
+        ] {
+            assert_eq!(ExpectedChange::parse_lines(text), Err(expected));
+        }
+    }
+
+    #[test]
     fn malformed_changes_are_refused() {
         for text in [
             "",
@@ -130,6 +252,8 @@ mod tests {
             "/old 99",
             "/old 404 410",
             "/old?a",
+            "/old#top",
+            "/#12",
             "/**/old",
         ] {
             assert!(text.parse::<ExpectedChange>().is_err(), "{text}");

@@ -32,6 +32,9 @@ pub enum Content {
 }
 
 impl Shape {
+    /// That of a 204. No encoded body is empty, so the value is free, and earlier controllers read it as an empty response.
+    pub const NO_CONTENT: Self = Self::new(Content::Other, true, 0);
+
     /// Of a body with so many bytes.
     pub const fn new(content: Content, is_encoded: bool, bytes: u64) -> Self {
         let size = (u64::BITS - bytes.leading_zeros()) as u8;

@@ -66,6 +66,7 @@ impl Member {
         now: Moment,
     ) -> Option<Judgement> {
         self.ticked = now;
+        self.discard_outdated_evidence(now);
         let concerns: Vec<_> = self.concerns().collect();
         self.alerts.observe(&concerns, now, &self.spec.settings);
         self.stage.excuse(self.excused_users().collect());

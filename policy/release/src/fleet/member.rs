@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::concerns::ConcernAlerts;
 use super::critical::CriticalRoutes;
+use super::declarations::Declarations;
 use super::full_share::Inquiry;
 use super::hosts::HostWatch;
 use super::pace::Clock;
@@ -45,6 +46,7 @@ pub struct Member {
     /// Since when this controller has seen the candidate with a share.
     pub(crate) has_users_since: Option<Moment>,
     pub(super) clock: Clock,
+    pub(super) declarations: Declarations,
     /// What the verdict of this tick asks for beside its assessment.
     pub(super) course: Course,
     pub(super) rule: Option<Rule>,
@@ -91,6 +93,7 @@ impl Member {
             started: now,
             has_users_since: None,
             clock: Clock::default(),
+            declarations: Declarations::default(),
             course: Course::Steady,
             rule: None,
             availability: Availability::default(),
