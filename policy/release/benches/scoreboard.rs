@@ -1,11 +1,14 @@
 //! `bench/run scoreboard [FROM..TO] [ROW] [init|no-deadline|statistics]`: what clients lose in simulated releases,
-//! beside a plain deployment and no deployment. With a ROW, it runs only the rows whose names contain that.
+//! beside a plain deployment and no deployment. With a ROW, it runs only the rows whose names contain that. The ROW
+//! `commits` prints the table of ordinary commits instead.
 #![expect(
     clippy::expect_used,
     clippy::indexing_slicing,
     reason = "a benchmark that cannot go on must stop"
 )]
 
+#[path = "../tests/user_worlds/commits.rs"]
+mod commits;
 #[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../tests/random.rs"]
 mod random;
@@ -13,10 +16,13 @@ mod random;
 mod scenario;
 #[path = "../tests/user_worlds/scoreboard.rs"]
 mod scoreboard;
+#[path = "../tests/user_worlds/shipment.rs"]
+mod shipment;
 #[path = "../tests/user_worlds/site.rs"]
 mod site;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::process::ExitCode;
 
 use scenario::Clients::{Forge, Graphql, Nobody};
@@ -90,6 +96,10 @@ fn measure() -> Option<()> {
         |position: usize, default| arguments.get(position).map_or(default, String::as_str);
     let (from, to) = argument(0, "0..1000").split_once("..")?;
     let seeds = from.parse().ok()?..to.parse().ok()?;
+    if argument(1, "") == "commits" {
+        print_commits(seeds);
+        return Some(());
+    }
     let rows = Vec::from_iter(
         ROWS.iter()
             .filter(|(name, _)| name.contains(argument(1, ""))),
@@ -149,4 +159,29 @@ fn print(name: &str, scores: &[Score]) {
         median(|it| it.had_all),
         median(|it| Some(it.harmed.len() as u64)),
     );
+}
+
+fn print_commits(seeds: Range<u64>) {
+    println!(
+        "| Commit | Promoted unasked | By the rerun | Reruns that miss a 5xx | Its bug | Stopped |"
+    );
+    println!("|{}", " --- |".repeat(6));
+    for commit in &commits::COMMITS {
+        let shipments = Vec::from_iter(seeds.clone().map(|seed| commit.ship(seed)));
+        let reruns = || shipments.iter().filter_map(|it| it.rerun.as_ref());
+        println!(
+            "| {}{} | {} | {} | {} | {} | {} |",
+            commit.name,
+            if commit.is_ambiguous {
+                " (ambiguous)"
+            } else {
+                ""
+            },
+            shipments.len() - reruns().count(),
+            reruns().filter(|it| it.is_promoted).count(),
+            reruns().filter(|it| !it.stops_errors).count(),
+            commit.bug.0,
+            shipments.iter().filter(|it| it.is_bug_stopped).count(),
+        );
+    }
 }

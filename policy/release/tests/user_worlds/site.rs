@@ -6,8 +6,8 @@ use ombre_language::load::load_text;
 use ombre_language::policy::SlotTables;
 use ombre_plan::document::Revision;
 use ombre_plan::outcomes::{
-    Batch, Content, Ending, Fingerprint, Latency, NamedUnits, Outcome, OutcomeDetails, Remark,
-    Sampler, Shape, Tally, sample_of,
+    Batch, Content, Ending, ExpectedChange, Fingerprint, Latency, NamedUnits, Outcome,
+    OutcomeDetails, Remark, Sampler, Shape, Tally, sample_of,
 };
 use ombre_release::breaker::ClusterChange;
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots};
@@ -34,6 +34,29 @@ pub(crate) struct Reply {
     pub(crate) bytes: u64,
     pub(crate) content: Content,
     pub(crate) remark: Option<Remark>,
+}
+
+impl Reply {
+    const fn status(self) -> u16 {
+        match self.ending {
+            Ending::Ok if self.bytes == 0 && matches!(self.content, Content::Other) => 204,
+            Ending::Ok => 200,
+            Ending::Redirect => 301,
+            Ending::ClientError => 400,
+            Ending::Unauthorized => 401,
+            Ending::Forbidden => 403,
+            Ending::NotFound => 404,
+            Ending::TooMany => 429,
+            _ => 500,
+        }
+    }
+
+    const fn shape(self) -> Shape {
+        match self.status() {
+            204 => Shape::NO_CONTENT,
+            _ => Shape::new(self.content, false, self.bytes),
+        }
+    }
 }
 
 pub(crate) const OK: Reply = reply(Ending::Ok);
@@ -86,6 +109,7 @@ pub(crate) struct Site {
     pub(crate) route: &'static str,
     /// Whether filters report. Otherwise there are only Envoy's statistics.
     pub(crate) has_outcomes: bool,
+    declared: Vec<ExpectedChange>,
     slots: Slots,
     salt: u64,
     strangers: Random,
@@ -109,6 +133,7 @@ impl Site {
             batch: Batch::default(),
             route: SERVICE,
             has_outcomes: true,
+            declared: Vec::new(),
             slots,
             salt: Random(seed).next(),
             strangers: Random(!seed),
@@ -150,10 +175,17 @@ impl Site {
         self.reconcile();
     }
 
+    /// Does what `--expect` does.
+    pub(crate) fn declare(&mut self, changes: &[String]) {
+        self.declared = ExpectedChange::parse_lines(&changes.join("\n")).expect("valid changes");
+        self.fleet.know_changes(|_| &self.declared);
+    }
+
     fn reconcile(&mut self) {
         let specs = [(SERVICE.to_owned(), self.spec.clone())].into();
         let begun = self.fleet.reconcile(&specs, &self.circumstances());
         self.fleet.know_terms(|_| self.terms);
+        self.fleet.know_changes(|_| &self.declared);
         self.accept(begun.proposals);
     }
 
@@ -196,13 +228,27 @@ impl Site {
             .map(Some)
             .contains(&self.member().release.diversion());
         let side = usize::from(!has_candidate || is_diverted);
+        let (method, path) = request.split_once(' ').expect("a method and a path");
+        let given = replies[side];
+        let is_declared = self.declared.iter().any(|it| {
+            it.covers(
+                method.as_bytes(),
+                path.as_bytes(),
+                given.ending,
+                given.status(),
+            )
+        });
+        let counted = match given.ending.is_success() {
+            _ if !is_declared => given,
+            true => OK,
+            false => remarked(Remark::Probe),
+        };
         let Reply {
             ending,
             millis,
-            bytes,
-            content,
             remark,
-        } = replies[side];
+            ..
+        } = counted;
         self.failed += u64::from(side == 0 && ending.is_failure());
         let is_answer = ending.is_success() || ending.is_client_error();
         let mut outcome = Outcome {
@@ -210,13 +256,14 @@ impl Site {
             decided: true,
             unit: Some(fingerprint),
             ending,
-            latency: is_answer.then(|| Latency::new(millis * 1000, 800_000)),
+            latency: (is_answer && !is_declared).then(|| Latency::new(millis * 1000, 800_000)),
         };
         let details = OutcomeDetails {
             minted: user.is_none(),
             shape: (ending == Ending::Ok
+                && !is_declared
                 && !matches!(remark, Some(Remark::Probe | Remark::GraphqlErrors)))
-            .then_some(Shape::new(content, false, bytes)),
+            .then_some(counted.shape()),
         };
         if is_diverted {
             self.batch
@@ -225,7 +272,7 @@ impl Site {
         }
         self.batch
             .add_detailed((SERVICE, VERSIONS[side], 0), &outcome, details);
-        let (method, path) = request.split_once(' ').expect("a method and a path");
+
         self.sampler
             .locate(method.as_bytes(), path.as_bytes(), method == "gRPC");
         outcome.route = self.sampler.label_with(self.route, ending, remark);
