@@ -2,8 +2,10 @@
 
 mod affected;
 mod bursts;
+mod changes;
 mod dead;
 mod errors;
+mod ordinary;
 mod redirect_loop;
 mod shape;
 mod stable;
@@ -12,16 +14,17 @@ mod volume;
 
 use std::cmp::Reverse;
 
-use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::share::Share;
 
 use crate::duration::Moment;
-use crate::finding::{Check, Count, Finding, Level, Reference, Scope};
+use crate::finding::{Count, Finding, Level, Reference, Scope};
 use crate::settings::{Settings, Terms};
-use crate::table::{Answer, Entry, Load, Profile, PublicWords, Table};
+use crate::table::{Answer, Entry, Load, Profile, Table};
 use crate::tick::Sides;
 use crate::wilson;
 pub(crate) use bursts::confirmed;
+pub(crate) use changes::changes;
+use ordinary::is_ordinary;
 pub use stable::StableFault;
 pub(crate) use stable::{Extent, stable_fault};
 
@@ -72,7 +75,7 @@ pub(crate) struct Situation<'a> {
 struct Part<'a> {
     scope: &'a Scope,
     entry: &'a Entry,
-    words: &'a PublicWords,
+    table: &'a Table,
     candidate: &'a Profile,
     /// The stable version's requests, or the baseline's while the candidate has all users.
     reference: &'a Profile,
@@ -107,6 +110,7 @@ pub(crate) fn findings(table: &Table, situation: Situation<'_>) -> Vec<Finding> 
     }
     found.sort_by_key(|(finding, _)| Reverse((finding.level, finding.candidate.hits)));
     found.truncate(MOST_FINDINGS);
+    found.retain(|(finding, _)| !is_ordinary(finding, table, situation));
     let best = found.iter().filter(|(own, entry)| {
         found.iter().all(|(other, other_entry)| {
             !(is_part_of(own, entry, other) && !is_sharper(own, other, situation)
@@ -115,23 +119,6 @@ pub(crate) fn findings(table: &Table, situation: Situation<'_>) -> Vec<Finding> 
     });
     best.map(|(finding, _)| finding.clone().within(table.words.shown(&finding.scope)))
         .collect()
-}
-
-/// The endpoints whose successful responses differ, as `ombre release --expect` declares them.
-pub(crate) fn changes(table: &Table, situation: Situation<'_>) -> Vec<String> {
-    let changed = parts(table, situation).filter_map(|part| {
-        let name = part.scope.endpoint()?.name();
-        let shapes = [
-            shape::empty(&part),
-            shape::content(&part),
-            shape::size(&part),
-        ];
-        let mut all = shapes.into_iter().flatten().chain(affected::check(&part));
-        let differs = all.any(|it| it.check == Check::Shape && it.level >= Level::Hold);
-        (differs && table.words.shown(part.scope) == *part.scope).then(|| format!("{name} 200"))
-    });
-    let valid = changed.filter(|change| change.parse::<ExpectedChange>().is_ok());
-    valid.take(ExpectedChange::MOST).collect()
 }
 
 /// Whether the requests of the newest tick may complete the evidence for a rollback.
@@ -156,7 +143,7 @@ fn parts<'a>(table: &'a Table, situation: Situation<'a>) -> impl Iterator<Item =
         Some(Part {
             scope,
             entry,
-            words: &table.words,
+            table,
             candidate: &entry.profile.candidate,
             reference: &entry.profile.stable,
             all: whole?,

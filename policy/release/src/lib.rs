@@ -22,6 +22,7 @@ pub mod ppm;
 pub mod samples;
 pub mod schema;
 pub mod settings;
+mod slowness;
 mod step_back;
 mod table;
 mod tick;

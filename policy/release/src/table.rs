@@ -6,6 +6,8 @@ mod endpoints;
 mod entry;
 mod episode;
 mod load;
+mod minor;
+mod mix;
 mod odds;
 mod parameters;
 pub(crate) mod profile;
@@ -33,6 +35,7 @@ pub use endpoints::{Culprit, EndpointRow, EndpointTable};
 pub(crate) use entry::Entry;
 pub(crate) use episode::Episode;
 pub(crate) use load::{FEW_USERS, Load};
+pub(crate) use minor::SMALL;
 use parameters::Parameters;
 use profile::Counters;
 pub(crate) use profile::Profile;
@@ -191,6 +194,7 @@ impl Table {
                 let row = rows.stable.last().or(rows.candidate.last());
                 if let Some(label) = row.and_then(|row| SampleLabel::parse(&row.route)) {
                     entry.is_established |= label.is_established;
+                    entry.is_aggregate |= label.endpoint != endpoint;
                     label.route.clone_into(&mut entry.route);
                 }
             }
@@ -270,6 +274,13 @@ impl Table {
             self.entries.entry(Scope::All).or_default().profile.stable = baseline.clone();
         }
         self.load = Sides::default();
+    }
+
+    /// Forgets the latencies of a candidate that has warmed up.
+    pub(crate) fn forget_latencies(&mut self) {
+        for entry in self.entries.values_mut() {
+            entry.latency.candidate = Default::default();
+        }
     }
 
     /// Takes back a row of a user who has been set aside since.

@@ -68,13 +68,15 @@ pub(crate) struct Ramp {
     /// Whether it waits for traffic beyond its deadline, because no job would release it again.
     pub(crate) awaits_traffic: bool,
     pub(crate) stable_has_traffic: bool,
-    /// Whether its share should have brought requests by now.
+    /// Whether its share should have brought requests by now, or time for them is running out.
     pub(crate) expects_callers: bool,
     /// Whether it has had a request at this share, and time to show a fault that grows with the share.
     pub(crate) has_served: bool,
     pub(crate) has_lasted: bool,
     pub(crate) has_compared_endpoints: bool,
     pub(crate) may_harm_few: bool,
+    /// Whether a severe slowdown has outlasted its warm-up.
+    pub(crate) stays_slow: bool,
     /// Whether a withdrawal would leave clients worse off.
     pub(crate) is_needed: bool,
 }
@@ -143,6 +145,9 @@ impl Ramp {
             Sound if self.is_due => Rule::Schedule,
             Sound => Rule::Early,
             Different if self.is_urgent => Rule::Hotfix,
+            Different if self.stays_slow && self.stable_fault.is_none() && !self.is_needed => {
+                Rule::Slowdown
+            }
             Unreached if self.awaits_traffic && self.lacks_callers() => Rule::NoCallers,
             Unreached if self.awaits_traffic && self.is_overdue => Rule::NoTraffic,
             // Stay at the first step until traffic resumes.

@@ -6,14 +6,18 @@
 )]
 
 mod better_build;
+mod commits;
 mod deadlines;
 mod endpoints;
 mod errors;
 mod harmless;
+mod ordinary;
 mod real_evidence;
 mod scenario;
 mod scoreboard;
+mod shipment;
 pub(crate) mod site;
+mod slowdowns;
 
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;

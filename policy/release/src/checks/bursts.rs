@@ -2,18 +2,22 @@
 
 use super::Situation;
 use super::affected::FEWEST_USERS;
+use super::ordinary::is_ordinary;
 use crate::finding::{Finding, Level, MeasureKind};
 use crate::table::{Answer, Table};
 
 /// The evidence of users that confirms it, in nats.
 const CONFIRMED: f64 = 6.0;
 
-/// The finding at the level that users support. `None` if they contradict it.
+/// The finding at the level that users support. `None` if they contradict it, or an ordinary change explains it.
 pub(crate) fn confirmed(
     finding: Finding,
     table: &Table,
     release: Situation<'_>,
 ) -> Option<Finding> {
+    if is_ordinary(&finding, table, release) {
+        return None;
+    }
     let is_status = matches!(
         finding.measure.kind(),
         MeasureKind::Answered | MeasureKind::Refused

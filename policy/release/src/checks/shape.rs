@@ -2,10 +2,11 @@
 //! compared by the Kullback-Leibler divergence of both versions' counts.
 
 use super::Part;
+use super::ordinary::is_ordinary;
 use crate::finding::{Check, Finding, Level, Measure};
 use crate::samples::Shape;
-use crate::table::FEW_USERS;
 use crate::table::profile::count;
+use crate::table::{FEW_USERS, SMALL};
 
 /// A smaller difference of two fractions holds nothing.
 const NOTICEABLE: f64 = 0.1;
@@ -13,8 +14,8 @@ const NOTICEABLE: f64 = 0.1;
 const OCTAVES: u8 = 2;
 /// Bodies below 64 bytes are all alike, unless they are empty.
 const TINY: u8 = 6;
-/// Dropping a body below 1 KiB may be intended, as when an acknowledgement becomes a 204. It only holds the ramp.
-const SMALL: u8 = 10;
+/// The files of a directory differ in size only if this fraction does. Otherwise some were added.
+const ALL_FILES: f64 = 0.98;
 /// One user's responses resemble each other, so they are at most this many observations.
 const PER_USER: f64 = 3.0;
 
@@ -22,6 +23,7 @@ pub(super) fn empty(part: &Part<'_>) -> Option<Finding> {
     // Dropping a body such as `OK` loses nothing.
     let is_trivial = |shape: &Shape| shape.size <= TINY / 2;
     let mut finding = differs(part, Measure::Empty, &|shape| shape.size == 0, &is_trivial)?;
+    // Dropping a small body may be intended, so it only holds the ramp.
     let small = part.reference.shaped(|shape| shape.size <= SMALL);
     let difference = finding.candidate.ratio() - small / part.reference.shaped(|_| true);
     // Without a deadline, an operator decides about a learned endpoint.
@@ -67,7 +69,7 @@ fn is_large(part: &Part<'_>, finding: &Finding, difference: f64) -> bool {
 }
 
 pub(super) fn size(part: &Part<'_>) -> Option<Finding> {
-    largest(part, |own| {
+    let finding = largest(part, |own| {
         let bytes = 1u64.checked_shl(own.size.into()).unwrap_or(u64::MAX);
         // Sizes are compared only with those of the same encoding; others may be either.
         let is_alike = |shape: &Shape| shape.is_encoded == own.is_encoded;
@@ -86,7 +88,9 @@ pub(super) fn size(part: &Part<'_>) -> Option<Finding> {
                 &|shape| !is_alike(shape) || reach(shape) >= own.size,
             ),
         ]
-    })
+    })?;
+    let is_file = part.scope.endpoint().is_some_and(|it| it.is_file());
+    (!is_file || finding.candidate.ratio() > ALL_FILES).then_some(finding)
 }
 
 /// A few users may simply ask for other things.
@@ -106,8 +110,11 @@ fn largest<const N: usize>(
     let excess = |finding: &Finding| {
         ((finding.candidate.ratio() - finding.reference.ratio()) * 100.0) as u64
     };
+    // An ordinary difference must not hide a smaller one.
     findings
         .flatten()
+        .map(|it| it.within(part.scope.clone()))
+        .filter(|it| !is_ordinary(it, part.table, part.release))
         .max_by_key(|finding| (finding.level, excess(finding)))
 }
 

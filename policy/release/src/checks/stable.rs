@@ -140,7 +140,7 @@ fn examine(
         None => return None,
     };
     let fault = StableFault {
-        scope: part.words.shown(part.scope),
+        scope: part.table.words.shown(part.scope),
         measure,
         requests: Sides {
             candidate: own,

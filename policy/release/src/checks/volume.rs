@@ -4,7 +4,7 @@
 use super::Part;
 use crate::finding::{Check, Finding, Level, Measure, Scope};
 use crate::table::profile::count;
-use crate::tick::Side;
+use crate::tick::{Side, Sides};
 use crate::wilson;
 
 /// The other version gets this many times the requests for its share: when the candidate has too few, and too many.
@@ -20,6 +20,15 @@ const TYPICAL: f64 = 20.0;
 
 pub(super) fn check(part: &Part<'_>) -> Option<Finding> {
     let requests = part.volume.filter(|_| *part.scope == Scope::All)?;
+    let finding = differs(part, requests, MORE)?;
+
+    // New endpoints and files add requests, and so do clients that wait less for each.
+    let comparable = Sides::of(|side| requests[side] * part.table.comparable_fraction(side));
+    let speedup = part.table.speedup().unwrap_or(1.0).max(1.0);
+    differs(part, comparable, MORE * speedup).and(Some(finding))
+}
+
+fn differs(part: &Part<'_>, requests: Sides<f64>, more: f64) -> Option<Finding> {
     let share = part.release.share.fraction();
     let all = requests.candidate + requests.stable;
     let users = (part.users.candidate + part.users.stable).min(all);
@@ -41,7 +50,7 @@ pub(super) fn check(part: &Part<'_>) -> Option<Finding> {
             && evidence(all) > part.budget.requests
             && evidence(users) > needed
     };
-    (lacks(Side::Candidate, share, FEWER) || lacks(Side::Stable, 1.0 - share, MORE)).then(|| {
+    (lacks(Side::Candidate, share, FEWER) || lacks(Side::Stable, 1.0 - share, more)).then(|| {
         let finding = Finding::new(Check::Volume, Level::Hold, Measure::Share);
         finding.counting(count(requests.candidate, all), count(share * all, all))
     })

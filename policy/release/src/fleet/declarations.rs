@@ -3,6 +3,7 @@
 use ombre_plan::outcomes::ExpectedChange;
 
 use super::{Fleet, Member};
+use crate::checks;
 use crate::duration::Moment;
 
 #[derive(Debug, Clone, Default)]
@@ -51,6 +52,16 @@ impl Member {
         if applied.is_some() && self.is_on_trial() {
             self.forget();
         }
+    }
+
+    /// What else the build would have to declare to pass.
+    pub(super) fn undeclared_changes(&self, now: Moment) -> Vec<String> {
+        let judged = self.judgement.iter().flat_map(|it| &it.findings);
+        let findings = Vec::from_iter(judged.chain(&self.inquiry.shown).cloned());
+        let room = ExpectedChange::MOST.saturating_sub(self.declared().len());
+        let mut changes = checks::changes(&self.stage.table, self.situation(now), &findings, room);
+        changes.retain(|text| text.parse().is_ok_and(|it| !self.declared().contains(&it)));
+        changes
     }
 
     fn is_on_trial(&self) -> bool {

@@ -19,6 +19,10 @@ use crate::triggers::relative::is_lower;
 
 /// No caller is in a share that should have brought this many requests.
 const EXPECTED: f64 = 8.0;
+/// With this fraction of the deadline left, the share of a build without requests rises until it has some.
+const LAST_CHANCE: f64 = 0.4;
+/// This many requests within a deadline are more than a stray visit.
+const STEADY: u64 = 3;
 
 impl Member {
     /// The rule of the last verdict.
@@ -164,7 +168,9 @@ impl Member {
             is_urgent: self.terms.is_urgent,
             awaits_traffic: self.terms.awaits_traffic,
             stable_has_traffic: requests > 0,
-            expects_callers: requests as f64 * share.fraction() >= EXPECTED,
+            expects_callers: requests as f64 * share.fraction() >= EXPECTED
+                || self.is_short_of_time(requests),
+            stays_slow: self.stays_slow(),
             has_served: self.judge.since_move(now).candidate.requests > 0,
             has_lasted: now.since(raised) >= self.spec.settings.evidence.short,
             has_compared_endpoints: stable_fault.is_some()
@@ -174,6 +180,18 @@ impl Member {
                 || self.is_stable_out(now)
                 || holds.contains(&Hold::StableBreaker),
         }
+    }
+
+    /// Whether the stable version has users, and the time that is left is just enough for one of them to come back.
+    fn is_short_of_time(&self, requests: u64) -> bool {
+        // A workload can wait, and a stray request at night should not give it all of the morning's users.
+        let least = if self.terms.awaits_traffic { STEADY } else { 1 };
+        let (Some(left), Some(within)) = (self.time_left(), self.terms.within) else {
+            return false;
+        };
+        requests >= least
+            && left.as_secs_f64() <= LAST_CHANCE * within.as_secs_f64()
+            && !self.awaits_traffic()
     }
 
     fn standing(&self, holds: &[Hold], now: Moment) -> Standing {

@@ -9,7 +9,7 @@ use crate::checks::{self, Budget, Situation};
 use crate::duration::{Millis, Moment};
 use crate::evidence::{RouteCheck, Sides};
 
-use crate::finding::{Check, Finding, MeasureKind, Scope};
+use crate::finding::{Check, Finding, Level, MeasureKind, Reference, Scope};
 use crate::judge::{Assessment, Judgement};
 use crate::machine::{Action, Event, Evidence, Phase, PhaseName, Retry, StableNow, TestVerdict};
 use crate::triggers::Trigger;
@@ -121,10 +121,12 @@ impl Member {
             share,
             // The share of an audience does not say how many requests it should bring.
             // Open pages stay on the stable version, so the share says nothing about the volume.
+            // A declared change, such as pagination, may also change how often clients call.
             is_split: share > Share::ZERO
                 && !(self.terms.pins_pages && self.stage.table.load.stable.has_others)
                 && share < Share::FULL
                 && !self.terms.groups_have_versions
+                && self.declared().is_empty()
                 && !self.spec.is_limited
                 && self.release.test().is_none(),
             now,
@@ -157,6 +159,12 @@ impl Member {
         let baseline = baseline.filter(|baseline| baseline.share < share && is_recent(baseline.at));
         let mut worse =
             baseline.and_then(|it| self.judge.against_baseline(now, it, Budget::of(table)));
+        if let Some(slower) = worse
+            .as_mut()
+            .filter(|it| it.level == Level::Hold && self.should_test_slowdown(now))
+        {
+            slower.level = Level::Test;
+        }
         if has_all {
             worse = worse.and_then(|it| checks::confirmed(it, table, self.situation(now)));
         }
@@ -166,11 +174,22 @@ impl Member {
             .collect()
     }
 
+    /// Whether a step back should show who has caused a slowdown. A candidate that is slower than stable needs none.
+    fn should_test_slowdown(&self, now: Moment) -> bool {
+        self.terms.within.is_some()
+            && !self.terms.is_urgent
+            && !self.judge.is_slower_since_move(now)
+    }
+
     /// Whether the policy disables a finding, an operator has accepted it, it stayed when its step was taken back, or a
     /// fault of the stable version explains it.
     pub(super) fn is_settled(&self, finding: &Finding) -> bool {
-        let (release, subject) = (&self.release, finding.subject());
-        let is_unrelated = finding.check == Check::Baseline
+        let (release, mut subject) = (&self.release, finding.subject());
+        if finding.check == Check::Tail && finding.against == Reference::Baseline {
+            // One step back answers for all percentiles.
+            subject.check = Check::Baseline;
+        }
+        let is_unrelated = subject.check == Check::Baseline
             && release.tested(&subject) == Some(TestVerdict::Unchanged);
         is_unrelated
             || self.is_explained(finding)
@@ -213,7 +232,11 @@ impl Member {
                     .strangers
                     .verdict()
                     .or(record.split_sessions);
-                record.changes = checks::changes(&self.stage.table, self.situation(now));
+                // The later steps of a rollback have less evidence than the first.
+                let changes = self.undeclared_changes(now);
+                if !changes.is_empty() {
+                    record.changes = changes;
+                }
             }
             Ordering::Greater => {
                 record.split_sessions = None;

@@ -220,6 +220,7 @@ impl Member {
     /// Lets the candidate start again without its past.
     pub(super) fn forget(&mut self) {
         self.clock = Default::default();
+        self.slowness = Default::default();
         self.judge.forget();
         self.whole.forget();
         self.stage.forget_candidate();

@@ -23,6 +23,7 @@ use crate::machine::{
 };
 use crate::samples::Ending;
 use crate::settings::Terms;
+use crate::slowness::Slowness;
 use crate::table::{Culprit, EndpointTable, Seen, Table};
 use crate::verdict::Rule;
 
@@ -46,6 +47,7 @@ pub struct Member {
     /// Since when this controller has seen the candidate with a share.
     pub(crate) has_users_since: Option<Moment>,
     pub(super) clock: Clock,
+    pub(super) slowness: Slowness,
     pub(super) declarations: Declarations,
     /// What the verdict of this tick asks for beside its assessment.
     pub(super) course: Course,
@@ -93,6 +95,7 @@ impl Member {
             started: now,
             has_users_since: None,
             clock: Clock::default(),
+            slowness: Slowness::default(),
             declarations: Declarations::default(),
             course: Course::Steady,
             rule: None,

@@ -4,15 +4,15 @@ use ombre_plan::share::Share;
 
 use super::Member;
 use crate::duration::{Millis, Moment};
+use crate::finding::Check;
 use crate::machine::{Hold, Phase, PhaseName, ResumeTo};
 use crate::samples::Sample;
+use crate::slowness::{Bounds, Development};
 use crate::tick::Sides;
+use crate::verdict::COMPARABLE;
 
 /// A release is stalled after waits of this length, or of half its deadline, that nobody has asked for.
 const LONGEST_WAIT: Millis = Millis::from_secs(240);
-/// A candidate is cold while this fraction of its last [`RECENT`] requests takes clearly longer than stable's P95.
-const COLD: f64 = 0.25;
-const RECENT: f64 = 10.0;
 
 /// The clock of a deadline.
 #[derive(Debug, Clone, Copy, Default)]
@@ -23,7 +23,7 @@ pub(super) struct Clock {
     waited: Millis,
     time: Time,
     ticked: Option<Moment>,
-    coldness: f64,
+
     /// While the release waits for traffic after its deadline: the versions that have had some. The first request of
     /// another one starts the deadline again.
     pub(super) parked: Option<Sides<bool>>,
@@ -125,7 +125,14 @@ impl Member {
             .window
             .min(Millis::new(within.get() / 2));
         let is_late = self.clock.spent >= within.saturating_add(grace.saturating_mul(4));
-        self.clock.time == Time::Running && (self.clock.doubted > grace || is_late)
+        // One of a few users has been moved, and may take minutes to come back.
+        let awaits_user = self.reached()
+            == Sides {
+                candidate: false,
+                stable: true,
+            }
+            && self.release.phase.share() > COMPARABLE;
+        self.clock.time == Time::Running && (self.clock.doubted > grace && !awaits_user || is_late)
     }
 
     /// Whether no request has reached the candidate by its deadline, and it stays until one does.
@@ -197,18 +204,36 @@ impl Member {
     /// Whether the candidate is still warming up. The steps of a short deadline would leave it too little time for that.
     pub(super) fn is_cold(&self, now: Moment) -> bool {
         let raised = self.release.raised.unwrap_or_default();
-        self.clock.coldness > COLD && now.since(raised) <= self.spec.rules.guards.warmup
+        self.slowness.is_cold() && now.since(raised) <= self.spec.rules.guards.warmup
     }
 
     pub(super) fn watch_warmup(&mut self, candidate: &Sample) {
         let (Some(_), Sample::Counted(counts)) = (self.terms.within, candidate) else {
             return;
         };
-        let stable = self.judgement.as_ref().and_then(|it| it.latency?.stable);
-        let limit = self.spec.settings.limits.latency.get() as f64;
-        let usual = stable.map_or(limit, |stable| 1.5 * stable.p95_ms + 20.0);
-        let slow = counts.latency.above(usual * 1000.0) as f64;
-        self.clock.coldness =
-            (RECENT * self.clock.coldness + slow) / (RECENT + counts.timed as f64);
+        let bounds = Bounds {
+            stable: self.judgement.as_ref().and_then(|it| it.latency?.stable),
+            limit: self.spec.settings.limits.latency,
+            warmup: self.spec.rules.guards.warmup,
+            raised: self.release.raised.unwrap_or_default(),
+        };
+        match self.slowness.observe(&counts.latency, bounds, self.ticked) {
+            Some(Development::WarmedUp) => {
+                self.stage.table.forget_latencies();
+                self.begin_step(self.release.phase.name());
+            }
+            // Judge in this tick, because each second slows more requests.
+            Some(Development::Lasting) => self.judge.follow(Moment::default()),
+            None => {}
+        }
+    }
+
+    /// Whether it stays much slower than the stable version, and nobody has accepted that or asked to wait.
+    pub(super) fn stays_slow(&self) -> bool {
+        let mut findings = self.judgement.iter().flat_map(|it| &it.findings);
+        self.slowness.is_lasting()
+            && self.clock.time != Time::Stopped
+            && !self.terms.is_return
+            && findings.any(|it| it.check == Check::Latency)
     }
 }

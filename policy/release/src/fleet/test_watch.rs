@@ -2,10 +2,11 @@
 
 use super::Member;
 use crate::duration::{Millis, Moment};
-use crate::finding::{Count, Scope};
+use crate::finding::{Count, Measure, Scope};
 use crate::machine::trial::{Trial, Verdict};
 use crate::machine::{TestResult, TestVerdict};
 use crate::samples::Row;
+use crate::tick::Sides;
 use crate::triggers::relative::is_lower;
 
 /// A test ends after this time without a request: its user has left, or the filters are too old to divert.
@@ -18,6 +19,8 @@ pub(super) struct TestWatch {
     last_request: Moment,
     /// A user's hits per second before the test. Reports may leave out the user's good requests, but not the others.
     rate: Option<f64>,
+    /// The latency that a slowdown was found at, which may be below the limit for slow requests.
+    latency: Option<Millis>,
     pub(super) result: Option<TestResult>,
 }
 
@@ -50,9 +53,18 @@ impl Member {
             watch.rate =
                 Some(self.stage.hits_in_window(*unit, measure) / evidence.window.as_secs_f64());
         }
+        let mut findings = self.judgement.iter().flat_map(|it| &it.findings);
+        if let Some(Measure::Above(latency)) = findings
+            .find(|it| it.subject() == test.subject)
+            .map(|it| it.measure)
+        {
+            watch.latency.get_or_insert(latency);
+        }
         let (during, may_help, may_fail) = if test.lowered_to.is_some() {
-            let both = self.judge.newest(now);
-            let (own, stable) = (measure.count(&both.candidate), measure.count(&both.stable));
+            let Sides {
+                candidate: own,
+                stable,
+            } = self.judge.count_newest(now, measure, watch.latency);
             // Queues take time to drain. A fault of the candidate alone is left to the triggers.
             let is_shared =
                 lasted >= evidence.short.saturating_mul(2) && !is_lower(stable.pair(), own.pair());
@@ -81,6 +93,7 @@ impl Member {
             _ if is_stable_out && test.lowered_to.is_some() => Some(TestVerdict::Unchanged),
             Some(Verdict::Own) if may_help => Some(TestVerdict::Helped),
             Some(Verdict::Shared) if may_fail => Some(TestVerdict::Unchanged),
+
             _ => (silence >= SILENCE).then_some(TestVerdict::Inconclusive),
         };
         watch.result = verdict.map(|verdict| TestResult { verdict, during });

@@ -3,6 +3,7 @@
 use super::{Judge, StepEvidence};
 use crate::duration::{Millis, Moment};
 use crate::evidence::Sides;
+use crate::finding::{Count, MeasureKind};
 use crate::ppm::Ppm;
 use crate::samples::Sum;
 use crate::triggers::drift;
@@ -67,11 +68,27 @@ impl Judge {
     }
 
     /// Both versions in the newest ticks of the step that hold enough requests.
-    pub(crate) fn newest(&self, at: Moment) -> Sides<Sum> {
+    /// Slow requests are those from `latency` on, or else those above the limit.
+    pub(crate) fn count_newest(
+        &self,
+        at: Moment,
+        measure: MeasureKind,
+        latency: Option<Millis>,
+    ) -> Sides<Count> {
         let evidence = &self.settings.evidence;
         let [base, longest] = [evidence.judge, evidence.longest].map(|span| self.of_step(at, span));
         let (span, _) = self.stable.grown(at, base, longest, evidence.enough);
-        self.both(at, span)
+        let [candidate, stable] = [&self.candidate, &self.stable].map(|window| match latency {
+            Some(latency) if latency != self.settings.limits.latency => {
+                let all = window.latency(at, span);
+                Count::from((
+                    all.at_or_above(latency.get().saturating_mul(1000)),
+                    all.total(),
+                ))
+            }
+            _ => measure.count(&window.sum(at, span)),
+        });
+        Sides { candidate, stable }
     }
 
     /// The candidate's newest ticks that hold so many requests.

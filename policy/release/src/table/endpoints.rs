@@ -102,11 +102,12 @@ impl Table {
             });
             (endpoint, entry, finding)
         }));
-        rows.sort_by_cached_key(|(_, entry, finding)| {
+        rows.sort_by_cached_key(|(endpoint, entry, finding)| {
             let Sides { candidate, stable } = entry.totals.requests;
             Reverse((
                 finding.map(|it| it.level),
                 Side::BOTH.map(|it| entry.failed(it)),
+                entry.minor_change(*endpoint).is_some(),
                 candidate.saturating_add(stable),
             ))
         });
@@ -120,7 +121,9 @@ impl Table {
                 requests: entry.totals.requests,
                 failed: Sides::of(|side| entry.failed(side)),
                 p95_ms: Sides::of(|side| Some(entry.latency[side].quantile(0.95)?.ceil() as u64)),
-                difference: finding.map(Finding::symptom),
+                difference: finding
+                    .map(Finding::symptom)
+                    .or_else(|| Some(entry.minor_change(endpoint)?.to_string())),
             });
         EndpointTable {
             rows: rows.collect(),

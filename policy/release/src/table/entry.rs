@@ -35,6 +35,8 @@ pub(crate) struct Entry {
     pub(crate) route: String,
     pub(super) is_established: bool,
     pub(super) is_public: bool,
+    /// Whether it repeats the requests of other endpoints, as a section or a pattern does.
+    pub(super) is_aggregate: bool,
 }
 
 /// The part of an entry that belongs to the build, and survives a restart.

@@ -64,7 +64,9 @@ pub enum Rule {
     Early,
     /// A hotfix only differs, for example in size or latency.
     Hotfix,
-    /// No request has reached the candidate, although its share should have brought eight.
+    /// The candidate has been four times slower for twice `guards.warmup`, and that is not easing.
+    Slowdown,
+    /// No request has reached the candidate, although its share should have brought eight, or 60% of the deadline has passed while the stable build has users.
     NoCallers,
     /// No request has reached a Kubernetes workload by its deadline.
     NoTraffic,
@@ -108,7 +110,7 @@ impl Rule {
         match self {
             Self::CandidateOut | Self::Fault => Verdict::RollBack,
             Self::StableOut => Verdict::Evacuate,
-            Self::Hopeless | Self::Deadline => Verdict::Withdraw,
+            Self::Hopeless | Self::Deadline | Self::Slowdown => Verdict::Withdraw,
             Self::NoEvidence
             | Self::SteppingBack
             | Self::SharedFault

@@ -69,7 +69,7 @@ pub(crate) fn release(seed: u64, changes: &[Change], declared: &[String]) -> Sit
 }
 
 /// The same reply, between 0.7 and 1.4 times as long and as large.
-pub(crate) fn varied(reply: Reply, random: &mut Random) -> Reply {
+fn varied(reply: Reply, random: &mut Random) -> Reply {
     let mut vary = |value: u64| (value as f64 * 2_f64.powf(random.fraction() - 0.5)) as u64;
     Reply {
         millis: vary(reply.millis),
