@@ -59,7 +59,7 @@ impl Engine {
 
     fn move_pages(&self, service: &str, slots: &Slots) -> Option<Slots> {
         let (member, now) = (self.fleet.member(service)?, self.now());
-        let has_pinned = self.handle.signals(service).has_pinned();
+        let has_pinned = self.handle.signals(service).has_pinned_during(member);
         slots
             .following_outage(member, now)
             .or_else(|| has_pinned.then(|| slots.with_more_moved_pages(member, now))?)

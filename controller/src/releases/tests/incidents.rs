@@ -73,6 +73,19 @@ fn seeds() -> Range<u64> {
 mod long {
     use super::*;
 
+    #[test]
+    fn quiet_services_promote_most_good_builds() {
+        let refused = Vec::from_iter(seeds().filter(|seed| {
+            world::play(&cases::quiet_browsers(*seed)).services[0].exit_codes() != [0]
+        }));
+        println!(
+            "{} of {} refused: {refused:?}",
+            refused.len(),
+            seeds().count()
+        );
+        assert!(refused.len() * 20 <= seeds().count());
+    }
+
     /// `docs/limits.md` names the incidents in which a guarantee cannot be kept.
     #[test]
     fn drawn_incidents_keep_the_guarantees() {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::slot::Slot;
 use crate::duration::{Millis, Moment};
+use crate::fleet::Member;
 
 /// Every Envoy repeats a signal within this time.
 const REPEATED: Millis = Millis::new(900);
@@ -47,6 +48,8 @@ pub struct Signals {
     heard: BTreeMap<Signal, Moment>,
     /// The last tick at which reports were missing.
     incomplete: Option<Moment>,
+    /// When a pin last kept a request from the candidate. On a quiet service, the next one may take minutes.
+    pinned: Option<Moment>,
     ticked: Moment,
 }
 
@@ -88,6 +91,9 @@ impl Signals {
     ) {
         self.heard.retain(|_, at| now.since(*at) < REMEMBERED);
         self.heard.extend(signals.map(|signal| (signal, now)));
+        if self.heard.get(&Signal::Pinned) == Some(&now) {
+            self.pinned = Some(now);
+        }
         if !is_complete || self.incomplete.is_none() {
             self.incomplete = Some(now);
         }
@@ -136,6 +142,12 @@ impl Signals {
     #[must_use]
     pub fn has_pinned(&self) -> bool {
         self.heard.contains_key(&Signal::Pinned)
+    }
+
+    /// Whether they have done so since this release got its first users.
+    #[must_use]
+    pub fn has_pinned_during(&self, member: &Member) -> bool {
+        self.pinned > member.has_users_since
     }
 
     pub(super) fn smoke_answers(&self, token: &SmokeToken) -> Vec<SmokeAnswer> {

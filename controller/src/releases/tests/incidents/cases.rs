@@ -91,6 +91,30 @@ pub(super) fn hotfix_beside_a_dead_idle_home() -> Scenario {
     shop(TRAFFIC, &jobs, &[Fault::new(HOME, Dead, 50)])
 }
 
+/// One to three browsers with a request a minute in all. With an even seed, they keep their first page open.
+pub(super) fn quiet_browsers(seed: u64) -> Scenario {
+    let users = 1 + seed % 3;
+    let traffic = Traffic {
+        rate: 1.0 / 60.0,
+        users,
+        open_pages: if seed.is_multiple_of(2) { users } else { 0 },
+        ..TRAFFIC
+    };
+    // The build's ID decides which users get it first.
+    let job = Job::new(Normal, format!("b{seed}").leak(), 10 + seed % 60);
+    Scenario {
+        seed,
+        ..shop(traffic, &[job], &[])
+    }
+}
+
+#[test]
+fn quiet_service_gets_its_build() {
+    for seed in 0..4 {
+        expect(&quiet_browsers(seed), &[0], 0);
+    }
+}
+
 #[test]
 fn restart_of_home_excuses_no_broken_build() {
     for breaks_at in [0, 110] {
