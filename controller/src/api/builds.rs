@@ -70,7 +70,7 @@ pub(super) async fn post(
     begun(&app).await?;
     check_known(&app, &principal, &name)?;
     match declared {
-        Ok(expected) => signed.expected = expected,
+        Ok(expected) => signed.declare(expected),
         Err(error) => {
             signed.intent = Intent::Malformed;
             drop(app.releases.build(signed).await);

@@ -3,6 +3,7 @@
 mod args;
 mod cancel;
 mod command;
+mod declared;
 mod job;
 mod pipeline;
 mod readiness;
@@ -24,6 +25,7 @@ pub(super) fn run(args: &ReleaseArgs, output: OutputFormat) -> anyhow::Result<En
     if args.step.cancel {
         return cancel::run(args, output);
     }
+    let args = &args.with_declared_changes(output)?;
     let pipeline = Pipeline::new(args, output)?;
     if let Some(supervision) = &args.supervise {
         process::exit(supervisor::run(pipeline.sender, supervision, output)?);

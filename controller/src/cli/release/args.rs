@@ -95,7 +95,7 @@ pub(super) struct StepArgs {
     #[arg(long, requires = "build")]
     pub(super) retry: bool,
     /// An intended change of this build, whose responses are not compared: `[METHOD] PATH [STATUS]`, like
-    /// `GET /legacy/** 404`. Repeatable.
+    /// `GET /legacy/** 404`. Repeatable. `OMBRE_EXPECT` adds more, one a line.
     #[arg(long, value_name = "CHANGE", conflicts_with_all = ["idle", "undo"])]
     pub(super) expect: Vec<String>,
     /// The slot that the build was deployed to. The command fails unless that is the idle slot.

@@ -40,6 +40,15 @@ pub(crate) struct JobOptions {
 }
 
 impl AuthorizedRequest {
+    /// Takes the build's intended changes. They weaken its checks, so the history and the audit log name them.
+    pub(crate) fn declare(&mut self, changes: Vec<ExpectedChange>) {
+        if !changes.is_empty() && matches!(self.request.command, BuildCommand::Release { .. }) {
+            let texts = Vec::from_iter(changes.iter().map(|it| format!("`{it}`")));
+            self.reason += &format!("; expects {}", texts.join(", "));
+        }
+        self.expected = changes;
+    }
+
     /// Whether it is about a build that has never been stable.
     pub(super) fn is_new(&self, slots: &Slots) -> bool {
         self.request

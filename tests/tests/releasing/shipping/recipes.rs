@@ -36,7 +36,7 @@ fn make_deploy_executable(stack: &Stack) -> Result<()> {
     )?)
 }
 
-fn shell(stack: &Stack, script: &str, variables: &[(&str, &str)]) -> Result<Child> {
+pub(super) fn shell(stack: &Stack, script: &str, variables: &[(&str, &str)]) -> Result<Child> {
     let program = binaries::ombre()?;
     let folder = program.parent().context("no folder")?;
     Ok(Command::new("sh")
@@ -61,7 +61,7 @@ fn shell(stack: &Stack, script: &str, variables: &[(&str, &str)]) -> Result<Chil
 fn commit(stack: &Stack, message: &str, parents: &[&str]) -> Result<String> {
     let parents = String::from_iter(parents.iter().map(|it| format!(" -p {it}")));
     let script = format!(
-        "git init -q . && git -c user.name=ci -c user.email=ci@example.com commit-tree -m {message}{parents} $(git write-tree)"
+        "git init -q . && git -c user.name=ci -c user.email=ci@example.com commit-tree -m '{message}'{parents} $(git write-tree)"
     );
     let output = shell(stack, &script, &[])?.wait_with_output()?;
     ensure!(output.status.success(), "{output:?}");
@@ -84,7 +84,11 @@ async fn hotfix_passes_a_pending_commit_that_would_overwrite_it() -> Result<()> 
         };
         let base = commit(stack, "base", &[])?;
         let first = commit(stack, "first", &[&base])?;
-        let second = commit(stack, "second", &[&first])?;
+        let second = commit(
+            stack,
+            "second\n\nOmbre-Expect: GET /shop/old/** 404",
+            &[&first],
+        )?;
         let fix = commit(stack, "fix", &[&base])?;
 
         let running = push(stack, &first, "main")?;
@@ -101,7 +105,15 @@ async fn hotfix_passes_a_pending_commit_that_would_overwrite_it() -> Result<()> 
 
         stack.change_policy(&policy).await?;
         let merged = commit(stack, "merge", &[&second, &fix])?;
-        ends(push(stack, &merged, "main")?, 0, "stable on v1").await?;
+        let declared = "OMBRE_EXPECT declares `GET /shop/old/** 404`";
+        ends(push(stack, &merged, "main")?, 0, declared).await?;
+        prints(stack, &["audit"], "expects `GET /shop/old/** 404`").await?;
+        let too_wide = shell(
+            stack,
+            "ombre release shop --build x -- ./deploy",
+            &[("OMBRE_EXPECT", "/a\n/**")],
+        )?;
+        ends(too_wide, 1, "OMBRE_EXPECT: line 2 matches every path").await?;
         let expected = format!("v2={first} v2={fix} v1={fix} v2={merged} v1={merged}");
         deployed(stack, &expected).await?;
         load.stop().await?.check()
