@@ -1,6 +1,7 @@
 //! `ombre release` as pipelines use it, with a real Envoy under load.
 
 mod combinations;
+mod commits;
 mod draining;
 mod evidence;
 mod guards;

@@ -244,8 +244,9 @@ fn settled(concern: Concern, member: &Member) -> String {
     };
     let found = verdict::doubt(member).map(|found| format!(" ({found})"));
     format!(
-        "when {end}{}, or after `ombre accept`",
-        found.unwrap_or_default()
+        "when {end}{}, or after {}",
+        found.unwrap_or_default(),
+        super::command("accept", member.service())
     )
 }
 

@@ -136,6 +136,10 @@ fn action(
         Phase::Suspect { .. } if release.unguarded_until.is_some_and(|until| now < until) => {
             "continue after 30s without a breach; automatic rollback is disabled for now".to_owned()
         }
+        Phase::Suspect { .. } if member.awaits_acceptance() => format!(
+            "continue once the difference has been gone for 30s; if it is intended, run {}",
+            super::command("accept", member.service())
+        ),
         Phase::Suspect { .. } => {
             "roll back if a trigger fires, or continue after 30s without a breach".to_owned()
         }

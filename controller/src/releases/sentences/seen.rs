@@ -2,6 +2,7 @@
 
 use ombre_release::evidence::{EndpointTable, Seen, Sides, Traffic};
 use ombre_release::fleet::Member;
+use ombre_release::verdict::Rule;
 use ombre_release::wilson;
 
 use super::numbers::fraction;
@@ -31,6 +32,12 @@ pub(in crate::releases) fn table(member: &Member) -> EndpointTable {
 pub(super) fn inconclusive(member: &Member) -> String {
     let within = member.terms.within.unwrap_or_default();
     if let Some(doubt) = doubt(member) {
+        if member.rule() == Some(Rule::Slowdown) {
+            return format!(
+                "still much slower after its warm-up: {doubt}{}",
+                remarks(member)
+            );
+        }
         return format!("inconclusive after {within}: {doubt}{}", remarks(member));
     }
     let Seen {
@@ -66,6 +73,9 @@ pub(super) fn seen(member: &Member) -> String {
         && only.endpoint == "GET /"
     {
         text += ". Only GET / was requested, possibly by a monitor";
+    }
+    for change in member.minor_changes().iter().take(MOST_NAMED) {
+        text += &format!(". {change}");
     }
     text += &remarks(member);
     if member
@@ -110,6 +120,9 @@ fn counted(member: &Member) -> String {
             "The results of {unreadable} of {} sampled requests were compressed, so its error ratio is unknown",
             real.saturating_add(unreadable)
         ),
+        _ if real == 0 && probes > 0 && !member.declared().is_empty() => {
+            format!("Its {probes} requests were only probes or declared refusals")
+        }
         _ if real == 0 && probes > 0 => {
             format!("Only {probes} health checks or other probes reached it")
         }

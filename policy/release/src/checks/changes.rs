@@ -104,7 +104,9 @@ impl Part<'_> {
             let mut found = differences.iter().filter(|it| it.measure == measure);
             let usual = totals.count(Side::Stable, |it| it == *answer);
             let is_unheard_of = usual.hits == 0
-                && (usual.trials > 0 || answer.is_refusal() && episode.requests.candidate.hits > 2);
+                && (usual.trials > 0
+                    || self.has_changed_section(*answer)
+                    || answer.is_refusal() && episode.requests.candidate.hits > 2);
             match answer {
                 _ if !answer.is_status() && *answer != Answer::NoCors => false,
                 _ if found
@@ -119,6 +121,23 @@ impl Part<'_> {
             }
         });
         new.map(|(answer, _)| answer).collect()
+    }
+
+    /// Whether the pages around it have that answer too. The stable version may not have had a request for this one.
+    fn has_changed_section(&self, answer: Answer) -> bool {
+        let sections = self
+            .scope
+            .endpoint()
+            .into_iter()
+            .flat_map(Endpoint::sections);
+        let entries = sections.filter_map(|name| self.table.entries.get(&Scope::Route(name)));
+        entries
+            .flat_map(|it| it.totals.episodes())
+            .any(|(own, episode)| {
+                own == answer
+                    && episode.requests.candidate.ratio() > 0.5
+                    && episode.contrast() > NOTABLE
+            })
     }
 
     fn has_new_shape(&self) -> bool {

@@ -5,6 +5,7 @@ use ombre_plan::outcomes::ExpectedChange;
 use super::{Fleet, Member};
 use crate::checks;
 use crate::duration::Moment;
+use crate::finding::{Level, Measure};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Declarations {
@@ -27,6 +28,16 @@ impl Member {
     #[must_use]
     pub fn declared(&self) -> &[ExpectedChange] {
         &self.declarations.changes
+    }
+
+    /// Whether `ombre accept` would settle all that holds it.
+    #[must_use]
+    pub fn awaits_acceptance(&self) -> bool {
+        let findings = self.judgement.iter().flat_map(|it| &it.findings);
+        let mut holding = findings.filter(|it| it.level >= Level::Hold).peekable();
+        holding.peek().is_some()
+            && self.release.test().is_none()
+            && holding.all(|it| it.is_acceptable() && it.measure != Measure::Failed)
     }
 
     fn declare(&mut self, changes: &[ExpectedChange]) {

@@ -145,6 +145,12 @@ impl Member {
         self.stage.table.seen()
     }
 
+    /// The changes that do not hold the release, each as a clause that begins with its endpoint.
+    #[must_use]
+    pub fn minor_changes(&self) -> Vec<String> {
+        self.stage.table.minor_changes()
+    }
+
     /// What both builds did at each endpoint, without warnings.
     #[must_use]
     pub fn endpoints(&self) -> EndpointTable {

@@ -132,6 +132,14 @@ impl Table {
         }
     }
 
+    pub(crate) fn minor_changes(&self) -> Vec<String> {
+        let changes = self.rows(&[]).filter_map(|(_, endpoint, entry)| {
+            let change = entry.minor_change(endpoint)?;
+            Some(format!("{} {change}", self.words.mask(endpoint)))
+        });
+        changes.collect()
+    }
+
     /// The few endpoints that have the fault of a finding, or else the narrowest section with all of them.
     pub(crate) fn culprits(&self, finding: &Finding, limits: &RatioLimits) -> Vec<Culprit> {
         let culprit = |endpoint: Endpoint<'_>, entry: &Entry| {

@@ -94,3 +94,27 @@ fn share_rises_until_it_has_one_of_a_few_users() {
     println!("{promoted} of {all}");
     assert!(promoted * 100 >= all * 95);
 }
+
+#[test]
+fn minor_changes_are_named() {
+    for (name, expected) in [
+        (
+            "answers 204 to a write",
+            "DELETE /cart/items/* answered 204 instead of a body",
+        ),
+        ("slows one endpoint a little", "GET /api/items took "),
+    ] {
+        let commit = COMMITS.iter().find(|it| it.name == name).expect("a commit");
+        let site = release(1, &[commit.change], &[]);
+        let changes = site.member().minor_changes();
+        assert!(
+            matches!(&changes[..], [only] if only.starts_with(expected)),
+            "{changes:?}"
+        );
+        let first = &site.member().endpoints().rows[0];
+        assert!(
+            expected.starts_with(&first.endpoint) && first.difference.is_some(),
+            "{first:?}"
+        );
+    }
+}
