@@ -125,23 +125,30 @@ impl ResponseHeaders {
                 false if (name, value) == (b"cache-control", b"no-store") => {
                     forbid_storing(host, head)
                 }
+                false if (name, value) == (b"cache-control", b"private") => {
+                    host.add_response_header(name, value);
+                    forbid_sharing(host, head);
+                }
                 false => host.add_response_header(name, value),
             }
         }
     }
 }
 
-/// Keeps the current response out of every cache. CDNs prefer their own headers to `Cache-Control`.
-#[inline(never)]
+/// Keeps the current response out of every cache.
 pub(crate) fn forbid_storing(host: &impl HttpResponse, head: &mut Vec<u8>) {
+    forbid_sharing(host, head);
+    host.set_response_header(b"cache-control", b"no-store");
+}
+
+/// CDNs prefer their own headers to `Cache-Control` (RFC 9213).
+#[inline(never)]
+fn forbid_sharing(host: &impl HttpResponse, head: &mut Vec<u8>) {
     if head.is_empty() {
         host.response_headers(head);
     }
-    host.set_response_header(b"cache-control", b"no-store");
-    for name in [&b"cdn-cache-control"[..], b"surrogate-control"] {
-        if HeaderMap::new(head).all(name).next().is_some() {
-            host.set_response_header(name, b"no-store");
-        }
+    for (name, forbidding) in page::cache_overrides(HeaderMap::new(head)) {
+        host.set_response_header(name, forbidding);
     }
 }
 

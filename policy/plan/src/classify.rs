@@ -220,7 +220,9 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         } else if is_unserved && matches!(reason, Reason::Default | Reason::RouteVersion) {
             reason = Reason::UnknownVersion;
         }
-        let page = self.open_page(reason, request);
+        let page = self
+            .colored_page(reason, request)
+            .or_else(|| self.open_page(reason, request));
         if let Some(OpenPage::Pinned(to, why)) = page {
             version = to;
             reason = why;

@@ -45,34 +45,48 @@ fn is_page(response: HeaderMap<'_>) -> bool {
     })
 }
 
-/// Caches give a default lifetime to a response that states none, and a CDN's own header overrides `Cache-Control`.
+/// The headers that would make a CDN or a proxy store a response in spite of its `Cache-Control`, each with the value
+/// that forbids that.
+pub fn cache_overrides(response: HeaderMap<'_>) -> impl Iterator<Item = (&[u8], &'static [u8])> {
+    response.iter().filter_map(|(name, value)| {
+        let forbidding: &[u8] = match name {
+            b"x-accel-expires" => b"0",
+            b"surrogate-control" => b"no-store",
+            _ if name.ends_with(b"cdn-cache-control") => b"no-store",
+            _ => return None,
+        };
+        // `Surrogate-Control` has no `private`.
+        let is_private = name.ends_with(b"cache-control") && has_directive(value, b"private");
+        (!is_private && !has_directive(value, forbidding)).then_some((name, forbidding))
+    })
+}
+
+/// Caches give a default lifetime to a response that states none.
 fn may_be_shared(response: HeaderMap<'_>) -> bool {
-    let (mut is_private, mut is_expired, mut has_shared_lifetime) = (false, false, false);
-    for (name, value) in response.iter() {
-        match name {
-            b"set-cookie" => is_private = true,
-            b"cache-control" => {
-                for directive in value
-                    .to_ascii_lowercase()
-                    .split(|byte| *byte == b',')
-                    .map(<[u8]>::trim_ascii)
-                {
-                    match directive {
-                        b"private" | b"no-store" | b"no-cache" => is_private = true,
-                        b"max-age=0" | b"s-maxage=0" => is_expired = true,
-                        _ => {
-                            has_shared_lifetime |= directive.starts_with(b"s-maxage")
-                                || directive.starts_with(b"stale-")
-                        }
-                    }
+    let mut is_private = response.all(b"set-cookie").next().is_some();
+    let (mut is_expired, mut has_shared_lifetime) = (false, false);
+    for value in response.all(b"cache-control") {
+        for directive in directives(&value.to_ascii_lowercase()) {
+            match directive {
+                b"private" | b"no-store" | b"no-cache" => is_private = true,
+                b"max-age=0" | b"s-maxage=0" => is_expired = true,
+                _ => {
+                    has_shared_lifetime |=
+                        directive.starts_with(b"s-maxage") || directive.starts_with(b"stale-")
                 }
             }
-            b"surrogate-control" | b"x-accel-expires" => return true,
-            _ if name.ends_with(b"cdn-cache-control") => return true,
-            _ => {}
         }
     }
-    !is_private && (!is_expired || has_shared_lifetime)
+    cache_overrides(response).next().is_some()
+        || !is_private && (!is_expired || has_shared_lifetime)
+}
+
+fn directives(value: &[u8]) -> impl Iterator<Item = &[u8]> {
+    value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii)
+}
+
+fn has_directive(value: &[u8], wanted: &[u8]) -> bool {
+    directives(value).any(|it| it.eq_ignore_ascii_case(wanted))
 }
 
 #[inline(never)] // Each copy would add to the wasm.
@@ -109,6 +123,21 @@ mod tests {
             ("cache-control: public, max-age=0", always),
             ("cache-control: max-age=60\ncache-control: Private", always),
             (":status: 304\ncache-control: no-cache", always),
+            (
+                "cache-control: private\ncdn-cache-control: No-Store",
+                always,
+            ),
+            ("cache-control: private\ncdn-cache-control: private", always),
+            (
+                "cache-control: private\nsurrogate-control: no-store",
+                always,
+            ),
+            ("cache-control: private\nx-accel-expires: 0", always),
+            ("cache-control: private\nx-accel-expires: 60", in_release),
+            (
+                "cache-control: public\nsurrogate-control: no-store",
+                in_release,
+            ),
             ("set-cookie: a=b", always),
             (":status: 302\nset-cookie: a=b", never),
             (":status: 204", never),

@@ -1,6 +1,7 @@
 //! Keeps the scripts and calls of an open page on the build that served it. A navigation leaves a cookie with that
 //! build's tag, and for a candidate with the user's slot. So a pin reaches no build that its slot would not reach.
-//! A pin to the stable build also records the step in which its page was loaded.
+//! A pin to the stable build also records the step in which its page was loaded. A page whose URL had a color records
+//! that instead, and its pin reaches no build that the color would not reach.
 
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +27,8 @@ pub(crate) struct Pin {
     pub(crate) slot: Option<u32>,
     /// The candidate's tag and its share in slots, when the page was loaded.
     step: Option<(u32, u32)>,
+    /// The [`color_tag`] of the color in the page's URL.
+    pub(crate) color: Option<u32>,
 }
 
 impl Pin {
@@ -62,7 +65,7 @@ impl PinPlan {
         self.tags.contains(&pin.tag)
     }
 
-    /// Reads `TAG`, `TAG.SLOT` or `TAG..CANDIDATE.SHARE`.
+    /// Reads `TAG`, `TAG.SLOT`, `TAG..CANDIDATE.SHARE` or `TAG....COLOR`.
     pub(crate) fn read(&self, request: &RequestView<'_>) -> Option<Pin> {
         request.cookie(&self.cookie, |value| {
             let mut numbers = str::from_utf8(value)
@@ -73,9 +76,15 @@ impl PinPlan {
                 tag: numbers.next()??,
                 slot: numbers.next().flatten(),
                 step: numbers.next().flatten().zip(numbers.next().flatten()),
+                color: numbers.next().flatten(),
             })
         })
     }
+}
+
+/// The number that stands for a color in a pin.
+pub(crate) fn color_tag(color: &str) -> u32 {
+    build_tag(Some(color))
 }
 
 /// Whether a browser may be loading a new top-level page. Frames, objects and prefetches belong to the open one. Over

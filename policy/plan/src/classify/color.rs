@@ -3,9 +3,10 @@
 use super::Chooser;
 use crate::color::Color;
 use crate::headers::Single;
+use crate::pins::{color_tag, is_navigation};
 use crate::query;
 use crate::switches::FeatureSwitch;
-use crate::verdict::{Reason, ResolvedColor};
+use crate::verdict::{OpenPage, Reason, ResolvedColor, VersionRequest};
 use crate::vocabulary::ColorSource;
 
 impl<'a, E> Chooser<'a, '_, E> {
@@ -24,6 +25,29 @@ impl<'a, E> Chooser<'a, '_, E> {
         let color = seen.color.as_str();
         let mapped = self.service.colors.iter().find(|(name, _)| name == color);
         mapped.map(|(_, version)| (*version, Reason::Color))
+    }
+
+    /// Keeps the scripts and calls of a page on the build that the color in its URL has chosen.
+    pub(super) fn colored_page(
+        &self,
+        reason: Reason,
+        request: Option<VersionRequest>,
+    ) -> Option<OpenPage> {
+        let is_unasked = request.is_none() && matches!(reason, Reason::Default | Reason::Rollout);
+        if self.service.colors.is_empty() || !is_unasked {
+            return None;
+        }
+        let pins = self.plan.pins(self.route.service)?;
+        let pin = pins.read(self.request)?;
+        let color = pin.color?;
+        let mut colors = self.service.colors.iter();
+        let &(_, version) = colors.find(|(name, _)| color_tag(name) == color)?;
+        // A client can forge a pin, so it must give no more than a URL would.
+        let mut sources = self.service.color_sources.iter();
+        let is_allowed = sources.any(|it| matches!(it, ColorSource::Query(_)))
+            && !self.admission.kept.has(version);
+        let is_open = pins.tag(version) == Some(pin.tag) && !is_navigation(self.request);
+        (is_allowed && is_open).then_some(OpenPage::Pinned(version, Reason::Color))
     }
 
     /// The first valid color in the sources that are read. Counts the invalid ones before it.

@@ -251,13 +251,22 @@ impl Routed<'_> {
         let candidate = rollout
             .and_then(|it| pins.tag(it.candidate))
             .filter(|it| Some(*it) != pins.tag(self.service.default));
-        if candidate.is_none() && pins.read(&self.request).is_some_and(|pin| pin.tag == tag) {
+        let has_url_color = choice.reason == Reason::Color
+            && matches!(choice.color.source, Some(ColorSource::Query(_)));
+        let sent = pins.read(&self.request);
+        // Even a cacheable page must replace a tester's pin.
+        let is_required =
+            candidate.is_some() || has_url_color || sent.is_some_and(|pin| pin.color.is_some());
+        if !is_required && sent.is_some_and(|pin| pin.tag == tag) {
             return None;
         }
         self.buffer.clear();
         put(self.buffer, &[&pins.cookie]);
         put_number(self.buffer, "=", tag);
-        if let (Some(candidate), Some(share)) = (candidate, choice.rollout) {
+        if has_url_color {
+            let color = pins::color_tag(choice.color.color.as_str());
+            put_number(self.buffer, "....", color);
+        } else if let (Some(candidate), Some(share)) = (candidate, choice.rollout) {
             if choice.reason != Reason::Rollout {
                 put_number(self.buffer, "..", candidate);
                 put_number(self.buffer, ".", share.below);
@@ -266,7 +275,11 @@ impl Routed<'_> {
             }
         }
         put(self.buffer, &[pins::ATTRIBUTES]);
-        let name = candidate.map_or(page::UNCACHED_PIN, |_| page::PIN);
+        let name = if is_required {
+            page::PIN
+        } else {
+            page::UNCACHED_PIN
+        };
         self.finish_cookie(name, edit);
         Some(name)
     }

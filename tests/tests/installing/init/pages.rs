@@ -9,6 +9,7 @@ use axum::response::Html;
 use axum::routing::{get, post};
 use ombre_tests::binaries;
 use ombre_tests::cache::Cache;
+use ombre_tests::client::{Answer, Connection};
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::release::PACE;
 use ombre_tests::upstream::{Faults, Upstream};
@@ -86,16 +87,20 @@ fn application(build: &'static str) -> Router {
         .route("/call", post(async move || build))
 }
 
+pub(super) async fn policy_is_active(site: &Site) -> Result<()> {
+    eventually(LONG, "the edit is active", async || {
+        site.ombre(&["plan", &site.path("policy.yaml").to_string_lossy()])
+    })
+    .await
+}
+
 async fn shop(rollout: &str) -> Result<(Site, Upstream)> {
     let mut site = Site::new(&["shop"]).await?;
     let manager = json!({ "route_config": table(&json!([route("/", "shop")])) });
     let canary = start(&mut site, manager, "").await?;
     replace(&site.upstreams[0], application("old")).await?;
     site.edit("policy.yaml", "weight: 50, within: 8s, watch: 1s", rollout)?;
-    eventually(LONG, "the edit is active", async || {
-        site.ombre(&["plan", &site.path("policy.yaml").to_string_lossy()])
-    })
-    .await?;
+    policy_is_active(&site).await?;
     Ok((site, canary))
 }
 
@@ -115,12 +120,7 @@ async fn cache_keeps_its_hits_and_a_page_its_build() -> Result<()> {
     let mut tab = Tab::open()?;
     tab.shows(&format!("open http://{front}/own"), "old old")?;
     site.prints("release shop --build new", 0, "is the candidate")?;
-    let page = eventually(LONG, "the new build serves", async || {
-        let page = ask(site.traffic, &navigation("/own")).await?;
-        ensure!(page.decision("version") == Some("canary"));
-        Ok(page)
-    })
-    .await?;
+    let page = from_canary(&site, &navigation("/own")).await?;
     for _ in 0..20 {
         ensure!(
             ask(front, &navigation("/public/early")).await?.body == first.body,
@@ -219,4 +219,75 @@ async fn page_and_api_of_a_group_move_together() -> Result<()> {
     }
     ensure!(seen.iter().eq(["new new", "old old"]), "{seen:?}");
     tab.close()
+}
+
+/// The first response that the new build gives to this request.
+async fn from_canary(site: &Site, request: &Ask) -> Result<Answer> {
+    eventually(LONG, "the new build serves", async || {
+        let answer = ask(site.traffic, request).await?;
+        ensure!(answer.decision("version") == Some("canary"), answer.seen());
+        Ok(answer)
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn private_page_is_kept_from_cdns_too() -> Result<()> {
+    let (site, canary) = shop("weight: 50, within: 5m").await?;
+    let names = [
+        "cdn-cache-control",
+        "cloudflare-cdn-cache-control",
+        "surrogate-control",
+    ];
+    let page = (names.map(|name| (name, "max-age=600")), Html("new"));
+    replace(&canary, Router::new().fallback(page)).await?;
+    site.prints("release shop --build new", 0, "is the candidate")?;
+    let page = from_canary(&site, &navigation("/")).await?;
+    for name in names {
+        ensure!(page.all(name).eq(["no-store"]), "{page:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn color_in_the_url_covers_the_whole_page() -> Result<()> {
+    let (site, canary) = shop("weight: 10, within: 5m").await?;
+    site.edit("policy.yaml", ", on_no_traffic: withdraw", "")?;
+    site.edit(
+        "policy.yaml",
+        "weight: 10, within: 5m",
+        "weight: 0, ramp: manual",
+    )?;
+    replace(&canary, application("new")).await?;
+    let colors = "colors: { preview: candidate }\n    local_breaker:";
+    site.edit("policy.yaml", "local_breaker:", colors)?;
+    policy_is_active(&site).await?;
+    site.prints("release shop --build new", 0, "is the candidate")?;
+    let link = navigation("/public/a?color=preview");
+    // One connection has one worker, and so one policy.
+    let mut browser = Connection::open(site.traffic).await?;
+    let pin = eventually(LONG, "the color leads to the new build", async || {
+        let page = browser.ask(&link).await?;
+        ensure!(page.decision("version") == Some("canary"), page.seen());
+        Ok(page.header("set-cookie").context("no pin")?.to_owned())
+    })
+    .await?;
+    let call = |cookie: &str| Ask::new("POST", "/call").header("cookie", cookie);
+    ensure!(browser.ask(&call(&pin)).await?.body == b"new");
+    let script = browser
+        .ask(&Ask::get("/_nuxt/new.js").header("cookie", &pin))
+        .await?;
+    ensure!(script.body == b"new" && script.header("cache-control") == Some("private"));
+
+    let (build, _) = pin.split_once('.').context("no color")?;
+    ensure!(browser.ask(&call(&format!("{build}....1"))).await?.body == b"old");
+    ensure!(browser.ask(&call("traffic_color=preview")).await?.body == b"new");
+
+    let next = browser
+        .ask(&navigation("/public/b").header("cookie", &pin))
+        .await?;
+    let pin = next.header("set-cookie").context("the pin stays")?;
+    ensure!(next.decision("version") == Some("home"), next.seen());
+    ensure!(browser.ask(&call(pin)).await?.body == b"old");
+    Ok(())
 }
