@@ -92,6 +92,14 @@ pub fn nginx() -> Result<PathBuf> {
     found_by("tests/find-nginx", "NGINX_PATH")
 }
 
+/// varnishd: `VARNISH_PATH`, else what `tests/find-varnish` prints.
+pub(crate) fn varnish() -> Result<PathBuf> {
+    if let Some(path) = from_environment("VARNISH_PATH")? {
+        return Ok(path);
+    }
+    found_by("tests/find-varnish", "VARNISH_PATH")
+}
+
 /// Apache's httpd: `APACHE_PATH`, else what `tests/find-apache` prints.
 ///
 /// # Errors

@@ -1,4 +1,4 @@
-//! Shared caches in front of Envoy: nginx and Apache's mod_cache, as Debian has them.
+//! Shared caches in front of Envoy: nginx, Varnish and Apache's mod_cache, as Debian has them.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -7,11 +7,11 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::binaries;
 use crate::client::{Ask, ask};
 use crate::poll::{SOON, eventually};
 use crate::ports::Port;
 use crate::process::{Group, Process};
+use crate::{binaries, recipes};
 
 const MODULES: [&str; 6] = [
     "mpm_event",
@@ -79,6 +79,25 @@ impl Cache {
         command.arg("-DFOREGROUND").arg("-f");
         command.arg(dir.join("httpd.conf"));
         Self::start("apache", command, port, &dir)
+    }
+
+    /// The same with Varnish, and the manual's recipe for it.
+    ///
+    /// # Errors
+    /// As there.
+    pub fn varnish(server: SocketAddr, dir: &Path) -> Result<Self> {
+        let port = Port::free()?;
+        let dir = dir.join("varnish-cache");
+        fs::create_dir_all(&dir)?;
+        let recipe = recipes::block("Varnish", "vcl")?;
+        let config = format!("vcl 4.1;\nbackend envoy {{ .host = \"{server}\"; }}\n{recipe}");
+        fs::write(dir.join("default.vcl"), config)?;
+        let mut command = Command::new(binaries::varnish()?);
+        command.args(["-j", "none", "-F", "-T", "none", "-s", "malloc,16m"]);
+        command.arg("-a").arg(port.address().to_string());
+        command.arg("-n").arg(dir.join("state"));
+        command.arg("-f").arg(dir.join("default.vcl"));
+        Self::start("varnish", command, port, &dir)
     }
 
     fn start(name: &'static str, command: Command, port: Port, dir: &Path) -> Result<Self> {

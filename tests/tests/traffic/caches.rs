@@ -85,9 +85,46 @@ async fn nginx_mixes_neither_versions_nor_cookies() -> Result<()> {
 }
 
 mod long {
+    use super::*;
+
     #[tokio::test]
-    async fn apache_mixes_neither_versions_nor_cookies() -> anyhow::Result<()> {
-        super::mixes_nothing("apache", super::Cache::apache).await
+    async fn apache_mixes_neither_versions_nor_cookies() -> Result<()> {
+        mixes_nothing("apache", Cache::apache).await
+    }
+
+    /// How many visitors reach an upstream, with ombre's cookies and these. Each gets the version of its cookie.
+    async fn misses(stack: &Stack, cache: &Cache, path: &str, cookies: &str) -> Result<usize> {
+        let total = || stack.v1.counts().total + stack.v2.counts().total;
+        let mut misses = 0;
+        for visitor in 0..USERS {
+            let cookies = format!("ombre_uid={visitor}; {cookies}ombre_page_0123abcd=7.1");
+            let page = Ask::get(path).header("cookie", cookies);
+            let own = stack.ask(&page).await?.echo()?.version;
+            let before = total();
+            let answer = ask(cache.address(), &page).await?;
+            ensure!(answer.echo()?.version == own, answer.seen());
+            misses += usize::from(total() > before);
+        }
+        Ok(misses)
+    }
+
+    #[tokio::test]
+    async fn varnish_recipe_restores_hits_after_a_release() -> Result<()> {
+        Stack::with(&policy(50.0, "vary"), async |stack| {
+            for version in [&stack.v1, &stack.v2] {
+                version.set_caching("public, max-age=60");
+            }
+            let mut cache = Cache::varnish(stack.envoy.address(), stack.dir())?;
+            cache.ready().await?;
+            ensure!(misses(stack, &cache, "/during", "").await? == USERS);
+            visitors_get_own_cookies(cache.address(), "/new").await?;
+            stack.change_policy(&policy(0.0, "vary")).await?;
+            follows_weight(stack, 0).await?;
+            ensure!(misses(stack, &cache, "/after", "").await? == 1);
+            ensure!(misses(stack, &cache, "/after", "session=1; ").await? == USERS);
+            Ok(())
+        })
+        .await
     }
 }
 
