@@ -4,7 +4,9 @@
 
 mod destination;
 mod ending;
+mod graphql;
 mod in_flight;
+mod origins;
 mod prober;
 mod recorder;
 mod recording;
@@ -43,6 +45,8 @@ pub(crate) fn tick_for(period: Duration) -> Duration {
 mod cost_tests;
 #[cfg(test)]
 mod monitoring_tests;
+#[cfg(test)]
+mod remark_tests;
 #[cfg(test)]
 mod rescue_tests;
 #[cfg(test)]

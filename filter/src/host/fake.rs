@@ -66,6 +66,8 @@ pub(crate) struct FakeHost {
     pub(crate) replies: RefCell<Vec<Reply>>,
     /// What Envoy knows of the answered request.
     pub(crate) texts: RefCell<Vec<(ExchangeText, &'static str)>>,
+    /// The part of its body that has just come.
+    pub(crate) body: Cell<&'static str>,
     /// Its response flags.
     pub(crate) flags: Cell<u64>,
     /// How often the router has tried an upstream, if not once.
@@ -188,6 +190,11 @@ impl Exchange for FakeHost {
 
     fn response_head(&self, buffer: &mut Vec<u8>) {
         self.response_headers(buffer);
+    }
+
+    fn body_start(&self, bytes: usize, buffer: &mut Vec<u8>) {
+        *buffer = self.body.get().bytes().take(bytes).collect();
+        self.cross(true);
     }
 
     fn number(&self, number: ExchangeNumber) -> u64 {

@@ -8,6 +8,8 @@ use ombre_plan::protection::{Ended, Passage, Protector};
 
 use super::destination::ClusterNaming;
 use super::ending::{Body, Destination, Head, ending, flag_names};
+use super::graphql::{GraphqlResult, MissStreaks};
+use super::origins::AllowedOrigins;
 use super::response::Response;
 use super::stall::StallWatch;
 use crate::host::{Exchange, ExchangeNumber};
@@ -23,6 +25,8 @@ const PROMPT_US: u64 = 100_000;
 pub(super) struct Sinks<'s> {
     pub(super) batch: &'s mut Batch,
     pub(super) sampler: &'s mut Sampler,
+    pub(super) misses: &'s mut MissStreaks,
+    pub(super) origins: &'s mut AllowedOrigins,
     pub(super) stalls: &'s StallWatch,
     pub(super) observer: &'s mut Observer,
     pub(super) protector: Option<&'s mut Protector>,
@@ -82,6 +86,9 @@ impl InFlight {
     }
 
     pub(super) fn end(mut self, host: &impl Exchange, buffer: &mut Vec<u8>, sinks: &mut Sinks<'_>) {
+        if let Some(response) = &mut self.response {
+            response.on_end(host, &self.request, buffer);
+        }
         let head = self.head();
         // Saves a host call: no flag makes a failure of a complete success.
         let is_clean = self.destination == Some(Destination::Chosen)
@@ -211,12 +218,13 @@ impl InFlight {
         let Some(ending) = self.covered(sinks, ending, latency, now_us) else {
             return;
         };
-        let remark = self
-            .request
-            .remark(response.and_then(|it| it.remark(ending)));
-        if !self
-            .request
-            .is_expected(ending, response.map_or(0, Response::code))
+        let ending = self.for_browser(sinks.origins, ending);
+        let remark = response.and_then(|it| it.remark(&self.request, ending));
+        let remark = self.request.remark(remark);
+        if !self.is_resent(sinks.misses, ending, now_us)
+            && !self
+                .request
+                .is_expected(ending, response.map_or(0, Response::code))
         {
             let shape = response
                 .and_then(Response::shape)
@@ -231,7 +239,7 @@ impl InFlight {
             let ranked = defect.map_or(ending, |_| Ending::ClientError);
             self.request
                 .offer_exemplar(sinks.batch, ranked, status, || {
-                    defect.map_or_else(|| flag_names(flags), |it| it.name().to_owned())
+                    defect.map_or_else(|| self.exemplar_flags(flags), |it| it.name().to_owned())
                 });
         }
         if let Some(ending) = self.request.ending_for_groups(ending) {
@@ -239,6 +247,49 @@ impl InFlight {
                 .observer
                 .on_end(self.request.experiments(), ending, latency, now_us / 1000);
         }
+    }
+
+    /// A preflight without the right headers is a refusal, whatever its status.
+    fn for_browser(&self, allowed: &mut AllowedOrigins, ending: Ending) -> Ending {
+        let (Ending::Ok, Some(key)) = (ending, self.request.preflight_key()) else {
+            return ending;
+        };
+        if !self.response.as_ref().is_some_and(Response::fails_cors) {
+            allowed.insert(key);
+        } else if !self.request.is_decided() {
+            // The stable version refuses it too, perhaps since an earlier release.
+            allowed.remove(key);
+        } else if allowed.contains(key) {
+            return Ending::ClientError;
+        }
+        ending
+    }
+
+    fn exemplar_flags(&self, flags: u64) -> String {
+        match (flags, self.request.preflight_key()) {
+            (0, Some(_)) => "CORS-preflight".to_owned(),
+            _ => flag_names(flags),
+        }
+    }
+
+    /// Whether the client is going to send it again with the text of its persisted query. Only that request counts,
+    /// because the cold cache of a new build would otherwise differ in errors, statuses, sizes and volume.
+    fn is_resent(&self, misses: &mut MissStreaks, ending: Ending, now_us: u64) -> bool {
+        let Some(result) = self.response.as_ref().and_then(Response::graphql_result) else {
+            return false;
+        };
+        let Some(build) = self.request.build_key().filter(|_| !ending.is_failure()) else {
+            return false;
+        };
+        if result != GraphqlResult::Miss {
+            misses.end(build);
+            return false;
+        }
+        // A client without an identity may resend its query to the other version.
+        if self.request.known_user().is_some() {
+            misses.extend(build, now_us);
+        }
+        misses.excuses(build)
     }
 
     /// The builds serve different amounts of hashed files: browsers have cached the old ones, and the stable version

@@ -8,7 +8,9 @@ use ombre_plan::outcomes::{Batch, CountedRequest, Sampler, Traffic};
 use ombre_plan::protection::{Passage, Protection, Protector, StateStore};
 
 use super::destination::ClusterNaming;
+use super::graphql::MissStreaks;
 use super::in_flight::{InFlight, Sinks};
+use super::origins::AllowedOrigins;
 use super::stall::StallWatch;
 use crate::entry::forbid_storing;
 use crate::host::{Clock, Exchange, ExchangeText, HttpResponse};
@@ -29,6 +31,8 @@ pub struct Recorder {
     in_flight: RequestTable<InFlight>,
     ended: Batch,
     sampler: Sampler,
+    misses: MissStreaks,
+    origins: AllowedOrigins,
     stalls: StallWatch,
     serving_chunks: BTreeMap<u64, u64>,
     /// The `x-ombre-decision` of the current response, if that is a rescue.
@@ -175,6 +179,8 @@ impl Recorder {
         let sinks = Sinks {
             batch: &mut self.ended,
             sampler: &mut self.sampler,
+            misses: &mut self.misses,
+            origins: &mut self.origins,
             stalls: &self.stalls,
             serving_chunks: &mut self.serving_chunks,
             observer: &mut self.observer,

@@ -5,6 +5,7 @@ use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::{Content, CountedRequest, Ending, ErrorRule, Remark, Shape};
 
 use super::ending::{Body, Head};
+use super::graphql::{GraphqlBody, GraphqlResult};
 use super::status_frame::StatusFrame;
 use crate::host::{Exchange, ExchangeText};
 
@@ -16,8 +17,8 @@ pub(super) struct Response {
     head: Head,
     content: Content,
     is_encoded: bool,
-    is_graphql: bool,
-    lacks_cors: bool,
+    graphql: Option<Box<GraphqlBody>>,
+    cors: Cors,
     bytes: u64,
     /// When a stream had its first data. Reading the clock is a call of the host, which other responses do not need.
     first_data_us: Option<u64>,
@@ -27,6 +28,16 @@ pub(super) struct Response {
     start: Vec<u8>,
     wanted: usize,
     last_frame: Option<Box<StatusFrame>>,
+}
+
+/// Whether a browser lets the page read the response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cors {
+    Allowed,
+    /// Not with the application's headers, but Envoy's `cors` filter may still add its own. An open stream stays
+    /// pending, because a browser closes one that it refuses.
+    Pending,
+    Refused,
 }
 
 impl Response {
@@ -42,7 +53,8 @@ impl Response {
         let status = number(buffer).unwrap_or_default();
         let is_success = (200..300).contains(&status);
         buffer.clear();
-        let is_described = is_success || !request.error_rules().is_empty();
+        let is_described =
+            is_success || request.may_be_graphql() || !request.error_rules().is_empty();
         if is_described {
             read("content-type", buffer);
             buffer.make_ascii_lowercase();
@@ -51,24 +63,26 @@ impl Response {
         let reads_body = !request.is_only_sampled();
         let last_frame =
             (head.body == Body::Framed && reads_body).then(|| Box::new(StatusFrame::new(buffer)));
+        let mut graphql = GraphqlBody::of(request, head.code, buffer).map(Box::new);
         let is_encoded = is_described && head.body == Body::Whole && {
             read("content-encoding", buffer);
             !buffer.is_empty() && !buffer.eq_ignore_ascii_case(b"identity")
         };
-        let is_graphql = is_success
-            && content == Content::Json
-            && head.body == Body::Whole
-            && request.is_graphql();
-        let lacks_cors = is_success && request.is_cross_origin() && {
-            read("access-control-allow-origin", buffer);
-            buffer.is_empty()
+        if is_encoded && let Some(body) = &mut graphql {
+            body.leave_unread();
+        }
+        let is_checked = is_success && request.is_cross_origin();
+        let cors = if is_checked && !passes_cors(host, request, headers, buffer) {
+            Cors::Pending
+        } else {
+            Cors::Allowed
         };
         let mut response = Self {
             head,
             content,
             is_encoded,
-            is_graphql,
-            lacks_cors,
+            graphql,
+            cors,
             bytes: 0,
             first_data_us: (head.body == Body::Upgrade).then(|| host.now_us()),
             rules: 0,
@@ -76,8 +90,6 @@ impl Response {
             last_frame,
             wanted: if head.body == Body::Grpc && reads_body {
                 GRPC_PREFIX
-            } else if is_graphql && !is_encoded {
-                ErrorRule::BODY_BYTES
             } else {
                 0
             },
@@ -112,6 +124,13 @@ impl Response {
                 self.head.set_grpc_status(code);
             }
         }
+        if let Some(body) = &mut self.graphql {
+            match body.wanted() {
+                0 => buffer.clear(),
+                wanted => host.body_start(wanted.min(bytes), buffer),
+            }
+            body.read(buffer, bytes);
+        }
         let missing = self.wanted.saturating_sub(self.start.len());
         if missing > 0 {
             host.body_start(missing.min(bytes), buffer);
@@ -125,6 +144,26 @@ impl Response {
         if self.is_call() || self.content == Content::Json && self.head.code == 200 {
             self.read_grpc_status(host, ExchangeText::Trailer, buffer);
         }
+    }
+
+    /// Only now does the host show the headers as the client got them.
+    pub(super) fn on_end(
+        &mut self,
+        host: &impl Exchange,
+        request: &CountedRequest,
+        buffer: &mut Vec<u8>,
+    ) {
+        if self.cors == Cors::Pending && !passes_cors(host, request, &[], buffer) {
+            self.cors = Cors::Refused;
+        }
+    }
+
+    pub(super) fn fails_cors(&self) -> bool {
+        self.cors == Cors::Refused
+    }
+
+    pub(super) fn graphql_result(&self) -> Option<GraphqlResult> {
+        self.graphql.as_deref().map(GraphqlBody::result)
     }
 
     /// Its head, with the policy's own errors.
@@ -161,7 +200,7 @@ impl Response {
     }
 
     /// What its ending does not say.
-    pub(super) fn remark(&self, ending: Ending) -> Option<Remark> {
+    pub(super) fn remark(&self, request: &CountedRequest, ending: Ending) -> Option<Remark> {
         let head = self.head;
         match ending {
             Ending::Stalled
@@ -169,14 +208,11 @@ impl Response {
             {
                 Some(Remark::Unreadable)
             }
-            Ending::Ok if self.is_graphql && self.is_encoded => Some(Remark::Unreadable),
-            Ending::Ok
-                if self.is_graphql
-                    && let Some(errors) = Remark::of_graphql(&self.start) =>
-            {
-                Some(errors)
-            }
-            Ending::Ok if self.lacks_cors => Some(Remark::NoCors),
+            Ending::Ok => match self.graphql_result().filter(|_| request.is_graphql()) {
+                Some(GraphqlResult::Errors | GraphqlResult::Miss) => Some(Remark::GraphqlErrors),
+                Some(GraphqlResult::Unread) => Some(Remark::Unreadable),
+                Some(GraphqlResult::Data) | None => self.fails_cors().then_some(Remark::NoCors),
+            },
             _ => None,
         }
     }
@@ -263,6 +299,18 @@ impl Response {
             self.head.set_grpc_status(code);
         }
     }
+}
+
+fn passes_cors(
+    host: &impl Exchange,
+    request: &CountedRequest,
+    headers: &[u8],
+    buffer: &mut Vec<u8>,
+) -> bool {
+    request.passes_cors(
+        |name, buffer| read_header(host, headers, name, buffer),
+        buffer,
+    )
 }
 
 /// Asks the host only if it has not given all `headers` at once.

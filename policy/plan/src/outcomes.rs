@@ -5,6 +5,7 @@
 //! its busiest and most failing units by hash, so that the analysis can exclude one bot.
 
 mod batch;
+mod cors;
 mod counted;
 mod counting;
 mod ending;
@@ -12,10 +13,13 @@ mod endpoint;
 mod error_rule;
 mod exemplar;
 mod expected;
+mod graphql_hint;
 mod json_start;
 mod latency;
 mod name_cache;
 mod outcome;
+mod preflight;
+mod probe_request;
 mod remark;
 mod report;
 mod sample;
@@ -39,7 +43,7 @@ pub use exemplar::Exemplar;
 pub use expected::{ExpectedChange, ExpectedChangeError};
 pub use latency::Latency;
 pub use outcome::{Fingerprint, Origin, Outcome, OutcomeDetails};
-pub(crate) use remark::is_health_path;
+pub(crate) use probe_request::is_probe;
 pub use remark::{Remark, Remarks};
 pub use report::{Report, ReportError, ReportHead};
 pub use sample::{SAMPLED_USERS, SampleLabel, Sampler, sample_of};

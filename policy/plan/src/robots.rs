@@ -39,10 +39,31 @@ const PROBES: &[&str] = &[
     "zabbix",
     "nagios",
     "check_http",
+    "traffic-manager",
+    "traffic manager",
+    "load balancer agent",
+    "alwayson",
+    "appinsights",
+    "site24x7",
+    "checkly",
+    "newrelicpinger",
+    "datadog agent",
+    "elastic-heartbeat",
+    "nodeping",
+    "updown.io",
+    "gatus/",
+    "monit/",
+    "icinga",
+    "prtg",
+    "freshping",
+    "hetrixtools",
+    "ohdear",
+    "catchpoint",
+    "thousandeyes",
 ];
 const BOT: &str = "bot";
 /// The first three bytes of all words, as a Bloom filter. Most positions of a browser's agent need no other comparison.
-const PREFIXES: [u128; 3] = [prefixes(0), prefixes(1), prefixes(2)];
+const PREFIXES: [u128; 4] = [prefixes(0), prefixes(1), prefixes(2), prefixes(3)];
 
 /// Whether no person is behind this agent.
 pub(crate) fn is_robot(agent: &[u8]) -> bool {
@@ -50,7 +71,7 @@ pub(crate) fn is_robot(agent: &[u8]) -> bool {
 }
 
 /// Whether this agent is a health check or a monitor.
-pub(crate) fn is_probe(agent: &[u8]) -> bool {
+pub(crate) fn is_monitor(agent: &[u8]) -> bool {
     has_word(agent, &[PROBES])
 }
 
@@ -102,6 +123,29 @@ const fn prefix_bit(text: &[u8], round: u32) -> u128 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn load_balancers_and_uptime_checks_are_monitors() {
+        for (agent, expected) in [
+            (
+                "Mozilla/5.0 (compatible; Cloudflare-Traffic-Manager/1.0)",
+                true,
+            ),
+            ("Azure Traffic Manager Endpoint Monitor", true),
+            ("Load Balancer Agent", true),
+            ("Edge Health Probe", true),
+            ("Amazon-Route53-Health-Check-Service", true),
+            ("Datadog Agent/5.10.1", true),
+            ("Site24x7", true),
+            ("Monit/5.33.0", true),
+            ("BabyMonitor/2.1 CFNetwork/1490", false),
+            ("Amazon CloudFront", false),
+            ("Go-http-client/1.1", false),
+            ("Googlebot/2.1", false),
+        ] {
+            assert_eq!(is_monitor(agent.as_bytes()), expected, "{agent}");
+        }
+    }
 
     #[test]
     fn crawlers_and_probes_are_robots() {

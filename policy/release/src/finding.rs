@@ -145,8 +145,17 @@ impl Finding {
     /// What its requests have in common, as the predicate of "3% of the requests".
     #[must_use]
     pub fn symptom(&self) -> String {
+        let is_preflight = self
+            .scope
+            .endpoint()
+            .is_some_and(|it| it.name().starts_with("OPTIONS "));
         match (self.check, self.measure) {
-            (Check::Shape, Measure::Other) => "lacked Access-Control-Allow-Origin".to_owned(),
+            (Check::Shape, Measure::Other) if is_preflight => {
+                "failed the CORS preflight".to_owned()
+            }
+            (Check::Shape, Measure::Other) => {
+                "lacked a valid Access-Control-Allow-Origin".to_owned()
+            }
             (_, measure) => measure.to_string(),
         }
     }

@@ -9,6 +9,7 @@ mod api_version;
 mod canary;
 mod container;
 mod conversion;
+mod evidence;
 mod messages;
 mod pages;
 mod position;

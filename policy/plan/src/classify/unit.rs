@@ -1,12 +1,11 @@
 //! Reads the unit that a request carries.
 
 use crate::hash::{Seed, is_unit};
-use crate::outcomes::{Fingerprint, is_health_path};
+use crate::outcomes::{Fingerprint, is_probe};
 use crate::plan::ServicePlan;
 use crate::plan::paths::bare_host;
 use crate::query;
 use crate::request::{Field, RequestView};
-use crate::robots::is_probe;
 use crate::targeting::client_address;
 use crate::verdict::ResolvedUnit;
 use crate::vocabulary::UnitSource;
@@ -87,9 +86,8 @@ impl<'a> UnitReader<'a, '_> {
     /// Whether the request is a health check, a monitor's or a preflight.
     #[inline(never)]
     pub(super) fn is_probe(self) -> bool {
-        self.request.first(Field::Method) == b"OPTIONS"
-            || is_health_path(self.request.path)
-            || is_probe(self.header(b"user-agent"))
+        let method = self.request.first(Field::Method);
+        is_probe(method, self.request.path, self.header(b"user-agent"))
     }
 
     fn header(self, name: &'static [u8]) -> &'a [u8] {

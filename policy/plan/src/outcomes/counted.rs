@@ -1,6 +1,7 @@
 //! What a filter remembers of a request until it ends.
 
 mod health;
+mod remarks;
 
 use std::sync::Arc;
 
@@ -157,32 +158,6 @@ impl CountedRequest {
     /// Whether it comes from a page of the stable build that was moved to the candidate.
     pub const fn is_from_moved_page(&self) -> bool {
         matches!(self.page, Some(OpenPage::Moved))
-    }
-
-    /// Whether the errors in its response are read, because it is a GraphQL call.
-    pub const fn is_graphql(&self) -> bool {
-        let details = &self.details;
-        details.summary.is_graphql
-            && details.remarks.has(Remark::GraphqlErrors)
-            && !details.is_unsampled
-    }
-
-    /// Whether its response is checked for `Access-Control-Allow-Origin`.
-    pub const fn is_cross_origin(&self) -> bool {
-        self.details.summary.is_cross_origin && self.details.remarks.has(Remark::NoCors)
-    }
-
-    /// Keeps it out of the sample, because its response is not going to be read.
-    pub const fn leave_unsampled(&mut self) {
-        self.details.is_unsampled = true;
-    }
-
-    /// Takes the remark on its response, and returns the one that it is counted with.
-    pub fn remark(&mut self, of_response: Option<Remark>) -> Option<Remark> {
-        let details = &mut self.details;
-        let remark = of_response.or(details.summary.is_probe.then_some(Remark::Probe));
-        details.remark = remark.filter(|it| details.remarks.has(*it));
-        details.remark
     }
 
     /// Its unit, unless the filter minted it.

@@ -3,27 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::endpoint::segments;
 use super::json_start;
-
-/// The last segments of health checks.
-const HEALTH: [&str; 11] = [
-    "health",
-    "healthz",
-    "healthcheck",
-    "health-check",
-    "health_check",
-    "livez",
-    "readyz",
-    "liveness",
-    "readiness",
-    "heartbeat",
-    "lbheartbeat",
-];
-/// These are ordinary words, so they count only at the root or after one of those.
-const AT_ROOT: [&str; 8] = [
-    "ping", "up", "live", "alive", "ready", "healthy", "status", "metrics",
-];
 
 /// Why a response does not show that a build works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,9 +13,9 @@ pub enum Remark {
     Probe,
     /// It has GraphQL's `errors`.
     GraphqlErrors,
-    /// Its result is in a compressed body.
+    /// Its result is in a body that is compressed or too long.
     Unreadable,
-    /// It answers a cross-origin request without `Access-Control-Allow-Origin`.
+    /// It answers a cross-origin request without a valid `Access-Control-Allow-Origin`.
     NoCors,
 }
 
@@ -75,6 +55,7 @@ impl Remark {
     }
 
     /// The remark on a GraphQL response that starts with these bytes. The first result stands for a batch.
+    #[deprecated(note = "filters read the whole body, and tell persisted-query misses from errors")]
     pub fn of_graphql(start: &[u8]) -> Option<Self> {
         let result = start.trim_ascii_start().strip_prefix(b"[").unwrap_or(start);
         json_start::member(result, "errors")
@@ -99,40 +80,12 @@ impl Remarks {
     }
 }
 
-/// Whether a request target is that of a health check, such as `/actuator/health/liveness` or `/__heartbeat__`.
-pub(crate) fn is_health_path(target: &[u8]) -> bool {
-    let is_among = |names: &[&str], segment| {
-        str::from_utf8(segment).is_ok_and(|it| names.contains(&it.trim_matches('_')))
-    };
-    let mut words = segments(target)
-        .filter(|it| !matches!(*it, b"" | b"-" | b"api" | b"actuator" | [b'v', b'0'..=b'9']));
-    match (words.next(), words.next(), words.next()) {
-        (Some(only), None, _) => is_among(&HEALTH, only) || is_among(&AT_ROOT, only),
-        (Some(b"grpc.health.v1.Health"), ..) => true,
-        (Some(first), Some(last), None) => {
-            is_among(&HEALTH, last) || is_among(&HEALTH, first) && is_among(&AT_ROOT, last)
-        }
-        _ => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn health_checks_are_known_by_their_path() {
-        let checks = "/healthz /api/v1/health/?full /actuator/health/liveness /health/ready /shop/health /-/ready /up \
-            /__lbheartbeat__ /grpc.health.v1.Health/Check";
-        let others = "/ /api /orders/status /health/articles /patients/7/health /upload";
-        for (paths, expected) in [(checks, true), (others, false)] {
-            for path in paths.split(' ') {
-                assert_eq!(is_health_path(path.as_bytes()), expected, "{path}");
-            }
-        }
-    }
-
-    #[test]
+    #[expect(deprecated, reason = "keeps the released behavior")]
     fn only_errors_of_the_result_count() {
         for (body, has_errors) in [
             (r#"{"data":null,"errors":[{"mess"#, true),

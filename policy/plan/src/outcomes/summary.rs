@@ -1,11 +1,12 @@
 //! What exemplars and samples need of a request. It is copied when the request begins, without a call of the host: Envoy no longer
 //! shows a wasm filter the request when it ends.
 
+use super::cors::CrossOrigin;
 use super::endpoint::path_of;
-use super::remark::is_health_path;
+use super::graphql_hint::GraphqlHint;
+use super::probe_request::is_probe;
 use super::{Ending, Exemplar};
 use crate::headers::HeaderMap;
-use crate::robots::is_probe;
 
 #[derive(Debug, Default)]
 pub(super) struct RequestSummary {
@@ -14,31 +15,33 @@ pub(super) struct RequestSummary {
     /// Those of the method and the path.
     lengths: [usize; 2],
     pub(super) is_grpc: bool,
-    pub(super) is_graphql: bool,
+    pub(super) graphql: GraphqlHint,
     pub(super) is_probe: bool,
-    pub(super) is_cross_origin: bool,
+    pub(super) cross_origin: Option<CrossOrigin>,
 }
 
 impl RequestSummary {
     /// The agent of a client with an identity is not searched, because health checks have none.
     pub(super) fn new(headers: HeaderMap<'_>, is_anonymous: bool) -> Self {
-        let [mut method, mut path, mut request_id, mut trace_id] = [&[][..]; 4];
-        let [mut kind, mut accept, mut agent, mut origin, mut host] = [&[][..]; 5];
+        let [mut method, mut target, mut request_id, mut trace_id] = [&[][..]; 4];
+        let [mut kind, mut agent] = [&[][..]; 2];
+        let mut graphql = GraphqlHint::Absent;
+        let mut origin = None;
         for (name, value) in headers.iter() {
+            graphql = graphql.max(GraphqlHint::of_header(name, value));
             match name {
                 b":method" => method = value,
-                b":path" => path = path_of(value),
-                b":authority" => host = value,
+                b":path" => target = value,
                 b"content-type" => kind = value,
-                b"accept" => accept = value,
                 b"user-agent" if is_anonymous => agent = value,
-                b"origin" => origin = value,
+                b"origin" if !value.is_empty() => origin = Some(value),
                 b"x-request-id" => request_id = value,
                 b"traceparent" => trace_id = value.get(3..35).unwrap_or_default(),
                 b"x-b3-traceid" | b"b3" if trace_id.is_empty() => trace_id = value,
                 _ => {}
             }
         }
+        let path = path_of(target);
         let parts = [
             cut(method, Exemplar::LONGEST_WORD),
             cut(path, Exemplar::LONGEST_PATH),
@@ -50,18 +53,9 @@ impl RequestSummary {
             parts: parts.join(&0),
             lengths: [parts[0].len(), parts[1].len()],
             is_grpc: kind.starts_with(b"application/grpc"),
-            is_graphql: path
-                .strip_suffix(b"/")
-                .unwrap_or(path)
-                .ends_with(b"graphql")
-                || [kind, accept]
-                    .iter()
-                    .any(|it| it.starts_with(b"application/graphql")),
-            is_probe: method == b"OPTIONS" || is_probe(agent) || is_health_path(path),
-            is_cross_origin: !origin.is_empty()
-                && !origin
-                    .strip_suffix(host)
-                    .is_some_and(|it| it.ends_with(b"://")),
+            graphql: graphql.max(GraphqlHint::of_target(method, target)),
+            is_probe: is_probe(method, path, agent),
+            cross_origin: origin.and_then(|origin| CrossOrigin::new(origin, headers)),
         }
     }
 

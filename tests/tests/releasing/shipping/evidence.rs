@@ -122,7 +122,7 @@ async fn missing_cors_header_is_rolled_back() -> Result<()> {
             stack,
             RELEASE,
             2,
-            "GET /shop/cart lacked Access-Control-Allow-Origin for",
+            "GET /shop/cart lacked a valid Access-Control-Allow-Origin for",
         )
         .await?;
         run(stack, RELEASE, 2, "--expect 'GET /shop/cart 200'").await

@@ -1,0 +1,74 @@
+//! What a filter checks in the response to a request, beside its status.
+
+use xxhash_rust::xxh64::xxh64;
+
+use super::CountedRequest;
+use crate::outcomes::Remark;
+use crate::outcomes::graphql_hint::GraphqlHint;
+
+impl CountedRequest {
+    /// Whether the errors in its response are read, because it is a GraphQL call.
+    pub const fn is_graphql(&self) -> bool {
+        let details = &self.details;
+        matches!(details.summary.graphql, GraphqlHint::Certain)
+            && details.remarks.has(Remark::GraphqlErrors)
+            && !details.is_unsampled
+    }
+
+    /// Whether its response may be the miss of a persisted query, even if its errors are not read.
+    pub fn may_be_graphql(&self) -> bool {
+        let details = &self.details;
+        details.summary.graphql >= GraphqlHint::Possible
+            && details.remarks.has(Remark::GraphqlErrors)
+    }
+
+    /// A hash of its service, version and build, if a release counts it.
+    pub fn build_key(&self) -> Option<u64> {
+        let seed = u64::from(self.version()?.build) << 8 | u64::from(self.version);
+        Some(xxh64(self.service.as_ref()?.name.as_bytes(), seed))
+    }
+
+    /// Whether its response is checked for `Access-Control-Allow-Origin`.
+    pub const fn is_cross_origin(&self) -> bool {
+        self.details.summary.cross_origin.is_some() && self.details.remarks.has(Remark::NoCors)
+    }
+
+    /// Whether a browser accepts the CORS headers of its response. `read` puts the value of a header into the buffer.
+    pub fn passes_cors(
+        &self,
+        read: impl Fn(&'static str, &mut Vec<u8>),
+        buffer: &mut Vec<u8>,
+    ) -> bool {
+        let request = self.details.summary.cross_origin.as_ref();
+        request.is_none_or(|it| it.is_allowed(read, buffer))
+    }
+
+    /// A hash of its service and its origin, if it is a preflight.
+    pub fn preflight_key(&self) -> Option<u64> {
+        let origin = self
+            .details
+            .summary
+            .cross_origin
+            .as_ref()?
+            .preflight_origin()?;
+        Some(xxh64(self.service.as_ref()?.name.as_bytes(), origin))
+    }
+
+    /// Whether the rollout has chosen its version, so that it is compared.
+    pub const fn is_decided(&self) -> bool {
+        self.decided
+    }
+
+    /// Keeps it out of the sample, because its response is not going to be read.
+    pub const fn leave_unsampled(&mut self) {
+        self.details.is_unsampled = true;
+    }
+
+    /// Takes the remark on its response, and returns the one that it is counted with.
+    pub fn remark(&mut self, of_response: Option<Remark>) -> Option<Remark> {
+        let details = &mut self.details;
+        let remark = of_response.or(details.summary.is_probe.then_some(Remark::Probe));
+        details.remark = remark.filter(|it| details.remarks.has(*it));
+        details.remark
+    }
+}
