@@ -11,6 +11,8 @@ use crate::binaries;
 /// An application with its clients. The first lines of each server describe its builds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Application {
+    /// A GraphQL API with automatic persisted queries.
+    Apollo,
     /// A GraphQL API.
     Ariadne,
     /// A site with Django's admin, behind HTTPS.
@@ -93,6 +95,7 @@ impl Application {
 
     fn command(self, dir: &Path, program: &str) -> Result<Command> {
         let folder = match self {
+            Self::Apollo => "apollo",
             Self::Ariadne => "ariadne",
             Self::Kinto => "kinto",
             Self::Django => "django",

@@ -65,6 +65,12 @@ async fn refused_login_is_rolled_back_and_its_fix_promoted() -> Result<()> {
 }
 
 #[tokio::test]
+async fn cold_cache_of_persisted_queries_is_promoted() -> Result<()> {
+    let mut site = start(Application::Apollo, "first", TRAFFIC).await?;
+    promotes(&mut site, "same").await
+}
+
+#[tokio::test]
 async fn refused_grpc_method_is_named_and_rolled_back() -> Result<()> {
     let traffic = Traffic {
         rate: 200.0,
@@ -255,6 +261,17 @@ mod long {
         ensure!(
             site.client_log()?
                 .contains("single: route=checkout;version=canary;reason=rollout")
+        );
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn errors_among_persisted_query_misses_are_rolled_back() -> Result<()> {
+        let mut site = start(Application::Apollo, "first", TRAFFIC).await?;
+        let shipment = rolls_back(&mut site, "database", TIMEOUT).await?;
+        ensure!(
+            shipment.explanation.contains("GraphQL errors"),
+            "{shipment}"
         );
         Ok(())
     }
