@@ -218,35 +218,43 @@ impl InFlight {
         let Some(ending) = self.covered(sinks, ending, latency, now_us) else {
             return;
         };
-        let ending = self.for_browser(sinks.origins, ending);
-        let remark = response.and_then(|it| it.remark(&self.request, ending));
-        let remark = self.request.remark(remark);
-        if !self.is_resent(sinks.misses, ending, now_us)
-            && !self
-                .request
-                .is_expected(ending, response.map_or(0, Response::code))
-        {
-            let shape = response
-                .and_then(Response::shape)
-                .filter(|shape| self.is_comparable(*shape, remark));
-            self.request
-                .count_shaped(sinks.batch, ending, latency, shape);
-            self.request
-                .sample(sinks.batch, sinks.sampler, ending, latency, shape);
-            let status = response.map_or(0, Response::http_status);
-            // Healthy services give such responses too, so they rank with refusals.
-            let defect = remark.filter(|it| matches!(it, Remark::GraphqlErrors | Remark::NoCors));
-            let ranked = defect.map_or(ending, |_| Ending::ClientError);
-            self.request
-                .offer_exemplar(sinks.batch, ranked, status, || {
-                    defect.map_or_else(|| self.exemplar_flags(flags), |it| it.name().to_owned())
-                });
+        if !self.is_resent(sinks.misses, ending, now_us) {
+            let ending = self.for_browser(sinks.origins, ending);
+            self.count_for_release(sinks, ending, flags, latency);
         }
         if let Some(ending) = self.request.ending_for_groups(ending) {
             sinks
                 .observer
                 .on_end(self.request.experiments(), ending, latency, now_us / 1000);
         }
+    }
+
+    fn count_for_release(
+        &mut self,
+        sinks: &mut Sinks<'_>,
+        ending: Ending,
+        flags: u64,
+        latency: u64,
+    ) {
+        let response = self.response.as_ref();
+        let remark = response.and_then(|it| it.remark(&self.request, ending));
+        let remark = self.request.remark(remark);
+        let request = &self.request;
+        if request.is_expected(ending, response.map_or(0, Response::code)) {
+            return request.count_expected(sinks.batch, sinks.sampler, ending, latency);
+        }
+        let shape = response
+            .and_then(Response::shape)
+            .filter(|shape| self.is_comparable(*shape, remark));
+        request.count_shaped(sinks.batch, ending, latency, shape);
+        request.sample(sinks.batch, sinks.sampler, ending, latency, shape);
+        let status = response.map_or(0, Response::http_status);
+        // Healthy services give such responses too, so they rank with refusals.
+        let defect = remark.filter(|it| matches!(it, Remark::GraphqlErrors | Remark::NoCors));
+        let ranked = defect.map_or(ending, |_| Ending::ClientError);
+        request.offer_exemplar(sinks.batch, ranked, status, || {
+            defect.map_or_else(|| flag_names(flags), |it| it.name().to_owned())
+        });
     }
 
     /// A preflight without the right headers is a refusal, whatever its status.
@@ -263,13 +271,6 @@ impl InFlight {
             return Ending::ClientError;
         }
         ending
-    }
-
-    fn exemplar_flags(&self, flags: u64) -> String {
-        match (flags, self.request.preflight_key()) {
-            (0, Some(_)) => "CORS-preflight".to_owned(),
-            _ => flag_names(flags),
-        }
     }
 
     /// Whether the client is going to send it again with the text of its persisted query. Only that request counts,
