@@ -40,8 +40,11 @@ fn line(exemplar: &Exemplar) -> String {
         _ if remark == Some(Remark::GraphqlErrors) => {
             (format!("{status} with GraphQL errors"), None)
         }
+        _ if method == "OPTIONS" && ending.is_client_error() => {
+            (format!("{status}, a failed CORS preflight"), None)
+        }
         _ if remark == Some(Remark::NoCors) => (
-            format!("{status} without Access-Control-Allow-Origin"),
+            format!("{status} without a valid Access-Control-Allow-Origin"),
             None,
         ),
         (Ending::Rescued, _) => ("error, rescued by the stable version".to_owned(), None),

@@ -81,7 +81,7 @@ mod long {
     #[tokio::test(flavor = "multi_thread")]
     async fn refused_preflights_are_named() -> Result<()> {
         let builds = [allowing_header("*"), options(StatusCode::UNAUTHORIZED)];
-        release(builds, 2, "CORS-preflight").await
+        release(builds, 2, "401, a failed CORS preflight").await
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -89,7 +89,7 @@ mod long {
         release(
             ["X-User-Id", "Content-Type"].map(allowing_header),
             2,
-            "CORS-preflight",
+            "200, a failed CORS preflight",
         )
         .await
     }
