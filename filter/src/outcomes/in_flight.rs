@@ -239,10 +239,11 @@ impl InFlight {
         let response = self.response.as_ref();
         let remark = response.and_then(|it| it.remark(&self.request, ending));
         let remark = self.request.remark(remark);
-        let request = &self.request;
+        let request = &mut self.request;
         if request.is_expected(ending, response.map_or(0, Response::code)) {
             return request.count_expected(sinks.batch, sinks.sampler, ending, latency);
         }
+        let request = &self.request;
         let shape = response
             .and_then(Response::shape)
             .filter(|shape| self.is_comparable(*shape, remark));
