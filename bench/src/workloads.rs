@@ -111,7 +111,8 @@ async fn writes(api: &Api) -> Result<f64> {
     };
     let requests = metrics
         .lines()
-        .filter(|line| line.starts_with("apiserver_request_total{"));
+        .filter(|line| line.starts_with("apiserver_request_total{"))
+        .filter(|line| !line.contains("dry_run=\"All\""));
     let writes = requests.filter(|line| {
         has(line, "verb", ["POST", "PUT", "PATCH", "DELETE"])
             && has(

@@ -1,6 +1,7 @@
 //! A real Kubernetes control plane on the loopback, and the Helm chart installed in it. The chart's pods run as local
 //! processes. A [`Kubelet`] runs other pods, or a test says when they are ready.
 
+mod admission;
 mod api;
 mod chart;
 mod cluster;

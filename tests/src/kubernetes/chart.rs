@@ -15,7 +15,7 @@ use super::cluster::Cluster;
 use super::controller_pod::ControllerPod;
 use super::pod::{Pod, Sandbox};
 use super::tools::run;
-use super::volumes;
+use super::{admission, volumes};
 use crate::binaries;
 use crate::envoy::Listeners;
 use crate::ports::Port;
@@ -44,7 +44,8 @@ pub fn chart() -> PathBuf {
 }
 
 impl Installation {
-    /// Runs `helm install` with these values. The Secret `ombre-tls` is there for `tls.existingSecret`.
+    /// Runs `helm install` with these values, and waits until Releases pass admission. The Secret `ombre-tls` is there
+    /// for `tls.existingSecret`.
     ///
     /// # Errors
     /// When Helm fails, with its message.
@@ -70,6 +71,11 @@ impl Installation {
             ports: BTreeMap::new(),
         };
         installation.upgrade(cluster, values).await?;
+        let arguments = ["get", "manifest", "--namespace", NAMESPACE, RELEASE];
+        let manifest = cluster.helm(&arguments).await?;
+        if manifest.contains("kind: MutatingAdmissionPolicy") {
+            admission::wait_until_ready(&cluster.api, NAMESPACE).await?;
+        }
         Ok(installation)
     }
 
