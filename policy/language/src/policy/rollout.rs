@@ -114,7 +114,7 @@ impl Rollout {
         }
         let later_steps = steps.shares.iter().filter(|step| **step > weight);
         let hold = hold(at, raw, later_steps.count() as u64 + 1);
-        let expected = expected(&at.key("expect"), &raw.expect);
+        let expected = expected(&at.key("expect"), raw);
         let is_watched = raw.home.is_some() || raw.workload.is_some() && raw.within.is_some();
         let watch = is_watched.then(|| hold.saturating_mul(5).min(WATCH));
         let stage = versions.get(usize::from(candidate?))?.stage.as_deref();
@@ -234,15 +234,17 @@ fn hold(at: &Field<'_>, raw: &RawRollout, steps: u64) -> Millis {
     hold
 }
 
-fn expected(at: &Field<'_>, raw: &[String]) -> Vec<ExpectedChange> {
-    if raw.len() > ExpectedChange::MOST {
+fn expected(at: &Field<'_>, raw: &RawRollout) -> Vec<ExpectedChange> {
+    // The list of a workload joins those of its Release and its pod template.
+    let lists = if raw.workload.is_some() { 2 } else { 1 };
+    if raw.expect.len() > lists * ExpectedChange::MOST {
         at.error(format!(
             "has {} entries: use at most {}",
-            raw.len(),
+            raw.expect.len(),
             ExpectedChange::MOST
         ));
     }
-    at.items(raw)
+    at.items(&raw.expect)
         .filter_map(|(at, text)| at.take(text.parse()))
         .collect()
 }
