@@ -11,6 +11,7 @@ spec:
     matchLabels: { app: checkout }
   template:
     metadata:
+      # To change an endpoint on purpose, add an annotation here, such as `ombre.dev/expect: GET /legacy/** 404`.
       labels: { app: checkout, track: stable }
     spec:
       containers:

@@ -28,7 +28,7 @@ pub(crate) struct Origin {
 }
 
 /// Refuses every file: they would be the controller's.
-struct NoFiles;
+pub(crate) struct NoFiles;
 
 impl Files for NoFiles {
     fn read(&self, _: &str, _: &str) -> Result<SourceFile, String> {

@@ -7,6 +7,7 @@ pub mod binding;
 pub mod client;
 mod compat;
 pub mod crd;
+mod declaration;
 pub mod deployment;
 mod document;
 mod json;

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use ombre_plan::share::Share;
 use serde::{Deserialize, Serialize};
 
+use crate::declaration::Declaration;
 use crate::json::Labels;
 use crate::track::{Build, Track};
 
@@ -48,6 +49,8 @@ pub(crate) struct Template {
     pub(crate) labels: Labels,
     /// As `ConfigMap/NAME` or `Secret/NAME`.
     pub(crate) configs: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Declaration::is_empty")]
+    pub(crate) declaration: Declaration,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

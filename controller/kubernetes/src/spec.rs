@@ -3,12 +3,15 @@
 
 mod workload;
 
+use std::collections::BTreeSet;
+
 use ombre_language::policy::HOTFIX_STAGE;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use crate::json::list;
 use crate::names::{ANY_PORT, Key, Proxy, ServiceRef, is_label};
 use crate::settings::Settings;
 use crate::track::Track;
@@ -116,6 +119,13 @@ impl Spec {
                         version.insert("stage".to_owned(), HOTFIX_STAGE.into());
                     }
                 }
+                if let Some(Value::Object(rollout)) = service.get_mut("rollout")
+                    && !build.changes.is_empty()
+                {
+                    let own = build.changes.iter().map(String::as_str);
+                    let all = BTreeSet::from_iter(self.standing_changes().chain(own));
+                    rollout.insert("expect".to_owned(), json!(all));
+                }
             }
             Some(Track::Settled(_) | Track::Waiting(_)) => {
                 service.remove("rollout");
@@ -216,6 +226,12 @@ impl Spec {
     /// Whether the rollout is for an audience only.
     pub(crate) fn is_limited(&self) -> bool {
         self.field("rollout", "audience").is_some()
+    }
+
+    /// The entries of `rollout.expect`, which apply to every build.
+    pub(crate) fn standing_changes(&self) -> impl Iterator<Item = &str> {
+        let changes = self.field("rollout", "expect").unwrap_or_default();
+        list(changes, "").filter_map(Value::as_str)
     }
 
     /// The `build_id` of a version.

@@ -18,7 +18,9 @@ pub(crate) use situation::NOT_ISOLATED;
 use situation::Situation;
 
 /// The limit of an Event's note, in bytes.
-const LONGEST_MESSAGE: usize = 1024;
+const LONGEST_NOTE: usize = 1024;
+/// A condition has room for a verdict and the longest declaration that it may advise.
+const LONGEST_MESSAGE: usize = 16 << 10;
 
 /// What ombre does with the Release.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -164,6 +166,9 @@ impl Status {
                 ("Refused", message)
             }
         };
+        if let Some(origin) = &standing.origin {
+            situation.note_standing_changes(&origin.spec);
+        }
         let generation = standing.edition.generation;
         let condition = |name: &str, holds: bool, (reason, message): (&str, String)| {
             let status = if holds { "True" } else { "False" };
@@ -172,7 +177,7 @@ impl Status {
                 r#type: name.to_owned(),
                 status: status.to_owned(),
                 reason: reason.to_owned(),
-                message: shortened(message),
+                message: shortened(&message, LONGEST_MESSAGE),
                 observed_generation: generation,
                 last_transition_time: before.map_or(now, |it| &it.last_transition_time).to_owned(),
             }
@@ -246,7 +251,7 @@ impl Status {
         (!is_same).then(|| Event {
             is_warning: is_stalled || situation::WARNINGS.contains(&ready.reason.as_str()),
             reason: ready.reason.clone(),
-            note: ready.message.clone(),
+            note: shortened(&ready.message, LONGEST_NOTE),
         })
     }
 
@@ -261,9 +266,9 @@ fn sentences<'p>(problems: impl Iterator<Item = &'p Problem>) -> String {
 }
 
 /// Messages quote the spec, and `kubectl` prints them.
-fn shortened(mut message: String) -> String {
-    message = message.replace(char::is_control, " ");
-    message.truncate(message.floor_char_boundary(LONGEST_MESSAGE));
+fn shortened(message: &str, bytes: usize) -> String {
+    let mut message = message.replace(char::is_control, " ");
+    message.truncate(message.floor_char_boundary(bytes));
     message
 }
 

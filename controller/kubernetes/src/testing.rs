@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ombre_language::load::{SourceFile, load_text};
+use ombre_language::load::{SourceFile, load};
 use ombre_language::policy::Policy;
 use serde_json::{Value, json};
 
 use crate::deployment::Deployment;
+use crate::document::NoFiles;
 use crate::names::Key;
 use crate::objects::{Edition, Objects, Release};
 use crate::reconcile::{Desired, Reconciler};
@@ -118,7 +119,6 @@ impl World {
     }
 
     pub(crate) fn policy(&self) -> Policy {
-        let texts = Vec::from_iter(self.in_force.iter().map(|it| it.text.as_str()));
-        load_text(&texts.join("---\n")).unwrap().policy
+        load(&self.in_force, &NoFiles).unwrap().policy
     }
 }

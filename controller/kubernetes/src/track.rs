@@ -28,6 +28,9 @@ pub struct Build {
     pub(crate) attempt: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_urgent: bool,
+    /// The changes that the template of a workload declares.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) changes: Vec<String>,
 }
 
 /// The Deployments of a Release, if they exist.
@@ -44,6 +47,7 @@ impl Build {
             image: candidate.image.clone(),
             attempt: format!("{uid:.4}{}", candidate.generation),
             is_urgent: false,
+            changes: Vec::new(),
         }
     }
 

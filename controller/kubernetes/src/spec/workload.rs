@@ -1,5 +1,6 @@
 //! `spec.workload`, which stands for two versions and the rollout between them.
 
+use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
 use schemars::JsonSchema;
@@ -62,6 +63,11 @@ impl Workload {
                 ".rollout.retry",
                 "must be `manual`, because a failed template is not retried automatically: remove it",
             ));
+        }
+        // The policy allows more, to leave room for the changes of a template.
+        let standing = rollout.get("expect").and_then(Value::as_array);
+        if standing.is_some_and(|it| it.len() > ExpectedChange::MOST) {
+            return Err((".rollout.expect", "has too many entries: use at most 32"));
         }
         let candidate = ServiceRef {
             name: candidate_name(&self.deployment),

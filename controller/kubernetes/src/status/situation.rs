@@ -111,6 +111,16 @@ impl Situation {
         }
     }
 
+    /// Also between releases, because a forgotten entry hides the faults of the next build.
+    pub(super) fn note_standing_changes(&mut self, spec: &Spec) {
+        let changes = Vec::from_iter(spec.standing_changes()).join("`, `");
+        if !changes.is_empty() {
+            self.message += &format!(
+                "; `rollout.expect` declares `{changes}` for every build, until you remove it"
+            );
+        }
+    }
+
     pub(super) fn lack_proxies(&mut self) {
         let message = "no proxy runs this Release: start the gateway, and check `ombre envoys`";
         if self.outlook == Outlook::Reconciling && self.phase == Phase::Progressing {

@@ -213,3 +213,17 @@ fn only_new_values_are_urgent_and_give_events() {
         );
     }
 }
+
+#[test]
+fn status_names_all_standing_changes_and_its_event_fits() {
+    let changes = Vec::from_iter((0..32).map(|number| format!("/{number:0100}")));
+    let mut world = World::new("istio");
+    world.apply(&format!(
+        "rollout: {{ candidate: candidate, weight: 5, expect: {changes:?} }}"
+    ));
+    let status = status(&mut world, &Status::default(), None, "now");
+    let message = &status.condition("Ready").unwrap().message;
+    assert!(changes.iter().all(|it| message.contains(it)), "{message}");
+    let event = status.event(&Status::default()).unwrap();
+    assert_eq!(event.note.len(), LONGEST_NOTE);
+}

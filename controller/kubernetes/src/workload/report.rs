@@ -1,8 +1,9 @@
 //! What the status of a Release says about its workload.
 
 use super::request::URGENT;
-use super::resources::is_hopeless;
+use super::resources::{annotation, is_hopeless};
 use super::view::{Provisional, View};
+use crate::declaration::EXPECT;
 use crate::json::count;
 use crate::names::candidate_name;
 use crate::record::{Failure, Stage, Template};
@@ -39,7 +40,7 @@ pub(super) fn of(view: &View<'_>) -> Report {
         .configs
         .iter()
         .filter(|config| stable.is_none_or(|stable| stable.configs.contains(*config)));
-    let obstacle = view.candidate_labels().err();
+    let obstacle = view.candidate_labels().and(view.changes()).err();
     let (phase, verdict) = state(view, obstacle.as_ref())
         .map(|(phase, outlook, reason, message)| (phase, (outlook, reason.to_owned(), message)))
         .unzip();
@@ -211,13 +212,16 @@ pub(super) fn mismatch(deployment: &str) -> String {
     )
 }
 
-fn notes(view: &View<'_>, report: &Report, obstacle: Option<Failure>) -> [Option<String>; 8] {
+fn notes(view: &View<'_>, report: &Report, obstacle: Option<Failure>) -> [Option<String>; 11] {
     let is_live = matches!(view.record.stage, Stage::Starting(_) | Stage::Releasing(_));
     let obstacle = if view.is_approved() { obstacle } else { None };
     [
         stable_trouble(view),
         stable_needs(view),
         urgency(view),
+        own_changes(view),
+        inherited_changes(view),
+        misplaced_changes(view),
         view.trouble.as_ref().filter(|_| is_live).map(|trouble| format!("a pod is waiting: {}", trouble.reason)),
         (matches!(view.record.stage, Stage::Failed(..)) && count(view.stable.0, "/status/updatedReplicas") > 0).then(|| "some stable pods still run the failed template".to_owned()),
         obstacle.map(|it| format!("the next release cannot start, because {}", it.message)),
@@ -258,6 +262,25 @@ fn urgency(view: &View<'_>) -> Option<String> {
             "`{URGENT}` belongs to an earlier template: change its value to hurry this one"
         ))
     }
+}
+
+fn own_changes(view: &View<'_>) -> Option<String> {
+    let changes = view.changes().ok().filter(|it| !it.is_empty())?;
+    (!view.is_approved()).then(|| format!("this template declares `{}`", changes.join("`, `")))
+}
+
+fn inherited_changes(view: &View<'_>) -> Option<String> {
+    let stable = &view.record.stable.as_ref()?.declaration;
+    (!view.is_approved() && view.template.declaration.inherits_from(stable))
+        .then(|| format!("lines of `{EXPECT}` that the stable template also has no longer count"))
+}
+
+/// An easy mistake, because [`URGENT`] does belong there.
+fn misplaced_changes(view: &View<'_>) -> Option<String> {
+    annotation(view.stable.0, EXPECT)?;
+    Some(format!(
+        "`{EXPECT}` has no effect on the Deployment itself: move it to the pod template"
+    ))
 }
 
 fn revision(version: &str, template: &Template) -> Revision {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use crate::declaration::{Declaration, EXPECT};
 use crate::deployment::{Pods, images, revision};
 use crate::json::{at, labels, list, text};
 use crate::mesh::{Kind, MeshObjects};
@@ -184,6 +185,7 @@ impl Template {
             image: images(template),
             labels: labels(template, "/metadata/labels"),
             configs,
+            declaration: Declaration::new(annotation(template, EXPECT).unwrap_or_default()),
         }
     }
 }

@@ -110,6 +110,7 @@ fn start(view: &View<'_>) -> Option<Request> {
         || !view.is_vacant()
         || !view.stable.is_observed()
         || view.service.is_none()
+        || view.changes().is_err()
     {
         return None;
     }
@@ -135,6 +136,7 @@ fn attempt(view: &View<'_>) -> Build {
             count(candidate, "/metadata/generation")
         ),
         is_urgent: false,
+        changes: view.changes().unwrap_or_default(),
     }
 }
 

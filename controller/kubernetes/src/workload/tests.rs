@@ -1,5 +1,6 @@
 mod candidates;
 mod cluster;
+mod declarations;
 mod going_back;
 mod released;
 mod simulation;

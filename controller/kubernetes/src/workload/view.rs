@@ -10,6 +10,7 @@ use super::placement;
 use super::replica_sets::ReplicaSets;
 use super::request::{TEMPLATE, Targets};
 use super::resources::annotation;
+use crate::declaration::{Declaration, EXPECT};
 use crate::deployment::{Pods, revision};
 use crate::json::Labels;
 use crate::record::{Canary, Failure, Record, Stage, Template};
@@ -169,6 +170,20 @@ impl View<'_> {
         }
         let labels = self.isolation.choose(&self.template.labels);
         labels.map_err(|conflict| Failure::new(NOT_ISOLATED, conflict.to_string()))
+    }
+
+    /// The changes that the user's template declares for itself, or why they are refused.
+    pub(super) fn changes(&self) -> Result<Vec<String>, Failure> {
+        let none = Declaration::default();
+        let stable = self.record.stable.as_ref();
+        let inherited = stable.map_or(&none, |it| &it.declaration);
+        self.template
+            .declaration
+            .added_to(inherited)
+            .map_err(|error| {
+                let message = format!("in the pod template's annotation `{EXPECT}`, {error}");
+                Failure::new("InvalidDeclaration", message)
+            })
     }
 
     /// Whether the next template will be held back.
