@@ -138,28 +138,77 @@ pub(super) fn alert(alert: Alert, release: &Release, member: &Member) -> Option<
     }
 }
 
-/// How to release a build whose responses differ on purpose.
+/// The declarations in force, which a verdict cannot vouch for.
+pub(super) fn declared(member: &Member) -> Option<String> {
+    let changes = Vec::from_iter(member.declared().iter().map(|it| format!("`{it}`")));
+    (!changes.is_empty() && !member.terms.is_return)
+        .then(|| format!("Declared as intended: {}", changes.join(", ")))
+}
+
+/// What a refused build has declared, and how to release it if its responses differ on purpose.
 pub(super) fn declaration(release: &Release, member: &Member) -> Option<String> {
-    let changes = &release.record.changes;
-    let has_slots = release.serial.is_some() && !member.spec.rules.is_scaled;
-    let mut findings = member.judgement.as_ref()?.findings.iter();
-    let advice = if changes.is_empty() {
-        findings.find(|it| {
-            release.record.inconclusive && it.level >= Level::Hold && it.is_acceptable()
-        })?;
-        format!(
-            "retry it, and run `ombre accept {} --reason WHY` when it is held",
-            member.service()
-        )
-    } else if has_slots {
-        format!(
-            "retry it with `--expect '{}'`",
-            changes.join("' --expect '")
-        )
+    let advice = way_out(release, member)
+        .filter(|_| !member.terms.is_return)
+        .map(|advice| format!("If the difference is intended, {advice}"));
+    let sentences = declared(member).into_iter().chain(advice);
+    sentences.reduce(|first, second| format!("{first}. {second}"))
+}
+
+fn way_out(release: &Release, member: &Member) -> Option<String> {
+    let is_declared = |text: &str| text.parse().is_ok_and(|it| member.declared().contains(&it));
+    let changes = release.record.changes.iter().map(String::as_str);
+    let missing = Vec::from_iter(changes.filter(|it| !is_declared(it)));
+    if missing.is_empty() {
+        retry_and_accept(release, member)
+    } else if member.spec.rules.is_scaled {
+        declare_in_template(&missing, member)
+    } else if release.serial.is_some() {
+        declare_in_command(&missing, member)
     } else {
-        format!("set `rollout.expect: {changes:?}`, and retry it")
+        Some(declare_in_policy(&missing, member))
+    }
+}
+
+/// For a difference that no further declaration would cover.
+fn retry_and_accept(release: &Release, member: &Member) -> Option<String> {
+    let mut findings = member.judgement.iter().flat_map(|it| &it.findings);
+    let was_held = release.record.inconclusive
+        && findings.any(|it| it.level >= Level::Hold && it.is_acceptable());
+    let retry = if member.spec.rules.is_scaled {
+        "commit any new pod annotation to retry it"
+    } else {
+        "retry it"
     };
-    (!member.terms.is_return).then(|| format!("If the difference is intended, {advice}"))
+    let accept = super::command("accept", member.service());
+    (was_held || !release.record.changes.is_empty())
+        .then(|| format!("{retry}, and run {accept} when it is held"))
+}
+
+/// A line that the stable template has does not count. The comment makes each line a new one.
+fn declare_in_template(changes: &[&str], member: &Member) -> Option<String> {
+    let build = member.attempt.build_id.as_ref()?;
+    let lines = Vec::from_iter(changes.iter().map(|it| format!("`{it} # {build}`")));
+    Some(format!(
+        "commit the same pod template with these changes added to its annotation `ombre.dev/expect`, one a line: {}",
+        lines.join(", ")
+    ))
+}
+
+fn declare_in_command(changes: &[&str], member: &Member) -> Option<String> {
+    let flags = shlex::try_join(changes.iter().flat_map(|it| ["--expect", it])).ok()?;
+    Some(match member.declared() {
+        [] => format!("retry it with `{flags}`"),
+        _ => format!("retry it with `{flags}` as well"),
+    })
+}
+
+fn declare_in_policy(changes: &[&str], member: &Member) -> String {
+    let edit = match member.declared() {
+        [] => format!("set `rollout.expect: {changes:?}`"),
+        _ => format!("extend `rollout.expect` with `{changes:?}`"),
+    };
+    let promote = super::command("promote", member.service());
+    format!("{edit}, and retry it with {promote}")
 }
 
 /// The gravest finding.
