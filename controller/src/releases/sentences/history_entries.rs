@@ -91,7 +91,7 @@ fn of_event(
             if known.is_return() && !state.waits {
                 format!("users are returning to {}", attempt.candidate)
             } else {
-                sentences::began(attempt, state)
+                with_declared(sentences::began(attempt, state), known)
             },
             HistoryEvent::Begun {
                 attempt: versions.into(),
@@ -173,7 +173,10 @@ fn of_action(
                 text = format!("{text}. {}", super::seen::seen(member));
             }
             let attempt = versions.into();
-            (text, HistoryEvent::Promoted { attempt })
+            (
+                with_declared(text, known),
+                HistoryEvent::Promoted { attempt },
+            )
         }
         Action::ReportTest => {
             let test = state.tests.last()?;
@@ -195,6 +198,13 @@ fn of_action(
         ),
         _ => return None,
     })
+}
+
+fn with_declared(text: String, known: &MoveContext<'_>) -> String {
+    match known.member.and_then(super::verdict::declared) {
+        Some(declared) => format!("{text}. {declared}"),
+        None => text,
+    }
 }
 
 /// The failed requests for a step of a fail-back. Later steps keep those of the first, whose evidence is forgotten by then.
