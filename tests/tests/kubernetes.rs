@@ -10,6 +10,7 @@ mod argocd;
 mod candidates;
 mod chart;
 mod control_plane;
+mod declarations;
 mod degrading;
 mod gitops;
 mod going_back;

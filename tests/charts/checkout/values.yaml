@@ -4,6 +4,8 @@ config: plain
 drain: 1s
 deadline: 600
 rollout: { weight: 50, steps: [50, 75, 100], hold: 1s }
+# The changes that the template declares.
+expect: ""
 # One pod for each node.
 spread: false
 # The Release changes with each upgrade.

@@ -19,7 +19,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 
 use super::api::{Api, Kind, items, text};
-use crate::upstream::{Faults, Upstream};
+use crate::upstream::{Faults, Forwarded, Relay, Upstream};
 
 const SLICE: Kind<'_> = Kind::new("discovery.k8s.io/v1", "EndpointSlice");
 
@@ -52,6 +52,9 @@ struct Node {
 }
 
 impl Kubelet {
+    /// An image with `feedless` lacks this path, and one with `retyped` serves it with another content type.
+    pub const FEED: &str = "/shop/feed";
+
     /// Registers the node and starts it.
     ///
     /// # Errors
@@ -261,10 +264,7 @@ impl Node {
                 _ => (format!("192.0.2.{number}"), "127.0.0.1:0".to_owned()),
             };
             let server = Upstream::start(image, address.parse()?).await?;
-            server.set_faults(Faults {
-                fail: image.contains("broken").into(),
-                ..Faults::default()
-            });
+            configure(&server, image);
             self.servers.insert(name.to_owned(), server);
             let ready = json!({ "type": "Ready", "status": "True", "lastTransitionTime": created });
             json!({ "phase": "Running", "startTime": created, "podIP": ip, "conditions": [ready], "containerStatuses": null })
@@ -324,6 +324,26 @@ impl Node {
             }
         }
         Ok(())
+    }
+}
+
+/// Gives a server the behavior that the name of its image stands for.
+fn configure(server: &Upstream, image: &str) {
+    server.set_faults(Faults {
+        fail: image.contains("broken").into(),
+        ..Faults::default()
+    });
+    if image.contains("feedless") {
+        server.set_missing(Kubelet::FEED);
+    }
+    if image.contains("retyped") {
+        // A relayed body loses its content type.
+        server.set_relay(Relay {
+            from: Kubelet::FEED.to_owned(),
+            address: server.address(),
+            to: "/".to_owned(),
+            forwarded: Forwarded::All,
+        });
     }
 }
 

@@ -10,7 +10,11 @@ spec:
   template:
     metadata:
       labels: {{ $labels }}
-      annotations: { checksum/config: {{ sha256sum .Values.config | quote }} }
+      annotations:
+        checksum/config: {{ sha256sum .Values.config | quote }}
+        {{- with .Values.expect }}
+        ombre.dev/expect: {{ quote . }}
+        {{- end }}
     spec:
       containers:
         - name: app
