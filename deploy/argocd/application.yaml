@@ -13,8 +13,9 @@ spec:
     automated: { prune: true, selfHeal: true }
     # Objects that leave Git stay until the new template is promoted.
     syncOptions: [PruneLast=true]
-    # A failed canary fails the sync. With `refresh`, each retry takes the newest commit.
+    # A canary that fails or lacks traffic ends the attempt. With `refresh`, each retry takes the newest commit.
     retry:
-      limit: 5
+      # Unlimited: Argo CD never returns to a sync that it has given up, so later waves would miss the promotion.
+      limit: -1
       refresh: true
       backoff: { duration: 5s, factor: 2, maxDuration: 20s }

@@ -98,3 +98,15 @@ fn health_follows_the_conditions_of_this_generation() -> Result<()> {
     }
     Ok(())
 }
+
+/// No test can wait for a whole night, so this one rules out both limits.
+#[test]
+fn example_never_gives_up_a_sync() -> Result<()> {
+    let example = binaries::workspace().join("deploy/argocd");
+    let read = |name| std::fs::read_to_string(example.join(name));
+    let application: Value = serde_saphyr::from_str(&read("application.yaml")?)?;
+    let retry = &application["spec"]["syncPolicy"]["retry"];
+    assert!(retry["limit"] == -1 && retry["refresh"] == true, "{retry}");
+    assert!(!read("kustomization.yaml")?.contains("sync.timeout"));
+    Ok(())
+}

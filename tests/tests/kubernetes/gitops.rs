@@ -11,6 +11,19 @@ use super::team::{CHECKOUT, Team, refusal};
 use repository::{Repository, Tool};
 
 const DESCRIBE: &str = "get release checkout -o json";
+/// Objects that Argo CD applies before and after the workload.
+const WAVES: &str = r#"---
+apiVersion: v1
+kind: ConfigMap
+metadata: { name: presync, annotations: { argocd.argoproj.io/hook: PreSync } }
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: { name: earlier, annotations: { argocd.argoproj.io/sync-wave: "-1" } }
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: { name: later, annotations: { argocd.argoproj.io/sync-wave: "1" } }"#;
 
 impl Repository {
     async fn ships_a_good_commit(&self) -> Result<()> {
@@ -50,6 +63,30 @@ impl Repository {
         self.stalls("Waiting NoTraffic").await?;
         self.commit("idle", "s/: withdraw/: promote/").await?;
         self.rests_on("idle").await
+    }
+
+    async fn applies_a_later_wave_in_the_morning(&self) -> Result<()> {
+        let team = &self.team;
+        team.shell(&format!("echo '{WAVES}' >>shop/checkout/release.yaml"))
+            .await?;
+        self.commit("night", "").await?;
+        team.shop.shows(CHECKOUT, "Waiting NoTraffic").await?;
+        let (earlier, hook) = (self.uid("earlier").await?, self.uid("presync").await?);
+        self.run("night").await?;
+        refusal(self.uid("later").await, "NotFound")?;
+
+        let load = self.load()?;
+        self.rests_on("night").await?;
+        self.uid("later").await?;
+        // The manual's advice on migrations rests on this difference.
+        ensure!(self.uid("earlier").await? == earlier);
+        ensure!(self.uid("presync").await? != hook);
+        load.stop().await?.check()
+    }
+
+    async fn uid(&self, config_map: &str) -> Result<String> {
+        let line = format!("get configmap {config_map} -o jsonpath={{.metadata.uid}}");
+        self.team.kubectl(&line).await
     }
 
     /// By its schedule, the fix would take longer than the test waits.
@@ -241,6 +278,16 @@ mod long {
         #[ignore = "needs GITOPS_PATH"]
         async fn argo_cd_takes_every_commit_with_a_standing_pause() -> Result<()> {
             follow(Tool::ArgoCd, false).await
+        }
+
+        #[tokio::test(flavor = "multi_thread")]
+        #[ignore = "needs GITOPS_PATH"]
+        async fn argo_cd_ends_its_sync_after_a_night_without_traffic() -> Result<()> {
+            if network::is_own()? {
+                let repository = Repository::start(Tool::ArgoCd, true).await?;
+                repository.applies_a_later_wave_in_the_morning().await?;
+            }
+            Ok(())
         }
 
         #[tokio::test(flavor = "multi_thread")]

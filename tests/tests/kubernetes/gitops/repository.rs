@@ -138,7 +138,7 @@ impl Repository {
         self.run(expected).await
     }
 
-    async fn run(&self, verb: &str) -> Result<()> {
+    pub(super) async fn run(&self, verb: &str) -> Result<()> {
         self.team.shell(&self.command(verb)).await.map(drop)
     }
 
