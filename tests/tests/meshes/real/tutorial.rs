@@ -56,7 +56,7 @@ async fn shell(platform: &Platform, script: &str) -> Result<String> {
 pub(super) async fn tutorial_promotes_rolls_back_and_goes_back(mesh: &'static str) -> Result<()> {
     let page = std::fs::read_to_string(binaries::workspace().join("docs/first-workload.md"))?;
     let blocks = Vec::from_iter(page.split("```").filter_map(|it| it.strip_prefix("sh\n")));
-    let [start, setup, promote, fail, go_back] = blocks.as_slice().try_into()?;
+    let [_push, start, setup, promote, fail, go_back] = blocks.as_slice().try_into()?;
     let (setup, adopt) = setup.split_at(setup.find("# 4.").context("no fourth step")?);
     let (deploy, promote) = promote.split_at(promote.rfind("deploy").context("no command")?);
 
