@@ -48,7 +48,7 @@ const INCIDENT: &[Step] = &[
     Page("../README.md#Install"),
     Await("curl -si 127.0.0.1:8080 | grep version=home"),
     Shell("ombre release checkout --stable home --build r1\npython3 users.py > traffic.txt &"),
-    Page("../README.md#ombre"),
+    Page("../README.md#Release a build"),
     Page("troubleshooting.md#See what happened"),
     Shell(
         "OMBRE_SLOT=$(ombre release checkout --idle --build r3 --force) OMBRE_BUILD=r3 ./deploy
