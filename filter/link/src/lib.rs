@@ -7,9 +7,9 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 use walrus::{Module, passes};
 
-/// What Envoy may call. A request causes six of them: its start, its headers, those of its response, each part of the
-/// response's body, its log entry, and its end.
-const KEPT: [&str; 16] = [
+/// What Envoy may call. A request causes five of them: its start, its headers, those of its response, each part of the
+/// response's body, and its end.
+const KEPT: [&str; 15] = [
     "memory",
     "_initialize",
     "proxy_abi_version_0_2_1",
@@ -20,7 +20,6 @@ const KEPT: [&str; 16] = [
     "proxy_on_response_headers",
     "proxy_on_response_body",
     "proxy_on_response_trailers",
-    "proxy_on_log",
     "proxy_on_done",
     "proxy_on_memory_allocate",
     "proxy_on_tick",

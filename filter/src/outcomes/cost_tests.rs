@@ -14,7 +14,7 @@ use crate::worker::Worker;
 use crate::worker::tests::plan;
 
 /// The calls that Envoy makes for every request.
-const CALLBACKS: u32 = 7;
+const CALLBACKS: u32 = 6;
 const POLICY: &str = "
 apiVersion: ombre/v1
 services:
@@ -94,20 +94,20 @@ fn each_kind_of_request_has_its_number_of_crossings() {
     let (read, write) = ((":method", "GET"), (":method", "POST"));
     let page = ("sec-fetch-mode", "navigate");
     let kinds = [
-        ("no service", stable, "other", &[read][..], 9),
-        ("between releases", idle, "shop", &[read], 17),
-        ("a page between releases", idle, "shop", &[read, page], 19),
-        ("stable", stable, "shop", &[read], 24),
+        ("no service", stable, "other", &[read][..], 8),
+        ("between releases", idle, "shop", &[read], 16),
+        ("a page between releases", idle, "shop", &[read, page], 18),
+        ("stable", stable, "shop", &[read], 23),
         (
             "stable, from another origin",
             stable,
             "shop",
             &[read, ("origin", "http://a.test")],
-            24,
+            23,
         ),
-        ("a stable page", stable, "shop", &[read, page], 26),
-        ("a read at the canary", canary, "shop", &[read], 30),
-        ("a write at the canary", canary, "shop", &[write], 27),
+        ("a stable page", stable, "shop", &[read, page], 25),
+        ("a read at the canary", canary, "shop", &[read], 29),
+        ("a write at the canary", canary, "shop", &[write], 26),
     ];
     for (name, rollout, cluster, sent, expected) in kinds {
         let counted = crossings(rollout, cluster, sent, UNSAMPLED);
@@ -117,5 +117,5 @@ fn each_kind_of_request_has_its_number_of_crossings() {
     }
     // A release follows every request anyway.
     let sampled = [idle, stable].map(|rollout| crossings(rollout, "shop", &[read], SAMPLED));
-    assert_eq!(sampled, [23, 24]);
+    assert_eq!(sampled, [22, 23]);
 }

@@ -146,7 +146,8 @@ impl Response {
         }
     }
 
-    /// Only now does the host show the headers as the client got them.
+    /// Only now does the module see the headers as the client got them. A wasm filter sees none: it would need
+    /// `proxy_on_log`, which Envoy then calls for every request, also between releases.
     pub(super) fn on_end(
         &mut self,
         host: &impl Exchange,

@@ -86,13 +86,6 @@ extern "C" fn ombre_on_response_trailers(request: u32, _: u32) -> u32 {
     CONTINUE
 }
 
-/// Only this callback shows the response's headers as later filters have left them. If Envoy skips it, the request is
-/// counted when it is done.
-#[unsafe(no_mangle)]
-extern "C" fn ombre_on_log(request: u32) {
-    with_vm(|vm| vm.outcomes.recorder.on_end(&WasmHost, request.into()));
-}
-
 /// The one callback that both a request and a root get at their end.
 #[unsafe(no_mangle)]
 extern "C" fn ombre_on_done(context: u32) -> bool {

@@ -49,6 +49,10 @@ pub(crate) fn changes(
     });
     let slow = slow.reduce(f64::min);
     let is_all_slow = slow.is_some() && is_slower_overall(table);
+    // CORS is usually one setting for all endpoints.
+    let lacks_cors = differences
+        .iter()
+        .any(|it| (it.check, it.measure) == (Check::Shape, Measure::Other));
     let mut changes = Changes::new();
     let mut served = Vec::new();
     for mut part in parts(table, situation) {
@@ -62,7 +66,8 @@ pub(crate) fn changes(
         let successes = Side::BOTH.map(|side| part.entry.totals.successes(side).hits);
         let mut answers = part.new_answers(&differences);
         let is_slow = is_all_slow && successes != [0, 0] || slow.is_some_and(|it| part.is_slow(it));
-        if answers.is_empty() && (is_slow || part.has_new_shape()) {
+        let is_unseen = matches!(successes, [0, 1..]);
+        if answers.is_empty() && (is_slow || lacks_cors && is_unseen || part.has_new_shape()) {
             answers.push(Answer::Ok);
         }
         if answers.is_empty()
@@ -75,11 +80,12 @@ pub(crate) fn changes(
         {
             served.push(endpoint);
         }
-        changes.extend(
-            answers
-                .into_iter()
-                .map(|it| (endpoint.name().to_owned(), it)),
-        );
+        changes.extend(answers.into_iter().map(|it| {
+            (
+                endpoint.name().to_owned(),
+                if it == Answer::NoCors { Answer::Ok } else { it },
+            )
+        }));
     }
     if changes.is_empty() {
         changes = requested_differently(table);

@@ -81,6 +81,7 @@ fn example(rule: Rule) -> Facts {
             (it.stable_fault, it.has_served) = (Some(Extent::Partial), true)
         }),
         Rule::Hotfix => ramp(Different, |it| (it.is_urgent, it.is_overdue) = (true, true)),
+        Rule::Slowdown => ramp(Different, |it| it.stays_slow = true),
         Rule::NoCallers => ramp(Unreached, |it| it.expects_callers = true),
         Rule::NoTraffic => ramp(Unreached, |it| {
             (it.awaits_traffic, it.is_overdue) = (true, true)

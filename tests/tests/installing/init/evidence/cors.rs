@@ -1,4 +1,4 @@
-//! CORS is judged by the headers that the browser gets.
+//! CORS is judged by the rules of browsers.
 
 use axum::response::AppendHeaders;
 
@@ -19,7 +19,7 @@ fn call() -> Ask {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn build_may_leave_cors_to_envoy() -> Result<()> {
+async fn build_that_leaves_cors_to_envoy_has_a_rerun() -> Result<()> {
     let cors = filter("cors", "Cors", json!({}));
     let name = cors["name"].as_str().context("no name")?;
     let origins = json!({ "allow_origin_string_match": [{ "exact": APP }] });
@@ -29,7 +29,13 @@ async fn build_may_leave_cors_to_envoy() -> Result<()> {
     let manager = json!({ "http_filters": [cors], "route_config": table(&json!([all])) });
     let shop = Shop::behind(manager, allowing(&[APP]), allowing(&[])).await?;
     let _load = shop.users(&call())?;
-    shop.releases(0, "It failed 0 of")
+    shop.rolls_back("--retry --expect 'GET /cart 200'").await?;
+    shop.edit_policy("within: 2m", "within: 8s").await?;
+    shop.site.prints(
+        "release shop --build r2 --wait --retry --expect /cart",
+        0,
+        "It failed 0 of",
+    )
 }
 
 #[tokio::test(flavor = "multi_thread")]
